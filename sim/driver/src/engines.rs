@@ -97,8 +97,9 @@ pub fn command(program: impl AsRef<OsStr>) -> Command {
 /// If they do not build.
 pub fn build(workspace: &Path, target: &Path, aim: Aim<'_>, engines: &[&Engine]) -> io::Result<PathBuf> {
     let mut build = command(cargo());
-    build.args(["build", "--quiet", "--release", "--locked"]);
-    build.args(engines.iter().flat_map(|engine| ["--package", engine.package]));
+    // With `--workspace` the libraries have the same features for every engine, so all engines share one build of them.
+    build.args(["build", "--quiet", "--release", "--locked", "--workspace"]);
+    build.args(engines.iter().flat_map(|engine| ["--bin", engine.package]));
     build.arg("--manifest-path").arg(workspace.join("Cargo.toml"));
     build.env("CARGO_TARGET_DIR", target);
     let mut programs = target.to_owned();

@@ -67,12 +67,15 @@ fn done<F: Future>(future: F) -> F::Output {
     }
 }
 
+/// The entries of a directory.
+type Listing = Vec<(INodeNo, FileType, String)>;
+
 struct Files {
     disk: SimDisk,
     /// All directories that had a number. The place of a directory is its number.
     directories: Mutex<Vec<PathBuf>>,
     /// What each open directory had in it when it was opened. So a process can remove files while it reads.
-    listings: Mutex<BTreeMap<u64, Vec<(INodeNo, FileType, String)>>>,
+    listings: Mutex<BTreeMap<u64, Listing>>,
     opened: AtomicU64,
 }
 
