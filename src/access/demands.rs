@@ -24,6 +24,7 @@ pub fn permit(state: &State, rights: &Rights, command: &Command) -> Result<(), D
         | Command::LockRelease { lock: key, .. } => rights.demand(Resource::Key, key.as_bytes(), Write),
         Command::KvDeleteTree { prefix } => rights.demand_all(Resource::Key, prefix.as_bytes(), Write),
         Command::KvFenced { key, verb, .. } => on_key(rights, key.as_bytes(), verb),
+        Command::SessionCreateWithin { session, .. } => rights.demand(Resource::Session, &session.node, Write),
         Command::SessionCreate { session, .. } => rights.demand(Resource::Session, &session.node, Write),
         Command::SessionDestroy { id } => on_session(state, rights, *id),
         Command::Txn(operations) => operations.iter().try_for_each(|operation| permit_part(state, rights, operation)),

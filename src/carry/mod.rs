@@ -49,6 +49,8 @@ pub use streams::Streams;
 pub const STREAM: u8 = 64;
 /// The header with the name of the agent that the client asked.
 pub const AGENT: HeaderName = HeaderName::from_static("x-quorate-agent");
+/// The header with the address of the client, as this agent sees it.
+pub const CLIENT: HeaderName = HeaderName::from_static("x-quorate-client");
 /// The header of requests that the agent itself sends. It is removed from all requests of clients.
 pub const ITSELF: HeaderName = HeaderName::from_static("x-quorate-itself");
 /// The header of a refusal that says: nothing was done, and another server may be able to do it.

@@ -311,6 +311,7 @@ static TABLE: &[Key] = &[
     key("limits.rpc_max_burst", Number, Idle(NO_RATES)),
     key("limits.rpc_max_conns_per_client", Number, Idle("two nodes share one connection in each direction")),
     key("limits.rpc_rate", Any, Idle(NO_RATES)),
+    key("limits.sessions_per_client", Number, Used),
     key("limits.txn_max_req_len", Number, Used),
     key("locality", Any, Idle(NO_MESH)),
     key("log_file", Text, Idle(STDOUT)),

@@ -183,6 +183,8 @@ pub struct Ports {
 pub struct Limits {
     /// The most connections from one address, at least 1.
     pub http_max_conns_per_client: usize,
+    /// The most sessions of one client. `None` for no limit.
+    pub sessions_per_client: Option<u32>,
     /// The largest value of a key in bytes, at most [`crate::limits::MAX_VALUE_CEILING`].
     pub kv_max_value_size: usize,
     /// The largest JSON body in bytes, at most [`crate::limits::MAX_VALUE_CEILING`].

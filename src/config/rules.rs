@@ -77,7 +77,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         ports,
         acl: acl::read(&read)?,
         dns: dns::read(&read)?,
-        limits: client_limits(&read)?,
+        limits: client_limits(&read, server)?,
         http: http_rules(&read)?,
         default_query_time,
         max_query_time,
@@ -318,7 +318,7 @@ fn ports(read: &Read, warnings: &mut Vec<String>) -> Result<Ports> {
     })
 }
 
-fn client_limits(read: &Read) -> Result<Limits> {
+fn client_limits(read: &Read, server: bool) -> Result<Limits> {
     let most = |bound: usize| i64::try_from(bound).expect("limits are far below 2^63");
     let size = |key, default| -> Result<usize> {
         let bytes = read.number(key, most(default), 1, most(limits::MAX_VALUE_CEILING))?;
@@ -330,7 +330,12 @@ fn client_limits(read: &Read) -> Result<Limits> {
         0,
         most(limits::HTTP_CONNECTIONS),
     )?;
+    let sessions = read.number("limits.sessions_per_client", 0, 0, u32::MAX.into())?;
+    if sessions > 0 && !server {
+        return Err(read.wrong("limits.sessions_per_client", "only servers count sessions: set it on the servers"));
+    }
     Ok(Limits {
+        sessions_per_client: u32::try_from(sessions).ok().filter(|sessions| *sessions > 0),
         // In Consul, 0 means no limit. Here the limit for all clients together still applies.
         http_max_conns_per_client: if per_client == 0 { limits::HTTP_CONNECTIONS } else { per_client as usize },
         kv_max_value_size: size("limits.kv_max_value_size", limits::MAX_VALUE)?,

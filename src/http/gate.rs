@@ -119,6 +119,7 @@ pub async fn carry(edge: &Edge, carrier: &Carrier, route: &Route, mut head: Part
     if let Some(client) = head.extensions.get::<Client>()
         && let Ok(address) = HeaderValue::try_from(client.address.to_canonical().to_string())
     {
+        head.headers.insert(carry::CLIENT, address.clone());
         // Otherwise the server would take this agent for the client.
         head.headers.entry(FORWARDED_FOR).or_insert(address);
     }

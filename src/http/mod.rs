@@ -64,7 +64,7 @@ mod traffic;
 mod testing;
 mod txn;
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -117,6 +117,8 @@ pub struct HttpConfig {
     pub max_body: usize,
     /// The most connections from one client address at a time (`limits.http_max_conns_per_client`).
     pub connections_per_client: usize,
+    /// The most sessions of one client at a time (`limits.sessions_per_client`).
+    pub sessions_per_client: Option<u32>,
     /// If set, reads of the catalog and of health without a mode accept data of this age (`discovery_max_stale`).
     pub discovery_max_stale: Option<Duration>,
     /// Whether JSON is always indented, as in `-dev` mode.
@@ -165,6 +167,7 @@ impl Default for HttpConfig {
             max_value: limits::MAX_VALUE,
             max_body: limits::MAX_BODY,
             connections_per_client: limits::HTTP_CONNECTIONS_PER_CLIENT,
+            sessions_per_client: None,
             discovery_max_stale: None,
             pretty: false,
             data_dir: "/".into(),
@@ -340,6 +343,14 @@ impl Call {
     fn asked(&self) -> &str {
         let carried = self.head.headers.get(carry::AGENT).and_then(|name| name.to_str().ok());
         carried.unwrap_or(&self.edge.identity.name)
+    }
+
+    /// The address from which the client connected to the agent that it asked. The client cannot forge it.
+    fn client(&self) -> Option<IpAddr> {
+        match self.head.extensions.get::<server::Client>() {
+            Some(client) => Some(client.address.to_canonical()),
+            None => self.head.headers.get(carry::CLIENT)?.to_str().ok()?.parse().ok(),
+        }
     }
 
     /// Answers a read of anything but keys. Its index is that of its whole subject.

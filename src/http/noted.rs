@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use http::StatusCode;
 
-use super::server::Client;
 use super::{Call, Edge, extract};
 use crate::carry::Data;
 use crate::rights::Bearer;
@@ -28,13 +27,13 @@ impl Call {
         if self.head.headers.contains_key(crate::carry::ITSELF) {
             return None;
         }
-        let (uri, client) = (&self.head.uri, self.head.extensions.get::<Client>());
+        let uri = &self.head.uri;
         let query = uri.query().unwrap_or_default().split('&').filter(|part| !extract::is_token(part));
         let query: Vec<&str> = query.filter(|part| !part.is_empty()).collect();
         let record = Record {
             time: String::new(),
             accessor: self.accessor(),
-            client: client.map(|client| client.address.to_canonical().to_string()),
+            client: self.client().map(|address| address.to_string()),
             agent: self.asked().into(),
             method: self.head.method.to_string(),
             path: if query.is_empty() { uri.path().into() } else { format!("{}?{}", uri.path(), query.join("&")) },

@@ -14,7 +14,7 @@ use crate::api::json;
 use crate::api::session::{Created, NewSession, Session};
 use crate::error::Error;
 use crate::shown;
-use crate::state::{self, Command, Key, State, Subject};
+use crate::state::{self, Command, Key, Quota, State, Subject};
 use crate::store::Scope;
 
 /// The beginnings of the paths. The rest is an id or the name of a node.
@@ -36,9 +36,21 @@ pub async fn create(call: Call, body: Body) -> Outcome {
     let new = NewSession { exact: query.has("exact"), node, ..new };
     let session = state::Session { node: new.node.clone(), ..Default::default() };
     let origin = call.origin(&Command::SessionCreate { id: Uuid::nil(), session }, false).await?;
-    let alive = store.create_session(origin, new).await.map_err(not_created)?;
+    let alive = store.create_session(origin, new, quota(&call)).await.map_err(not_created)?;
+    let alive = alive.ok_or_else(|| {
+        let text = "Too many sessions of this client (limits.sessions_per_client): destroy one, or wait until one ends";
+        Failure::new(StatusCode::TOO_MANY_REQUESTS, text)
+    })?;
     let created = Created { id: alive.id };
     Ok(reply::json(&call.head.headers, reply::leased(alive.lease), json::to_vec(&created, style)))
+}
+
+/// The client's limit, if the operator has set one. Every host has the loopback addresses, so the programs that use
+/// them count under the name of their agent.
+fn quota(call: &Call) -> Option<Quota> {
+    let sessions = call.edge.config.sessions_per_client?;
+    let address = call.client().filter(|address| !address.is_loopback());
+    Some(Quota { client: address.map_or_else(|| call.asked().into(), |address| address.to_string()), sessions })
 }
 
 /// Consul answers 500 to an invalid session.

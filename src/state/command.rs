@@ -16,6 +16,7 @@ use super::autopilot::AutopilotConfig;
 use super::catalog::{Check, Node, Service};
 use super::history::Bounds;
 use super::query::Query;
+use super::quota::Quota;
 use super::restore::Stage;
 use super::session::Session;
 use super::txn::{Failure, Given, KvVerb, Operation};
@@ -213,6 +214,8 @@ pub enum Command {
     },
     /// Stores the coordinates of these nodes.
     Places(Vec<(String, Coordinate)>),
+    /// Creates a session that counts against a quota. The answer is `false` if the quota is used up.
+    SessionCreateWithin { id: Uuid, session: Box<Session>, quota: Quota },
 }
 
 /// A node with services and checks, which are registered together or not at all.

@@ -19,6 +19,7 @@ mod key;
 mod kv;
 pub mod query;
 mod queue;
+mod quota;
 mod requests;
 pub mod restore;
 pub mod session;
@@ -43,6 +44,7 @@ pub use key::Key;
 pub use kv::{Holder, KvRow, KvTable};
 pub use query::{Query, QueryRow, QueryTable};
 pub use queue::{Queues, Waiter};
+pub use quota::Quota;
 pub use session::{Session, SessionRow, SessionTable, Standing};
 pub use stored::{Loader, STATE_FORMAT, StoredRow};
 pub use subject::Subject;
@@ -220,6 +222,9 @@ impl State {
                 self.kv.release(key, value, *flags, (*session, *fence), step)?
             }
             Command::SessionCreate { id, session } => return self.create_session(*id, session, step),
+            Command::SessionCreateWithin { id, session, quota } => {
+                return self.create_session_within(*id, session, quota, step);
+            }
             Command::SessionDestroy { id } => self.destroy_session(*id, step)?,
             Command::SessionExpire { id, term } => self.expire_session(*id, *term, step)?,
             Command::Txn(operations) => return self.transact(operations, step),

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::catalog::Status;
+use super::quota::Owners;
 use super::table::{self, Row, Table};
 use super::{GROWN, Key, Reply, State, Step, Subject};
 use crate::codec::{Grown, Stored};
@@ -103,6 +104,7 @@ pub struct SessionTable {
     pub(super) rows: Table<SessionRow>,
     /// The sessions of each node. Derived from the rows, not stored.
     by_node: OrdSet<(Key, Uuid)>,
+    pub(super) owners: Owners,
 }
 
 impl SessionTable {
@@ -137,6 +139,7 @@ impl SessionTable {
     fn remove(&mut self, id: Uuid) -> Option<Arc<SessionRow>> {
         let row = self.rows.remove(id.as_bytes())?;
         self.by_node.remove(&(super::catalog::node_key(&row.session.node), id));
+        self.owners.remove(id);
         Some(row)
     }
 }

@@ -131,6 +131,12 @@ static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| drop(state.catalog.places.insert(key, row)),
         leave_behind: None,
     },
+    &Rows {
+        kind: "SessionOwner",
+        of: |state| &state.sessions.owners.rows,
+        load: |state, key, row| state.sessions.owners.load(key, row),
+        leave_behind: Some(|state| state.sessions.owners = Default::default()),
+    },
 ];
 
 trait Declared: Sync {

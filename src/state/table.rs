@@ -48,6 +48,8 @@ pub(super) mod id {
     pub const AUTOPILOT: u8 = 18;
     /// Coordinates of nodes.
     pub const PLACES: u8 = 19;
+    /// The clients of the sessions that count against a quota.
+    pub const OWNERS: u8 = 20;
 }
 
 pub(super) trait Row: Stored + Eq {

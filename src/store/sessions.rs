@@ -10,7 +10,7 @@ use crate::error::{Error, Result};
 use crate::leader::{self, Left, Question, Renewed, leases};
 use crate::limits;
 use crate::state::session::Behavior;
-use crate::state::{Command, Origin, Reply, Session, SessionRow};
+use crate::state::{Command, Origin, Quota, Reply, Session, SessionRow};
 
 #[derive(Debug, Clone)]
 pub struct Alive {
@@ -21,11 +21,11 @@ pub struct Alive {
 }
 
 impl Store {
-    /// Creates a session, and returns it with its first lease.
+    /// Creates a session, and returns it with its first lease. Returns `None` if the quota is used up.
     ///
     /// # Errors
     /// [`Error::Request`] if the session is invalid. [`Error::Unknown`] if it may have been created (R3).
-    pub async fn create_session(&self, origin: impl Into<Origin>, new: NewSession) -> Result<Alive> {
+    pub async fn create_session(&self, origin: Origin, new: NewSession, quota: Option<Quota>) -> Result<Option<Alive>> {
         let ttl = self.checked_ttl(&new)?;
         let session = Session {
             node_checks: new.bound_to(),
@@ -45,16 +45,21 @@ impl Store {
             exact: new.exact,
         };
         let id = self.inner.world.entropy.uuid();
+        let command = match quota {
+            None => Command::SessionCreate { id, session },
+            Some(quota) => Command::SessionCreateWithin { id, session: session.into(), quota },
+        };
         // Take the id from the answer: a repeated request gets the session of the first one.
-        let id = match self.write(origin, Command::SessionCreate { id, session }).await?.reply {
+        let id = match self.write(origin, command).await?.reply {
             Reply::Session(id) => id,
+            Reply::Done(false) => return Ok(None),
             Reply::Refused(why) => return Err(Error::Request(why)),
             Reply::RightsChanged => return Err(rights_changed()),
             other => return Err(Error::Unknown(format!("the session may or may not have been created: {other:?}"))),
         };
         // The first lease is a renewal like any other, because only the current leader can grant it.
         match self.renew_session(id).await {
-            Ok(Some(alive)) => Ok(alive),
+            Ok(Some(alive)) => Ok(Some(alive)),
             Ok(None) => Err(Error::Retry(format!("session {id} was created and has ended since"))),
             Err(error) => {
                 Err(Error::Unknown(format!("session {id} was created, but no leader answers for it: {error}")))

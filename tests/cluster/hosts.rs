@@ -60,6 +60,30 @@ fn a_host_without_a_server_answers_as_a_server_does() {
     assert_eq!((members.matches(" server ").count(), members.matches(" client ").count()), (3, 1), "{members}");
 }
 
+#[test]
+fn a_host_with_too_many_sessions_gets_no_more_and_other_hosts_do() {
+    let cluster = Cluster::found_with(&["-hcl=limits { sessions_per_client = 2 }"]);
+    // Hosts get the flags of the cluster, too, and a client agent refuses this limit.
+    let [greedy, modest] =
+        ["web1", "web2"].map(|name| cluster.host(name, &["-hcl=limits { sessions_per_client = 0 }"]));
+    // A session needs its node in the catalog.
+    register(&greedy, "web");
+    register(&modest, "web");
+    let create = |agent: &Agent, headers: &[(&str, &str)]| {
+        request(agent.http, "PUT", "/v1/session/create", headers, br#"{"Checks": []}"#).unwrap()
+    };
+    let first = create(&greedy, &[]).json();
+    assert_eq!(create(&greedy, &[]).status, 200);
+    for forged in ["X-Forwarded-For", "X-Quorate-Client", "X-Quorate-Agent"] {
+        let refused = create(&greedy, &[(forged, "192.0.2.1")]);
+        assert_eq!(refused.status, 429, "{forged}");
+        assert!(refused.text().contains("limits.sessions_per_client"), "{}", refused.text());
+    }
+    assert_eq!(create(&modest, &[]).status, 200);
+    greedy.put(&format!("/v1/session/destroy/{}", first["ID"].as_str().unwrap()), "");
+    assert_eq!([create(&greedy, &[]).status, create(&greedy, &[]).status], [200, 429]);
+}
+
 /// Before there were client agents, each host was a voter. So a dead one could cost the majority.
 #[test]
 fn a_host_that_dies_is_needed_for_nothing() {

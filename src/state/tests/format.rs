@@ -230,6 +230,16 @@ fn coordinates_keep_their_format() {
 }
 
 #[test]
+fn quotas_keep_their_format() {
+    check(crate::state::quota::Owner { client: "a".into() }, "0112b92a450161");
+    let quota = Quota { client: "a".into(), sessions: 2 };
+    check(
+        entry(Command::SessionCreateWithin { id: id(), session: Box::default(), quota }),
+        "04c1e779a5000018100102030405060708090a0b0c0d0e0f100000000000000000000001610200",
+    );
+}
+
+#[test]
 fn digests_keep_their_meaning() {
     let mut state = State::default();
     let request = RequestId { incarnation: id(), born: 0, sequence: 1, acknowledged_below: 1 };

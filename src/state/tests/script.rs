@@ -380,7 +380,13 @@ fn command(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
             let name = String::new();
             let exact = args.lookup_parse("exact")?.unwrap_or(false);
             let session = Session { name, node, lock_delay, behavior, ttl, node_checks, service_checks, exact };
-            Command::SessionCreate { id: id_of(&next(args)?), session }
+            let id = id_of(&next(args)?);
+            match (args.lookup_parse("client")?, args.lookup_parse("most")?) {
+                (Some(client), Some(sessions)) => {
+                    Command::SessionCreateWithin { id, session: session.into(), quota: Quota { client, sessions } }
+                }
+                _ => Command::SessionCreate { id, session },
+            }
         }
         "query" | "requery" => {
             let id = id_of(&next(args)?);

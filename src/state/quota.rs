@@ -1,0 +1,81 @@
+//! Counts the sessions of each client (`limits.sessions_per_client`).
+//!
+//! The count is part of the state. So it is the same on all servers, and it survives restarts. The limit comes with the
+//! command, because servers can have different configurations. A session without a quota is not counted.
+
+use imbl::OrdMap;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::session::{Session, key_of};
+use super::table::{self, Row, Table};
+use super::{Key, Reply, State, Step};
+use crate::codec::Stored;
+use crate::error::{Error, Result};
+use crate::limits::MAX_NAME;
+
+/// How many sessions a client may have.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Quota {
+    /// The address of the client, or the name of its node.
+    pub client: String,
+    pub sessions: u32,
+}
+
+/// The client that created a session. The key of the row is the id of the session.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Owner {
+    pub client: String,
+}
+
+impl Stored for Owner {
+    const NAME: &'static str = "owner of a session";
+    const VERSION: u8 = 1;
+}
+
+impl Row for Owner {
+    const TABLE: u8 = table::id::OWNERS;
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Owners {
+    pub rows: Table<Owner>,
+    /// The number of sessions of each client. Derived from the rows, not stored.
+    counts: OrdMap<String, u32>,
+}
+
+impl Owners {
+    pub fn load(&mut self, key: Key, row: Owner) {
+        *self.counts.entry(row.client.clone()).or_default() += 1;
+        self.rows.insert(key, row);
+    }
+
+    pub fn remove(&mut self, session: Uuid) {
+        let Some(owner) = self.rows.remove(session.as_bytes()) else { return };
+        match self.counts.get_mut(&owner.client) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => drop(self.counts.remove(&owner.client)),
+        }
+    }
+}
+
+impl State {
+    /// Creates a session, unless its client has too many.
+    pub(super) fn create_session_within(
+        &mut self,
+        id: Uuid,
+        session: &Session,
+        Quota { client, sessions }: &Quota,
+        step: &mut Step<'_>,
+    ) -> Result<Reply> {
+        if client.len() > MAX_NAME {
+            return Err(Error::Request(format!("the name of the client is longer than {MAX_NAME} bytes")));
+        }
+        if self.sessions.owners.counts.get(client).unwrap_or(&0) >= sessions {
+            return Ok(Reply::Done(false));
+        }
+        let created = self.create_session(id, session, step)?;
+        self.sessions.owners.load(key_of(id), Owner { client: client.clone() });
+        Ok(created)
+    }
+}
