@@ -39,6 +39,7 @@ use crate::state::catalog;
 use crate::storage::checkpoint::{CheckpointStore, FjallCheckpoint, MemoryCheckpoint};
 use crate::store::Store;
 use crate::telemetry::audit::Audit;
+use crate::tls::Certificates;
 use crate::ui::Ui;
 use crate::watches::{self, Watches};
 use crate::world::{Lock, MemoryDisk, World};
@@ -165,7 +166,8 @@ async fn edges(
     let mut node = catalog::Node::with_agent(*id, name, datacenter, *advertise, Some(version));
     node.meta.extend(config.node_meta.clone());
     let files = config.data_dir.as_ref().map(|dir| dir.join("agent"));
-    let agent = Agent::start(world, cluster, (node, identity.server), gossip.clone(), files, defined(config)).await?;
+    let defined = defined(config, protection.for_checks(config).await?);
+    let agent = Agent::start(world, cluster, (node, identity.server), gossip.clone(), files, defined).await?;
     let (ask, asks) = mpsc::channel(1);
     let answered = Arc::<Meter>::default();
     let (names, settings) = (config.dns_addrs(), config.dns.clone());
@@ -234,13 +236,18 @@ async fn gossip(
 /// # Errors
 /// [`Error::Operator`] with the mistake.
 pub fn check(config: &Config) -> Result<()> {
-    defined(config).check(&config.node_name)?;
+    defined(config, Certificates::default()).check(&config.node_name)?;
     watches::read(&config.watches).map(drop)
 }
 
 /// The services and checks of the configuration.
-fn defined(config: &Config) -> Defined {
-    Defined { rules: config.check_rules, services: config.services.clone(), checks: config.checks.clone() }
+fn defined(config: &Config, certificates: Certificates) -> Defined {
+    Defined {
+        rules: config.check_rules,
+        services: config.services.clone(),
+        checks: config.checks.clone(),
+        certificates,
+    }
 }
 
 /// Access control as configured.
@@ -365,9 +372,10 @@ impl Node {
     pub async fn reload(&self, config: &Config) -> Result<()> {
         let watches = watches::read(&config.watches)?;
         let certificates = self.protection.read(config).await?;
+        let defined = defined(config, self.protection.for_checks(config).await?);
         self.dns.configure(config.dns.clone())?;
         self.http.rename(&config.dns.domain);
-        self.agent.reload(defined(config)).await.map_err(|refused| Error::Operator(refused.text().into()))?;
+        self.agent.reload(defined).await.map_err(|refused| Error::Operator(refused.text().into()))?;
         self.protection.renew(certificates)?;
         self.tokens.configure(config.acl.tokens.clone());
         self.watches.run(watches);

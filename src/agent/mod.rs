@@ -27,6 +27,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use arc_swap::ArcSwap;
 use tokio::sync::{Mutex as AsyncMutex, watch};
 
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
@@ -36,6 +37,7 @@ use crate::gossip::Gossip;
 use crate::limits;
 use crate::state::catalog::{Node, Status};
 use crate::sync::{Mutex, MutexGuard, Notify, PoisonError};
+use crate::tls::Certificates;
 use crate::world::{Instant, Task, World};
 
 pub use cluster::Cluster;
@@ -45,12 +47,14 @@ use files::Files;
 use local::{Item, Kept, Local, Refused, Source};
 
 /// The services and checks of the configuration.
-#[derive(Debug, Clone, PartialEq, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Defined {
     /// What is allowed, and the default values.
     pub rules: CheckRules,
     pub services: Vec<ServiceDefinition>,
     pub checks: Vec<CheckDefinition>,
+    /// What checks with TLS trust and show (`enable_agent_tls_for_checks`).
+    pub certificates: Certificates,
 }
 
 impl Defined {
@@ -59,7 +63,7 @@ impl Defined {
     /// # Errors
     /// A definition is wrong.
     pub fn check(self, node: &str) -> Result<()> {
-        let Defined { rules, services, checks } = self;
+        let Defined { rules, services, checks, .. } = self;
         let done = Local::new(node.into(), rules).reload(rules, services, checks, Instant::default());
         done.map_err(|refused| Error::Operator(refused.text().into()))
     }
@@ -79,6 +83,8 @@ struct Inner {
     node: Node,
     server: bool,
     local: Mutex<Local>,
+    /// See [`Defined::certificates`].
+    certificates: ArcSwap<Certificates>,
     /// `None` if the agent stores nothing. The lock allows one writer at a time.
     files: Option<AsyncMutex<Files>>,
     /// Wakes the task that runs the checks, because one is due earlier than planned.
@@ -130,7 +136,7 @@ impl Agent {
                 Some(AsyncMutex::new(files))
             }
         };
-        let Defined { rules, services, checks } = defined;
+        let Defined { rules, services, checks, certificates } = defined;
         local.reload(rules, services, checks, now).map_err(|refused| Error::Operator(refused.text().into()))?;
         local.remember(states, now);
         let inner = Arc::new(Inner {
@@ -139,6 +145,7 @@ impl Agent {
             node,
             server,
             local: Mutex::new(local),
+            certificates: ArcSwap::from_pointee(certificates),
             files,
             planned: Notify::new(),
             changes: watch::Sender::new(0),
@@ -226,8 +233,13 @@ impl Agent {
     /// # Errors
     /// A definition is wrong. Then nothing changes.
     pub async fn reload(&self, defined: Defined) -> Result<(), Refused> {
-        let Defined { rules, services, checks } = defined;
-        self.change(|local, now| local.reload(rules, services, checks, now)).await
+        let Defined { rules, services, checks, certificates } = defined;
+        self.change(|local, now| {
+            local.reload(rules, services, checks, now)?;
+            self.inner.certificates.store(Arc::new(certificates));
+            Ok(())
+        })
+        .await
     }
 
     /// Waits for a change after `seen`, but not longer than `wait`.

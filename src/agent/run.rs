@@ -31,7 +31,7 @@ pub(super) async fn run(agent: Arc<Inner>) {
                 let found = match what {
                     What::Probe(probe) => {
                         let _turn = if probe.target.runs_program() { commands.acquire().await.ok() } else { None };
-                        probe::look(&runner.world, &probe).await
+                        probe::look(&runner.world, &probe, &runner.certificates.load_full()).await
                     }
                     What::Follow { node, service } => follow(&runner, &node, service.as_deref()).await,
                 };

@@ -36,6 +36,8 @@ pub struct Tls {
     pub internal_rpc: Certificates,
     /// `auto_encrypt.allow_tls`: agents without a certificate can connect with the datacenter's key.
     pub keyed_clients: bool,
+    /// `enable_agent_tls_for_checks`: health checks use the certificates of `internal_rpc`.
+    pub for_checks: bool,
 }
 
 /// Reads `tls` and `auto_encrypt`.
@@ -48,6 +50,7 @@ pub fn read(read: &Read, serves_https: bool) -> Result<Tls> {
         https: if serves_https { kind(read, "https")? } else { Certificates::default() },
         internal_rpc: kind(read, "internal_rpc")?,
         keyed_clients: read.flag("auto_encrypt.allow_tls", false),
+        for_checks: read.flag("enable_agent_tls_for_checks", false),
     })
 }
 

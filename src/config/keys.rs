@@ -273,7 +273,7 @@ static TABLE: &[Key] = &[
     key("dogstatsd_tags", Texts, Idle("old key, replaced by telemetry.dogstatsd_tags; metrics are not sent anywhere yet")),
     key("domain", Text, Used),
     key("enable_acl_replication", Bool, Idle(NO_WAN)),
-    key("enable_agent_tls_for_checks", Bool, Idle("checks do not send certificates yet")),
+    key("enable_agent_tls_for_checks", Bool, Used),
     key("enable_central_service_config", Bool, Idle(NO_MESH)),
     key("enable_debug", Bool, Used),
     key("enable_local_script_checks", Bool, Used),

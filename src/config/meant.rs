@@ -371,6 +371,7 @@ impl Config {
             "services",
             "checks",
             "watches",
+            "enable_agent_tls_for_checks",
             "enable_script_checks",
             "enable_local_script_checks",
             "check_output_max_size",

@@ -9,7 +9,7 @@ use crate::error::{Error, Result};
 use crate::gossip::Keyring;
 use crate::http::Secure;
 use crate::rpc::{Guard, Own};
-use crate::tls::{Acceptor, Files, Served};
+use crate::tls::{self, Acceptor, Files, Served};
 use crate::world::World;
 
 /// The file with the keys.
@@ -51,6 +51,15 @@ impl Protection {
     /// The settings of HTTPS, if it is on.
     pub(super) fn https(&self, listen: Vec<SocketAddr>) -> Option<Secure> {
         self.https.clone().map(|acceptor| Secure { listen, acceptor })
+    }
+
+    /// Reads the certificates that health checks use. By default they use none of the agent's.
+    ///
+    /// # Errors
+    /// Those of [`Protection::begin`].
+    pub(super) async fn for_checks(&self, config: &Config) -> Result<tls::Certificates> {
+        let files = if config.tls.for_checks { files(&config.tls.internal_rpc) } else { Files::default() };
+        files.read(&self.machine).await
     }
 
     /// Reads the certificates again, for [`Protection::renew`].

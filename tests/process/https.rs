@@ -10,7 +10,7 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{Agent, HANG, free_port, program, stderr, stdout};
+use crate::support::{Agent, HANG, free_port, program, stderr, stdout, wait_until};
 
 /// A directory with an authority, and with certificates for a server and for people.
 fn certificates() -> tempfile::TempDir {
@@ -186,6 +186,30 @@ fn only_who_shows_a_certificate_is_served_and_certificates_are_renewed_without_d
     let refused = agent.run(&["reload"]);
     assert!(!refused.status.success() && stderr(&refused).contains("a.key"), "{}", stderr(&refused));
     assert_eq!(put(&shows(other.path()), &[], "again"), Ok(()));
+}
+
+#[test]
+fn a_check_uses_the_certificates_of_its_agent_only_on_request() {
+    let (dir, port) = (certificates(), free_port());
+    let [ca, cert, key] =
+        [CA, "dc1-server-consul-0.pem", "dc1-server-consul-0-key.pem"].map(|name| path(dir.path(), name));
+    let file = path(dir.path(), "agent.hcl");
+    let configure = |enabled: bool| {
+        let hcl = format!(
+            r#"ports {{ https = {port} }}
+            tls {{ defaults {{ ca_file = "{ca}" cert_file = "{cert}" key_file = "{key}" verify_incoming = true }} }}
+            check {{ name = "own" http = "https://localhost:{port}/v1/status/leader" interval = "1s" }}
+            enable_agent_tls_for_checks = {enabled}"#
+        );
+        fs::write(&file, hcl).unwrap();
+    };
+    configure(false);
+    let agent = Agent::start(&["-dev", "-config-file", &file]);
+    let check = |field: &str| agent.get("/v1/agent/checks").json()["own"][field].to_string();
+    wait_until("the check to refuse the certificate", || check("Output").contains("certificate"));
+    configure(true);
+    assert!(agent.run(&["reload"]).status.success());
+    wait_until("the check to pass", || check("Status").contains("passing"));
 }
 
 fn base64(text: &str) -> String {

@@ -4,8 +4,8 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use super::{Tls, within};
-use crate::tls::{self, Trust};
+use super::within;
+use crate::tls;
 use crate::world::{BoxStream, World};
 
 /// Connects to `host:port`, with TLS if `tls` is given. If the name has several addresses, each gets an equal part of
@@ -16,7 +16,7 @@ use crate::world::{BoxStream, World};
 pub async fn connect(
     world: &World,
     address: &str,
-    tls: Option<&Tls>,
+    tls: Option<&tls::Client>,
     protocol: Option<&str>,
     patience: Duration,
 ) -> io::Result<BoxStream> {
@@ -32,12 +32,7 @@ pub async fn connect(
     }
     let stream = outcome?;
     let Some(tls) = tls else { return Ok(stream) };
-    let client = tls::Client {
-        trust: if tls.skip_verify { Trust::Anybody } else { Trust::Authorities },
-        name: Some(tls.server_name.clone()).filter(|name| !name.is_empty()),
-        shows: None,
-    };
-    tls::connect(world, stream, host, &client, protocol).await
+    tls::connect(world, stream, host, tls, protocol).await
 }
 
 /// The first address of `host:port`.

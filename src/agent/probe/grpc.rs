@@ -12,9 +12,10 @@ use hyper::header::{CONTENT_TYPE, TE, USER_AGENT};
 use hyper::{HeaderMap, Request, StatusCode};
 use percent_encoding::percent_decode;
 
+use super::dial;
 use super::ping::closed;
-use super::{Tls, dial};
 use crate::limits;
+use crate::tls;
 use crate::world::World;
 
 /// The most bytes of an answer. Its only field takes two.
@@ -34,7 +35,7 @@ pub async fn look(
     world: &World,
     address: &str,
     service: &str,
-    tls: Option<&Tls>,
+    tls: Option<&tls::Client>,
     patience: Duration,
 ) -> io::Result<()> {
     let stream = dial::connect(world, address, tls, Some("h2"), patience).await?;

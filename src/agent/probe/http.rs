@@ -21,9 +21,10 @@ use iri_string::types::{UriAbsoluteStr, UriReferenceStr};
 use percent_encoding::percent_decode_str;
 
 use super::tail::Tail;
-use super::{Found, Tls, critical, dial, late, reason};
+use super::{Found, critical, dial, late, reason};
 use crate::limits;
 use crate::state::catalog::Status;
+use crate::tls;
 use crate::world::World;
 
 /// The request of a check.
@@ -33,7 +34,7 @@ pub struct Question<'a> {
     pub headers: &'a [(String, String)],
     pub body: &'a str,
     pub redirects: bool,
-    pub tls: &'a Tls,
+    pub tls: &'a tls::Client,
 }
 
 /// Headers that a check can override. People read the output, so it asks for text.

@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use crate::api::duration::GoDuration;
 use crate::state::catalog::Status;
+use crate::tls::{self, Certificates, Trust};
 use crate::world::World;
 pub use command::{Unended, run};
 
@@ -118,6 +119,19 @@ pub struct Tls {
     pub skip_verify: bool,
 }
 
+impl Tls {
+    /// These settings, together with the agent's own certificates.
+    fn client(&self, own: &Certificates) -> tls::Client {
+        let trust = match &own.authorities {
+            _ if self.skip_verify => Trust::Anybody,
+            Some(authorities) => Trust::These(authorities.clone()),
+            None => Trust::Authorities,
+        };
+        let name = Some(self.server_name.clone()).filter(|name| !name.is_empty());
+        tls::Client { trust, name, shows: own.credential.clone() }
+    }
+}
+
 impl Target {
     /// The kind as the API calls it.
     pub fn kind(&self) -> &'static str {
@@ -140,25 +154,28 @@ impl Target {
 }
 
 /// Runs a probe once. If the future is dropped, the connection is closed and the command is killed.
-pub async fn look(world: &World, probe: &Probe) -> Found {
+pub async fn look(world: &World, probe: &Probe, own: &Certificates) -> Found {
+    let client = |tls: &Option<Tls>| tls.as_ref().map(|tls| tls.client(own));
     let (timeout, output) = (probe.timeout, probe.output);
     match &probe.target {
         Target::Http { url, method, headers, body, redirects, tls } => {
-            let question = http::Question { url, method, headers, body, redirects: *redirects, tls };
+            let question = http::Question { url, method, headers, body, redirects: *redirects, tls: &tls.client(own) };
             http::look(world, &question, timeout, output).await
         }
         Target::Tcp { address, tls } => {
-            let connected = within(world, timeout, dial::connect(world, address, tls.as_ref(), None, timeout)).await;
+            let connected =
+                within(world, timeout, dial::connect(world, address, client(tls).as_ref(), None, timeout)).await;
             found(&format!("TCP connect {address}"), connected.map(drop))
         }
         Target::Udp { address } => found(&format!("UDP connect {address}"), udp::look(world, address, timeout).await),
         Target::Grpc { address, service, tls } => {
-            let serving = within(world, timeout, grpc::look(world, address, service, tls.as_ref(), timeout)).await;
+            let serving =
+                within(world, timeout, grpc::look(world, address, service, client(tls).as_ref(), timeout)).await;
             let of = if service.is_empty() { "" } else { "/" };
             found(&format!("gRPC health {address}{of}{service}"), serving)
         }
         Target::H2Ping { address, tls } => {
-            let answered = within(world, timeout, ping::look(world, address, tls.as_ref(), timeout)).await;
+            let answered = within(world, timeout, ping::look(world, address, client(tls).as_ref(), timeout)).await;
             found(&format!("HTTP/2 ping {address}"), answered)
         }
         Target::Command { words } => command::look(world, words, timeout, output).await,

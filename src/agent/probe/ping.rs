@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use h2::{Ping, client};
 
-use super::{Tls, dial};
+use super::dial;
+use crate::tls;
 use crate::world::World;
 
 /// Sends a ping and waits for the answer.
 ///
 /// # Errors
 /// There is no connection, or the server does not speak HTTP/2.
-pub async fn look(world: &World, address: &str, tls: Option<&Tls>, patience: Duration) -> io::Result<()> {
+pub async fn look(world: &World, address: &str, tls: Option<&tls::Client>, patience: Duration) -> io::Result<()> {
     let stream = dial::connect(world, address, tls, Some("h2"), patience).await?;
     // The connection would close without a sender.
     let (_sender, mut connection) = client::handshake(stream).await.map_err(io::Error::other)?;

@@ -26,6 +26,11 @@ fn probe(target: Target) -> Probe {
     Probe { target, interval: Duration::from_secs(1), timeout: PATIENCE, output: 4096 }
 }
 
+/// Runs a probe of an agent without certificates.
+async fn look(world: &World, probe: &Probe) -> Found {
+    super::look(world, probe, &Certificates::default()).await
+}
+
 async fn see(world: &World, target: Target) -> (Status, String) {
     let found = look(world, &probe(target)).await;
     (found.status, found.output)
