@@ -66,6 +66,7 @@ mod txn;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -269,7 +270,7 @@ impl Edge {
         scope: Scope,
         evaluate: impl Fn(&State) -> Found<T>,
     ) -> Result<Answer<T>, Failure> {
-        let reading = self.store().read(options, scope, evaluate);
+        let reading = pin!(self.store().read(options, scope, evaluate));
         if options.index == 0 { Ok(reading.await?) } else { until_stopped(self.stopping.clone(), reading).await }
     }
 
@@ -410,8 +411,6 @@ fn on_its_own(mut head: Parts) -> Parts {
 
 #[cfg(test)]
 mod tests {
-    use std::pin::pin;
-
     use futures_util::FutureExt;
 
     use super::*;

@@ -13,6 +13,8 @@ mod tests;
 
 use std::future::Future;
 
+use futures_util::TryFutureExt;
+
 use super::{Outcome, reply};
 
 pub(super) use row::Answering;
@@ -24,5 +26,6 @@ pub fn all() -> impl DoubleEndedIterator<Item = &'static Route> {
 }
 
 fn answer(handling: impl Future<Output = Outcome> + Send + 'static) -> Answering {
-    Box::pin(async { handling.await.unwrap_or_else(reply::Failure::into_response) })
+    // An `async` block would hold the future twice.
+    Box::pin(handling.unwrap_or_else(reply::Failure::into_response))
 }

@@ -112,12 +112,15 @@ impl Store {
                     return Ok(self.answer(found, &look));
                 }
             }
+            // A waiting read must not keep its state, or the rows that change meanwhile could not be freed.
+            let consistency = look.consistency;
+            drop(look);
             let left = deadline.since(world.clock.now());
             if left.is_zero() || world.timeout(left, wait.changed()).await.is_none() {
-                look = self.newest(look.consistency);
+                look = self.newest(consistency);
                 return Ok(self.answer(evaluate(&look.view.state), &look));
             }
-            look = self.newest(look.consistency);
+            look = self.newest(consistency);
         }
     }
 

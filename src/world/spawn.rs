@@ -8,6 +8,7 @@ use std::task::{Context, Poll};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::FutureExt;
 use tokio::io::AsyncRead;
 use tokio::sync::oneshot;
 
@@ -91,11 +92,11 @@ where
     F::Output: Send + 'static,
 {
     let (send, result) = oneshot::channel();
-    let task = world.enter(async move {
-        let output = future.await;
+    // An `async` block would hold the future twice: before its first poll, and while it runs.
+    let task = world.enter(future.map(|output| {
         // The caller may be gone.
         let _ = send.send(output);
-    });
+    }));
     Task { result, abort: world.spawn.spawn(Box::pin(task)) }
 }
 
