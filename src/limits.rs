@@ -60,6 +60,10 @@ pub const ACTIVITY_MOMENTS: usize = 1_440;
 /// Bytes of a list that are written before the socket takes them. Longer lists are sent in chunks of about this size.
 /// So they take little memory, and other requests do not wait for the whole list.
 pub const LIST_CHUNK: usize = 64 * KIB;
+/// Bodies of answers about services that a server keeps for the next client. Above that, it forgets all of them.
+pub const RENDERED_BODIES: usize = 4_096;
+/// The bytes of these bodies and of their questions. The newest body can exceed the bound.
+pub const RENDERED_BYTES: usize = 16 * MIB;
 /// Bytes of a refused body that the server still reads. Closing the socket earlier would reset the connection, and the
 /// client could not read the error.
 pub const DRAIN_BYTES: usize = 4 * MIB;

@@ -92,8 +92,8 @@ enum Sharing {
 
 /// How a request can be shared. If the request is malformed, the server will say so.
 fn sharing(edge: &Edge, route: &Route, head: &Parts) -> Result<Sharing, Failure> {
-    let declares = |name: &str| route.parameters.iter().copied().flatten().any(|own| own.name == name);
-    let (waits, kept) = (declares("index") && !ENDLESS.contains(&route.path), declares("cached") && edge.config.cached);
+    let waits = route.declares("index") && !ENDLESS.contains(&route.path);
+    let kept = route.declares("cached") && edge.config.cached;
     if route.method != Method::GET || !(waits || kept) {
         return Ok(Sharing::Nothing);
     }

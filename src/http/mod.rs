@@ -47,6 +47,7 @@ mod patience;
 mod query;
 mod rates;
 pub mod remote_rights;
+mod rendered;
 mod reply;
 mod router;
 pub mod routes;
@@ -97,7 +98,8 @@ use crate::world::World;
 use activity::Activity;
 use extract::Query;
 pub use rates::Rates;
-use reply::{Failure, Response};
+use rendered::{Question, Rendered};
+use reply::{Encoded, Failure, Response};
 use routes::Route;
 pub use server::{Carried, Server, serve};
 use sight::Sight;
@@ -237,6 +239,7 @@ pub(crate) struct Edge {
     stopping: watch::Receiver<bool>,
     backups: snapshot::Turns,
     held: held::Held,
+    bodies: rendered::Bodies,
     offload: offload::Offload,
     /// On a client agent: the reads that several clients share, and the cache.
     shared_queries: SharedQueries,
@@ -373,14 +376,30 @@ impl Call {
         {
             options.max_stale = self.edge.config.discovery_max_stale;
         }
+        // Boxed, because the future of a waiting query has room for several answers.
         let found = |state: &State, sight: &Sight| {
-            Ok(Found { value: Some((state.clone(), sight.clone())), index: state.index_of(subject) })
+            Ok(Found { value: Some((Box::new(state.clone()), sight.clone())), index: state.index_of(subject) })
         };
         let answer = self.read(&options, scope, found).await?;
-        let shown = || {
-            let headers = if discovery { reply::discovered(&answer) } else { reply::indexed(&answer) };
+        let render = || {
             let found = answer.value.as_ref().and_then(|(state, sight)| find(state, sight));
-            reply::json(&self.head.headers, headers, json::to_vec(&found, self.style()))
+            let body = Encoded::new(&self.head.headers, json::to_vec(&found, self.style()).into());
+            Rendered { body, hides: self.hidden.load(Ordering::Relaxed) }
+        };
+        let shown = || {
+            let Rendered { body, hides } = match &answer.value {
+                // The order by distance depends on the client and on coordinates, which have another index.
+                Some((state, sight))
+                    if subject == Subject::Service && !(self.route.declares("near") && self.query.has("near")) =>
+                {
+                    // `operator/usage` also counts nodes without instances.
+                    let index = answer.index.max(state.index_of(Subject::Node));
+                    self.edge.bodies.get(Question::of(&self.head, &self.token), index, sight.rights(), render)
+                }
+                _ => render(),
+            };
+            self.hidden.store(hides, Ordering::Relaxed);
+            body.json(if discovery { reply::discovered(&answer) } else { reply::indexed(&answer) })
         };
         self.edge.held.make(&self.edge.world, shown).await
     }

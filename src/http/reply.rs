@@ -229,9 +229,8 @@ pub fn leased(lease: Option<Duration>) -> HeaderMap {
     headers
 }
 
-pub fn json(request: &HeaderMap, mut headers: HeaderMap, body: Vec<u8>) -> Response {
-    headers.insert(CONTENT_TYPE, JSON);
-    whole(request, headers, body.into())
+pub fn json(request: &HeaderMap, headers: HeaderMap, body: Vec<u8>) -> Response {
+    Encoded::new(request, body.into()).json(headers)
 }
 
 /// A JSON document in chunks. A single chunk is sent at once. More chunks are made as the client reads them.
@@ -269,17 +268,38 @@ pub fn raw(request: &HeaderMap, mut headers: HeaderMap, value: Bytes) -> Respons
 }
 
 /// Compresses the body if it is long enough and the client accepts gzip.
-pub fn whole(request: &HeaderMap, mut headers: HeaderMap, body: Bytes) -> Response {
-    if body.len() < limits::GZIP_MIN {
-        return finish(StatusCode::OK, headers, Body::from(body));
+pub fn whole(request: &HeaderMap, headers: HeaderMap, body: Bytes) -> Response {
+    Encoded::new(request, body).answer(headers)
+}
+
+/// A whole body as it is sent.
+#[derive(Clone)]
+pub struct Encoded {
+    pub bytes: Bytes,
+    gzip: bool,
+}
+
+impl Encoded {
+    pub fn new(request: &HeaderMap, body: Bytes) -> Encoded {
+        let gzip = body.len() >= limits::GZIP_MIN && accepts_gzip(request);
+        Encoded { bytes: if gzip { Gzip::new(std::iter::once(body)).flatten().collect() } else { body }, gzip }
     }
-    headers.insert(VARY, HeaderValue::from_static("Accept-Encoding"));
-    if !accepts_gzip(request) {
-        return finish(StatusCode::OK, headers, Body::from(body));
+
+    /// The answer, if the body is JSON.
+    pub fn json(self, mut headers: HeaderMap) -> Response {
+        headers.insert(CONTENT_TYPE, JSON);
+        self.answer(headers)
     }
-    headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
-    let compressed: Vec<u8> = Gzip::new(std::iter::once(body)).flatten().collect();
-    finish(StatusCode::OK, headers, Body::from(compressed))
+
+    fn answer(self, mut headers: HeaderMap) -> Response {
+        if self.gzip || self.bytes.len() >= limits::GZIP_MIN {
+            headers.insert(VARY, HeaderValue::from_static("Accept-Encoding"));
+        }
+        if self.gzip {
+            headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+        }
+        finish(StatusCode::OK, headers, Body::from(self.bytes))
+    }
 }
 
 fn finish(status: StatusCode, headers: HeaderMap, body: Body) -> Response {
@@ -290,7 +310,7 @@ fn finish(status: StatusCode, headers: HeaderMap, body: Body) -> Response {
 }
 
 /// Whether `Accept-Encoding` names gzip with a weight above zero.
-fn accepts_gzip(request: &HeaderMap) -> bool {
+pub fn accepts_gzip(request: &HeaderMap) -> bool {
     extract::listed(request, ACCEPT_ENCODING).any(|coding| {
         let (name, parameters) = coding.split_once(';').unwrap_or((coding, ""));
         let weight = parameters.trim().strip_prefix("q=").map_or(Ok(1.0), |weight| weight.trim().parse::<f32>());

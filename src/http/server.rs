@@ -78,6 +78,7 @@ pub async fn serve(node: Served, config: HttpConfig) -> Result<(Server, Carried)
         config,
         stopping: stopping.clone(),
         backups: Default::default(),
+        bodies: Default::default(),
         held: Default::default(),
         shared_queries: SharedQueries::default(),
         cache: AnswerCache::new(),

@@ -44,6 +44,11 @@ impl Route {
         Route { method: Method::GET, path, docs, parameters, body: Content::Nothing, needs, by: By::Server, handler }
     }
 
+    /// Whether the endpoint has this parameter.
+    pub fn declares(&self, name: &str) -> bool {
+        self.parameters.iter().copied().flatten().any(|own| own.name == name)
+    }
+
     /// The path as the documentation writes it: `/v1/kv/:key`.
     pub fn shown(&self) -> String {
         self.path.replace("{*", ":").replace('{', ":").replace('}', "")
