@@ -119,6 +119,8 @@ pub struct Scene {
     pub jitter: u64,
     /// How long half of the servers' new tasks may wait before they begin.
     pub late: Option<Duration>,
+    /// Whether the batches, chunks, windows and caches of the nodes are small.
+    pub small_portions: bool,
     /// What goes wrong.
     pub draw: Draw,
     /// What the clients do, in the order of the cast.
@@ -171,6 +173,7 @@ impl Scene {
             latency: Duration::from_millis(rng.between(2, 25)),
             jitter: if rng.chance(500) { rng.below(300) } else { 0 },
             late: None,
+            small_portions: false,
             draw: Draw::default(),
             workloads: WORKLOADS.iter().map(|draw| draw(seed)).collect(),
             most: options.most,
@@ -188,6 +191,8 @@ impl Scene {
         if let Some(pause) = options.pause {
             scene.the::<Registers>().pause = Duration::from_millis(pause);
         }
+        // Large values reach the real bounds, and would take too long in small portions.
+        scene.small_portions = scene.the::<Registers>().padding == 0 && Rng::named(seed, "portions").chance(300);
         let mut faults = options.faults.clone();
         // Only the other servers notice that a disk was turned back: one that knows must be left, which a scenario sees to.
         faults.retain(|kind| scenario.map_or(*kind != Kind::Rollback, |scenario| scenario.faults.contains(kind)));

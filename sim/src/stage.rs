@@ -72,7 +72,7 @@ impl Stage {
     /// Sets a scene up on hosts with these addresses, in the order of [`Scene::hosts`].
     pub fn set(mut scene: Scene, ips: &[IpAddr]) -> Self {
         let registers = scene.the::<Registers>().names();
-        let machine = |name: &str| Machine::new(scene.seed, name);
+        let machine = |name: &str| Machine::new(scene.seed, name, scene.small_portions);
         let machines: Vec<Arc<Machine>> = scene.hosts()[..scene.nodes()].iter().map(|name| machine(name)).collect();
         // Up to ρ = 1 % either way.
         let drift = |machine: &Machine| {

@@ -34,6 +34,9 @@ pub fn drawn(engine: &str, scene: &Scene) -> String {
             "a checkpoint every {checkpoint_every:?}, {trailing} entries behind it, {history} revisions of history"
         ),
     );
+    if scene.small_portions {
+        line("limits", "batches, chunks, windows and caches are small".into());
+    }
     for workload in scene.playing() {
         let mut name = workload.about().name;
         for words in format!("{} clients, {}", workload.clients(), workload.drawn()).lines() {

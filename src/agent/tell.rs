@@ -131,7 +131,7 @@ pub(super) async fn tell(agent: std::sync::Arc<Inner>) {
         let now = agent.world.clock.now();
         let (commands, upto, next) = {
             let mut local = agent.local();
-            let items = local.unsent(now, limits::TOLD_AT_ONCE);
+            let items = local.unsent(now, agent.world.entropy.portion(limits::TOLD_AT_ONCE));
             let next = local.next_unsent();
             // All changes up to now are being sent, unless some have to wait for the next round.
             let upto = next.is_none_or(|next| next > now).then(|| local.changes());

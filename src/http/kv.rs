@@ -114,7 +114,8 @@ async fn list(call: &Call, prefix: Key, shape: Shape) -> Outcome {
         let next = HeaderValue::try_from(percent_encode(end, ESCAPED).to_string());
         headers.insert(reply::NEXT, next.expect("percent-encoding is ASCII"));
     }
-    let listing = Listing::new(selection, table, end, call.style());
+    let listing =
+        Listing::new(selection, table, end, call.style(), call.edge.world.entropy.portion(limits::LIST_CHUNK));
     Ok(reply::json_chunks(&call.edge.offload, &call.head.headers, headers, listing))
 }
 

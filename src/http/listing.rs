@@ -5,7 +5,6 @@
 use super::sight::Sight;
 use crate::api::json::{Style, Writer};
 use crate::api::kv::KvEntryRef;
-use crate::limits;
 use crate::state::{Key, KvRow, KvTable};
 
 /// What the list shows of each key.
@@ -95,7 +94,7 @@ pub(super) struct Element<'a> {
     pub cut: bool,
 }
 
-/// Writes a list as a JSON array, in chunks of about [`limits::LIST_CHUNK`].
+/// Writes a list as a JSON array, in chunks.
 pub struct Listing {
     selection: Selection,
     table: KvTable,
@@ -104,15 +103,16 @@ pub struct Listing {
     /// The last name of the page, if there is one.
     end: Option<Vec<u8>>,
     writer: Writer,
+    chunk_bytes: usize,
     finished: bool,
 }
 
 impl Listing {
     /// Begins a list that ends with the name `end`.
-    pub fn new(selection: Selection, table: KvTable, end: Option<Vec<u8>>, style: Style) -> Self {
+    pub fn new(selection: Selection, table: KvTable, end: Option<Vec<u8>>, style: Style, chunk_bytes: usize) -> Self {
         let mut writer = Writer::new(style);
         writer.begin(b'[');
-        Listing { above: selection.start_after.clone(), selection, table, end, writer, finished: false }
+        Listing { above: selection.start_after.clone(), selection, table, end, writer, chunk_bytes, finished: false }
     }
 
     /// Writes elements until the chunk is full, and then returns the last name. Returns `None` at the end of the list.
@@ -125,7 +125,7 @@ impl Listing {
                 Shape::Entries => entry(element.name, element.row).write(&mut self.writer),
                 Shape::Names { .. } => self.writer.string(element.name),
             }
-            if self.writer.len() >= limits::LIST_CHUNK {
+            if self.writer.len() >= self.chunk_bytes {
                 return Some(element.name.to_vec());
             }
         }
@@ -176,6 +176,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::limits;
     use crate::state::{Command, Entry, LogTime, State};
 
     fn table(keys: &[&[u8]], value: &[u8]) -> KvTable {
@@ -194,7 +195,7 @@ mod tests {
     }
 
     fn listed(selection: Selection, table: &KvTable, end: Option<Vec<u8>>) -> Vec<String> {
-        let chunks: Vec<u8> = Listing::new(selection, table.clone(), end, Style::Compact).flatten().collect();
+        let chunks: Vec<u8> = Listing::new(selection, table.clone(), end, Style::Compact, 8).flatten().collect();
         serde_json::from_slice(&chunks).unwrap()
     }
 
@@ -226,7 +227,8 @@ mod tests {
         for style in [Style::Compact, Style::Indented, Style::Pretty] {
             let selection =
                 Selection { prefix: "a".into(), shape: Shape::Entries, start_after: None, sight: Sight::open() };
-            let chunks: Vec<Vec<u8>> = Listing::new(selection, table.clone(), None, style).collect();
+            let chunks: Vec<Vec<u8>> =
+                Listing::new(selection, table.clone(), None, style, limits::LIST_CHUNK).collect();
             assert!(chunks.len() > 2);
             assert!(chunks.iter().all(|chunk| chunk.len() < 2 * limits::LIST_CHUNK));
             let entries: Vec<crate::api::kv::KvEntry> = serde_json::from_slice(&chunks.concat()).unwrap();
@@ -237,8 +239,11 @@ mod tests {
 
     #[test]
     fn nothing_is_an_empty_array() {
-        let chunks =
-            |style| Listing::new(names("", "", None), KvTable::default(), None, style).flatten().collect::<Vec<_>>();
+        let chunks = |style| {
+            Listing::new(names("", "", None), KvTable::default(), None, style, limits::LIST_CHUNK)
+                .flatten()
+                .collect::<Vec<_>>()
+        };
         assert_eq!(chunks(Style::Compact), b"[]");
         assert_eq!(chunks(Style::Indented), b"[]");
     }

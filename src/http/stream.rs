@@ -105,7 +105,8 @@ impl Text {
     /// deleted, or the server stops.
     async fn chunk(&mut self) -> Option<Vec<u8>> {
         loop {
-            while self.writer.len() < limits::LIST_CHUNK && self.write() {}
+            let size = self.call.edge.world.entropy.portion(limits::LIST_CHUNK);
+            while self.writer.len() < size && self.write() {}
             if !self.writer.is_empty() {
                 return Some(self.writer.take());
             }

@@ -77,7 +77,8 @@ impl Bound {
         open_checkpoint: OpenCheckpoint,
     ) -> Result<Server> {
         let checkpoint: Arc<dyn CheckpointStore> = open_checkpoint(world.clone(), data::checkpoint(dir)).await?;
-        let (watch, news) = (Arc::<WatchIndex>::default(), News::new(world));
+        let watch = Arc::new(WatchIndex::remembering(world.entropy.portion(limits::WATCH_RECENT)));
+        let news = News::new(world);
         let address = SocketAddr::new(identity.advertise, identity.server_port).to_string();
         let options = Options {
             cluster: self.cluster,

@@ -25,11 +25,13 @@ use crate::storage::wal::{Done, LogEntry};
 pub(super) struct LogStore {
     wal: Wal,
     unreadable: Unreadable,
+    /// The most bytes of entries in one message.
+    message_bytes: usize,
 }
 
 impl LogStore {
-    pub(super) fn new(wal: Wal, unreadable: Unreadable) -> Self {
-        LogStore { wal, unreadable }
+    pub(super) fn new(wal: Wal, unreadable: Unreadable, message_bytes: usize) -> Self {
+        LogStore { wal, unreadable, message_bytes }
     }
 
     fn decode(&self, entry: LogEntry) -> io::Result<RaftEntry> {
@@ -94,7 +96,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         let mut bytes = 0;
         let fits = |entry: &LogEntry| {
             bytes += entry.bytes.len();
-            bytes <= limits::APPEND_BYTES
+            bytes <= self.message_bytes
         };
         let count = entries.iter().take(limits::APPEND_ENTRIES).map(fits).take_while(|fits| *fits).count();
         entries.truncate(count.max(1));
@@ -170,7 +172,7 @@ mod tests {
         real::block_on(|mut world| async move {
             world.disk = Arc::new(MemoryDisk::default());
             let wal = Wal::open(&world, Path::new("wal"), crate::limits::SEGMENT_BYTES).await.unwrap();
-            let mut log = LogStore::new(wal.clone(), Unreadable::default());
+            let mut log = LogStore::new(wal.clone(), Unreadable::default(), limits::APPEND_BYTES);
             let entry =
                 |index| LogEntry { at: Position { term: 1, index }, kind: EntryKind::Blank, bytes: Vec::new().into() };
             log.synced(|wal, done| wal.append(vec![entry(1)], done)).await.unwrap();

@@ -175,7 +175,7 @@ impl Raft {
         let unreadable = Unreadable::default();
         let digests = Arc::<Digests>::default();
         let state_machine = StateMachine::new(published.clone(), checkpointer, unreadable.clone(), digests.clone());
-        let log = LogStore::new(wal.clone(), unreadable.clone());
+        let log = LogStore::new(wal.clone(), unreadable.clone(), world.entropy.portion(limits::APPEND_BYTES));
         log.forget_impossible_vote().await?;
         let config = Arc::new(config(options.multiplier)?);
         let terms = Terms::new(world.clock.clone(), wal.clone());

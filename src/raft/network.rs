@@ -268,7 +268,7 @@ async fn pipeline(
     mut input: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin,
     answers: mpsc::Sender<StreamAppendResult<TypeConfig>>,
 ) -> Result<(), Fault> {
-    let (sent, mut unanswered) = mpsc::channel(limits::APPENDS_IN_FLIGHT);
+    let (sent, mut unanswered) = mpsc::channel(world.entropy.portion(limits::APPENDS_IN_FLIGHT));
     let untaken = answers.clone();
     let answered = &AtomicU64::default();
     let sending = async move {

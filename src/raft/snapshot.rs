@@ -44,7 +44,10 @@ pub(super) async fn send(
             // A window limits the memory. A visit of the rows always begins at the first row, so each window skips
             // those before it.
             let state = snapshot.snapshot.clone();
-            let window = world.blocking(move || window(&state, done)).await;
+            let [chunk_bytes, window_bytes] =
+                [limits::SNAPSHOT_CHUNK, limits::SNAPSHOT_WINDOW].map(|most| world.entropy.portion(most));
+            let filling = Filling { chunk_bytes, window_bytes, ..Filling::default() };
+            let window = world.blocking(move || window(&state, done, filling)).await;
             let window = window.map_err(|e| Error::Retry(e.to_string()))??;
             for chunk in window.chunks {
                 put(chunk).await?;
@@ -78,8 +81,7 @@ struct Window {
 }
 
 /// The rows after the first `skip` ones, up to [`limits::SNAPSHOT_WINDOW`].
-fn window(state: &State, skip: u64) -> Result<Window> {
-    let mut filling = Filling::default();
+fn window(state: &State, skip: u64, mut filling: Filling) -> Result<Window> {
     let mut number = 0;
     state.rows(&mut |row| {
         number += 1;
@@ -96,6 +98,9 @@ fn window(state: &State, skip: u64) -> Result<Window> {
 
 #[derive(Default)]
 struct Filling {
+    /// The bounds of one chunk, and of all chunks together.
+    chunk_bytes: usize,
+    window_bytes: usize,
     chunks: Vec<Bytes>,
     rows: SnapshotRows,
     bytes: usize,
@@ -109,13 +114,13 @@ impl Filling {
     fn add(&mut self, row: StoredRow, number: u64) {
         let content = row.row.unwrap_or_default();
         let size = row.key.len() + content.len();
-        if self.bytes + size > limits::SNAPSHOT_CHUNK {
+        if self.bytes + size > self.chunk_bytes {
             self.flush();
         }
         self.rows.rows.push((row.table, row.key.into(), content.into()));
         self.bytes += size;
         self.total += size;
-        if self.total >= limits::SNAPSHOT_WINDOW {
+        if self.total >= self.window_bytes {
             self.full = Some(number);
         }
     }

@@ -74,14 +74,25 @@ impl Waiter {
 }
 
 /// The recent changes, oldest first.
-#[derive(Default)]
 struct Recent {
+    most: usize,
     changes: VecDeque<Touched>,
     /// Every change after this revision is in `changes`.
     since: u64,
 }
 
+impl Default for Recent {
+    fn default() -> Self {
+        Recent { most: limits::WATCH_RECENT, changes: VecDeque::new(), since: 0 }
+    }
+}
+
 impl WatchIndex {
+    /// An index that remembers this many recent changes.
+    pub fn remembering(most: usize) -> Self {
+        WatchIndex { inner: Mutex::new(Inner { recent: Recent { most, ..Recent::default() }, ..Inner::default() }) }
+    }
+
     fn lock(&self) -> MutexGuard<'_, Inner> {
         // A panic cannot leave the data half changed.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
@@ -211,7 +222,7 @@ impl Inner {
     fn remember(&mut self, touched: &[Touched]) {
         let recent = &mut self.recent;
         recent.changes.extend(touched.iter().cloned());
-        while recent.changes.len() > limits::WATCH_RECENT {
+        while recent.changes.len() > recent.most {
             if let Some(oldest) = recent.changes.pop_front() {
                 recent.since = oldest.revision;
             }
@@ -229,7 +240,7 @@ impl Observer for WatchIndex {
                 touched.iter().for_each(|change| inner.wake(change));
             }
             None => {
-                inner.recent = Recent { changes: VecDeque::new(), since: view.state.revision() };
+                inner.recent = Recent { changes: VecDeque::new(), since: view.state.revision(), ..inner.recent };
                 inner.wake_all();
             }
         }

@@ -18,6 +18,12 @@ pub trait Entropy: Send + Sync {
         if bound == 0 { 0 } else { self.u64() % bound }
     }
 
+    /// The size of a batch, a chunk, a window or a cache, where every size from 1 to `most` is correct. The real world
+    /// takes the largest. A simulated one can draw a small size, so that its small states reach the bound.
+    fn portion(&self, most: usize) -> usize {
+        most
+    }
+
     /// A random UUID, version 4.
     fn uuid(&self) -> Uuid {
         let mut bytes = [0; 16];

@@ -38,6 +38,7 @@ pub struct Machine {
     /// How its clocks are wrong.
     pub drift: Arc<Drift>,
     seed: u64,
+    small_portions: bool,
     boots: AtomicU32,
 }
 
@@ -49,7 +50,7 @@ pub struct Image {
 
 impl Machine {
     /// A new machine with an empty disk.
-    pub fn new(seed: u64, name: &str) -> Arc<Self> {
+    pub fn new(seed: u64, name: &str, small_portions: bool) -> Arc<Self> {
         let stream = |part: &str| Rng::named(seed, &format!("{name}/{part}"));
         Arc::new(Machine {
             name: name.into(),
@@ -58,6 +59,7 @@ impl Machine {
             gate: Arc::new(Gate::new(name, stream("gate"))),
             drift: Arc::default(),
             seed,
+            small_portions,
             boots: AtomicU32::new(0),
         })
     }
@@ -91,7 +93,7 @@ impl Machine {
             clock: Arc::new(SimClock::new(engine.time.clone(), self.drift.clone())),
             net: engine.net,
             disk: Arc::new(self.disk.mount(engine.time.clone())),
-            entropy: Arc::new(SimEntropy::new(entropy)),
+            entropy: Arc::new(SimEntropy::new(entropy, self.small_portions)),
             spawn: Arc::new(SimSpawn::new(self.gate.clone(), engine.time.clone(), engine.spawn)),
         }
     }

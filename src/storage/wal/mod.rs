@@ -212,8 +212,9 @@ impl Wal {
             }
         };
         let keeper = world.spawn(keeper.run(ordered, shared.clone()));
+        let batch_bytes = world.entropy.portion(limits::BATCH_BYTES);
         let writer = world.spawn(async move {
-            writer.run().await;
+            writer.run(batch_bytes).await;
             // The keeper ends when nobody can send it orders. After that, the directory is free.
             let _ = keeper.await;
         });

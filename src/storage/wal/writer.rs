@@ -14,7 +14,6 @@ use super::record::Record;
 use super::segment::{Order, Segment};
 use super::shared::{Batch, Shared};
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::world::Clock;
 
 /// The largest size of a frame without the records of its batch.
@@ -71,8 +70,8 @@ impl Writer {
     }
 
     /// Writes until the log is closed and everything is written, or until it fails.
-    pub(super) async fn run(mut self) {
-        let limit = max_record(self.segment.header.capacity).min(limits::BATCH_BYTES);
+    pub(super) async fn run(mut self, batch_bytes: usize) {
+        let limit = max_record(self.segment.header.capacity).min(batch_bytes);
         while let Some(Batch { records, committed, dones }) = self.shared.next_batch(limit).await {
             let written = self.write(&records, committed).await;
             if let Err(error) = &written {
