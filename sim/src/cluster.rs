@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::event;
+use crate::moments;
 use crate::nemesis::{Fault, Host, Kind, Nemesis, Planned, Step};
 use crate::node::{Exit, Node};
 use crate::stage::Site;
@@ -100,6 +101,8 @@ pub struct Cluster {
     wires: Arc<Wires>,
     cuts: BTreeMap<(IpAddr, IpAddr), u32>,
     nemesis: Nemesis,
+    /// Faults that wait for their moment.
+    aimed: BTreeMap<Kind, Fault>,
     shared: Arc<Shared>,
     usual_latency: Duration,
     /// Faults that came to pass, by kind.
@@ -133,6 +136,7 @@ impl Cluster {
             shared,
             cuts: BTreeMap::new(),
             nemesis: Nemesis::new(plan),
+            aimed: BTreeMap::new(),
             usual_latency,
             happened: BTreeMap::new(),
             happenings: Vec::new(),
@@ -159,8 +163,18 @@ impl Cluster {
         let leader = || leader(&self.shared, &self.nodes);
         for step in self.nemesis.due(now, self.nodes.len(), leader) {
             match step {
+                Step::Begin(fault, _) if fault.kind.is_aimed() => drop(self.aimed.insert(fault.kind, fault)),
                 Step::Begin(fault, until) => self.begin(hosts, now, &fault, until),
                 Step::End(fault) => self.end(hosts, now, &fault),
+            }
+        }
+        for (kind, host) in moments::take() {
+            if let Some(place) = self.nodes.iter().position(|node| node.machine.name == *host)
+                && self.status[place] == Status::Up
+                && let Some(fault) = self.aimed.remove(&kind)
+            {
+                let until = now + fault.time();
+                self.begin(hosts, now, &Fault { place, ..fault }, until);
             }
         }
         for fault in self.shared.errands.take_done() {
@@ -184,6 +198,7 @@ impl Cluster {
             node.machine.gate.set_paused(false);
             self.wires.thaw(node.ip, Which::All, now, Duration::ZERO, 0);
         }
+        self.aimed.clear();
         self.wires.calm();
         self.set_latency(hosts, self.usual_latency);
     }
@@ -204,7 +219,7 @@ impl Cluster {
     pub fn repeat_goodbyes(&self) {
         let lossy =
             [Kind::Partition, Kind::Power, Kind::Brownout, Kind::Replace, Kind::Destroy, Kind::Reset, Kind::Outage];
-        if lossy.iter().any(|kind| self.happened.contains_key(kind)) {
+        if self.happened.keys().any(|kind| lossy.contains(kind) || kind.is_aimed()) {
             self.nodes.iter().for_each(|node| self.wires.reset(node.ip));
         }
     }
@@ -297,6 +312,7 @@ impl Cluster {
         let place = fault.place;
         match fault.kind {
             Kind::Power | Kind::Kill => self.drop_process(hosts, place, until, fault.kind),
+            kind if kind.is_aimed() => self.drop_process(hosts, place, until, Kind::Power),
             Kind::Restart => {
                 self.status[place] = Status::Stopping(until);
                 self.nodes[place].stop(false);
@@ -345,7 +361,7 @@ impl Cluster {
                 self.sites[fault.place].players.iter().for_each(|(machine, _)| machine.gate.set_paused(on));
             }
             Kind::Power | Kind::Kill | Kind::Restart | Kind::Move | Kind::Partition | Kind::Latency => {}
-            Kind::Leave | Kind::Outage => {}
+            Kind::Leave | Kind::Outage | Kind::Joint | Kind::Checkpointed | Kind::Installing => {}
             Kind::Reset | Kind::Hold | Kind::Fsync | Kind::Rot | Kind::Misdirect | Kind::Transfer => {}
             Kind::Replace | Kind::Destroy | Kind::Grow | Kind::Restore | Kind::Copy | Kind::Rollback => {}
         }

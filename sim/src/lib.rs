@@ -17,6 +17,7 @@ pub mod export;
 pub mod history;
 pub mod meta;
 pub mod minimize;
+mod moments;
 pub mod nemesis;
 pub mod node;
 pub mod observer;

@@ -83,6 +83,12 @@ pub enum Kind {
     Leave,
     /// All nodes lose power at once, and are started again at once
     Outage,
+    /// The next server that is between the two steps of a change of the voters loses power
+    Joint,
+    /// The next server that has just written a checkpoint loses power
+    Checkpointed,
+    /// The next server that installs a snapshot loses power
+    Installing,
 }
 
 /// Whom a kind of fault strikes.
@@ -138,6 +144,7 @@ impl Kind {
             // How long the machine is away.
             Kind::Brownout => spec(Node, 4_000, (10, 2_000), Unit::Millis),
             Kind::Replace | Kind::Destroy | Kind::Rot | Kind::Misdirect => spec(Server, 1, (10, 3_000), Unit::Millis),
+            Kind::Joint | Kind::Checkpointed | Kind::Installing => spec(Server, 1, (10, 2_000), Unit::Millis),
             // To this server, or to anyone.
             Kind::Transfer => spec(Server, 1, (0, 1), Unit::None),
             Kind::Grow => spec(Everyone, 1, (0, 0), Unit::None),
@@ -156,6 +163,11 @@ impl Kind {
     pub fn is_errand(self) -> bool {
         use Kind::{Copy, Destroy, Grow, Misdirect, Replace, Restore, Rollback, Rot, Transfer};
         matches!(self, Transfer | Replace | Destroy | Rot | Misdirect | Grow | Restore | Copy | Rollback)
+    }
+
+    /// Whether it waits until a server reaches its moment, and strikes that server.
+    pub fn is_aimed(self) -> bool {
+        matches!(self, Kind::Joint | Kind::Checkpointed | Kind::Installing)
     }
 
     fn possible(self, size: &Size) -> bool {

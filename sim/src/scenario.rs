@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use quorate::limits;
+
 use crate::nemesis::{Fault, Kind, Planned};
 use crate::scene::Scene;
 use crate::workload::counters::Counters;
@@ -186,6 +188,32 @@ pub const SCENARIOS: &[Scenario] = &[
         drawn: false,
     },
     Scenario {
+        name: "lost-majority",
+        about: "two of three servers are killed under writes, and stay away for longer than a request waits for a leader",
+        nodes: Some(3),
+        faults: &[Kind::Kill],
+        only: &["registers", "readers"],
+        shape: |scene| {
+            let registers = scene.the::<Registers>();
+            (registers.clients, registers.reads, registers.waits, registers.abandons) = (9, 200, 0, 0);
+            (registers.pause, registers.padding) = (Duration::from_millis(10), 0);
+            scene.spare = 0;
+        },
+        aim: |plan, servers| {
+            let mut free = Duration::ZERO;
+            for Planned { at, fault, .. } in std::mem::take(plan) {
+                if at < free {
+                    continue;
+                }
+                let until = at + limits::LEADER_WAIT + Duration::from_secs(1);
+                let second = Fault { place: (fault.place + 1) % servers, ..fault.clone() };
+                plan.extend([fault, second].map(|fault| Planned { at, until, fault }));
+                free = until + Duration::from_secs(3);
+            }
+        },
+        drawn: false,
+    },
+    Scenario {
         name: "old-disks",
         about: "two servers are cut off while the others acknowledge; when they are back, one of those has its old data, and the leader is cut off",
         nodes: Some(5),
@@ -286,6 +314,8 @@ pub const SCENARIOS: &[Scenario] = &[
             Kind::Power,
             Kind::Sync,
             Kind::Checkpoint,
+            Kind::Checkpointed,
+            Kind::Installing,
         ],
         only: ALL,
         shape: |scene| {
@@ -338,6 +368,8 @@ pub const SCENARIOS: &[Scenario] = &[
             Kind::Power,
             Kind::Partition,
             Kind::Rot,
+            Kind::Joint,
+            Kind::Installing,
         ],
         only: ALL,
         shape: |scene| scene.spare = 1,

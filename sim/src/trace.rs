@@ -88,6 +88,11 @@ pub fn on(host: &Arc<str>) -> OnHost {
     OnHost(HOST.replace(host.clone()))
 }
 
+/// The host whose task runs now.
+pub fn host() -> Arc<str> {
+    HOST.with_borrow(Arc::clone)
+}
+
 /// See [`on`].
 pub struct OnHost(Arc<str>);
 
@@ -104,7 +109,7 @@ pub fn event(kind: &str, text: std::fmt::Arguments<'_>) {
         let mut trace = trace.try_borrow_mut().ok()?;
         let trace = trace.as_mut()?;
         let now = (trace.now)().as_micros();
-        let host = HOST.with_borrow(Arc::clone);
+        let host = host();
         let mut line = String::with_capacity(96);
         let host = if host.is_empty() { "-" } else { &host };
         write!(line, "{:>5}.{:06} {host:<4} {kind:<8} {text}", now / 1_000_000, now % 1_000_000).ok()?;
@@ -159,6 +164,7 @@ impl Subscriber for ToTrace {
     fn event(&self, log: &Event<'_>) {
         let mut fields = Fields(String::new());
         log.record(&mut fields);
+        crate::moments::logged(&fields.0);
         event(log.metadata().level().as_str(), format_args!("{}{}", log.metadata().target(), fields.0));
     }
 }

@@ -54,6 +54,9 @@ impl StateMachine {
             }
             EntryPayload::Blank => self.unchanged(),
             EntryPayload::Membership(membership) => {
+                if membership.get_joint_config().len() > 1 {
+                    tracing::info!(index = log_id.index, "the first step of a change of the voters is committed");
+                }
                 self.view.membership = StoredMembership::new(Some(log_id), membership);
                 self.unchanged()
             }

@@ -42,7 +42,16 @@ const SPAN: Duration = Duration::from_secs(60);
 
 /// Faults that this engine cannot make: it cannot reach the tasks, the clock and the checkpoint of a real process, and
 /// the kernel keeps its connections.
-const IMPOSSIBLE: &[Kind] = &[Kind::Slow, Kind::Late, Kind::Checkpoint, Kind::Clock, Kind::Reset];
+const IMPOSSIBLE: &[Kind] = &[
+    Kind::Slow,
+    Kind::Late,
+    Kind::Checkpoint,
+    Kind::Clock,
+    Kind::Reset,
+    Kind::Joint,
+    Kind::Checkpointed,
+    Kind::Installing,
+];
 
 fn main() -> ExitCode {
     if let Err(error) = prepare() {

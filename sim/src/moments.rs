@@ -1,0 +1,32 @@
+//! Moments that are too short for a fault that comes at a random time.
+//!
+//! The code that sees such a moment calls [`reached`]. If a fault waits for it, the server loses power before the
+//! engine's next step. Each run has its own thread, so the list belongs to the thread.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use crate::nemesis::Kind;
+use crate::trace;
+
+/// The moments that only the log of a server shows.
+const LOGGED: [(&str, Kind); 1] = [("the first step of a change of the voters", Kind::Joint)];
+
+thread_local! {
+    static REACHED: RefCell<Vec<(Kind, Arc<str>)>> = const { RefCell::new(Vec::new()) };
+}
+
+/// The host that runs now has reached the moment for which this kind of fault waits.
+pub fn reached(kind: Kind) {
+    REACHED.with_borrow_mut(|reached| reached.push((kind, trace::host())));
+}
+
+/// The host that runs now has written this line to its log.
+pub fn logged(line: &str) {
+    LOGGED.iter().filter(|(words, _)| line.contains(words)).for_each(|(_, kind)| reached(*kind));
+}
+
+/// The moments since the last call, with the names of their hosts.
+pub fn take() -> Vec<(Kind, Arc<str>)> {
+    REACHED.take()
+}
