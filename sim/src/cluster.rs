@@ -506,6 +506,7 @@ impl Cluster {
     }
 
     fn note(&mut self, at: Duration, until: Option<Duration>, what: String) {
+        self.shared.disturb(until.unwrap_or(at));
         let happening = Happening { at, until, what };
         event!("fault", "{}", happening.words());
         self.happenings.push(happening);

@@ -28,6 +28,7 @@ pub mod rng;
 pub mod run;
 pub mod scenario;
 pub mod scene;
+mod servers;
 pub mod stage;
 pub mod sweep;
 pub mod text;

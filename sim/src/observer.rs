@@ -120,11 +120,12 @@ fn all_vote(view: &NodeView, shared: &Shared, servers: &[Arc<Node>]) {
 /// What the run left behind must be what its history says, and everybody who waits must be served.
 async fn audit(client: &Client, nodes: &[Arc<Node>], workloads: &[Arc<dyn Workload>]) -> Result<(), String> {
     let enlisted = nodes.iter().filter(|node| node.enlisted());
-    let calm = Calm::new(client, enlisted.map(|node| node.http_addr()).collect());
+    let calm = Calm::new(client, enlisted.clone().map(|node| node.http_addr()).collect());
+    let servers: Vec<_> = enlisted.filter(|node| node.is_server()).collect();
     for workload in workloads {
         workload.audit(&calm).await?;
     }
-    Ok(())
+    crate::servers::audit(&calm, &servers).await
 }
 
 /// Once all clients have hung up, nodes have nothing left but what they always have: no connection, no wait, no task.

@@ -169,7 +169,8 @@ fn name(place: usize) -> String {
     format!("n{}", place + 1)
 }
 
-async fn get<T: DeserializeOwned>(client: &mut Client, path: &str) -> Result<T, String> {
+/// Reads a JSON answer.
+pub(crate) async fn get<T: DeserializeOwned>(client: &mut Client, path: &str) -> Result<T, String> {
     let reply = client.send(Method::GET, path, "", PATIENCE).await;
     let Reply::Answer { status: 200, body, .. } = &reply else { return Err(format!("{path} is answered {reply:?}")) };
     serde_json::from_slice(body).map_err(|error| format!("{path}: {error}"))

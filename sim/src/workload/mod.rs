@@ -10,9 +10,11 @@ pub mod client;
 pub mod counters;
 pub mod crowd;
 pub mod http;
+pub mod lists;
 pub mod locks;
 pub mod members;
 pub mod operator;
+pub mod queries;
 pub mod readers;
 pub mod registers;
 pub mod restores;
@@ -51,6 +53,8 @@ pub const WORKLOADS: &[Drawn] = &[
     draw::<crowd::Crowd>,
     draw::<stale::Stale>,
     draw::<rights::Rights>,
+    draw::<queries::Queries>,
+    draw::<lists::Lists>,
 ];
 
 fn draw<W: Workload>(seed: u64) -> Arc<dyn Workload> {

@@ -41,6 +41,8 @@ pub struct Shared {
     pub errands: Arc<Errands>,
     phase: AtomicU8,
     quiet: Notify,
+    /// When the last fault so far ends.
+    disturbed: Mutex<Duration>,
 }
 
 /// Where a run stands.
@@ -71,6 +73,7 @@ impl Shared {
             errands: Arc::default(),
             phase: AtomicU8::new(Phase::Storm as u8),
             quiet: Notify::new(),
+            disturbed: Mutex::default(),
         })
     }
 
@@ -92,6 +95,17 @@ impl Shared {
         if !hold(&self.restores).since(moment) {
             self.contradict(invariant, sentence);
         }
+    }
+
+    /// A fault lasts until this time.
+    pub fn disturb(&self, until: Duration) {
+        let mut disturbed = hold(&self.disturbed);
+        *disturbed = until.max(*disturbed);
+    }
+
+    /// Whether all faults so far were over before this moment.
+    pub fn is_undisturbed_since(&self, moment: Duration) -> bool {
+        *hold(&self.disturbed) < moment && !self.errands.busy()
     }
 
     /// Where the run stands.
