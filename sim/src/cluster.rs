@@ -124,6 +124,9 @@ impl Cluster {
         wires: Arc<Wires>,
     ) -> Self {
         wires.set_latency(usual_latency);
+        for Planned { fault, .. } in plan.iter().filter(|planned| planned.fault.kind == Kind::Upgrade) {
+            nodes[fault.place].set_old(true);
+        }
         let status = |node: &Arc<Node>| if node.enlisted() { Status::Up } else { Status::Down(Duration::MAX) };
         Cluster {
             status: nodes.iter().map(status).collect(),
@@ -317,6 +320,13 @@ impl Cluster {
                 self.status[place] = Status::Stopping(until);
                 self.nodes[place].stop(false);
             }
+            Kind::Upgrade => {
+                self.nodes[place].set_old(false);
+                if self.status[place] == Status::Up {
+                    self.status[place] = Status::Stopping(until);
+                    self.nodes[place].stop(false);
+                }
+            }
             Kind::Leave => {
                 self.status[place] = Status::Stopping(until);
                 self.shared.machines.leaves(self.nodes[place].ip);
@@ -361,7 +371,7 @@ impl Cluster {
                 self.sites[fault.place].players.iter().for_each(|(machine, _)| machine.gate.set_paused(on));
             }
             Kind::Power | Kind::Kill | Kind::Restart | Kind::Move | Kind::Partition | Kind::Latency => {}
-            Kind::Leave | Kind::Outage | Kind::Joint | Kind::Checkpointed | Kind::Installing => {}
+            Kind::Leave | Kind::Outage | Kind::Upgrade | Kind::Joint | Kind::Checkpointed | Kind::Installing => {}
             Kind::Reset | Kind::Hold | Kind::Fsync | Kind::Rot | Kind::Misdirect | Kind::Transfer => {}
             Kind::Replace | Kind::Destroy | Kind::Grow | Kind::Restore | Kind::Copy | Kind::Rollback => {}
         }

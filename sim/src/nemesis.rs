@@ -89,6 +89,8 @@ pub enum Kind {
     Checkpointed,
     /// The next server that installs a snapshot loses power
     Installing,
+    /// A process of an older version is told to stop, and the current version starts in its place
+    Upgrade,
 }
 
 /// Whom a kind of fault strikes.
@@ -125,7 +127,9 @@ impl Kind {
         let spec = |target, longest, sizes, unit| Spec { target, longest, sizes, unit };
         const HOURS: i64 = 10 * 3_600_000;
         match self {
-            Kind::Power | Kind::Kill | Kind::Restart | Kind::Move => spec(Node, 4_000, (0, 0), Unit::None),
+            Kind::Power | Kind::Kill | Kind::Restart | Kind::Move | Kind::Upgrade => {
+                spec(Node, 4_000, (0, 0), Unit::None)
+            }
             Kind::Copy | Kind::Rollback => spec(Server, 4_000, (0, 0), Unit::None),
             // It must be away for long enough that the others hear of it.
             Kind::Leave => spec(ClientAgent, 12_000, (0, 0), Unit::None),

@@ -75,6 +75,7 @@ pub struct Node {
     /// Where all nodes are, as the operator would write it into their configuration.
     places: Arc<Mutex<Vec<Place>>>,
     enlisted: AtomicBool,
+    old: AtomicBool,
     stop: Notify,
     /// Whether it leaves for good when it is told to stop.
     leaves: AtomicBool,
@@ -137,6 +138,7 @@ impl Node {
                 setup: setup.clone(),
                 places: Arc::clone(&places),
                 enlisted: AtomicBool::new(place < setup.founders || place >= setup.servers),
+                old: AtomicBool::new(false),
                 stop: Notify::new(),
                 leaves: AtomicBool::new(false),
                 ready: AtomicBool::new(false),
@@ -194,6 +196,16 @@ impl Node {
     /// From its next start it is.
     pub fn enlist(&self) {
         self.enlisted.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether its next process is an older version of the program. Only real processes have versions.
+    pub fn is_old(&self) -> bool {
+        self.old.load(Ordering::Relaxed)
+    }
+
+    /// See [`Node::is_old`].
+    pub fn set_old(&self, old: bool) {
+        self.old.store(old, Ordering::Relaxed);
     }
 
     /// Tells its process to stop, and to leave for good before that if `leaves` says so.

@@ -52,6 +52,9 @@ const SPEED: &str = "speed";
 
 /// The scenario of `cargo jepsen`. A real process needs some time between two faults.
 pub const JEPSEN: &str = "jepsen";
+/// More scenarios with the same pace.
+const REPAIRS: &str = "repairs";
+const UPGRADES: &str = "upgrades";
 
 /// Who plays where many nodes gossip: as few others as possible.
 const CROWD: &[&str] = &["registers", "crowd"];
@@ -64,6 +67,20 @@ fn crowd(scene: &mut Scene, nodes: u32) {
     (registers.clients, registers.padding) = (1, 0);
     (scene.spare, scene.sites, scene.headquarters) = (0, 8, false);
     scene.tick = Duration::from_millis(10);
+}
+
+/// A cluster and clients that one machine can run in real time.
+fn real_processes(scene: &mut Scene) {
+    scene.gossip(1);
+    scene.the::<Registers>().padding = 0;
+    scene.the::<Counters>().clients = 3;
+    scene.the::<Readers>().clients = 2;
+    scene.the::<Tenants>().clients = 1;
+    let services = scene.the::<Services>();
+    (services.programs, services.watchers) = (2, 1);
+    // fjall needs more time for a checkpoint than the simulated store.
+    scene.setup.checkpoint_every = scene.setup.checkpoint_every.max(Duration::from_secs(1));
+    (scene.spare, scene.jitter, scene.latency) = (0, 0, Duration::from_millis(5));
 }
 
 /// All of them.
@@ -494,21 +511,56 @@ pub const SCENARIOS: &[Scenario] = &[
             Kind::Sync,
             Kind::Full,
             Kind::Transfer,
+            Kind::Clock,
+        ],
+        only: ALL,
+        shape: real_processes,
+        aim: AS_DRAWN,
+        drawn: false,
+    },
+    Scenario {
+        name: REPAIRS,
+        about: "for `cargo jepsen`: disks fail and return wrong bytes, servers are replaced, and backups are restored",
+        nodes: Some(3),
+        faults: &[
+            Kind::Power,
+            Kind::Brownout,
+            Kind::Outage,
+            Kind::Partition,
+            Kind::Stuck,
+            Kind::Fsync,
+            Kind::Eio,
+            Kind::Rot,
+            Kind::Misdirect,
+            Kind::Replace,
+            Kind::Destroy,
+            Kind::Move,
+            Kind::Grow,
+            Kind::Restore,
         ],
         only: ALL,
         shape: |scene| {
-            scene.gossip(1);
-            scene.the::<Registers>().padding = 0;
-            scene.the::<Counters>().clients = 3;
-            scene.the::<Readers>().clients = 2;
-            scene.the::<Tenants>().clients = 1;
-            let services = scene.the::<Services>();
-            (services.programs, services.watchers) = (2, 1);
-            // fjall needs more time for a checkpoint than the simulated store.
-            scene.setup.checkpoint_every = scene.setup.checkpoint_every.max(Duration::from_secs(1));
-            (scene.spare, scene.jitter, scene.latency) = (0, 0, Duration::from_millis(5));
+            real_processes(scene);
+            scene.spare = 1;
         },
         aim: AS_DRAWN,
+        drawn: false,
+    },
+    Scenario {
+        name: UPGRADES,
+        about: "for `cargo jepsen`: all nodes begin with the program in QUORATE_OLD, and are upgraded one by one",
+        nodes: Some(3),
+        faults: &[Kind::Power, Kind::Kill, Kind::Partition, Kind::Transfer, Kind::Clock],
+        only: ALL,
+        shape: real_processes,
+        aim: |plan, servers| {
+            // The client agent comes after the servers.
+            plan.extend((0..=servers).map(|place| {
+                let at = Duration::from_secs(8) * (place as u32 + 1);
+                Planned { at, until: at, fault: Fault { kind: Kind::Upgrade, place, size: 0, cuts: Vec::new() } }
+            }));
+            plan.sort_by_key(|planned| planned.at);
+        },
         drawn: false,
     },
     Scenario {
@@ -589,7 +641,7 @@ impl Scenario {
 
     /// Whether its faults come more often than in a run without a name.
     pub fn is_focused(&self) -> bool {
-        ![SPEED, JEPSEN].contains(&self.name)
+        ![SPEED, JEPSEN, REPAIRS, UPGRADES].contains(&self.name)
     }
 
     /// The one of this name.

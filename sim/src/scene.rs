@@ -195,7 +195,9 @@ impl Scene {
         scene.small_portions = scene.the::<Registers>().padding == 0 && Rng::named(seed, "portions").chance(300);
         let mut faults = options.faults.clone();
         // Only the other servers notice that a disk was turned back: one that knows must be left, which a scenario sees to.
-        faults.retain(|kind| scenario.map_or(*kind != Kind::Rollback, |scenario| scenario.faults.contains(kind)));
+        // An upgrade needs real processes.
+        let usual = |kind: &Kind| ![Kind::Rollback, Kind::Upgrade].contains(kind);
+        faults.retain(|kind| scenario.map_or(usual(kind), |scenario| scenario.faults.contains(kind)));
         scene.draw = Draw::new(seed, &scene.size(), span, &faults, scenario.is_some_and(Scenario::is_focused));
         if let Some(scenario) = scenario {
             let servers = scene.servers();

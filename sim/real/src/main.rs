@@ -1,14 +1,16 @@
 //! The engine of `cargo jepsen`. It runs the simulator's scenes with real processes, in real time.
 //!
 //! Each node is a process of the product ([`process`]). It has its own network namespace, whose packets pass through
-//! this program ([`network`]), and a simulated disk, which this program mounts ([`disk`]). The clients are tasks of
-//! this program with real sockets ([`sockets`]). Scenes, clients, faults and checkers are those of the other engines.
+//! this program ([`network`]), and a simulated disk, which this program mounts ([`disk`]). Its clocks are wrong
+//! ([`clock`]). The clients are tasks of this program with real sockets ([`sockets`]).
+//! Scenes, clients, faults and checkers are those of the other engines.
 //!
 //! The same seed draws the same clients and faults, but two runs are never equal.
 //!
 //! Only `cargo jepsen` can start this program. It gives the program new namespaces. When the program ends, however it
 //! ends, the kernel ends everything in them.
 
+mod clock;
 mod disk;
 mod network;
 mod process;
@@ -40,18 +42,10 @@ use crate::sockets::Sockets;
 /// How long faults happen if nobody says so.
 const SPAN: Duration = Duration::from_secs(60);
 
-/// Faults that this engine cannot make: it cannot reach the tasks, the clock and the checkpoint of a real process, and
+/// Faults that this engine cannot make: it cannot reach the tasks and the checkpoint of a real process, and
 /// the kernel keeps its connections.
-const IMPOSSIBLE: &[Kind] = &[
-    Kind::Slow,
-    Kind::Late,
-    Kind::Checkpoint,
-    Kind::Clock,
-    Kind::Reset,
-    Kind::Joint,
-    Kind::Checkpointed,
-    Kind::Installing,
-];
+const IMPOSSIBLE: &[Kind] =
+    &[Kind::Slow, Kind::Late, Kind::Checkpoint, Kind::Reset, Kind::Joint, Kind::Checkpointed, Kind::Installing];
 
 fn main() -> ExitCode {
     if let Err(error) = prepare() {
@@ -141,7 +135,7 @@ async fn direct(scene: Scene) -> io::Result<Stage> {
     let network = Network::new(&ips[nodes..], wires.clone(), time.clone())?;
     let mut machines = Machines { processes: Vec::new(), network, wires: wires.clone() };
     for node in &stage.nodes {
-        let mut process = Process::new(node.clone())?;
+        let mut process = Process::new(node.clone(), stage.scene.draw.every.contains_key(&Kind::Clock))?;
         process.start(&machines.network)?;
         machines.processes.push(process);
     }

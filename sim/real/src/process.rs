@@ -3,6 +3,7 @@
 //! Its data is on the simulated disk of its machine. Its configuration and its logs are real files in the directory
 //! `jepsen/` next to this program. They stay there until the next run.
 
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::process::ExitStatusExt as _;
@@ -17,6 +18,7 @@ use quorate_sim::node::{Exit, Node};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
+use crate::clock::Clocks;
 use crate::disk;
 use crate::network::Network;
 
@@ -29,7 +31,7 @@ const RUNNING: &str = "==> quorate agent running!";
 pub struct Process {
     /// The node, as the run knows it.
     pub node: Arc<Node>,
-    program: PathBuf,
+    clocks: Clocks,
     /// The directory of its configuration and its logs.
     files: PathBuf,
     /// Where its disk is mounted.
@@ -43,8 +45,7 @@ pub struct Process {
 
 impl Process {
     /// Mounts the node's disk. No process runs yet.
-    pub fn new(node: Arc<Node>) -> io::Result<Self> {
-        let program = std::env::var_os("QUORATE").ok_or_else(|| io::Error::other("QUORATE names no program"))?;
+    pub fn new(node: Arc<Node>, clock_jumps: bool) -> io::Result<Self> {
         let name = &node.machine.name;
         let files = std::env::current_exe()?.with_file_name("jepsen").join(name);
         if files.exists() {
@@ -55,7 +56,7 @@ impl Process {
         fs::create_dir_all(&disk)?;
         let mount = disk::mount(node.machine.disk.clone(), &disk)?;
         Ok(Process {
-            program: program.into(),
+            clocks: Clocks::new(&files, clock_jumps)?,
             files,
             disk,
             _mount: mount,
@@ -76,7 +77,9 @@ impl Process {
         let file = self.files.join("agent.json");
         write(&file, &self.configuration().to_string())?;
         let mut command = Command::new("ip");
-        command.args(["netns", "exec", name]).arg(&self.program).args(["agent", "-config-file"]).arg(file);
+        command.args(["netns", "exec", name]).arg(self.program()?).args(["agent", "-config-file"]).arg(file);
+        self.clocks.follow(&self.node.machine.drift)?;
+        self.clocks.give(&mut command);
         // Each start has its own files, so that nobody takes the output of an earlier process for its output.
         let output = |what: &str| File::create(self.files.join(format!("{what}{}", self.node.machine.boots() + 1)));
         command.stdin(Stdio::null()).stdout(output("log")?).stderr(output("errors")?);
@@ -87,6 +90,14 @@ impl Process {
         self.node.machine.starts();
         event!("start", "{name}");
         Ok(())
+    }
+
+    fn program(&self) -> io::Result<OsString> {
+        let (variable, cure) = match self.node.is_old() {
+            true => ("QUORATE_OLD", "an upgrade needs the path of an older version of quorate there"),
+            false => ("QUORATE", "start this program with `cargo jepsen`"),
+        };
+        std::env::var_os(variable).ok_or_else(|| io::Error::other(format!("{variable} names no program: {cure}")))
     }
 
     fn configuration(&self) -> Value {
@@ -124,6 +135,7 @@ impl Process {
             self.node.ended(exit);
             return Ok(());
         }
+        self.clocks.follow(&self.node.machine.drift)?;
         let pid = Pid::from_child(child);
         let paused = self.node.machine.gate.is_paused();
         if std::mem::replace(&mut self.paused, paused) != paused {

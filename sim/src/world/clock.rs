@@ -34,6 +34,11 @@ impl Drift {
         self.wall_millis.store(millis, Ordering::Relaxed);
     }
 
+    /// How many milliseconds the wall clock is ahead.
+    pub fn wall(&self) -> i64 {
+        self.wall_millis.load(Ordering::Relaxed)
+    }
+
     /// A moment of this clock in true time.
     pub fn true_time(&self, local: Instant) -> Duration {
         self.real(local.since(Instant(0) + HEAD_START))
@@ -51,7 +56,7 @@ impl Drift {
     }
 
     /// Nanoseconds of this clock in a million true ones.
-    fn rate(&self) -> u64 {
+    pub fn rate(&self) -> u64 {
         MILLION.saturating_add_signed(self.rate_ppm.load(Ordering::Relaxed))
     }
 }
@@ -87,7 +92,7 @@ impl Clock for SimClock {
 
     fn wall(&self) -> WallTime {
         let right = EPOCH_MILLIS + self.time.elapsed().as_millis() as u64;
-        WallTime(right.saturating_add_signed(self.drift.wall_millis.load(Ordering::Relaxed)))
+        WallTime(right.saturating_add_signed(self.drift.wall()))
     }
 
     fn sleep_until(&self, deadline: Instant) -> Sleep {
