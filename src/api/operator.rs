@@ -47,6 +47,8 @@ pub struct TransferLeader {
 pub struct Usage {
     /// By datacenter.
     pub usage: BTreeMap<String, Counts>,
+    #[serde(flatten)]
+    pub origin: super::query::Origin,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

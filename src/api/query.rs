@@ -118,7 +118,7 @@ pub struct Origin {
     pub backend: u8,
     /// `leader`, `consistent` or `stale`.
     pub consistency_level: String,
-    /// Always 1, because clients cannot wait for a change.
+    /// 1 for a prepared query, because clients cannot wait for a change.
     pub index: u64,
     pub known_leader: bool,
     /// In nanoseconds.

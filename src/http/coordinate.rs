@@ -56,6 +56,7 @@ pub async fn node(call: Call) -> Outcome {
     let name = extract::rest(&call.head.uri, NODE)?;
     let here = is_of_this_segment(&call);
     let look = |state: &State, sight: &Sight| {
+        sight.demand(Resource::Node, &name, Access::Read)?;
         let catalog = state.catalog();
         let at = catalog
             .node(&name)

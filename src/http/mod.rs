@@ -389,12 +389,10 @@ impl Call {
         let shown = || {
             let Rendered { body, hides } = match &answer.value {
                 // The order by distance depends on the client and on coordinates, which have another index.
-                Some((state, sight))
+                Some((_, sight))
                     if subject == Subject::Service && !(self.route.declares("near") && self.query.has("near")) =>
                 {
-                    // `operator/usage` also counts nodes without instances.
-                    let index = answer.index.max(state.index_of(Subject::Node));
-                    self.edge.bodies.get(Question::of(&self.head, &self.token), index, sight.rights(), render)
+                    self.edge.bodies.get(Question::of(&self.head, &self.token), answer.index, sight.rights(), render)
                 }
                 _ => render(),
             };

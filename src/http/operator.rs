@@ -12,7 +12,7 @@ use crate::api::json;
 use crate::api::operator::{CONNECT, Counts, PROTOCOL, RaftConfiguration, RaftServer, TransferLeader, Usage};
 use crate::shown;
 use crate::state::{State, Subject};
-use crate::store::{Scope, Server};
+use crate::store::{Found, Scope, Server};
 
 /// `GET /v1/operator/raft/configuration`
 pub async fn configuration(call: Call) -> Outcome {
@@ -88,9 +88,12 @@ pub async fn transfer_leader(call: Call) -> Outcome {
 
 /// `GET /v1/operator/usage`
 pub async fn usage(call: Call) -> Outcome {
-    let datacenter = &call.edge.identity.datacenter;
-    let usage = |state: &State, _: &Sight| Some(Usage { usage: BTreeMap::from([(datacenter.clone(), counts(state))]) });
-    call.answer_subject(Scope::Prefix(Subject::Service, "".into()), usage).await
+    let look =
+        |state: &State, _: &Sight| Ok(Found { value: Some(counts(state)), index: state.index_of(Subject::Service) });
+    let answer = call.read(&call.query.read_options()?, Scope::Prefix(Subject::Service, "".into()), look).await?;
+    let (origin, headers) = (super::query::origin(&answer), reply::discovered(&answer));
+    let usage = BTreeMap::from([(call.edge.identity.datacenter.clone(), answer.value.unwrap_or_default())]);
+    Ok(reply::json(&call.head.headers, headers, json::to_vec(&Usage { usage, origin }, call.style())))
 }
 
 fn counts(state: &State) -> Counts {

@@ -124,15 +124,20 @@ async fn resolved<T>(
     let answer = call.glance(&call.query.freshness()?, resolve).await?;
     // This is no blocking query, so the index is always 1.
     let answer = Answer { index: 1, ..answer };
-    let origin = Origin {
+    let origin = origin(&answer);
+    let headers = reply::discovered(&answer);
+    Ok((origin, headers, answer.value.ok_or_else(unknown)?))
+}
+
+/// How fresh an answer is, for bodies that repeat their headers.
+pub fn origin<T>(answer: &Answer<T>) -> Origin {
+    Origin {
         consistency_level: reply::freshness(answer.consistency).into(),
         index: answer.index,
         known_leader: answer.known_leader,
         last_contact: i64::try_from(answer.last_contact.as_nanos()).unwrap_or(i64::MAX).unsigned_abs(),
         ..Origin::default()
-    };
-    let headers = reply::discovered(&answer);
-    Ok((origin, headers, answer.value.ok_or_else(unknown)?))
+    }
 }
 
 /// Checks the right to read a query. A query without a name needs none, because only those who have its id know it.

@@ -65,9 +65,9 @@ fn token(agent: &Agent, resource: &str) -> String {
 fn example(path: &str, ids: &Value, column: usize) -> (String, String) {
     let id = |name: &str| ids[name].as_str().unwrap_or_default().to_string();
     let name = match path {
+        "/v1/session/node/{node}" => MARK.into(),
         _ if path.contains("/session/") => id("session"),
         "/v1/query/{id}" => id("query"),
-        "/v1/session/node/{node}" => MARK.into(),
         "/v1/health/state/{state}" => "any".into(),
         "/v1/acl/policy/{id}" | "/v1/acl/role/{id}" => format!("name/{MARK}"),
         "/v1/acl/token/{accessor}" => "00000000-0000-0000-0000-000000000002".into(),
@@ -87,6 +87,7 @@ fn example(path: &str, ids: &Value, column: usize) -> (String, String) {
         "/v1/agent/check/register" => (r#"{"Name": "other", "TTL": "1h"}"#, ""),
         "/v1/txn" => (r#"[{"KV": {"Verb": "set", "Key": "other", "Value": "MQ=="}}]"#, ""),
         "/v1/query" => (r#"{"Name": "other", "Service": {"Service": "other"}}"#, ""),
+        "/v1/coordinate/update" => (r#"{"Node": "nowhere", "Coord": {"Vec": [0, 0, 0, 0, 0, 0, 0, 0]}}"#, ""),
         "/v1/session/create" => ("{}", ""),
         // This stream has no end. An invalid level is refused at once, but only after the rights were checked.
         "/v1/agent/monitor" => ("", "?loglevel=x"),
