@@ -51,12 +51,18 @@ impl Node {
         let (world, wires) = runtime.block_on(async { world() });
         let own = world.clone();
         let node = runtime.block_on(world.enter(async move {
-            let ports = [("ports.http", HTTP), ("ports.dns", DNS), ("ports.server", RPC)];
+            // Gossip is off, because this world has only one socket for datagrams.
+            let ports = [
+                ("ports.http", HTTP.into()),
+                ("ports.dns", DNS.into()),
+                ("ports.server", RPC.into()),
+                ("ports.serf_lan", -1_i32),
+            ];
             let scalars = ports.map(|(key, port)| FlagValue { flag: "-fuzz", key, value: json!(port) }).to_vec();
             let config =
                 Config::load(&own, &Flags { dev: true, scalars, ..Flags::default() }).await.expect("a configuration");
             let node = node::start(own, config).await.expect("a node");
-            node.store().glance(&ReadOptions::default(), State::revision).await.expect("it leads");
+            node.store().expect("a server").glance(&ReadOptions::default(), State::revision).await.expect("it leads");
             node
         }));
         let node = Node { runtime, world, wires, node };

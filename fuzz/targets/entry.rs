@@ -30,7 +30,8 @@ fn commands() -> Vec<Command> {
 
 /// The state, and valid entries to change.
 static KNOWN: LazyLock<(State, Vec<Vec<u8>>)> = LazyLock::new(|| {
-    let seal = |command| codec::seal(&Entry { time: LogTime(2), request: None, command, rights: None }).expect("it is small");
+    let seal =
+        |command| codec::seal(&Entry { time: LogTime(2), request: None, command, rights: None }).expect("it is small");
     (state(commands().into_iter().take(3)), commands().into_iter().map(seal).collect())
 });
 
