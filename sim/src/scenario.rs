@@ -76,6 +76,7 @@ fn real_processes(scene: &mut Scene) {
     scene.the::<Counters>().clients = 3;
     scene.the::<Readers>().clients = 2;
     scene.the::<Tenants>().clients = 1;
+    scene.small_portions = false;
     let services = scene.the::<Services>();
     (services.programs, services.watchers) = (2, 1);
     // fjall needs more time for a checkpoint than the simulated store.
@@ -617,6 +618,7 @@ pub const SCENARIOS: &[Scenario] = &[
             (registers.abandons, registers.hurry) = (1000, Duration::from_secs(1));
             (registers.reads, registers.waits, registers.pairs, registers.machines) = (800, 0, 0, 0);
             (scene.sites, scene.headquarters, scene.spare) = (1, false, 0);
+            scene.small_portions = false;
             // A message to a host whose turn in a step is still to come arrives in the same step: as many operations with half
             // the steps. The receiver's clock may then be behind the sender's by a step, which no client of this scenario can
             // tell: all of them are on one host.

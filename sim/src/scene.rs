@@ -173,7 +173,7 @@ impl Scene {
             latency: Duration::from_millis(rng.between(2, 25)),
             jitter: if rng.chance(500) { rng.below(300) } else { 0 },
             late: None,
-            small_portions: false,
+            small_portions: Rng::named(seed, "portions").chance(300),
             draw: Draw::default(),
             workloads: WORKLOADS.iter().map(|draw| draw(seed)).collect(),
             most: options.most,
@@ -192,7 +192,7 @@ impl Scene {
             scene.the::<Registers>().pause = Duration::from_millis(pause);
         }
         // Large values reach the real bounds, and would take too long in small portions.
-        scene.small_portions = scene.the::<Registers>().padding == 0 && Rng::named(seed, "portions").chance(300);
+        scene.small_portions &= scene.the::<Registers>().padding == 0;
         let mut faults = options.faults.clone();
         // Only the other servers notice that a disk was turned back: one that knows must be left, which a scenario sees to.
         // An upgrade needs real processes.

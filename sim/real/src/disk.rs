@@ -21,7 +21,7 @@ use fuser::{
 };
 use quorate::world::{Disk as _, File as _, OpenMode, Sleep};
 use quorate_sim::engine::Time;
-use quorate_sim::world::disk::{Inode, Mounted, OpenFile, SimDisk};
+use quorate_sim::world::disk::{Inode, Mounted, OpenFile, SimDisk, moved};
 
 /// How many requests are served at a time. A sync that does not return must not hold up the others.
 const THREADS: usize = 16;
@@ -263,7 +263,10 @@ impl Filesystem for Files {
             if flags.contains(RenameFlags::RENAME_NOREPLACE) && disk.find(&to).is_ok() {
                 return Err(ErrorKind::AlreadyExists.into());
             }
-            done(disk.rename(&from, &to))
+            done(disk.rename(&from, &to))?;
+            // A directory keeps its number.
+            hold(&self.directories).iter_mut().for_each(|dir| *dir = moved(std::mem::take(dir), &from, &to));
+            Ok(())
         };
         answer(reply, rename());
     }

@@ -47,6 +47,9 @@ const SPAN: Duration = Duration::from_secs(60);
 const IMPOSSIBLE: &[Kind] =
     &[Kind::Slow, Kind::Late, Kind::Checkpoint, Kind::Reset, Kind::Joint, Kind::Checkpointed, Kind::Installing];
 
+/// Faults after which a checkpoint may fail.
+const BAD_DISKS: &[Kind] = &[Kind::Eio, Kind::Fsync, Kind::Full, Kind::Rot, Kind::Misdirect];
+
 fn main() -> ExitCode {
     if let Err(error) = prepare() {
         eprintln!("cargo jepsen: {error}");
@@ -152,6 +155,10 @@ async fn direct(scene: Scene) -> io::Result<Stage> {
         trace::step(now);
         machines.processes.iter_mut().try_for_each(Process::step)?;
         if stage.step(&mut machines, now) {
+            // A server works without checkpoints, so no client would notice that a run has not tested them.
+            if stage.violation.is_none() && !BAD_DISKS.iter().any(|kind| stage.cluster.happened.contains_key(kind)) {
+                stage.violation = machines.processes.iter().find_map(Process::failed_checkpoint);
+            }
             return Ok(stage);
         }
     }

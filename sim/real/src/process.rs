@@ -115,6 +115,14 @@ impl Process {
         fs::read_to_string(self.files.join(format!("{what}{}", self.node.machine.boots())))
     }
 
+    /// The first line in the logs of all its processes that says that a checkpoint has failed.
+    pub fn failed_checkpoint(&self) -> Option<String> {
+        (1..=self.node.machine.boots()).find_map(|start| {
+            let log = fs::read_to_string(self.files.join(format!("log{start}"))).ok()?;
+            log.lines().find(|line| line.contains("checkpoint failed")).map(String::from)
+        })
+    }
+
     /// Ends it at once.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {

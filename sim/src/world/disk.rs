@@ -122,10 +122,32 @@ impl Change {
                 if names.get(&from) == Some(&node) {
                     names.remove(&from);
                 }
+                if node == Inode::Directory {
+                    let all = std::mem::take(names).into_iter();
+                    *names = all.map(|(path, node)| (moved(path, &from, &to), node)).collect();
+                }
                 names.insert(to, node);
             }
             Change::Unlink(path) => drop(names.remove(&path)),
         }
+    }
+
+    /// The same change after its directory was renamed.
+    fn moved(self, from: &Path, to: &Path) -> Change {
+        let moved = |path| moved(path, from, to);
+        match self {
+            Change::Link(path, node) => Change::Link(moved(path), node),
+            Change::Rename(old, new, node) => Change::Rename(moved(old), moved(new), node),
+            Change::Unlink(path) => Change::Unlink(moved(path)),
+        }
+    }
+}
+
+/// What a path is after a directory was renamed.
+pub fn moved(path: PathBuf, from: &Path, to: &Path) -> PathBuf {
+    match path.strip_prefix(from) {
+        Ok(rest) => to.iter().chain(rest).collect(),
+        Err(_) => path,
     }
 }
 
@@ -426,11 +448,15 @@ impl Disk for Mounted {
 
     async fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let mut platter = self.call()?;
-        let node = Inode::File(platter.file(from)?);
+        let node = *platter.names.get(from).ok_or(io::ErrorKind::NotFound)?;
         platter.directory_of(to)?;
-        platter.names.remove(from);
-        platter.names.insert(to.into(), node);
-        platter.change(Change::Rename(from.into(), to.into(), node));
+        let rename = || Change::Rename(from.into(), to.into(), node);
+        rename().apply(&mut platter.names);
+        // What was not synced inside of a directory is still not synced under its new name.
+        let is_inside = |change: &mut Change| change.directory().is_some_and(|dir| dir.starts_with(from));
+        let inside: Vec<Change> = platter.changes.extract_if(.., is_inside).collect();
+        platter.change(rename());
+        platter.changes.extend(inside.into_iter().map(|change| change.moved(from, to)));
         Ok(())
     }
 

@@ -145,3 +145,23 @@ fn a_process_that_has_ended_reaches_nothing_and_holds_no_lock() {
     assert!(done(disk.mount(Arc::new(StandingStill)).lock(Path::new("/lock"))).is_ok());
     assert_eq!(sectors(&disk), [Some(1)]);
 }
+
+#[test]
+fn a_renamed_directory_has_its_synced_files_under_one_of_its_names() {
+    let outcome = |seed| {
+        let disk = disk(seed, 0);
+        let (old, new) = (Path::new("/old"), Path::new("/new"));
+        disk.prepare(old);
+        let mounted = disk.mount(Arc::new(StandingStill));
+        done(mounted.open(&old.join("synced"), OpenMode::Create)).unwrap();
+        done(mounted.sync_dir(old)).unwrap();
+        done(mounted.open(&old.join("unsynced"), OpenMode::Create)).unwrap();
+        done(mounted.rename(old, new)).unwrap();
+        assert_eq!(done(mounted.list(new)).unwrap(), ["synced", "unsynced"]);
+        disk.lose_power();
+        let mounted = disk.mount(Arc::new(StandingStill));
+        [old, new].map(|dir| done(mounted.list(dir)).unwrap_or_default().join(" ")).join("|")
+    };
+    let outcomes: BTreeSet<String> = (0..50).map(outcome).collect();
+    assert_eq!(Vec::from_iter(outcomes), ["synced|", "|synced", "|synced unsynced"]);
+}
