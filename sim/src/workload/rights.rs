@@ -201,7 +201,7 @@ impl Ledger {
         let manager = ledger.issue(String::new(), ROOT);
         ledger.begin(manager, Level::Write);
         ledger.end(manager, true);
-        ledger
+        Ledger { changes: 0, ..ledger }
     }
 
     fn now(&mut self) -> u64 {

@@ -28,8 +28,8 @@ const ROUNDING: Duration = Duration::from_millis(1);
 pub struct Stale {
     /// Clients. The first one writes.
     pub clients: u32,
-    /// Each number that was acknowledged, with the time.
-    written: Mutex<Vec<(Duration, u64)>>,
+    /// Each number that was acknowledged, after the times of its request and of its answer.
+    written: Mutex<Vec<(Duration, Duration, u64)>>,
 }
 
 #[async_trait]
@@ -72,8 +72,9 @@ impl Workload for Stale {
 
 impl Stale {
     async fn write(&self, client: &mut Client, number: u64) {
+        let sent = trace::now();
         match client.send(Method::PUT, PATH, number.to_string(), PATIENCE).await {
-            Reply::Answer { status: 200, .. } => hold(&self.written).push((trace::now(), number)),
+            Reply::Answer { status: 200, .. } => hold(&self.written).push((sent, trace::now(), number)),
             _ => client.turn(),
         }
     }
@@ -91,13 +92,14 @@ impl Stale {
         let age = most.map_or(contact, |most| most.min(contact)).mul_f64(1.01) + ROUNDING;
         let since = sent.saturating_sub(age);
         event!("stale", "{seen} by {mode}, {contact:?} old");
-        let last = hold(&self.written).iter().rfind(|(at, _)| *at < since).copied();
-        if let Some((at, number)) = last.filter(|(_, number)| *number > seen) {
+        let last = hold(&self.written).iter().rfind(|(_, at, _)| *at < since).copied();
+        if let Some((begun, at, number)) = last.filter(|(_, _, number)| *number > seen) {
             let player = client.player;
             let sentence = format!(
                 "{player} read {seen} with {mode} at {sent:?}, {contact:?} old, although {number} was written at {at:?}"
             );
-            client.shared.contradict_since(at, "R1", sentence);
+            // A restore can undo a write before its answer arrives.
+            client.shared.contradict_since(begun, "R1", sentence);
         }
     }
 }
