@@ -135,6 +135,8 @@ struct Generation {
 impl Generations {
     fn open(dir: &Path) -> Result<Self, Failure> {
         std::fs::create_dir_all(dir)?;
+        // Otherwise a power loss can take the whole directory, after the log before its checkpoint was deleted.
+        sync_dir(&dir.join(".."))?;
         let (mut complete, mut leftovers) = (Vec::new(), Vec::new());
         for entry in std::fs::read_dir(dir)? {
             let name = entry?.file_name().to_string_lossy().into_owned();
@@ -205,6 +207,8 @@ impl Generation {
             return Err(Failure::Damaged(format!("generation {number} has no rows")));
         }
         let rows = db.keyspace(ROWS, keyspace_options)?;
+        // A process that was killed can have left a checkpoint that is visible, but not on disk yet.
+        sync_dir(rows.path())?;
         Ok(Generation { number, db, rows })
     }
 
