@@ -5,10 +5,12 @@
 
 use std::fmt::Write as _;
 use std::fs;
+use std::io::{BufRead, BufReader, Write as _};
+use std::net::TcpStream;
 
 use serde_json::{Value, json};
 
-use crate::support::{Agent, Response, request, wait_until};
+use crate::support::{Agent, HANG, Response, request, wait_until};
 
 const ROOT: &str = "10000000-0000-4000-8000-000000000001";
 /// The names and values of all data contain this word. A client without rights must never see it.
@@ -116,6 +118,32 @@ fn cell(answer: &Response) -> String {
     }
 }
 
+/// The row of the event stream. It has no end, and no header says that it leaves something out. So each token may also
+/// read one more key, and the test reads the stream up to the change of this key.
+fn stream_line(agent: &Agent) -> String {
+    let policy = json!({"Name": "last", "Rules": r#"key "last" { policy = "read" }"#});
+    ask(agent, ROOT, "PUT", "/v1/acl/policy", &policy.to_string());
+    let since = ask(agent, ROOT, "GET", "/v1/kv/?keys", "").index();
+    for key in [MARK, "last"] {
+        ask(agent, ROOT, "PUT", &format!("/v1/kv/{key}"), "streamed");
+    }
+    let mut line = format!("{:<46}", "GET /v1/watch");
+    for column in ["nobody"].iter().chain(&RESOURCES) {
+        let names = ["last", column].into_iter().filter(|name| *name != "nobody");
+        let policies: Value = names.map(|name| json!({"Name": name})).collect();
+        let token = ask(agent, ROOT, "PUT", "/v1/acl/token", &json!({"Policies": policies}).to_string()).json();
+        let head =
+            format!("GET /v1/watch?since={since}&token={} HTTP/1.0\r\n\r\n", token["SecretID"].as_str().unwrap());
+        let mut stream = TcpStream::connect_timeout(&agent.http, HANG).unwrap();
+        stream.set_read_timeout(Some(HANG)).unwrap();
+        stream.write_all(head.as_bytes()).unwrap();
+        let mut records = BufReader::new(stream).lines().map(Result::unwrap);
+        let first = records.find(|record| record.contains(MARK) || record.contains(r#""last""#)).unwrap();
+        write!(line, " {:<width$}", if first.contains(MARK) { "yes" } else { "~" }, width = column.len()).unwrap();
+    }
+    line.trim_end().into()
+}
+
 #[test]
 fn every_route_asks_for_its_rights() {
     let dir = tempfile::tempdir().unwrap();
@@ -137,10 +165,12 @@ fn every_route_asks_for_its_rights() {
         (method == "DELETE" || path.contains("destroy") || path.contains("deregister"), path.clone())
     });
     let ends = |path: &str| ["/v1/agent/leave", "/v1/snapshot", "/v1/operator/raft/transfer-leader"].contains(&path);
-    // This stream has no end.
-    rows.retain(|(_, path)| path != "/v1/watch");
     let mut lines = Vec::new();
     for (method, path) in rows {
+        if path == "/v1/watch" {
+            lines.push((path, stream_line(&agent)));
+            continue;
+        }
         let (asked, body) = example(&path, &ids, 0);
         let nobody = request(agent.http, &method, &asked, &[], body.as_bytes()).unwrap();
         let needs = &document["paths"][&path][method.to_lowercase()]["x-needs"];
