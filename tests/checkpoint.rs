@@ -15,8 +15,8 @@ use async_trait::async_trait;
 use faulty_checkpoint::{Checkpoint, Fault, FaultyCheckpoint, FaultyDisk};
 use proptest::prelude::*;
 use quorate::error::{Error, Result};
-use quorate::storage::CheckpointStore;
 use quorate::storage::checkpoint::{CheckpointRow, FjallCheckpoint, MemoryCheckpoint};
+use quorate::storage::{CURE, CheckpointStore};
 use quorate::world::{World, real};
 use tempfile::TempDir;
 
@@ -411,7 +411,10 @@ fn a_changed_byte_is_refused_or_harmless_and_never_wrong_data() {
                 };
                 match found {
                     Ok(found) => assert_eq!(found, whole, "{} at {at}", path.display()),
-                    Err(Error::Operator(_)) => refused += 1,
+                    Err(Error::Operator(why)) => {
+                        assert!(why.contains(CURE) || why.contains("another format"), "{why}");
+                        refused += 1;
+                    }
                     Err(other) => panic!("{other:?} for {} at {at}", path.display()),
                 }
             }

@@ -201,7 +201,7 @@ impl Drop for Loading {
     fn drop(&mut self) {
         let state = match (self.failed.take(), self.loader.take()) {
             (Some(error), _) => Err(error),
-            (None, Some(loader)) => loader.finish(),
+            (None, Some(loader)) => loader.finish().map_err(|damage| Error::Operator(format!("{damage}. {CURE}"))),
             (None, None) => return,
         };
         // Nobody listens if the store has failed.

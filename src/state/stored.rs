@@ -429,7 +429,7 @@ impl Loader {
         if found != stored {
             return Err(Error::Operator(format!(
                 "the stored state is damaged: its rows have digest {found:032x}, its header says {stored:032x} at revision \
-                 {}; remove it and let the node fetch it from the others",
+                 {}",
                 header.revision
             )));
         }

@@ -24,6 +24,7 @@
 //! fjall opens files and starts a thread (`fjall:worker`). So this is the only place outside `world::real` that uses
 //! the operating system directly. It does so on [`World::blocking`] threads.
 
+use std::fmt::Display;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -37,6 +38,7 @@ use super::{CheckpointRow, CheckpointStore, Rows};
 use crate::codec::{self, CodecError, Stored};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::storage::CURE;
 use crate::world::World;
 
 /// The only keyspace of a generation.
@@ -318,42 +320,44 @@ impl Failure {
     /// The message for the operator.
     fn explain(self, doing: &str, dir: &Path) -> Error {
         let dir = dir.display();
-        let (cause, cure) = match self {
+        let why = match self {
             Failure::Bug(what) => return Error::Bug(format!("cannot {doing} the checkpoint in {dir}: {what}")),
-            Failure::Damaged(what) => (what, DAMAGED),
-            Failure::Newer(what) => (what, "nothing in it is damaged"),
-            Failure::Lost => ("it stopped half-way".into(), LOST),
+            Failure::Damaged(what) => damaged(what),
+            Failure::Newer(what) => format!("{what}; nothing in it is damaged"),
+            Failure::Lost => format!("it stopped half-way. If it does so at every start, it is damaged. {CURE}"),
             Failure::Fjall(error) => match &error {
-                fjall::Error::Io(io) | fjall::Error::Storage(fjall::LsmError::Io(io)) => (io.to_string(), io_cure(io)),
+                fjall::Error::Io(io) | fjall::Error::Storage(fjall::LsmError::Io(io)) => explain_io(io),
                 fjall::Error::Locked => {
-                    ("another process has it open".into(), "stop that process, or use another data directory")
+                    "another process has it open; stop that process, or use another data directory".into()
                 }
                 fjall::Error::InvalidVersion(_) => {
-                    ("it has another format".into(), "start the version of quorate that wrote it")
+                    "it has another format; start the version of quorate that wrote it".into()
                 }
-                fjall::Error::Poisoned => ("the disk failed earlier".into(), RETRIED),
-                damage => (damage.to_string(), DAMAGED),
+                fjall::Error::Poisoned => format!("the disk failed earlier; {RETRIED}"),
+                damage => damaged(damage),
             },
         };
-        Error::Operator(format!("cannot {doing} the checkpoint in {dir}: {cause}; {cure}"))
+        Error::Operator(format!("cannot {doing} the checkpoint in {dir}: {why}"))
     }
 }
 
-const DAMAGED: &str = "it is damaged: remove this node's data directory and let it join again";
-const LOST: &str =
-    "if it does so at every start, it is damaged: remove this node's data directory and let it join again";
 const RETRIED: &str = "it is tried again, so nothing is lost once the disk works";
 
-fn io_cure(error: &io::Error) -> &'static str {
-    match error.kind() {
+fn damaged(cause: impl Display) -> String {
+    format!("it is damaged: {cause}. {CURE}")
+}
+
+fn explain_io(error: &io::Error) -> String {
+    let cure = match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "free some space: it is tried again",
         io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => {
             "let the user that runs quorate write there"
         }
-        // lsm-tree reports a truncated file with this error.
-        io::ErrorKind::UnexpectedEof | io::ErrorKind::InvalidData => DAMAGED,
+        // lsm-tree reports a truncated file with these errors, and a damaged reference to a file.
+        io::ErrorKind::UnexpectedEof | io::ErrorKind::InvalidData | io::ErrorKind::NotFound => return damaged(error),
         _ => RETRIED,
-    }
+    };
+    format!("{error}; {cure}")
 }
 
 #[cfg(test)]
