@@ -319,9 +319,9 @@ impl Locker<'_> {
                 return Some(fence);
             }
             Reply::Answer { status: 423, .. } => {
-                // A server's clock may run fast.
+                // A server's clock may run fast. A request that was given up can arrive late, and end the wait (G6).
                 let waited = trace::now() - sent;
-                if waited < wait.mul_f64(0.99) && self.is_leased() {
+                if clean && waited < wait.mul_f64(0.99) && self.is_leased() {
                     let sentence = format!("{} waited {waited:?} of {wait:?} for {lock}", self.client.player);
                     self.client.shared.contradict_since(session.born, "L11", sentence);
                 }
