@@ -187,22 +187,23 @@ fn meta<E: Engine>(args: &Args, options: &Options, count: u64) -> io::Result<boo
     meta::meta::<E>(args.from, count, options, replay)
 }
 
-/// `found SEED RUNS SECONDS CHECKER`, or `missed RUNS SECONDS`.
+/// `found SEED RUNS SECONDS CHECKER`, or `missed RUNS SECONDS`. The seconds are CPU time, so other work on the machine
+/// does not hide a bug.
 fn hunt<E: Engine>(args: &Args, options: &Options, most: Duration) -> String {
     let began = Stopwatch::start();
     let mut runs = 0;
     for seed in args.from.. {
         let report = run::run::<E>(seed, options, || None);
         runs += 1;
-        let seconds = began.took().time.as_secs();
+        let seconds = began.took().busy.as_secs();
         if let Some(alarm) = report.alarms.first() {
             return format!("found {seed} {runs} {seconds} {}", alarm.checker);
         }
-        if began.took().time >= most {
+        if began.took().busy >= most {
             break;
         }
     }
-    format!("missed {runs} {}", began.took().time.as_secs())
+    format!("missed {runs} {}", began.took().busy.as_secs())
 }
 
 #[expect(clippy::disallowed_methods, reason = "a file for a person, outside of every world")]

@@ -217,9 +217,8 @@ impl Kind {
             (200, text) if self == Kind::Pair && text.starts_with(b"{") => Outcome::Written { applied: true },
             (409, text) if self == Kind::Pair && text.starts_with(b"{") => Outcome::Written { applied: false },
             (400 | 409 | 413 | 429 | 503, _) => Outcome::Failed,
-            (500, text) if text.starts_with(b"No cluster leader") || text.starts_with(b"write refused") => {
-                Outcome::Failed
-            }
+            // Clients of Consul repeat a write after a 500, so it must mean that nothing was written (R3).
+            (500, text) if !text.starts_with(b"Unknown outcome") => Outcome::Failed,
             _ => Outcome::Unknown,
         }
     }
