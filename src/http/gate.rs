@@ -146,9 +146,13 @@ pub async fn carry(edge: &Edge, carrier: &Carrier, route: &Route, mut head: Part
             Sharing::Cached(age, newer) => edge.cache.ask(carrier, on_its_own(head), age, newer).await,
         }
     };
+    // A write runs to its end, because a server may have it already (R3). A wait for a lock is safe to repeat.
+    let repeatable = route.method.is_safe() || route.declares("wait");
     let answer = tokio::select! {
         answer = answer => answer,
-        () = edge.stopped() => Err(Error::Retry("This agent is shutting down; repeat the query at another one".into())),
+        () = edge.stopped(), if repeatable => {
+            Err(Error::Retry("This agent is shutting down; repeat the query at another one".into()))
+        }
     };
     answer.unwrap_or_else(|error| Failure::from(error).into_response())
 }
