@@ -92,7 +92,12 @@ impl Stale {
         let age = most.map_or(contact, |most| most.min(contact)).mul_f64(1.01) + ROUNDING;
         let since = sent.saturating_sub(age);
         event!("stale", "{seen} by {mode}, {contact:?} old");
-        let last = hold(&self.written).iter().rfind(|(_, at, _)| *at < since).copied();
+        let written = hold(&self.written);
+        // A write without an answer can be applied at any later time, also after higher numbers.
+        if seen > 0 && !written.iter().any(|(_, _, number)| *number == seen) {
+            return;
+        }
+        let last = written.iter().rfind(|(_, at, _)| *at < since).copied();
         if let Some((begun, at, number)) = last.filter(|(_, _, number)| *number > seen) {
             let player = client.player;
             let sentence = format!(
