@@ -69,11 +69,13 @@ fn nobody_is_removed_while_two_of_three_are_dead() {
     dead.iter().for_each(|number| cluster.kill(*number));
     let members = |agent: &Agent, flag| stdout(&agent.run(&["members", flag])).lines().count();
     wait_until("both deaths to be seen", || members(&cluster.agents[&survivor], "-status=failed") == 3);
+    // Autopilot would act after the stabilization time of 1 s.
+    std::thread::sleep(std::time::Duration::from_secs(3));
+    assert!(!cluster.agents[&survivor].log().contains("a server is removed"), "there was no majority");
 
     // With one of them back, there is a majority, and the other one may be removed.
     cluster.start(dead[0]);
     cluster.wait_for_leader();
-    assert!(!cluster.agents[&survivor].log().contains("a server is removed"), "there was no majority");
     wait_until("the third to be removed", || cluster.peers().len() == 2);
     cluster.start(dead[1]);
     wait_until("the third to be back", || cluster.peers().len() == 3);
