@@ -10,6 +10,7 @@ use futures_util::future;
 use super::Inner;
 use super::cluster::Seen;
 use super::local::{Item, Local};
+use super::taken::word;
 use crate::error::Error;
 use crate::limits;
 use crate::state::catalog::{Check, Node};
@@ -138,10 +139,10 @@ pub(super) async fn tell(agent: std::sync::Arc<Inner>) {
             (commands(&local, &agent.node, items), upto, next)
         };
         let written = commands.into_iter().map(|(items, command)| async {
-            let reply = agent.cluster.write(command).await;
-            (items, reply)
+            let reply = agent.cluster.write(command.clone()).await;
+            (items, command, reply)
         });
-        for (mut items, reply) in future::join_all(written).await {
+        for (mut items, command, reply) in future::join_all(written).await {
             let pause = match reply {
                 Ok(Reply::Refused(why)) => {
                     let services = left_out(&agent.local(), &items);
@@ -159,6 +160,7 @@ pub(super) async fn tell(agent: std::sync::Arc<Inner>) {
                     }
                 }
                 Ok(_) => {
+                    log(&command);
                     owed.retain(|item| !items.contains(item));
                     let mut refused = agent.refused();
                     items.iter().for_each(|item| drop(refused.remove(item)));
@@ -182,6 +184,23 @@ pub(super) async fn tell(agent: std::sync::Arc<Inner>) {
             let next = next.map_or(limits::LOOK_INTERVAL, |next| next.since(agent.world.clock.now()));
             let _ = agent.world.timeout(next, changes.changed()).await;
         }
+    }
+}
+
+/// Logs what the catalog has taken. The output of a check is left out, because it can contain secrets.
+fn log(command: &Command) {
+    match command {
+        Command::Register(registration) => match &registration.service {
+            Some(service) => tracing::info!(service = service.id, "synced a service"),
+            None => {
+                for check in &registration.checks {
+                    tracing::info!(check = check.id, status = word(check.status), "synced a check");
+                }
+            }
+        },
+        Command::Deregister { service: Some(service), .. } => tracing::info!(service, "deregistered a service"),
+        Command::Deregister { check: Some(check), .. } => tracing::info!(check, "deregistered a check"),
+        _ => {}
     }
 }
 

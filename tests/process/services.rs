@@ -69,6 +69,25 @@ fn what_was_registered_is_there_after_a_restart() {
 }
 
 #[test]
+fn the_log_says_what_the_catalog_has_taken() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::create_dir(dir.path().join("conf")).unwrap();
+    let file = dir.path().join("conf/web.json");
+    fs::write(&file, r#"{"service": {"name": "web", "port": 80, "check": {"ttl": "10m"}}}"#).unwrap();
+    let agent = start(dir.path());
+    let logs = |line: &str| wait_until(line, || agent.log().contains(line));
+    logs("synced a service: service=web");
+    assert!(agent.get("/v1/catalog/services").text().contains("web"));
+
+    assert_eq!(agent.put("/v1/agent/check/warn/service:web?note=hunter2", "").status, 200);
+    logs("synced a check: check=service:web status=warning");
+    fs::remove_file(file).unwrap();
+    agent.signal("HUP");
+    logs("deregistered a service: service=web");
+    assert!(!agent.log().contains("hunter2"));
+}
+
+#[test]
 fn a_service_under_maintenance_is_not_found() {
     let agent = Agent::start(&["-dev", "-node=n1"]);
     let http = format!("-http-addr={}", agent.http);
