@@ -2,9 +2,9 @@
 //!
 //! A bug is a patch under `sim/planted/`, whose head says what it is. Its new code asks a switch, so one build has all
 //! bugs, and a process runs with one of them or with none. The switch and the bugs exist only in a copy of the sources
-//! under the target directory, never in the product. First the hunt is for no bug, in each kind of run that the bugs ask
-//! for: an alarm there would make every other line worthless. `--sabotage NAME` takes the same build for whatever else
-//! engines can do. Some bugs are not for the simulator: an ordinary test must find them (`fixes.rs`).
+//! under the target directory, never in the product. A seed counts only if it fails with the bug and passes without it.
+//! `--sabotage NAME` takes the same build for whatever else engines can do.
+//! Some bugs are not for the simulator: an ordinary test must find them (`fixes.rs`).
 //!
 //! A patch that cannot be applied is a failure, and so is a bug that is not found.
 
@@ -21,8 +21,6 @@ use crate::patch::Sources;
 
 /// Seconds that each bug gets, on one core.
 const SECONDS: u64 = 120;
-/// Seconds that the hunt for no bug gets when bugs are named.
-const QUIET_SECONDS: u64 = 10;
 /// What the switch is set to when no bug is planted.
 pub const NO_BUG: &str = "(none)";
 /// The variable of the environment that `planted/switch.rs` reads: the name of a bug.
@@ -79,12 +77,11 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
 
     let mut good = true;
     println!("{:<30} {:<8} {:<15} {:>6} {:>8} {:>7}  after", "bug", "engine", "found by", "seeds", "seconds", "seed");
-    // Whoever asks for one bug wants it soon; but a copy that fails by itself finds every bug.
-    let quiet_seconds = if arguments.is_empty() { seconds } else { seconds.min(QUIET_SECONDS) };
-    // In every kind of run that a bug will be hunted in.
-    let kinds: BTreeSet<&[String]> = chosen.iter().map(|bug| bug.arguments.as_slice()).collect();
+    // A hunt of all bugs also tests the product itself, in every kind of run that the bugs ask for.
+    let kinds: BTreeSet<&[String]> =
+        chosen.iter().filter(|_| arguments.is_empty()).map(|bug| bug.arguments.as_slice()).collect();
     for (engine, kind) in wanted.iter().flat_map(|engine| kinds.iter().map(move |kind| (engine, kind))) {
-        let quiet = hunt(NO_BUG, engine, &programs, kind, 1, quiet_seconds)?;
+        let quiet = hunt(NO_BUG, engine, &programs, kind, 1, seconds)?;
         good &= quiet.found.is_none();
         row(NO_BUG, engine, &[quiet], &format!("must not be found {}", kind.join(" ")));
     }
@@ -92,8 +89,11 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
         return Ok(false);
     }
     for (bug, engine) in chosen.iter().flat_map(|bug| wanted.iter().map(move |engine| (bug, engine))) {
-        let hunts =
-            (0..starts).map(|start| hunt(&bug.name, engine, &programs, &bug.arguments, 1 + start * 100_000, seconds));
+        let hunts = (0..starts).map(|start| {
+            prove(&bug.name, 1 + start * 100_000, seconds, |planted, from, seconds| {
+                hunt(planted, engine, &programs, &bug.arguments, from, seconds)
+            })
+        });
         let outcomes = hunts.collect::<io::Result<Vec<_>>>()?;
         good &= outcomes.iter().all(|outcome| outcome.found.is_some());
         row(&bug.name, engine, &outcomes, &format!("{}: {}", bug.after, bug.what));
@@ -155,6 +155,22 @@ fn row(name: &str, engine: &Engine, outcomes: &[Outcome], about: &str) {
     let runs = median(outcomes.iter().map(|outcome| outcome.runs).collect());
     let seconds = median(outcomes.iter().map(|outcome| outcome.seconds).collect());
     println!("{name:<30} {:<8} {by:<15} {runs:>6} {seconds:>8} {seed:>7}  {about}", engine.name);
+}
+
+/// Hunts a bug, and runs the failing seed again without the bug. The bug counts as missed if this run fails, too.
+fn prove(
+    bug: &str,
+    from: u64,
+    seconds: u64,
+    hunt: impl Fn(&str, u64, u64) -> io::Result<Outcome>,
+) -> io::Result<Outcome> {
+    let outcome = hunt(bug, from, seconds)?;
+    let Some((seed, _)) = outcome.found else { return Ok(outcome) };
+    // An engine that died has not named its last seed, so the whole search is repeated.
+    let again = if outcome.runs == 0 { outcome.seconds + 1 } else { 0 };
+    let Some((seed, checker)) = hunt(NO_BUG, seed, again)?.found else { return Ok(outcome) };
+    println!("{bug}: seed {seed} also fails without the bug ({checker}). Fix the product or the checker first.");
+    Ok(Outcome { found: None, ..outcome })
 }
 
 fn hunt(
@@ -251,6 +267,17 @@ mod tests {
     #[test]
     fn the_switch_reads_what_the_driver_sets() {
         assert!(include_str!("../../planted/switch.rs").contains(&format!("{SWITCH:?}")));
+    }
+
+    #[test]
+    fn a_seed_that_also_fails_without_the_bug_proves_nothing() {
+        for (always_fails, proven) in [(7, false), (8, true)] {
+            let hunt = |bug: &str, from, _| {
+                let seed = if bug == NO_BUG { (from == always_fails).then_some(from) } else { Some(7) };
+                Ok(Outcome { found: seed.map(|seed| (seed, "locks".into())), runs: 1, seconds: 1 })
+            };
+            assert_eq!(prove("mine", 1, SECONDS, hunt).unwrap().found.is_some(), proven);
+        }
     }
 
     #[test]
