@@ -10,6 +10,7 @@
 //! it has lost its right.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -40,6 +41,8 @@ const PATIENCE: Duration = Duration::from_secs(20);
 const LONG: Duration = Duration::from_secs(30);
 /// How soon in calm a client learns that its right is gone.
 const SOON: Duration = Duration::from_secs(2);
+/// How often in calm a token is deleted while it is used.
+const RACES: usize = 12;
 /// All keys begin with it.
 const ROOT: &str = "rights/";
 /// The keys of each keeper, behind its prefix. They are never deleted.
@@ -102,10 +105,14 @@ impl Workload for Rights {
         if self.clients() == 0 {
             return Ok(());
         }
-        let since = hold(&self.ledger).now();
-        Guest::new(calm.client(), &self.ledger).list(MANAGER, ROOT, since).await?;
+        // The keys come first: an empty list counts as a refusal, and the storm may have let no write through.
         let mut keeper = Keeper::new(calm.client(), &self.ledger, "calm");
         keeper.prepare().await;
+        let since = hold(&self.ledger).now();
+        Guest::new(calm.client(), &self.ledger).list(MANAGER, ROOT, since).await?;
+        for node in calm.nodes.iter().cycle().take(RACES) {
+            race(calm, &mut keeper, *node).await.map_err(|why| format!("A1: {why}"))?;
+        }
         for node in &calm.nodes {
             let mut client = calm.client();
             client.http.turn_to(*node);
@@ -142,6 +149,26 @@ impl Workload for Rights {
         let Ledger { changes, allowed, refused, .. } = &*hold(&self.ledger);
         vec![("changes of rights", *changes), ("uses of rights", *allowed), ("refusals", *refused)]
     }
+}
+
+/// A token is deleted while guests use it for transactions at this node. The node may apply a transaction and the
+/// deletion in one step. It must not refuse a transaction that it has applied.
+async fn race(calm: &Calm, keeper: &mut Keeper<'_>, node: SocketAddr) -> Result<(), String> {
+    keeper.give().await;
+    let Some((_, token)) = keeper.token else { return Ok(()) };
+    let (ledger, keys) = (keeper.ledger, KEYS.map(|key| format!("{}{key}", keeper.prefix)));
+    let writes = || async {
+        let mut guest = Guest::new(calm.client(), ledger);
+        guest.client.http.turn_to(node);
+        for _ in 0..3 {
+            guest.transact(token, &keys[0], &keys[1]).await?;
+        }
+        Ok::<(), String>(())
+    };
+    let (first, second, third, ()) = tokio::join!(writes(), writes(), writes(), keeper.delete());
+    first.and(second).and(third)?;
+    let since = hold(ledger).now();
+    Guest::new(calm.client(), ledger).list(MANAGER, ROOT, since).await
 }
 
 /// What a token allows for the keys under its prefix.
