@@ -16,7 +16,7 @@ use crate::nemesis::{Fault, Host, Kind, Nemesis, Planned, Step};
 use crate::node::{Exit, Node};
 use crate::stage::Site;
 use crate::wires::{Which, Wires};
-use crate::workload::Shared;
+use crate::workload::{Shared, Switch};
 use crate::world::disk::{Damage, DiskFaults};
 use crate::world::{Image, Machine, hold};
 
@@ -189,6 +189,10 @@ impl Cluster {
         for place in 0..self.nodes.len() {
             self.follow(hosts, now, place);
         }
+        // A node can need seconds to stop, so its restart can outlast the plan.
+        if self.status.iter().any(|status| matches!(status, Status::Stopping(_))) {
+            self.shared.disturb(now);
+        }
     }
 
     /// Sets everything right that is wrong with machines and network. The plan must be over.
@@ -233,19 +237,17 @@ impl Cluster {
         self.excused[place] |= faults.errors_per_mille > 0 || faults.full || faults.sync_failed;
     }
 
-    /// Somebody has taken a machine's power, or given it back.
-    fn switch(&mut self, hosts: &mut dyn Hosts, now: Duration, machine: IpAddr, on: bool) {
+    /// Does to a machine what an audit has asked for.
+    fn switch(&mut self, hosts: &mut dyn Hosts, now: Duration, machine: IpAddr, switch: Switch) {
         let Some(place) = self.nodes.iter().position(|node| node.ip == machine) else { return };
-        self.note(
-            now,
-            None,
-            format!("{} is switched {}", self.nodes[place].machine.name, if on { "on" } else { "off" }),
-        );
-        match (on, self.status[place]) {
-            (true, Status::Down(_)) => self.status[place] = Status::Down(now),
+        self.note(now, None, format!("{} {}", self.nodes[place].machine.name, switch.words()));
+        match (switch, self.status[place]) {
+            (Switch::On, Status::Down(_)) => self.status[place] = Status::Down(now),
             // It has left, and its process is about to end.
-            (true, _) => self.status[place] = Status::Stopping(now),
-            (false, _) => self.drop_process(hosts, place, Duration::MAX, Kind::Power),
+            (Switch::On, _) => self.status[place] = Status::Stopping(now),
+            (Switch::Off, _) => self.drop_process(hosts, place, Duration::MAX, Kind::Power),
+            (Switch::Pause, _) => self.nodes[place].machine.gate.set_paused(true),
+            (Switch::Resume, _) => self.nodes[place].machine.gate.set_paused(false),
         }
     }
 

@@ -243,6 +243,11 @@ impl Fault {
         Fault { cuts, ..Fault::leader_alone() }
     }
 
+    /// So many nodes form pairs, and the link within each pair breaks. All other links work.
+    pub fn broken_links(nodes: usize) -> Self {
+        Fault { cuts: pairs(nodes, &|a, b| a / 2 == b / 2), ..Fault::leader_alone() }
+    }
+
     /// This server's syncs take so long.
     pub fn slow_sync(place: usize, time: Duration) -> Self {
         Fault { kind: Kind::Sync, place, size: time.as_millis() as i64, cuts: Vec::new() }

@@ -76,7 +76,7 @@ async fn come_together(world: &World, shared: &Shared, servers: &[Arc<Node>]) ->
     let mut lines: Vec<Http> = servers.iter().map(|server| Http::new(world, server.http_addr())).collect();
     let mut calm_since = None;
     loop {
-        let calm = shared.phase() == Phase::Calm;
+        let (calm, asked) = (shared.phase() == Phase::Calm, trace::now());
         let mut views = Vec::new();
         for (line, server) in lines.iter_mut().zip(servers) {
             if !server.enlisted() {
@@ -92,16 +92,17 @@ async fn come_together(world: &World, shared: &Shared, servers: &[Arc<Node>]) ->
         if calm {
             let now = world.clock.now();
             let waited = now.since(*calm_since.get_or_insert(now));
-            if together(&views) && !shared.errands.busy() {
+            let settled = shared.is_undisturbed_since(asked);
+            if together(&views) && settled {
                 event!("together", "after {waited:?}");
                 hold(&shared.observations).together_after = Some(waited);
                 return Ok(());
             }
             if waited > TOGETHER {
                 let views: Vec<String> = views.iter().map(shown).collect();
-                let errand = if shared.errands.busy() { " (the operator's errand does not end)" } else { "" };
+                let why = if settled { "" } else { " (the operator's errand or the stop of a node does not end)" };
                 let views = views.join("\n  ");
-                return Err(format!("after {TOGETHER:?} of calm the servers do not agree{errand}:\n  {views}"));
+                return Err(format!("after {TOGETHER:?} of calm the servers do not agree{why}:\n  {views}"));
             }
         }
         world.sleep(INTERVAL).await;

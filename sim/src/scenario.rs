@@ -461,6 +461,44 @@ pub const SCENARIOS: &[Scenario] = &[
         drawn: false,
     },
     Scenario {
+        name: "lost-answers",
+        about: "many clients write through client agents, whose connections to the servers break before the answers come",
+        nodes: Some(3),
+        faults: &[Kind::Reset, Kind::Kill],
+        only: &["registers"],
+        shape: |scene| {
+            scene.gossip(3);
+            let registers = scene.the::<Registers>();
+            (registers.clients, registers.keys, registers.pairs, registers.machines) = (12, 2, 0, 0);
+            (registers.reads, registers.waits, registers.abandons) = (400, 0, 0);
+            (registers.pause, registers.padding) = (Duration::from_millis(10), 0);
+            (scene.spare, scene.latency) = (0, Duration::from_millis(25));
+        },
+        // A fault at a client agent would end the connections of its clients, too.
+        aim: |plan, servers| plan.iter_mut().for_each(|planned| planned.fault.place %= servers),
+        drawn: false,
+    },
+    Scenario {
+        name: "broken-links",
+        about: "single links between servers stay broken, so the leader does not hear a server that the others hear",
+        nodes: Some(5),
+        faults: &[Kind::Partition],
+        only: &["registers"],
+        shape: |scene| {
+            scene.gossip(0);
+            let registers = scene.the::<Registers>();
+            (registers.clients, registers.padding) = (2, 0);
+            scene.spare = 0;
+        },
+        aim: |plan, servers| {
+            plan.truncate(1);
+            for planned in plan {
+                (planned.until, planned.fault) = (Duration::MAX, Fault::broken_links(servers));
+            }
+        },
+        drawn: false,
+    },
+    Scenario {
         name: "crowd",
         about: "200 nodes that only gossip, to which nothing happens: how soon they know each other, and of a death",
         nodes: Some(3),

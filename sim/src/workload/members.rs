@@ -2,7 +2,7 @@
 //!
 //! In the storm a client looks at the lists, of which little is certain while nodes come and go. In calm everybody must agree (N1). Then
 //! a node dies or leaves, with a service on it, and everybody must hear of it: the service is not handed out any more (N2, N3). In the end
-//! the node is back, and all is as it was.
+//! the node is back, and all is as it was. Another client agent stands still while the node returns (N4, S6).
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -12,12 +12,15 @@ use std::time::Duration;
 use async_trait::async_trait;
 use hyper::Method;
 use quorate::api::catalog::ServiceEntry;
+use quorate::limits;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 
 use super::http::Reply;
-use super::{About, Calm, Client, Workload};
+use super::{About, Calm, Client, Switch, Workload};
 use crate::event;
+use crate::trace;
 use crate::world::hold;
 
 /// How long one look may take.
@@ -30,6 +33,14 @@ const HEARD: Duration = Duration::from_secs(10);
 const MISSED: Duration = Duration::from_secs(15);
 /// Between two looks in calm.
 const AGAIN: Duration = Duration::from_millis(200);
+/// How long a client agent stands still: longer than it takes to suspect the agent, and shorter than the suspicion.
+const PAUSE: Duration = Duration::from_secs(3);
+/// Another node starts so long before the end of the pause.
+const RETURN: Duration = Duration::from_millis(500);
+/// The TTL of a check at the paused agent. It ends early in the pause.
+const TTL: Duration = Duration::from_secs(1);
+/// A check proves nothing if the requests around the pause take longer: its TTL may then end while the agent runs.
+const PROMPT: Duration = Duration::from_millis(400);
 /// The service of the node that dies.
 const SERVICE: &str = "mortal";
 
@@ -46,6 +57,7 @@ struct Counts {
     looks: u64,
     deaths: u64,
     leaves: u64,
+    pauses: u64,
 }
 
 /// A node, as another one lists it.
@@ -85,7 +97,8 @@ impl Workload for Members {
     }
 
     fn about(&self) -> About {
-        let what = "look at the lists of members; in calm a node dies or leaves, and is back";
+        let what =
+            "look at the lists of members; in calm a node dies or leaves, and comes back while another one pauses";
         About { name: "members", letter: "m", what, checkers: &[] }
     }
 
@@ -133,7 +146,7 @@ impl Workload for Members {
         }
         let leaves = !agents.is_empty() && judge.client.rng.chance(400);
         judge.odd = *judge.client.rng.pick(if leaves { &agents[..] } else { &mortal[..] });
-        let (odd, machine) = (judge.nodes[judge.odd].0.clone(), judge.nodes[judge.odd].1.ip());
+        let odd = judge.nodes[judge.odd].0.clone();
         event!("fate", "{odd} {}", if leaves { "leaves" } else { "dies" });
         judge.put(judge.odd, "/v1/agent/service/register", format!(r#"{{"Name": "{SERVICE}", "Port": 80}}"#)).await?;
         judge.wait(Fate::Lives, true, HEARD).await?;
@@ -143,24 +156,34 @@ impl Workload for Members {
             judge.wait(Fate::Left, true, HEARD).await?;
         } else {
             hold(&self.counts).deaths += 1;
-            calm.shared.machines.switch(machine, false);
-            judge.wait(Fate::Died, true, MISSED).await?;
+            judge.kill().await?;
             // Whoever knows that a host does not come back says so.
             if agents.contains(&judge.odd) && judge.client.rng.chance(500) {
                 let (query, fate) = *judge.client.rng.pick(&[("", Fate::Left), ("?prune", Fate::Forgotten)]);
-                let other = (judge.odd + 1) % judge.nodes.len();
-                judge.put(other, &format!("/v1/agent/force-leave/{odd}{query}"), String::new()).await?;
+                judge.put(judge.other(), &format!("/v1/agent/force-leave/{odd}{query}"), String::new()).await?;
                 judge.wait(fate, true, HEARD).await?;
             }
         }
-        calm.shared.machines.switch(machine, true);
+        match agents.iter().find(|agent| **agent != judge.odd) {
+            // A server would be removed if it stayed away for longer.
+            Some(&paused) if agents.contains(&judge.odd) => {
+                hold(&self.counts).pauses += 1;
+                judge.return_in_pause(paused, servers[0]).await?;
+            }
+            _ => judge.switch(judge.odd, Switch::On),
+        }
         judge.wait(Fate::Lives, true, AGREE).await?;
-        judge.put(judge.odd, &format!("/v1/agent/service/deregister/{SERVICE}"), String::new()).await
+        judge.put(judge.odd, &format!("/v1/agent/service/deregister/{SERVICE}"), String::new()).await.map(drop)
     }
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
-        let Counts { looks, deaths, leaves } = &*hold(&self.counts);
-        vec![("looks at members", *looks), ("deaths in calm", *deaths), ("leaves in calm", *leaves)]
+        let Counts { looks, deaths, leaves, pauses } = &*hold(&self.counts);
+        vec![
+            ("looks at members", *looks),
+            ("deaths in calm", *deaths),
+            ("leaves in calm", *leaves),
+            ("pauses in calm", *pauses),
+        ]
     }
 }
 
@@ -192,12 +215,66 @@ impl Judge {
         get(&mut self.client, path).await.map_err(|why| format!("{name}: {why}"))
     }
 
-    async fn put(&mut self, node: usize, path: &str, body: String) -> Result<(), String> {
+    /// Returns null for an answer without JSON.
+    async fn put(&mut self, node: usize, path: &str, body: String) -> Result<Value, String> {
         self.client.http.turn_to(self.nodes[node].1);
         match self.client.send(Method::PUT, path, body, PATIENCE).await {
-            Reply::Answer { status: 200, .. } => Ok(()),
+            Reply::Answer { status: 200, body, .. } => Ok(serde_json::from_slice(&body).unwrap_or_default()),
             reply => Err(format!("{path} of {} is answered {reply:?} in calm", self.nodes[node].0)),
         }
+    }
+
+    /// A node beside the odd one.
+    fn other(&self) -> usize {
+        (self.odd + 1) % self.nodes.len()
+    }
+
+    fn switch(&self, node: usize, switch: Switch) {
+        self.client.shared.machines.switch(self.nodes[node].1.ip(), switch);
+    }
+
+    /// The odd node dies. A client can still renew its session of this node through another node (G1).
+    async fn kill(&mut self) -> Result<(), String> {
+        let session = self.put(self.odd, "/v1/session/create", json!({"TTL": "60s"}).to_string()).await?;
+        let id = session["ID"].as_str().unwrap_or_default();
+        self.switch(self.odd, Switch::Off);
+        self.wait(Fate::Died, true, MISSED).await?;
+        for verb in ["renew", "destroy"] {
+            let answer = self.put(self.other(), &format!("/v1/session/{verb}/{id}"), String::new()).await;
+            answer.map_err(|why| format!("G1: the host of a session with a TTL has died, and {why}"))?;
+        }
+        Ok(())
+    }
+
+    /// The odd node comes back while another node stands still. So the witness renews its list while it suspects the
+    /// paused node. Neither the paused node (N4) nor its programs (S6) may count as failed.
+    async fn return_in_pause(&mut self, paused: usize, witness: usize) -> Result<(), String> {
+        let (world, name) = (self.client.world.clone(), self.nodes[paused].0.clone());
+        // The lists do not show an earlier suspicion, which could end in the pause.
+        world.sleep(limits::SUSPICION).await;
+
+        let began = trace::now();
+        let check = json!({"Name": "pulse", "TTL": format!("{}ms", TTL.as_millis()), "Status": "passing"});
+        self.put(paused, "/v1/agent/check/register", check.to_string()).await?;
+        self.switch(paused, Switch::Pause);
+        world.sleep(PAUSE - RETURN).await;
+        self.switch(self.odd, Switch::On);
+        world.sleep(RETURN).await;
+        let listed = self.ask::<Vec<Listed>>(witness, "/v1/agent/members").await;
+        self.switch(paused, Switch::Resume);
+        // The agent must first notice its overdue check.
+        world.sleep(AGAIN).await;
+        let checks: Value = self.ask(paused, "/v1/agent/checks").await?;
+
+        if trace::now() - began < PAUSE + AGAIN + PROMPT {
+            if !listed?.iter().any(|one| one.name == name && one.status == ALIVE) {
+                return Err(format!("N4: {name} is not listed as alive after a pause of {PAUSE:?}"));
+            }
+            if checks["pulse"]["Status"] != "passing" {
+                return Err(format!("S6: a TTL has ended while {name} stood still: {}", checks["pulse"]));
+            }
+        }
+        self.put(paused, "/v1/agent/check/deregister/pulse", String::new()).await.map(drop)
     }
 
     /// Waits until all other nodes say so of the odd one, and of its service if it has one.

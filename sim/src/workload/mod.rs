@@ -31,7 +31,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 pub use client::{Calm, Client};
-pub use shared::{Evidence, Phase, Recorder, Shared};
+pub use shared::{Evidence, Phase, Recorder, Shared, Switch};
 
 use crate::check::{Checker, Report};
 use crate::node::Setup;

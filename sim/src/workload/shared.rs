@@ -155,8 +155,33 @@ impl Shared {
 pub struct Machines {
     lost: Mutex<Moments>,
     left: Mutex<Moments>,
-    /// Whose power was taken or given back, until the run has seen to that.
-    switched: Mutex<Vec<(IpAddr, bool)>>,
+    /// What audits have asked for, until the run has done it.
+    switched: Mutex<Vec<(IpAddr, Switch)>>,
+}
+
+/// What an audit can do to a machine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Switch {
+    /// The machine loses its power.
+    Off,
+    /// The power comes back, and the node starts.
+    On,
+    /// The node's process stands still.
+    Pause,
+    /// The process goes on.
+    Resume,
+}
+
+impl Switch {
+    /// What a report says after the name of the machine.
+    pub fn words(self) -> &'static str {
+        match self {
+            Switch::Off => "is switched off",
+            Switch::On => "is switched on",
+            Switch::Pause => "is paused",
+            Switch::Resume => "goes on",
+        }
+    }
 }
 
 /// The last moment at which something happened to each machine; `None` while it goes on.
@@ -195,13 +220,13 @@ impl Machines {
         self.lost_since(machine, moment) || is_since(&self.left, machine, moment)
     }
 
-    /// Takes its power, or gives it back: then its node starts. For those who audit.
-    pub fn switch(&self, machine: IpAddr, on: bool) {
-        hold(&self.switched).push((machine, on));
+    /// Asks for a change of a machine. The run makes the change in its next step.
+    pub fn switch(&self, machine: IpAddr, switch: Switch) {
+        hold(&self.switched).push((machine, switch));
     }
 
-    /// Whose power was taken or given back since this was asked last.
-    pub fn take_switched(&self) -> Vec<(IpAddr, bool)> {
+    /// The changes that were asked for since the last call.
+    pub fn take_switched(&self) -> Vec<(IpAddr, Switch)> {
         std::mem::take(&mut *hold(&self.switched))
     }
 }
