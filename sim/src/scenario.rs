@@ -13,6 +13,7 @@ use crate::workload::readers::Readers;
 use crate::workload::registers::Registers;
 use crate::workload::rights::Rights;
 use crate::workload::services::Services;
+use crate::workload::stale::Stale;
 use crate::workload::tenants::Tenants;
 use crate::workload::watchers::Watchers;
 
@@ -139,6 +140,21 @@ pub const SCENARIOS: &[Scenario] = &[
             let registers = scene.the::<Registers>();
             (registers.clients, registers.padding) = (1, 0);
             (scene.spare, scene.latency) = (0, Duration::from_millis(2));
+        },
+        aim: AS_DRAWN,
+        drawn: false,
+    },
+    Scenario {
+        name: "hand-over-stalls",
+        about: "stale readers ask servers that have handed over the lead, and whose disks keep them from stepping down",
+        nodes: Some(3),
+        faults: &[Kind::Transfer, Kind::Stuck, Kind::Sync, Kind::Brownout, Kind::Slow, Kind::Restart],
+        only: &["registers", "stale"],
+        shape: |scene| {
+            scene.the::<Stale>().clients = 6;
+            let registers = scene.the::<Registers>();
+            (registers.clients, registers.padding) = (1, 0);
+            (scene.spare, scene.latency) = (0, Duration::from_millis(5));
         },
         aim: AS_DRAWN,
         drawn: false,

@@ -8,6 +8,8 @@
 //!   has applied. The leader has acknowledged nothing else. The state is as new as the message when it contains that.
 //! - A leader that has lost its majority can still reach some followers, while the other servers elect a new leader. So
 //!   each message says how long ago a majority followed the leader, and the follower adds that time.
+//! - An election usually needs a time of silence first. After a hand-over it does not, and the old leader may not notice
+//!   that it has a successor.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -34,6 +36,8 @@ pub(super) struct Contact {
     heard: AtomicU64,
     /// When a majority followed that leader, on the same clock.
     followed: AtomicU64,
+    /// The last term in which this server asked another one to take the lead.
+    handed_over: AtomicU64,
     fresh: Mutex<Fresh>,
     own: OnceLock<Own>,
 }
@@ -76,8 +80,8 @@ struct Own {
 
 impl Contact {
     pub(super) fn new(world: &World, id: Uuid, published: Arc<Published>) -> Self {
-        let (heard, followed, fresh) = Default::default();
-        Contact { world: world.clone(), id, published, heard, followed, fresh, own: OnceLock::new() }
+        let (heard, followed, handed_over, fresh) = Default::default();
+        Contact { world: world.clone(), id, published, heard, followed, handed_over, fresh, own: OnceLock::new() }
     }
 
     /// Must be called once, after openraft has started.
@@ -102,6 +106,12 @@ impl Contact {
             }
             fresh.applied(self.applied().map(|(_, index)| index));
         }
+    }
+
+    /// Must be called before the leader of a term sends a request for a hand-over. The request can arrive at any later
+    /// time, so it counts for the rest of the term.
+    pub(super) fn hand_over(&self, term: u64) {
+        self.handed_over.fetch_max(term, Ordering::SeqCst);
     }
 
     /// How old the state of this server can be, if it does not lead. `None` if it never heard from a leader.
@@ -135,10 +145,15 @@ impl Contact {
         if metrics.membership_config.voter_ids().eq([self.id]) {
             return Some(Duration::ZERO);
         }
+        // The caller may not know yet that this server has stepped down.
+        if !metrics.state.is_leader() {
+            return self.age();
+        }
         // A new leader has heard nobody yet, but it has heard its predecessor.
         let Some(acked) = metrics.last_quorum_acked else { return self.as_follower() };
         let silent = self.world.clock.now().since(acked.into_inner().0);
-        Some(if silent < limits::ELECTION * own.multiplier { Duration::ZERO } else { silent })
+        let handed_over = self.handed_over.load(Ordering::SeqCst) >= metrics.current_term;
+        Some(if handed_over || silent >= limits::ELECTION * own.multiplier { silent } else { Duration::ZERO })
     }
 
     /// What a leader says in a message to a follower. `answered` is from the last answer of this follower.

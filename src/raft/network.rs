@@ -221,6 +221,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         req: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, Fault> {
+        self.links.contact.hand_over(req.from_leader().leader_id.term);
         let heard: Transferred = self.ask(call::TRANSFER, &Transfer::of(&req), option.soft_ttl()).await?;
         Ok(heard.result())
     }
