@@ -15,10 +15,11 @@ mod memory;
 mod net;
 pub mod real;
 mod spawn;
+mod timeout;
 
 use std::cell::RefCell;
 use std::future::Future;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -30,6 +31,7 @@ pub use machine::{Machine, Space};
 pub use memory::MemoryDisk;
 pub use net::{BoxListener, BoxStream, Interface, Listener, Network, Socket, Stream};
 pub use spawn::{Abort, BoxTask, Given, Program, Spawn, Task, TaskLost};
+use timeout::Timeout;
 
 /// Cloning it copies five pointers.
 #[derive(Clone)]
@@ -71,16 +73,9 @@ impl World {
         self.clock.sleep(duration)
     }
 
-    /// The result of a future, or `None` if it takes longer than `duration`. The future is dropped then.
-    pub async fn timeout<F: Future>(&self, duration: Duration, future: F) -> Option<F::Output> {
-        let mut future = pin!(future);
-        // Most futures are ready at once and need no timer.
-        let mut sleep = None;
-        std::future::poll_fn(|cx| match future.as_mut().poll(cx) {
-            Poll::Ready(output) => Poll::Ready(Some(output)),
-            Poll::Pending => sleep.get_or_insert_with(|| self.sleep(duration)).as_mut().poll(cx).map(|()| None),
-        })
-        .await
+    /// The result of a future, or `None` if it takes longer than `duration`.
+    pub fn timeout<F: Future>(&self, duration: Duration, future: F) -> impl Future<Output = Option<F::Output>> {
+        Timeout::new(&*self.clock, duration, future)
     }
 
     /// Makes this world the current one while the future runs. See [`World::current`].
