@@ -10,6 +10,8 @@
 
 mod grown;
 
+use bincode::enc::write::SizeWriter;
+use bincode::error::EncodeError;
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::limits;
@@ -73,13 +75,17 @@ fn config() -> impl bincode::config::Config {
 /// # Errors
 /// [`CodecError::TooLarge`]. [`CodecError::Decode`] if the type cannot be encoded, which is a bug.
 pub fn seal<T: Stored>(value: &T) -> Result<Vec<u8>, CodecError> {
-    let mut bytes = Vec::with_capacity(128);
-    bytes.extend_from_slice(&[T::VERSION, 0, 0, 0, 0]);
-    bincode::serde::encode_into_std_write(value, &mut bytes, config())
-        .map_err(|e| CodecError::Decode(T::NAME, e.to_string()))?;
-    if bytes.len() > MAX_SEALED {
-        return Err(CodecError::TooLarge(T::NAME, bytes.len()));
+    let failed = |error: EncodeError| CodecError::Decode(T::NAME, error.to_string());
+    // A vector that grows would take up to twice the memory, and the log keeps its newest entries in memory.
+    let mut counted = SizeWriter::default();
+    bincode::serde::encode_into_writer(value, &mut counted, config()).map_err(failed)?;
+    let size = HEAD + counted.bytes_written;
+    if size > MAX_SEALED {
+        return Err(CodecError::TooLarge(T::NAME, size));
     }
+    let mut bytes = Vec::with_capacity(size);
+    bytes.extend_from_slice(&[T::VERSION, 0, 0, 0, 0]);
+    bincode::serde::encode_into_std_write(value, &mut bytes, config()).map_err(failed)?;
     let sum = checksum(T::VERSION, &bytes[HEAD..]);
     bytes[1..HEAD].copy_from_slice(&sum.to_le_bytes());
     Ok(bytes)
