@@ -142,7 +142,7 @@ impl Contact {
     pub(super) fn as_leader(&self) -> Option<Duration> {
         let own = self.own.get()?;
         let metrics = own.metrics.borrow_watched();
-        if metrics.membership_config.voter_ids().eq([self.id]) {
+        if matches!(&metrics.membership_config.get_joint_config()[..], [voters] if voters.iter().eq([&self.id])) {
             return Some(Duration::ZERO);
         }
         // The caller may not know yet that this server has stepped down.

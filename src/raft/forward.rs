@@ -173,12 +173,12 @@ impl Raft {
     }
 
     /// Has the leader write, wherever it is.
-    pub(super) async fn propose_anywhere(&self, origin: Origin, command: Command) -> Result<Response> {
+    pub(super) async fn propose_anywhere(&self, origin: Origin, command: &Command) -> Result<Response> {
         let mut carrying = Carrying { raft: self, origin, own: None, copies: 0, lost: None };
         let start = self.inner.world.clock.now();
         loop {
             let outcome = match self.whereabouts() {
-                Some(leader) => carrying.attempt(&leader, &command).await,
+                Some(leader) => carrying.attempt(&leader, command).await,
                 None => Err(Failed::from(no_leader())),
             };
             let failed = match outcome {

@@ -46,6 +46,7 @@ mod types;
 mod unreadable;
 mod view;
 
+use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock, Weak};
@@ -236,8 +237,8 @@ impl Raft {
     /// [`Error::Retry`], [`Error::Busy`] or [`Error::Operator`] if the command was certainly not applied: there is no
     /// leader, too many commands are waiting, or the disk is full. [`Error::Unknown`] if it may have been applied (R3).
     /// [`Error::TooLarge`] if it does not fit into a log entry.
-    pub async fn propose(&self, origin: impl Into<Origin>, command: Command) -> Result<Response> {
-        self.propose_anywhere(origin.into(), command).await
+    pub async fn propose(&self, origin: impl Into<Origin>, command: impl Borrow<Command>) -> Result<Response> {
+        self.propose_anywhere(origin.into(), command.borrow()).await
     }
 
     /// [`Raft::propose`] on the leader.
@@ -264,8 +265,7 @@ impl Raft {
         let start = self.inner.world.clock.now();
         loop {
             let read = self.inner.reads.linearizable().await;
-            let waited = self.inner.world.clock.now().since(start);
-            if read.is_ok() || waited >= limits::LEADER_WAIT {
+            if read.is_ok() || self.inner.world.clock.now().since(start) >= limits::LEADER_WAIT {
                 return read;
             }
             self.inner.world.sleep(limits::FORWARD_RETRY).await;
@@ -324,10 +324,10 @@ impl Raft {
 
     /// Waits until this node is a ready leader, and returns its log clock. Fails if the node no longer leads.
     async fn log_clock(&self) -> Result<LogClock> {
-        let mut leadership = self.inner.leadership.clone();
-        if let Some(clock) = *leadership.borrow_and_update() {
+        if let Some(clock) = *self.inner.leadership.borrow() {
             return Ok(clock);
         }
+        let mut leadership = self.inner.leadership.clone();
         let mut metrics = self.inner.raft.server_metrics();
         let ready = async {
             loop {

@@ -13,6 +13,7 @@ mod sessions;
 mod stream;
 mod watch;
 
+use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -107,7 +108,7 @@ impl Store {
     ///
     /// # Errors
     /// As [`Raft::propose`]: `Retry` if the command was certainly not applied, `Unknown` if it may have been (R3).
-    pub async fn write(&self, origin: impl Into<Origin>, command: Command) -> Result<Response> {
+    pub async fn write(&self, origin: impl Into<Origin>, command: impl Borrow<Command>) -> Result<Response> {
         self.inner.raft.propose(origin, command).await
     }
 
