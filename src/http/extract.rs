@@ -19,7 +19,7 @@ use crate::state::{Key, RequestId};
 use crate::store::{Consistency, ReadOptions};
 
 /// Identifies a write, so that the client can safely repeat it (R3): `<uuid>/<sequence>[/<acknowledged-below>]`.
-pub const REQUEST_ID: &str = "x-quorate-request-id";
+pub const REQUEST_ID: HeaderName = HeaderName::from_static("x-quorate-request-id");
 
 /// Everything under this path is a key.
 pub const KV: &str = "/v1/kv/";
@@ -238,7 +238,8 @@ impl Query {
         const FEATURES: [(&str, &str, &str); 2] =
             [("ns", "X-Consul-Namespace", "Namespaces"), ("partition", "X-Consul-Partition", "Partitions")];
         for (parameter, header, feature) in FEATURES {
-            if headers.get(header).is_some_and(|value| !value.is_empty()) {
+            // A request has few headers. Comparing their names costs less than parsing and hashing this one.
+            if headers.iter().any(|(name, value)| name == header && !value.is_empty()) {
                 let text = format!("Invalid header: \"{header}\" - {feature} are a Consul Enterprise feature");
                 return Err(Failure::bad_request(text));
             }

@@ -8,6 +8,7 @@
 //! 4. It takes the token from the request, or else the agent's default token. [`sight`](super::sight) finds its rights.
 
 use std::borrow::Cow;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,7 +23,6 @@ use super::extract::Query;
 use super::near::FORWARDED_FOR;
 use super::reply::{Failure, Response};
 use super::routes::{By, Route};
-use super::server::Client;
 use super::{Call, ENDLESS, Edge, extract, on_its_own};
 use crate::access::Purpose;
 use crate::carry::{self, Age, Carrier, Content, Data};
@@ -44,7 +44,12 @@ pub enum Admitted<'a> {
 ///
 /// # Errors
 /// What is wrong with it, as its client sees it.
-pub fn admit<'a>(edge: &'a Arc<Edge>, route: &'static Route, head: Parts) -> Result<Admitted<'a>, Failure> {
+pub fn admit<'a>(
+    edge: &'a Arc<Edge>,
+    route: &'static Route,
+    head: Parts,
+    peer: Option<IpAddr>,
+) -> Result<Admitted<'a>, Failure> {
     if let (Data::Elsewhere(carrier), By::Server | By::Leader) = (&edge.data, route.by) {
         return Ok(Admitted::Elsewhere(carrier, head));
     }
@@ -56,7 +61,7 @@ pub fn admit<'a>(edge: &'a Arc<Edge>, route: &'static Route, head: Parts) -> Res
         By::Server | By::Leader => query.check_datacenter(&edge.identity.datacenter)?,
     }
     let token = token(edge, &query, &head.headers);
-    Ok(Admitted::Here(Call::new(edge.clone(), route, head, query, token)))
+    Ok(Admitted::Here(Call::new(edge.clone(), route, head, peer, query, token)))
 }
 
 /// The secret of the request's token. Without one, the default token of the agent that the client asked counts.
@@ -108,7 +113,14 @@ fn sharing(edge: &Edge, route: &Route, head: &Parts) -> Result<Sharing, Failure>
 }
 
 /// Sends a request to a server, and returns its answer.
-pub async fn carry(edge: &Edge, carrier: &Carrier, route: &Route, mut head: Parts, body: Body) -> Response {
+pub async fn carry(
+    edge: &Edge,
+    carrier: &Carrier,
+    route: &Route,
+    mut head: Parts,
+    peer: Option<IpAddr>,
+    body: Body,
+) -> Response {
     let named = head.uri.query().is_some_and(|query| query.split('&').any(extract::is_token));
     if !named
         && borne(&head.headers).is_none()
@@ -116,8 +128,8 @@ pub async fn carry(edge: &Edge, carrier: &Carrier, route: &Route, mut head: Part
     {
         head.headers.insert(TOKEN, token);
     }
-    if let Some(client) = head.extensions.get::<Client>()
-        && let Ok(address) = HeaderValue::try_from(client.address.to_canonical().to_string())
+    if let Some(peer) = peer
+        && let Ok(address) = HeaderValue::try_from(peer.to_canonical().to_string())
     {
         head.headers.insert(carry::CLIENT, address.clone());
         // Otherwise the server would take this agent for the client.

@@ -306,6 +306,8 @@ pub(crate) struct Call {
     edge: Arc<Edge>,
     route: &'static Route,
     head: Parts,
+    /// The address of the client, unless a client agent sent the request here.
+    peer: Option<IpAddr>,
     query: Query,
     /// The secret of the token that counts for this request.
     token: String,
@@ -322,13 +324,21 @@ const ENDLESS: [&str; 2] = [stream::ROUTE, monitor::ROUTE];
 pub(crate) type Outcome = Result<Response, Failure>;
 
 impl Call {
-    fn new(edge: Arc<Edge>, route: &'static Route, head: Parts, query: Query, token: String) -> Self {
+    fn new(
+        edge: Arc<Edge>,
+        route: &'static Route,
+        head: Parts,
+        peer: Option<IpAddr>,
+        query: Query,
+        token: String,
+    ) -> Self {
         let names = |query: &str| query.contains("index=") || query.contains("session=");
         let waits = head.uri.query().is_some_and(names) || ENDLESS.contains(&head.uri.path());
         Call {
             edge,
             route,
             head: if waits { on_its_own(head) } else { head },
+            peer,
             query,
             token,
             hidden: Arc::default(),
@@ -351,8 +361,8 @@ impl Call {
 
     /// The address from which the client connected to the agent that it asked. The client cannot forge it.
     fn client(&self) -> Option<IpAddr> {
-        match self.head.extensions.get::<server::Client>() {
-            Some(client) => Some(client.address.to_canonical()),
+        match self.peer {
+            Some(peer) => Some(peer.to_canonical()),
             None => self.head.headers.get(carry::CLIENT)?.to_str().ok()?.parse().ok(),
         }
     }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use http::HeaderName;
 
-use super::server::Client;
 use super::{Call, extract};
 use crate::queries::near::{Asking, sort};
 use crate::state::Catalog;
@@ -45,7 +44,6 @@ impl Call {
     pub fn asking(&self) -> Asking<'_> {
         let first = extract::listed(&self.head.headers, FORWARDED_FOR).next();
         let said: Option<IpAddr> = first.and_then(|address| address.trim().parse().ok());
-        let client = self.head.extensions.get::<Client>().map(|client| client.address);
-        Asking { agent: self.asked(), client: said.or(client) }
+        Asking { agent: self.asked(), client: said.or(self.peer) }
     }
 }

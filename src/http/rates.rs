@@ -36,9 +36,16 @@ struct Bucket {
 
 impl Clients {
     /// Refuses a request if its client has sent too many.
-    pub fn refused(&self, rates: &Rates, method: &Method, client: IpAddr, now: Instant) -> Option<Failure> {
+    pub fn refused(
+        &self,
+        rates: &Rates,
+        method: &Method,
+        client: IpAddr,
+        now: impl FnOnce() -> Instant,
+    ) -> Option<Failure> {
         let writes = !method.is_safe();
         let rate = if writes { rates.write } else { rates.read }?;
+        let now = now();
         let mut clients = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if clients.len() >= limits::RATED_CLIENTS {
             // A full bucket is not needed.
@@ -76,7 +83,7 @@ mod tests {
         let clients = Clients::default();
         let rates = Rates { read: Some(2.0), write: None, permissive: false };
         let asks = |client: &str, method: Method, millis: u64| {
-            clients.refused(&rates, &method, client.parse().unwrap(), Instant(millis * 1_000_000)).is_none()
+            clients.refused(&rates, &method, client.parse().unwrap(), || Instant(millis * 1_000_000)).is_none()
         };
         assert_eq!([0, 0, 0].map(|at| asks("10.0.0.1", Method::GET, at)), [true, true, false]);
         assert!(asks("10.0.0.2", Method::GET, 0) && asks("10.0.0.1", Method::PUT, 0), "another client, another limit");
@@ -92,7 +99,7 @@ mod tests {
         let clients = Clients::default();
         let rates = Rates { read: Some(2.0), write: None, permissive: false };
         for client in 0..2 * u32::try_from(limits::RATED_CLIENTS).unwrap() {
-            assert!(clients.refused(&rates, &Method::GET, IpAddr::V4(client.into()), Instant(0)).is_none());
+            assert!(clients.refused(&rates, &Method::GET, IpAddr::V4(client.into()), || Instant(0)).is_none());
         }
         assert!(clients.0.lock().unwrap().len() <= limits::RATED_CLIENTS);
     }

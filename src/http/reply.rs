@@ -158,7 +158,8 @@ pub fn indexed<T>(answer: &Answer<T>) -> HeaderMap {
     headers.insert(INDEX, HeaderValue::from(answer.index.max(1)));
     headers.insert(KNOWN_LEADER, HeaderValue::from_static(if answer.known_leader { "true" } else { "false" }));
     let last_contact = u64::try_from(answer.last_contact.as_millis()).unwrap_or(u64::MAX).min(FOREVER_MS);
-    headers.insert(LAST_CONTACT, HeaderValue::from(last_contact));
+    // Most answers have 0, and a constant needs no allocation.
+    headers.insert(LAST_CONTACT, if last_contact == 0 { HeaderValue::from_static("0") } else { last_contact.into() });
     headers.insert(QUERY_BACKEND, HeaderValue::from_static("blocking-query"));
     if answer.epoch > 0 {
         headers.insert(EPOCH, answer.epoch.into());

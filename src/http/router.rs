@@ -1,9 +1,13 @@
 //! Finds the route of a request. Also answers 404 with a hint, 405 with `Allow`, `OPTIONS`, and redirects.
 
+use std::future::ready;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum_core::body::Body;
 use axum_core::extract::Request;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use http::header::{ALLOW, LOCATION};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
@@ -44,37 +48,42 @@ impl Router {
 }
 
 impl Answers for Router {
-    async fn answer(&self, mut request: Request, client: Client) -> Response {
+    // Not an `async fn`: it would hold the request, and hyper copies the future of each request several times.
+    fn answer(&self, mut request: Request, client: Client) -> impl Future<Output = Response> + Send {
         // Only agents send these headers, and their requests do not come through this function.
         for own in [ITSELF, AGENT] {
             request.headers_mut().remove(own);
         }
         let (config, method, path) = (&self.edge.config, request.method(), request.uri().path());
+        let now = || self.edge.world.clock.now();
         let refused = browser::refused(method, request.headers(), client.loopback)
             .or_else(|| rules::refused(config, method, path, client.address))
-            .or_else(|| self.edge.clients.refused(&config.rates, method, client.address, self.edge.world.clock.now()));
-        request.extensions_mut().insert(client);
-        let mut response = match refused {
-            Some(refused) => refused.into_response(),
-            None => self.route(request).await,
+            .or_else(|| self.edge.clients.refused(&config.rates, method, client.address, now));
+        let answer = match refused {
+            Some(refused) => ready(refused.into_response()).boxed(),
+            None => self.route(request, Some(client.address)),
         };
-        let headers = response.headers_mut();
+        answer.map(|response| self.with_common_headers(response))
+    }
+}
+
+impl Router {
+    /// Answers a request that has passed the checks of this node or of another agent. `peer` is the address of the
+    /// client, if it is connected to this node.
+    pub fn route(&self, request: Request, peer: Option<IpAddr>) -> BoxFuture<'_, Response> {
+        match self.endpoints.at(request.uri().path()) {
+            Ok(found) => found.value.serve(request, peer),
+            Err(_) => self.other(request.into_parts().0).boxed(),
+        }
+    }
+
+    fn with_common_headers(&self, mut response: Response) -> Response {
+        let (config, headers) = (&self.edge.config, response.headers_mut());
         headers.insert(reply::DEFAULT_ACL_POLICY, self.acl_policy.clone());
         for (name, value) in &config.headers {
             headers.entry(name).or_insert_with(|| value.clone());
         }
         response
-    }
-}
-
-impl Router {
-    /// Answers a request that has passed the checks of this node or of another agent.
-    pub async fn route(&self, request: Request) -> Response {
-        match self.endpoints.at(request.uri().path()) {
-            Ok(found) => found.value.serve(request).await,
-            // Boxed, like all that is rare: hyper moves the future of each request.
-            Err(_) => Box::pin(self.other(request.into_parts().0)).await,
-        }
     }
 
     /// Answers a path outside of the table: with the web page, or with 404.
@@ -148,34 +157,37 @@ impl Endpoint {
         Endpoint { edge, routes, allow }
     }
 
-    async fn serve(&self, request: Request) -> Response {
-        let method = request.method();
-        match self.routes.iter().find(|(_, route)| route.method == *method) {
-            Some((place, route)) => {
-                let (head, body) = request.into_parts();
-                let body = if route.body == Content::Nothing { Body::empty() } else { body };
-                let clock = &self.edge.world.clock;
-                let begun = clock.now();
-                let (waits, answer) = match gate::admit(&self.edge, route, head) {
-                    Ok(Admitted::Here(call)) => (call.waits, answered(call, route, body).await),
-                    Ok(Admitted::Elsewhere(carrier, head)) => {
-                        (true, Box::pin(gate::carry(&self.edge, carrier, route, head, body)).await)
-                    }
-                    Err(refused) => (false, refused.into_response()),
-                };
-                let took = (!waits).then(|| clock.now().since(begun));
-                self.edge.traffic.of(*place).add(answer.status(), took);
-                answer
+    fn serve(&self, request: Request, peer: Option<IpAddr>) -> BoxFuture<'_, Response> {
+        let (head, body) = request.into_parts();
+        let Some(&(place, route)) = self.routes.iter().find(|(_, route)| route.method == head.method) else {
+            return ready(self.other_method(&head.method)).boxed();
+        };
+        let body = if route.body == Content::Nothing { Body::empty() } else { body };
+        let clock = &self.edge.world.clock;
+        let begun = clock.now();
+        let count = |waits: bool| {
+            move |answer: &Response| {
+                self.edge.traffic.of(place).add(answer.status(), (!waits).then(|| clock.now().since(begun)));
             }
-            None if *method == Method::OPTIONS => self.allowing(reply::empty(StatusCode::OK, HeaderMap::new())),
-            None => {
-                let text = format!("method {method} not allowed");
-                self.allowing(reply::text(StatusCode::METHOD_NOT_ALLOWED, text))
+        };
+        match gate::admit(&self.edge, route, head, peer) {
+            Ok(Admitted::Here(call)) => {
+                let waits = call.waits;
+                answered(call, route, body).inspect(count(waits)).boxed()
             }
+            Ok(Admitted::Elsewhere(carrier, head)) => {
+                gate::carry(&self.edge, carrier, route, head, peer, body).inspect(count(true)).boxed()
+            }
+            Err(refused) => ready(refused.into_response()).inspect(count(false)).boxed(),
         }
     }
 
-    fn allowing(&self, mut response: Response) -> Response {
+    /// Answers a method that has no route.
+    fn other_method(&self, method: &Method) -> Response {
+        let mut response = match *method {
+            Method::OPTIONS => reply::empty(StatusCode::OK, HeaderMap::new()),
+            _ => reply::text(StatusCode::METHOD_NOT_ALLOWED, format!("method {method} not allowed")),
+        };
         response.headers_mut().insert(ALLOW, self.allow.clone());
         response
     }
@@ -221,7 +233,7 @@ mod tests {
             size_of::<F>()
         }
         let size = size(|router, request, client| router.answer(request, client));
-        assert!(size <= 3584, "{size} bytes");
+        assert!(size <= 64, "{size} bytes");
     }
 
     #[test]

@@ -15,6 +15,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use axum_core::body::Body;
 use bytes::Bytes;
+use futures_util::FutureExt;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
@@ -138,7 +139,7 @@ impl Carried {
     /// Answers one request.
     pub async fn answer(self, request: hyper::Request<Body>) -> Response {
         match self.0.upgrade() {
-            Some(router) => router.route(request).await,
+            Some(router) => router.route(request, None).await,
             None => Failure::from(no_router()).into_response(),
         }
     }
@@ -266,11 +267,10 @@ async fn serve_connection<R: Answers>(
     let patience = Patience::new(world.clone());
     let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
         patience.busy();
-        async {
-            let answer = router.answer(request.map(Body::new), client).await;
+        router.answer(request.map(Body::new), client).map(|answer| {
             patience.answered();
             Ok::<_, Infallible>(answer)
-        }
+        })
     });
     let stream = TokioIo::new(Watched::new(stream, patience.clone()));
     let connection = http1::Builder::new()

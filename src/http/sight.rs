@@ -243,7 +243,7 @@ impl Call {
     pub async fn write(&self, command: Command) -> Result<Reply, Failure> {
         for newest in [false].into_iter().chain([true; limits::RIGHTS_TRIES]) {
             let origin = self.origin(&command, newest).await?;
-            match self.edge.store().write(origin, command.clone()).await?.reply {
+            match self.edge.store().write(origin, &command).await?.reply {
                 // The rights have changed since they were checked.
                 Reply::RightsChanged => {}
                 reply => return Ok(reply),
