@@ -6,8 +6,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use super::work::Work;
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::duration::GoDuration;
-use crate::registration;
 use crate::state::catalog::{Check, Service, ServiceAddress, Status};
+use crate::{registration, shown};
 
 /// The largest weight that a DNS record can have.
 const MAX_WEIGHT: u32 = u16::MAX as u32;
@@ -62,24 +62,12 @@ fn complete(tagged: &mut BTreeMap<String, ServiceAddress>, address: &str, port: 
     }
 }
 
-/// The name of a status in a definition.
-pub fn word(status: Status) -> &'static str {
-    match status {
-        Status::Passing => "passing",
-        Status::Warning => "warning",
-        Status::Critical => "critical",
-    }
-}
-
 /// The check of a definition, for this service or for the node.
 pub fn check(definition: &CheckDefinition, work: &Work, service: Option<&Service>) -> Result<Check, String> {
     let status = match definition.status.as_str() {
         "" => Status::Critical,
-        other => {
-            let known =
-                [Status::Passing, Status::Warning, Status::Critical].into_iter().find(|one| word(*one) == other);
-            known.ok_or_else(|| format!("Status must be passing, warning or critical, not {other:?}"))?
-        }
+        other => shown::status_named(other)
+            .ok_or_else(|| format!("Status must be passing, warning or critical, not {other:?}"))?,
     };
     let shown = |time: GoDuration| if time.0 == 0 { String::new() } else { time.to_string() };
     let check = Check {

@@ -10,9 +10,9 @@ use futures_util::future;
 use super::Inner;
 use super::cluster::Seen;
 use super::local::{Item, Local};
-use super::taken::word;
 use crate::error::Error;
 use crate::limits;
+use crate::shown;
 use crate::state::catalog::{Check, Node};
 use crate::state::session::SERF_HEALTH;
 use crate::state::{Catalog, Command, Registration, Reply};
@@ -194,7 +194,7 @@ fn log(command: &Command) {
             Some(service) => tracing::info!(service = service.id, "synced a service"),
             None => {
                 for check in &registration.checks {
-                    tracing::info!(check = check.id, status = word(check.status), "synced a check");
+                    tracing::info!(check = check.id, status = shown::status(check.status), "synced a check");
                 }
             }
         },
