@@ -144,6 +144,13 @@ fn stream_line(agent: &Agent) -> String {
     line.trim_end().into()
 }
 
+/// Sends a request that can stop the agent, with the rights for one kind of resource.
+fn ask_new_agent(resource: &str, method: &str, path: &str) -> Response {
+    let dir = tempfile::tempdir().unwrap();
+    let agent = start(dir.path());
+    ask(&agent, &token(&agent, resource), method, path, "")
+}
+
 #[test]
 fn every_route_asks_for_its_rights() {
     let dir = tempfile::tempdir().unwrap();
@@ -154,7 +161,7 @@ fn every_route_asks_for_its_rights() {
 
     let mut table =
         format!("{:<46} nobody {}\n", "may write everything of this kind, and nothing else:", RESOURCES.join(" "));
-    // Requests that delete something come last. Requests that stop the agent are left out.
+    // Requests that delete something come last.
     let mut rows = Vec::new();
     for (path, methods) in document["paths"].as_object().unwrap() {
         for method in methods.as_object().unwrap().keys() {
@@ -164,7 +171,6 @@ fn every_route_asks_for_its_rights() {
     rows.sort_by_key(|(method, path)| {
         (method == "DELETE" || path.contains("destroy") || path.contains("deregister"), path.clone())
     });
-    let ends = |path: &str| ["/v1/agent/leave", "/v1/snapshot", "/v1/operator/raft/transfer-leader"].contains(&path);
     let mut lines = Vec::new();
     for (method, path) in rows {
         if path == "/v1/watch" {
@@ -181,8 +187,10 @@ fn every_route_asks_for_its_rights() {
         let mut line = format!("{:<46} {:<6}", format!("{method} {path}"), cell(&nobody));
         for (column, (resource, token)) in RESOURCES.iter().zip(&tokens).enumerate() {
             let (asked, body) = example(&path, &ids, column + 1);
-            let skipped = ends(&path) && method != "GET" && ["acl", "agent", "operator"].contains(resource);
-            let cell = if skipped { "…".into() } else { cell(&ask(&agent, token, &method, &asked, &body)) };
+            let cell = cell(&match &*path {
+                "/v1/agent/leave" => ask_new_agent(resource, &method, &asked),
+                _ => ask(&agent, token, &method, &asked, &body),
+            });
             write!(line, " {cell:<width$}", width = resource.len()).unwrap();
         }
         lines.push((path, line.trim_end().to_string()));

@@ -132,6 +132,21 @@ fn a_leader_that_does_not_vote_becomes_a_voter_again() {
     });
 }
 
+/// A read can find that this server leads, and ask for the age of its data after the server has stepped down.
+#[test]
+fn a_server_that_has_stepped_down_names_the_age_of_a_follower() {
+    run(2, |world, servers| async move {
+        let one = &servers[0].raft;
+        one.hand_over(None).await.unwrap();
+        let contact = &one.inner.links.contact;
+        until(&world, || !one.is_leader() && contact.age() > Some(Duration::from_millis(20))).await;
+        // A message that was delayed does not make the data newer.
+        contact.hear(0, News::default());
+        let (age, named) = (contact.age(), contact.as_leader());
+        assert!(named >= age, "it names {named:?}, but its data can be {age:?} old");
+    });
+}
+
 /// Members have connections, calls and memory that nobody else can use up.
 #[test]
 fn a_member_is_known_by_its_id_and_where_it_comes_from() {
