@@ -146,6 +146,8 @@ test('quick: who manages access makes a policy and a token that may do no more',
 
       await page.click('Access');
       await page.click('Policies');
+      // The list of tokens also has a link with "web" in it, so wait until that list has gone.
+      await page.sees('builtin/global-read-only', /web 1 token/);
       await page.click('web');
       await page.sees('Used by the web shop token');
       await page.click('Delete');
