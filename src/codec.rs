@@ -7,7 +7,13 @@
 //! end, with `#[serde(default)]`. Then every stored type that contains the struct gets the next version, and its
 //! [`Stored::GROWN`] says how many fields the struct had before. For any other change, the type implements
 //! [`Stored::upgrade`].
+//!
+//! **Earlier versions can read what uses nothing new.** [`seal`] writes the oldest version that holds the whole value,
+//! from [`Stored::OLDEST`] on. So the bytes depend on the value alone, and a node can send them to an older one. A type
+//! that changes takes the next cluster version (`state::STATE_FORMAT`) as its version. The first byte then says which
+//! nodes can read a value.
 
+mod downgrade;
 mod grown;
 
 use bincode::enc::write::SizeWriter;
@@ -29,8 +35,11 @@ const HEAD: usize = 5;
 pub trait Stored: Serialize + DeserializeOwned {
     /// Its name in errors, such as `log entry`.
     const NAME: &'static str;
-    /// The version that this program writes.
+    /// The newest version that this program knows.
     const VERSION: u8;
+    /// The oldest version that this program writes: that of the oldest release that may run beside it. Since then, the
+    /// type has changed only as [`Stored::GROWN`] says. The defaults of the new fields must be `None`, zero or empty.
+    const OLDEST: u8 = Self::VERSION;
     /// The structs in it that had fewer fields in older versions.
     const GROWN: &'static [Grown] = &[];
 
@@ -75,18 +84,41 @@ fn config() -> impl bincode::config::Config {
 /// # Errors
 /// [`CodecError::TooLarge`]. [`CodecError::Decode`] if the type cannot be encoded, which is a bug.
 pub fn seal<T: Stored>(value: &T) -> Result<Vec<u8>, CodecError> {
-    let failed = |error: EncodeError| CodecError::Decode(T::NAME, error.to_string());
+    // A constant, so that no code is generated for types that have not changed.
+    if const { T::OLDEST < T::VERSION } {
+        for version in T::OLDEST..T::VERSION {
+            let older = Older { version, grown: T::GROWN };
+            if let Ok(bytes) = encode(T::NAME, version, &downgrade::to(older, value)) {
+                return Ok(bytes);
+            }
+        }
+    }
+    encode(T::NAME, T::VERSION, value)
+}
+
+/// The version in the bytes of [`seal`].
+pub(crate) fn version(encoded: &[u8]) -> u8 {
+    encoded.first().copied().unwrap_or_default()
+}
+
+/// Whether a value is `None`, zero or empty in all its parts.
+fn is_empty<T: Serialize + ?Sized>(value: &T) -> bool {
+    bincode::serde::encode_to_vec(value, config()).is_ok_and(|bytes| bytes.iter().all(|byte| *byte == 0))
+}
+
+fn encode(name: &'static str, version: u8, value: &impl Serialize) -> Result<Vec<u8>, CodecError> {
+    let failed = |error: EncodeError| CodecError::Decode(name, error.to_string());
     // A vector that grows would take up to twice the memory, and the log keeps its newest entries in memory.
     let mut counted = SizeWriter::default();
     bincode::serde::encode_into_writer(value, &mut counted, config()).map_err(failed)?;
     let size = HEAD + counted.bytes_written;
     if size > MAX_SEALED {
-        return Err(CodecError::TooLarge(T::NAME, size));
+        return Err(CodecError::TooLarge(name, size));
     }
     let mut bytes = Vec::with_capacity(size);
-    bytes.extend_from_slice(&[T::VERSION, 0, 0, 0, 0]);
+    bytes.extend_from_slice(&[version, 0, 0, 0, 0]);
     bincode::serde::encode_into_std_write(value, &mut bytes, config()).map_err(failed)?;
-    let sum = checksum(T::VERSION, &bytes[HEAD..]);
+    let sum = checksum(version, &bytes[HEAD..]);
     bytes[1..HEAD].copy_from_slice(&sum.to_le_bytes());
     Ok(bytes)
 }
@@ -234,6 +266,7 @@ mod tests {
     impl Stored for Whole {
         const NAME: &'static str = "whole";
         const VERSION: u8 = 3;
+        const OLDEST: u8 = 1;
         // `weight` was added in version 2, `tags` in version 3.
         const GROWN: &'static [Grown] =
             &[Grown { name: "Part", until: 1, fields: 1 }, Grown { name: "Part", until: 2, fields: 2 }];
@@ -248,6 +281,25 @@ mod tests {
         let pieces = vec![Piece::One(now("a")), Piece::Two { part: now("b"), more: 7 }];
         let whole = Whole(pieces, Some(now("c")), [(1, now("d"))].into());
         assert_eq!(open::<Whole>(&stored).unwrap(), whole);
-        assert_eq!(open::<Whole>(&seal(&whole).unwrap()).unwrap(), whole);
+        assert_eq!(seal(&whole).unwrap(), stored, "the old program reads what uses nothing new");
+    }
+
+    #[test]
+    fn a_value_is_written_in_the_oldest_version_that_holds_all_of_it() {
+        let places: [fn(Part) -> Whole; 4] = [
+            |part| Whole(vec![Piece::One(part)], None, [].into()),
+            |part| Whole(vec![Piece::Two { part, more: 7 }], None, [].into()),
+            |part| Whole(vec![], Some(part), [].into()),
+            |part| Whole(vec![], None, [(1, part)].into()),
+        ];
+        for place in places {
+            for (weight, tags, oldest) in [(0, vec![], 1), (5, vec![], 2), (0, vec![String::new()], 3)] {
+                let whole = place(Part { name: "a".into(), weight, tags });
+                let bytes = seal(&whole).unwrap();
+                assert_eq!(version(&bytes), oldest, "{whole:?}");
+                assert_eq!(open::<then::Whole>(&bytes).is_ok(), oldest == 1);
+                assert_eq!(open::<Whole>(&bytes), Ok(whole));
+            }
+        }
     }
 }

@@ -31,7 +31,7 @@ pub(super) struct Older {
 
 impl Older {
     /// The number of fields that a struct had.
-    fn fields(self, name: &str, now: usize) -> usize {
+    pub(super) fn fields(self, name: &str, now: usize) -> usize {
         let then = self.grown.iter().filter(|grown| grown.name == name && grown.until >= self.version);
         then.min_by_key(|grown| grown.until).map_or(now, |grown| grown.fields.min(now))
     }

@@ -1,0 +1,149 @@
+//! Writes structs with the fields that they had in an older version: the counterpart of `grown.rs`.
+//!
+//! This serializer wraps that of bincode. It passes everything on, but leaves out newer fields. It fails if such a field
+//! is not empty, so it never loses data.
+
+use serde::ser::{self, Error as _, Serialize, Serializer};
+
+use super::grown::Older;
+
+/// A value that is written as an older version wrote it.
+pub(super) fn to<T: Serialize + ?Sized>(older: Older, value: &T) -> impl Serialize {
+    Downgrade { inner: value, older }
+}
+
+/// Wraps values, serializers and their compounds, and adds the version.
+struct Downgrade<T> {
+    inner: T,
+    older: Older,
+}
+
+impl<T: Serialize + ?Sized> Serialize for Downgrade<&T> {
+    fn serialize<S: Serializer>(&self, inner: S) -> Result<S::Ok, S::Error> {
+        self.inner.serialize(Downgrade { inner, older: self.older })
+    }
+}
+
+/// Methods for values without parts.
+macro_rules! scalars {
+    ($($method:ident($($argument:ident: $type:ty),*))*) => {$(
+        fn $method(self, $($argument: $type),*) -> Result<S::Ok, S::Error> {
+            self.inner.$method($($argument),*)
+        }
+    )*};
+}
+
+/// Methods for values with one part.
+macro_rules! wrappers {
+    ($($method:ident($($argument:ident: $type:ty),*))*) => {$(
+        fn $method<T: Serialize + ?Sized>(self, $($argument: $type,)* value: &T) -> Result<S::Ok, S::Error> {
+            self.inner.$method($($argument,)* &to(self.older, value))
+        }
+    )*};
+}
+
+/// Methods that begin a value with several parts.
+macro_rules! compounds {
+    ($($method:ident($($argument:ident: $type:ty),*) -> $compound:ident)*) => {$(
+        type $compound = Downgrade<S::$compound>;
+
+        fn $method(self, $($argument: $type),*) -> Result<Self::$compound, S::Error> {
+            Ok(Downgrade { inner: self.inner.$method($($argument),*)?, older: self.older })
+        }
+    )*};
+}
+
+type Name = &'static str;
+
+impl<S: Serializer> Serializer for Downgrade<S> {
+    type Ok = S::Ok;
+    type Error = S::Error;
+    type SerializeStruct = Fields<S::SerializeStruct>;
+
+    scalars! {
+        serialize_i8(v: i8) serialize_i16(v: i16) serialize_i32(v: i32) serialize_i64(v: i64) serialize_i128(v: i128)
+        serialize_u8(v: u8) serialize_u16(v: u16) serialize_u32(v: u32) serialize_u64(v: u64) serialize_u128(v: u128)
+        serialize_f32(v: f32) serialize_f64(v: f64) serialize_bool(v: bool) serialize_char(v: char)
+        serialize_str(v: &str) serialize_bytes(v: &[u8]) serialize_none() serialize_unit()
+        serialize_unit_struct(name: Name) serialize_unit_variant(name: Name, index: u32, variant: Name)
+    }
+
+    wrappers! {
+        serialize_some()
+        serialize_newtype_struct(name: Name)
+        serialize_newtype_variant(name: Name, index: u32, variant: Name)
+    }
+
+    compounds! {
+        serialize_seq(len: Option<usize>) -> SerializeSeq
+        serialize_map(len: Option<usize>) -> SerializeMap
+        serialize_tuple(len: usize) -> SerializeTuple
+        serialize_tuple_struct(name: Name, len: usize) -> SerializeTupleStruct
+        serialize_tuple_variant(name: Name, index: u32, variant: Name, len: usize) -> SerializeTupleVariant
+        serialize_struct_variant(name: Name, index: u32, variant: Name, len: usize) -> SerializeStructVariant
+    }
+
+    fn serialize_struct(self, name: Name, len: usize) -> Result<Self::SerializeStruct, S::Error> {
+        let remaining = self.older.fields(name, len);
+        Ok(Fields { inner: self.inner.serialize_struct(name, remaining)?, older: self.older, remaining })
+    }
+
+    fn is_human_readable(&self) -> bool {
+        self.inner.is_human_readable()
+    }
+}
+
+/// Passes on the parts of compounds.
+macro_rules! parts {
+    ($($compound:ident { $($method:ident($($key:ident)?))* })*) => {$(
+        impl<S: ser::$compound> ser::$compound for Downgrade<S> {
+            type Ok = S::Ok;
+            type Error = S::Error;
+
+            $(fn $method<T: Serialize + ?Sized>(&mut self, $($key: Name,)? value: &T) -> Result<(), S::Error> {
+                self.inner.$method($($key,)? &to(self.older, value))
+            })*
+
+            fn end(self) -> Result<S::Ok, S::Error> {
+                self.inner.end()
+            }
+        }
+    )*};
+}
+
+parts! {
+    SerializeSeq { serialize_element() }
+    SerializeMap { serialize_key() serialize_value() }
+    SerializeTuple { serialize_element() }
+    SerializeTupleStruct { serialize_field() }
+    SerializeTupleVariant { serialize_field() }
+    SerializeStructVariant { serialize_field(key) }
+}
+
+/// The fields of a struct.
+struct Fields<S> {
+    inner: S,
+    older: Older,
+    /// How many more fields the older version has.
+    remaining: usize,
+}
+
+impl<S: ser::SerializeStruct> ser::SerializeStruct for Fields<S> {
+    type Ok = S::Ok;
+    type Error = S::Error;
+
+    fn serialize_field<T: Serialize + ?Sized>(&mut self, key: Name, value: &T) -> Result<(), S::Error> {
+        match self.remaining {
+            0 if super::is_empty(value) => Ok(()),
+            0 => Err(S::Error::custom(format_args!("version {} has no field {key}", self.older.version))),
+            _ => {
+                self.remaining -= 1;
+                self.inner.serialize_field(key, &to(self.older, value))
+            }
+        }
+    }
+
+    fn end(self) -> Result<S::Ok, S::Error> {
+        self.inner.end()
+    }
+}
