@@ -28,7 +28,7 @@ use uuid::Uuid;
 
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::state::{STATE_FORMAT, State};
+use crate::state::State;
 
 pub use unpacking::read;
 
@@ -38,7 +38,7 @@ const SUMS: &str = "SHA256SUMS";
 
 /// The beginning of `state.bin`. A number and the end of the line follow.
 const MAGIC: &str = "quorate state ";
-/// This number: the version of the sequence of chunks. [`STATE_FORMAT`] is the version of the rows.
+/// This number: the version of the sequence of chunks. [`Own::format`] is the version of the rows.
 const LAYOUT: u32 = 1;
 
 /// The block size of tar.
@@ -101,7 +101,7 @@ pub struct Server {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Own {
-    /// The [`STATE_FORMAT`] of the rows.
+    /// The state format of the rows.
     pub format: u8,
     pub cluster: Uuid,
     /// The highest index that a client can have seen.
@@ -209,7 +209,12 @@ fn describe(state: &State, origin: &Origin, size: u64) -> Meta {
         configuration: Configuration { servers: Some(origin.servers.iter().map(server).collect()) },
         configuration_index: 0,
         size,
-        own: Own { format: STATE_FORMAT, cluster: origin.cluster, revision: state.revision(), epoch: state.epoch() },
+        own: Own {
+            format: state.cluster_version(),
+            cluster: origin.cluster,
+            revision: state.revision(),
+            epoch: state.epoch(),
+        },
     }
 }
 

@@ -45,7 +45,7 @@ pub trait Stored: Serialize + DeserializeOwned {
 
     /// Decodes the body of an older version. Its checksum has been checked.
     fn upgrade(version: u8, body: &[u8]) -> Result<Self, CodecError> {
-        decode(Self::NAME, body, Older { version, grown: Self::GROWN })
+        decode_grown(version, body)
     }
 }
 
@@ -156,6 +156,11 @@ pub fn open<T: Stored>(bytes: &[u8]) -> Result<T, CodecError> {
 /// [`CodecError::Unknown`], also if bytes are left over.
 pub fn decode_body<T: DeserializeOwned>(name: &'static str, body: &[u8]) -> Result<T, CodecError> {
     decode(name, body, Older { version: 0, grown: &[] })
+}
+
+/// Decodes the body of an older version that differs only as [`Stored::GROWN`] says.
+pub(crate) fn decode_grown<T: Stored>(version: u8, body: &[u8]) -> Result<T, CodecError> {
+    decode(T::NAME, body, Older { version, grown: T::GROWN })
 }
 
 fn decode<T: DeserializeOwned>(name: &'static str, body: &[u8], older: Older) -> Result<T, CodecError> {

@@ -155,6 +155,8 @@ pub const EXPIRIES_IN_FLIGHT: usize = 256;
 pub const SILENCE: Duration = Duration::from_secs(5);
 /// How often the leader compares the catalog with the servers of the cluster.
 pub const RECONCILE: Duration = Duration::from_millis(250);
+/// How often the leader of a cluster with older servers asks whether they have been upgraded.
+pub(crate) const UPGRADE_POLL: Duration = Duration::from_secs(1);
 /// How often the leader asks the servers for their versions.
 pub const VERSION_POLL: Duration = Duration::from_secs(10);
 
@@ -427,6 +429,18 @@ pub const DIGEST_MARKS: usize = 4_096;
 pub const DIGEST_COMPLAINT: u64 = 60;
 /// How long a leader waits until the server that it has chosen as the next leader leads.
 pub const HAND_OVER_WAIT: Duration = Duration::from_secs(3);
+
+// --- Recovery from a lost majority -----------------------------------------------------------------------------------
+
+/// A recovery delays all locks by at least this. It covers unknown sessions with a TTL of up to 30 s, and gives the
+/// holders of sessions without a TTL the time to notice.
+pub(crate) const MIN_RECOVERY_DELAY: Duration = Duration::from_secs(60);
+/// The longest delay of all locks: the life of the longest session, and its lock-delay.
+pub(crate) const MAX_RECOVERY_DELAY: Duration = MAX_SESSION_TTL.saturating_mul(2).saturating_add(MAX_LOCK_DELAY);
+/// How often the leader writes an entry while all locks are delayed.
+pub(crate) const RECOVERY_TICK: Duration = Duration::from_secs(1);
+/// How long a server waits for the others in `peers.json`. An operator starts them one after the other.
+pub(crate) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 // --- Between nodes ---------------------------------------------------------------------------------------------------
 

@@ -42,7 +42,10 @@ pub fn permit(state: &State, rights: &Rights, command: &Command) -> Result<(), D
             by_name(rights, &query.name, query.template)
         }
         Command::QueryDelete { id } => on_query(state, rights, *id),
-        Command::AutopilotSet { .. } => rights.demand(Resource::Operator, "", Write),
+        Command::Cluster(crate::state::ClusterChange::Configure { enforce_agent_tokens: Some(_), .. }) => {
+            rights.demand(Resource::Acl, "", Write)
+        }
+        Command::AutopilotSet { .. } | Command::Cluster(_) => rights.demand(Resource::Operator, "", Write),
         // A backup contains tokens. Only the leader proposes the others.
         Command::Acl(_)
         | Command::Places(_)

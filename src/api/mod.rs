@@ -9,6 +9,7 @@ pub mod agent;
 pub mod authority;
 pub mod autopilot;
 pub mod catalog;
+pub(crate) mod cluster;
 pub mod coordinate;
 pub mod decode;
 pub mod definition;

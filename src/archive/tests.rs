@@ -178,7 +178,7 @@ fn what_is_not_ours_is_called_by_its_name() {
     consul.as_object_mut().unwrap().remove("Quorate");
     let consul = serde_json::to_vec(&consul).unwrap();
     let mut newer: serde_json::Value = serde_json::from_slice(&meta).unwrap();
-    newer["Quorate"]["Format"] = (STATE_FORMAT + 1).into();
+    newer["Quorate"]["Format"] = (crate::state::STATE_FORMAT + 1).into();
     let newer = serde_json::to_vec(&newer).unwrap();
     let layout = [b"quorate state 2\n", &content[16..]].concat();
     let sums = unzip(&packed(&state(5, 10))).remove(2).1;

@@ -12,6 +12,7 @@
 pub mod acl;
 pub mod address;
 pub mod agent;
+mod cluster;
 mod contend;
 pub mod election;
 pub mod http;

@@ -21,6 +21,7 @@ mod autopilot;
 mod body;
 mod browser;
 mod catalog;
+mod cluster;
 mod coordinate;
 mod event;
 mod extract;

@@ -212,8 +212,10 @@ async fn keep_settings(Inner { raft, settings, .. }: &Inner, term: u64) -> Resul
     Ok(())
 }
 
-/// Creates the first tokens and policies, if access control is on.
+/// Stores the version of a new cluster, which decides how strict access control is. Then creates the first tokens and
+/// policies, if access control is on.
 async fn found_access(inner: &Inner, term: u64) -> Result<()> {
+    inner.raft.initialize_version(term).await?;
     match &inner.settings.founded {
         Some(founded) if founded.is_missing(&inner.raft.view().state) => {
             inner.raft.propose_in(term, Command::Acl(Box::new(founded.clone()))).await.map(drop)

@@ -12,10 +12,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::Mutex;
-use uuid::Uuid;
+use uuid::{Builder, Uuid, Version};
 
 use crate::error::{Error, Result};
 use crate::rpc::Identity;
+use crate::state::BASE_VERSION;
 use crate::storage::small;
 use crate::world::World;
 
@@ -33,6 +34,8 @@ pub struct Cluster {
 const FILE: &str = "cluster-id";
 /// This file exists while the server has left the cluster.
 const LEFT: &str = "left-cluster-id";
+/// The position of [`Cluster::first_version`] in the id.
+const VERSION_BYTE: usize = 7;
 
 impl Cluster {
     /// Reads the cluster's id from a data directory.
@@ -108,9 +111,21 @@ impl Cluster {
         Ok(())
     }
 
-    /// Creates an id for a new cluster, if there is none yet.
-    pub(super) async fn found(&self) -> Result<()> {
-        self.adopt(self.id().unwrap_or_else(|| self.world.entropy.uuid())).await
+    /// Creates an id for a new cluster whose servers support this version, if there is none yet.
+    pub(super) async fn found(&self, version: u8) -> Result<()> {
+        let new = || {
+            let mut bytes = self.world.entropy.uuid().into_bytes();
+            bytes[VERSION_BYTE] = version;
+            Builder::from_custom_bytes(bytes).into_uuid()
+        };
+        self.adopt(self.id().unwrap_or_else(new)).await
+    }
+
+    /// The version with which the cluster was created. It is part of the id, so every leader knows it before the first
+    /// entry, and can tell a new cluster from an upgraded one. The ids of older clusters are random in all parts.
+    pub(super) fn first_version(&self) -> u8 {
+        let id = self.id().filter(|id| id.get_version() == Some(Version::Custom));
+        id.map_or(BASE_VERSION, |id| id.as_bytes()[VERSION_BYTE])
     }
 }
 

@@ -13,7 +13,6 @@ use uuid::Uuid;
 use super::view::View;
 use crate::identity::VERSION;
 use crate::limits;
-use crate::state::STATE_FORMAT;
 
 /// The digest of a state, with what it depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +26,11 @@ pub(super) struct Fingerprint {
 
 impl Fingerprint {
     fn of(view: &View) -> Self {
-        Fingerprint { version: version(), index: view.applied_index(), digest: view.state.digest().0 }
+        Fingerprint {
+            version: version(view.state.cluster_version()),
+            index: view.applied_index(),
+            digest: view.state.digest().0,
+        }
     }
 
     fn is_comparable(&self, other: &Self) -> bool {
@@ -35,9 +38,9 @@ impl Fingerprint {
     }
 }
 
-/// A number for the version of the program and of its stored formats.
-fn version() -> u32 {
-    crc32c::crc32c_append(u32::from(STATE_FORMAT), VERSION.as_bytes())
+/// A number for the version of the program and of its cluster.
+fn version(cluster: u8) -> u32 {
+    crc32c::crc32c_append(u32::from(cluster), VERSION.as_bytes())
 }
 
 /// The recent digests of this server.
@@ -126,7 +129,7 @@ mod tests {
     use super::*;
 
     fn at(index: u64, digest: u128) -> Fingerprint {
-        Fingerprint { version: version(), index: Some(index), digest }
+        Fingerprint { version: version(crate::state::BASE_VERSION), index: Some(index), digest }
     }
 
     #[test]

@@ -271,7 +271,8 @@ impl Raft {
     /// Founds the cluster if this server is the one to do it.
     async fn found(&self, greetings: &[(SocketAddr, Greeting)]) -> Result<()> {
         let Some(members) = founders(&self.greeting(), greetings) else { return Ok(()) };
-        self.inner.links.cluster.found().await?;
+        let version = self.common_version(members.clone().into_iter().collect()).await?;
+        self.inner.links.cluster.found(version).await?;
         tracing::info!(servers = members.len(), "founding the cluster");
         match self.inner.raft.initialize(members).await {
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),

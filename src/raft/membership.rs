@@ -147,6 +147,7 @@ impl Raft {
         match self.whereabouts() {
             Some(Leader::Here) => {
                 self.visit(&join).await?;
+                self.check_version_of(&join).await?;
                 self.join_here(join).await
             }
             Some(Leader::There(leader, at)) => {

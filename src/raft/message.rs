@@ -42,6 +42,8 @@ pub(super) mod call {
     pub const RECALL: u8 = 13;
     pub const VERSION: u8 = 14;
     pub const ROLE: u8 = 15;
+    pub const CLUSTER_VERSION: u8 = 16;
+    pub const RECOVERY: u8 = 17;
 }
 
 /// The numbers of the streams.
@@ -79,6 +81,7 @@ stored! {
     Nothing: "empty message",
     Version: "version",
     Role: "role",
+    ClusterVersionResponse: "supported cluster version",
 }
 
 /// Term and index.
@@ -503,6 +506,10 @@ pub(super) struct Question(pub Bytes);
 /// The version of quorate on a server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Version(pub String);
+
+/// The newest cluster version that a server supports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct ClusterVersionResponse(pub u8);
 
 /// The role of a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

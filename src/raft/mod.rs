@@ -14,7 +14,8 @@
 //! Start with [`Raft`]. Then read `state_machine.rs`, `log_store.rs`, `reads.rs` and `checkpointer.rs`. Between
 //! servers, `message.rs` has the messages, `network.rs` sends them, and `service.rs` answers them. `join.rs`,
 //! `membership.rs` and `roster.rs` change the cluster. `duties.rs` has the other tasks of a leader. `recall.rs` and
-//! `copied.rs` stop a server that has lost data.
+//! `copied.rs` stop a server that has lost data. `upgrade.rs` raises the cluster version, and `recovery` continues
+//! without a majority.
 
 mod checkpointer;
 mod cluster;
@@ -44,6 +45,7 @@ mod terms;
 mod tests;
 mod types;
 mod unreadable;
+mod upgrade;
 mod view;
 
 use std::borrow::Borrow;
@@ -61,7 +63,7 @@ use uuid::Uuid;
 use crate::codec;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::state::{Command, Entry, Origin, Response};
+use crate::state::{BASE_VERSION, Command, Entry, Origin, Response, STATE_FORMAT};
 use crate::storage::{CURE, CheckpointStore, Wal};
 use crate::world::{Task, World};
 use checkpointer::Checkpointer;
@@ -227,6 +229,7 @@ impl Raft {
             world.spawn(membership::finish_changes(self.clone())),
             world.spawn(join::run(self.clone())),
             world.spawn(recall::run(self.clone())),
+            world.spawn(upgrade::run(self.clone())),
         ];
         let _ = self.inner.tasks.set(tasks);
     }
@@ -236,8 +239,10 @@ impl Raft {
     /// # Errors
     /// [`Error::Retry`], [`Error::Busy`] or [`Error::Operator`] if the command was certainly not applied: there is no
     /// leader, too many commands are waiting, or the disk is full. [`Error::Unknown`] if it may have been applied (R3).
-    /// [`Error::TooLarge`] if it does not fit into a log entry.
+    /// [`Error::TooLarge`] if it does not fit into a log entry. [`Error::Request`] if not all servers support it.
     pub async fn propose(&self, origin: impl Into<Origin>, command: impl Borrow<Command>) -> Result<Response> {
+        // An older leader could not read the command, and would not say why.
+        self.require_version(command.borrow().first_version()).await?;
         self.propose_anywhere(origin.into(), command.borrow()).await
     }
 
@@ -396,6 +401,7 @@ impl Inner {
         let Origin { request, rights } = origin;
         let entry = Entry { time: clock.at(self.world.clock.now()), request, command, rights };
         let sealed = codec::seal(&entry).map_err(|e| Error::TooLarge(e.to_string()))?;
+        upgrade::require(&self.published.view().state, entry.command.first_version().max(codec::version(&sealed)))?;
         Ok(Proposal(sealed.into()))
     }
 
@@ -460,7 +466,7 @@ async fn first_leader(raft: &OpenRaft, options: &Options, wal: &Wal) -> Result<(
     let initialized = raft.is_initialized().await.map_err(|fatal| stopped(wal, &fatal))?;
     let id = options.cluster.identity().node;
     if !initialized && options.bootstrap {
-        options.cluster.found().await?;
+        options.cluster.found(STATE_FORMAT).await?;
         let members = BTreeMap::from([(id, options.member.clone())]);
         match raft.initialize(members).await {
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
@@ -470,7 +476,7 @@ async fn first_leader(raft: &OpenRaft, options: &Options, wal: &Wal) -> Result<(
     let voters: Vec<Uuid> = raft.voter_ids().collect();
     if initialized && voters == [id] {
         // Old clusters of one server have no id yet.
-        options.cluster.found().await?;
+        options.cluster.found(BASE_VERSION).await?;
         raft.trigger().elect(false).await.map_err(|fatal| stopped(wal, &fatal))?;
     }
     Ok(())

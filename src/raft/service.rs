@@ -16,14 +16,14 @@ use super::contact::News;
 use super::message::{
     self, Answered, Append, Appended, Ballot, Joined, Nothing, Question, ReadIndex, Servers, Target, Transfer,
 };
-use super::message::{Role, Transferred, Version, Voted, Write, call, stream};
+use super::message::{ClusterVersionResponse, Role, Transferred, Version, Voted, Write, call, stream};
 use super::terms::Terms;
 use super::types::{Member, TypeConfig};
 use super::{Raft, snapshot};
 use crate::error::{Error, Result};
 use crate::identity::VERSION;
 use crate::rpc::{self, Peer, Receiver, Sender};
-use crate::state::Origin;
+use crate::state::{Origin, STATE_FORMAT};
 use crate::sync::{Mutex, PoisonError};
 
 #[derive(Clone, Default)]
@@ -110,6 +110,7 @@ impl rpc::Service for Service {
             }
             call::VERSION => message::seal(&Version(VERSION.into())),
             call::ROLE => message::seal(&Role { read_replica: self.raft()?.inner.read_replica }),
+            call::CLUSTER_VERSION => message::seal(&ClusterVersionResponse(STATE_FORMAT)),
             kind => Err(unknown_call(kind)),
         }
     }

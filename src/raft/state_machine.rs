@@ -61,6 +61,7 @@ impl StateMachine {
                 self.unchanged()
             }
         };
+        self.view.state.check_version().map_err(|e| self.unreadable.note(&log_id, e))?;
         self.digests.applied(&self.view);
         Ok(response)
     }

@@ -14,6 +14,7 @@ use super::acl::Change;
 use super::authority::Root;
 use super::autopilot::AutopilotConfig;
 use super::catalog::{Check, Node, Service};
+use super::cluster::{BASE_VERSION, ClusterChange, SETTINGS_VERSION};
 use super::history::Bounds;
 use super::query::Query;
 use super::quota::Quota;
@@ -216,6 +217,44 @@ pub enum Command {
     Places(Vec<(String, Coordinate)>),
     /// Creates a session that counts against a quota. The answer is `false` if the quota is used up.
     SessionCreateWithin { id: Uuid, session: Box<Session>, quota: Quota },
+    /// Changes the version or the settings of the cluster.
+    Cluster(ClusterChange),
+}
+
+impl Command {
+    /// The cluster version from which on the command may be proposed. The encoding names the version of its fields.
+    pub fn first_version(&self) -> u8 {
+        match self {
+            Command::KvSet { .. }
+            | Command::KvDelete { .. }
+            | Command::KvDeleteTree { .. }
+            | Command::KvAcquire { .. }
+            | Command::KvRelease { .. }
+            | Command::SessionCreate { .. }
+            | Command::SessionDestroy { .. }
+            | Command::SessionExpire { .. }
+            | Command::Txn { .. }
+            | Command::Register { .. }
+            | Command::Deregister { .. }
+            | Command::KeepRoot { .. }
+            | Command::KvFenced { .. }
+            | Command::LockQueue { .. }
+            | Command::LockCallOff { .. }
+            | Command::LockRelease { .. }
+            | Command::LockPass
+            | Command::KeepHistory { .. }
+            | Command::Restore { .. }
+            | Command::QuerySet { .. }
+            | Command::QueryDelete { .. }
+            | Command::Acl { .. }
+            | Command::AutopilotSet { .. }
+            | Command::Places { .. }
+            | Command::SessionCreateWithin { .. } => BASE_VERSION,
+            // The leader has asked all servers.
+            Command::Cluster(ClusterChange::Upgrade { .. }) => BASE_VERSION,
+            Command::Cluster(ClusterChange::Configure { .. }) => SETTINGS_VERSION,
+        }
+    }
 }
 
 /// A node with services and checks, which are registered together or not at all.

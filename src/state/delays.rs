@@ -2,7 +2,8 @@
 //! time, so they survive elections, restarts and snapshots (G1.6).
 //!
 //! Writes bound their number: each delay belongs to a lock that was freed within the last minute, which is the longest
-//! delay. A restored backup delays every lock that was held, for as long as its session could live.
+//! delay. A restored backup delays every lock that was held, for as long as its session could live. The row with
+//! the empty key, which is no lock, delays all locks (`recovery.rs`).
 
 use imbl::OrdSet;
 use serde::{Deserialize, Serialize};
@@ -43,12 +44,22 @@ pub(super) struct Delays {
 impl Delays {
     /// Whether a delay blocks this key now.
     pub fn holds(&self, key: &Key, now: LogTime) -> bool {
-        self.rows.get(key.as_bytes()).is_some_and(|delay| delay.until > now)
+        self.until(key).is_some_and(|until| until > now)
     }
 
     /// When the key's delay ends. This moment may be over.
     pub fn until(&self, key: &Key) -> Option<LogTime> {
-        self.rows.get(key.as_bytes()).map(|delay| delay.until)
+        self.rows.get(key.as_bytes()).map(|delay| delay.until).max(self.all())
+    }
+
+    /// When the delay of all locks ends. This moment may be over.
+    pub fn all(&self) -> Option<LogTime> {
+        self.rows.get(b"").map(|delay| delay.until)
+    }
+
+    /// Delays all locks until this moment, also if their delay was longer.
+    pub fn set_all(&mut self, until: LogTime) {
+        self.load(Key::from(""), Delay { until });
     }
 
     /// All keys with the ends of their delays, which may be over.
@@ -58,7 +69,7 @@ impl Delays {
 
     /// Delays a key until this moment. A longer delay stays.
     pub fn set(&mut self, key: Key, until: LogTime) {
-        if !self.holds(&key, until) {
+        if self.rows.get(key.as_bytes()).is_none_or(|delay| delay.until <= until) {
             self.load(key, Delay { until });
         }
     }

@@ -18,7 +18,7 @@ use twox_hash::XxHash3_128;
 const WIDTH: usize = 128;
 
 /// Compare two digests only after the same number of entries ([`State::entries`](super::State::entries)) and with the
-/// same [`STATE_FORMAT`](super::STATE_FORMAT). Equal revisions are not enough, because an entry without a visible
+/// same cluster version. Equal revisions are not enough, because an entry without a visible
 /// change still changes log time, request ids and tombstones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Digest(pub u128);

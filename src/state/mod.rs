@@ -11,6 +11,7 @@ pub mod acl;
 mod authority;
 mod autopilot;
 pub mod catalog;
+mod cluster;
 mod command;
 mod delays;
 mod digest;
@@ -20,6 +21,7 @@ mod kv;
 pub mod query;
 mod queue;
 mod quota;
+mod recovery;
 mod requests;
 pub mod restore;
 pub mod session;
@@ -37,6 +39,8 @@ pub use acl::Acl;
 pub use authority::{Authority, Root, RootRow};
 pub use autopilot::{Autopilot, AutopilotConfig, AutopilotRow};
 pub use catalog::Catalog;
+pub use cluster::ClusterChange;
+pub(crate) use cluster::{BASE_VERSION, SETTINGS_VERSION};
 pub use command::{Command, Entry, GROWN, LogTime, Origin, Registration, Reply, RequestId, Response};
 pub use digest::Digest;
 pub use history::{Change, History};
@@ -80,6 +84,8 @@ pub struct State {
     /// The revision at which a backup was last restored.
     epoch: u64,
     staging: restore::Staging,
+    /// `None` in a cluster of [`BASE_VERSION`].
+    cluster: Option<cluster::ClusterSettings>,
 }
 
 /// A changed row, for the reads that wait for it.
@@ -158,7 +164,7 @@ impl State {
         self.entries += 1;
         self.log_time = self.log_time.max(entry.time);
         self.kv.tombstones.reap_due(self.log_time);
-        self.delays.end_due(self.log_time, |key| self.queues.waited_for(key));
+        self.delays.end_due(self.log_time, |key| self.queues.delayed_by(key));
         self.requests.forget_due(self.log_time);
         self.staging.drop_due(self.log_time);
 
@@ -259,6 +265,7 @@ impl State {
             }
             Command::AutopilotSet { config, cas } => self.autopilot.set(*config, *cas, step),
             Command::Places(places) => self.place_nodes(places, step),
+            Command::Cluster(change) => self.change_cluster(*change, step)?,
         };
         Ok(Reply::Done(done))
     }

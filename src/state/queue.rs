@@ -19,7 +19,7 @@ use super::table::{self, Row, Table};
 use super::{Key, LogTime, Reply, State, Step, Subject};
 use crate::codec::Stored;
 use crate::error::{Error, Result};
-use crate::limits::{DUE_WAITERS, MAX_LOCK_WAIT, MAX_WAITERS};
+use crate::limits::{DUE_WAITERS, MAX_LOCK_WAIT, MAX_WAITERS, RECOVERY_TICK};
 
 /// A session that waits. The key of the row contains its place, which is the revision at which it came.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,6 +74,11 @@ impl Queues {
 
     pub fn waited_for(&self, lock: &Key) -> bool {
         self.of(lock).next().is_some()
+    }
+
+    /// Whether a session waits for a lock that the delay with this key applies to.
+    pub(super) fn delayed_by(&self, key: &Key) -> bool {
+        if key.as_bytes().is_empty() { !self.is_empty() } else { self.waited_for(key) }
     }
 
     /// The locks that sessions wait for. A lock comes once for each waiter.
@@ -273,7 +278,9 @@ impl State {
     /// When the next [`Command::LockPass`](super::Command::LockPass) has something to do.
     pub fn next_due(&self) -> Option<LogTime> {
         let ends = [&self.queues.by_end, &self.queues.parked].map(|set| set.get_min().map(|(until, _)| *until));
-        ends.into_iter().chain([self.staging.until(), self.acl.next_end()]).flatten().min()
+        // Log time passes only with entries. These keep the rest of the delay current for operators and the next leader.
+        let delay = self.delays.all().filter(|until| *until > self.log_time).map(|_| self.log_time + RECOVERY_TICK);
+        ends.into_iter().chain([self.staging.until(), self.acl.next_end(), delay]).flatten().min()
     }
 
     pub fn queues(&self) -> &Queues {
@@ -282,6 +289,7 @@ impl State {
 
     /// Fills `parked`, which depends on several tables, once all of them are loaded.
     pub(super) fn park_loaded(&mut self) {
+        self.queues.parked.clear();
         let mut locks: Vec<Key> = self.queues.by_session.iter().map(|(_, key)| lock_of(key)).collect();
         locks.sort();
         locks.dedup();

@@ -248,7 +248,7 @@ impl State {
     }
 
     /// Replaces the content with a backup.
-    fn replace(&mut self, backup: &State, foreign: bool, step: &mut Step<'_>) -> Result<()> {
+    pub(super) fn replace(&mut self, backup: &State, foreign: bool, step: &mut Step<'_>) -> Result<()> {
         let jump = if foreign { FOREIGN_JUMP } else { 0 };
         let revision = step.revision.max(backup.revision.max(1) + 1).saturating_add(jump);
         if revision >= MAX_REVISION {
@@ -283,6 +283,7 @@ impl State {
         let bootstrapped = self.bootstrapped() > 0 || backup.bootstrapped() > 0;
         self.acl = acl.0.renewed(revision, acl.1, step.time);
         self.autopilot = self.autopilot.restored(&backup.autopilot, revision);
+        self.restore_settings(backup, revision);
         self.indexes = Indexes::all(revision);
         if !bootstrapped {
             self.indexes.raise(Subject::Bootstrap, 0);

@@ -8,17 +8,18 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::cluster::{BASE_VERSION, ClusterSettings};
 use super::digest::{Digest, RowHash};
 use super::history::{self, History, Replaced};
 use super::restore;
 use super::subject::Indexes;
 use super::table::{Row, Table, hashed_then, id, seal};
 use super::{Key, LogTime, State};
-use crate::codec::{self, CodecError, Stored};
+use crate::codec::{self, CodecError, Grown, Stored};
 use crate::error::{Error, Result};
 
-/// The version of the header.
-pub const STATE_FORMAT: u8 = 7;
+/// The newest format of the state, and so the newest cluster version that this program supports.
+pub const STATE_FORMAT: u8 = 8;
 
 /// All tables except table 0, in the order of their numbers.
 static TABLES: &[&dyn Declared] = &[
@@ -272,17 +273,23 @@ pub(super) struct Header {
     pub epoch: u64,
     /// See `restore.rs`.
     pub restore: Option<restore::Head>,
-    /// The digest of all rows and of the fields above.
+    /// The digest of all rows and of the other fields.
     pub digest: u128,
+    /// See `cluster.rs`.
+    #[serde(default)]
+    pub cluster: Option<ClusterSettings>,
 }
 
 impl Stored for Header {
     const NAME: &'static str = "state header";
     const VERSION: u8 = STATE_FORMAT;
+    const OLDEST: u8 = BASE_VERSION;
+    const GROWN: &'static [Grown] = &[Grown { name: "Header", until: 7, fields: 10 }];
 
     fn upgrade(version: u8, body: &[u8]) -> Result<Self, CodecError> {
         match version {
             6 => codec::decode_body(Self::NAME, body).map(SixthHeader::into),
+            7.. => codec::decode_grown(version, body),
             _ => Err(CodecError::Version { name: Self::NAME, found: version, known: STATE_FORMAT }),
         }
     }
@@ -308,7 +315,19 @@ impl From<SixthHeader> for Header {
         let SixthHeader { revision, entries, log_time, kv_floor, forgotten_before, indexes, .. } = header;
         let SixthHeader { history, epoch, restore, digest, .. } = header;
         let indexes = indexes.into();
-        Header { revision, entries, log_time, kv_floor, forgotten_before, indexes, history, epoch, restore, digest }
+        Header {
+            revision,
+            entries,
+            log_time,
+            kv_floor,
+            forgotten_before,
+            indexes,
+            history,
+            epoch,
+            restore,
+            digest,
+            cluster: None,
+        }
     }
 }
 
@@ -325,6 +344,7 @@ impl State {
         let history::Frame { floor, bounds } = self.kv.history.frame();
         [floor, bounds.revisions, bounds.bytes, self.epoch].into_iter().for_each(|number| header.number(number));
         self.staging.fields(&mut header);
+        self.cluster.iter().for_each(|cluster| cluster.fields(&mut header));
         TABLES.iter().map(|table| table.digest(self)).chain([header.finish()]).sum()
     }
 
@@ -364,6 +384,7 @@ impl State {
             epoch: self.epoch,
             restore: self.staging.head(),
             digest: self.digest().0,
+            cluster: self.cluster,
         };
         StoredRow { table: id::HEADER, key: Vec::new(), row: Some(seal(&header)) }
     }
@@ -418,6 +439,8 @@ impl Loader {
         state.log_time = header.log_time;
         state.kv.load_floor(header.kv_floor);
         state.epoch = header.epoch;
+        state.cluster = header.cluster;
+        state.check_version()?;
         state.staging.load_head(header.restore);
         state.requests.load_forgotten_before(header.forgotten_before);
         state.indexes = header.indexes;

@@ -5,6 +5,7 @@
 //!
 //! Start with [`Store`]. Then read `query.rs` for reads that wait, and `watch.rs` for what wakes them.
 
+mod cluster;
 mod lock;
 mod members;
 mod query;

@@ -57,8 +57,10 @@ impl Store {
     async fn bring_in(self, archive: Archive) -> Result<u64> {
         let Archive { meta, chunks, state } = archive;
         let world = &self.inner.world;
+        let version = state.cluster_version();
         // The log makes its own copy, so free this one. That takes too long for a thread that serves requests.
         let _ = world.blocking(move || drop(state)).await;
+        self.inner.raft.require_version(version).await?;
         let (id, cluster) = (world.entropy.uuid(), meta.own.cluster);
         let foreign = self.inner.raft.cluster() != Some(cluster);
         self.step(id, Stage::Begin { foreign }).await.map_err(unchanged)?;

@@ -82,7 +82,7 @@ pub enum Format {
     Json,
 }
 
-fn truth(text: &str) -> Result<bool, &'static str> {
+pub(super) fn truth(text: &str) -> Result<bool, &'static str> {
     go_bool(text).ok_or("use true or false")
 }
 

@@ -1,6 +1,7 @@
 //! `quorate operator …`: the servers of the cluster, and the number of services, with Consul's output and exit codes.
 
 mod autopilot;
+mod cluster;
 mod usage;
 
 use std::process::ExitCode;
@@ -22,6 +23,9 @@ pub enum Operator {
     /// Shows the health of the servers, and changes when they vote
     #[command(subcommand)]
     Autopilot(autopilot::Autopilot),
+    /// Shows the cluster version, and changes settings of the cluster
+    #[command(subcommand)]
+    Cluster(cluster::Cluster),
     /// Counts services and nodes
     #[command(subcommand)]
     Usage(usage::Usage),
@@ -77,6 +81,7 @@ pub async fn run(cx: &mut Context, operator: Operator) -> anyhow::Result<ExitCod
     let raft = match operator {
         Operator::Raft(raft) => raft,
         Operator::Autopilot(autopilot) => return autopilot::run(cx, autopilot).await,
+        Operator::Cluster(cluster) => return cluster::run(cx, cluster).await,
         Operator::Usage(usage) => return usage::run(cx, usage).await,
     };
     match raft {

@@ -7,8 +7,8 @@ use super::super::parameters::{
     duration, flag, number, text,
 };
 use super::super::{
-    autopilot, catalog, coordinate, health, keyring, kv, lock, operator, query, session, snapshot, status, stream,
-    summary, txn,
+    autopilot, catalog, cluster, coordinate, health, keyring, kv, lock, operator, query, session, snapshot, status,
+    stream, summary, txn,
 };
 use super::{By, Route, answer};
 use crate::gossip::KeyStep;
@@ -560,6 +560,26 @@ pub static ROUTES: &[Route] = &[
         needs: &[Operator(Write)],
         by: By::Leader,
         handler: |call, _| answer(operator::transfer_leader(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/operator/cluster",
+        docs: "Shows the cluster version, the versions that the servers support, and the settings of the cluster.",
+        parameters: &[FRESH],
+        body: Nothing,
+        needs: &[Operator(Read)],
+        by: By::Server,
+        handler: |call, _| answer(cluster::status(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/operator/cluster",
+        docs: "Changes settings of the cluster.",
+        parameters: &[],
+        body: Json("EnforceAgentTokens, which also needs acl:write, and LockDelay. A missing setting keeps its value."),
+        needs: &[Operator(Write)],
+        by: By::Server,
+        handler: |call, body| answer(cluster::configure(call, body)),
     },
     Route {
         method: Method::GET,

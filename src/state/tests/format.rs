@@ -137,6 +137,7 @@ fn the_header_keeps_its_format_and_its_former_one_is_read() {
         epoch: 10,
         restore: None,
         digest: 7 << 64,
+        cluster: None,
     };
     let sixth = "069576b5e4020304050600000000000000000809fb2c010a00fe00000000000000000700000000000000";
     assert_eq!(codec::open::<Header>(&bytes(sixth)).unwrap(), header);

@@ -1,0 +1,72 @@
+//! `quorate operator cluster`: the cluster version, and the settings of the cluster as a whole.
+
+use std::process::ExitCode;
+
+use clap::{Args, Subcommand};
+
+use super::autopilot::truth;
+use crate::api::cluster::ClusterSettings;
+use crate::api::duration::GoDuration;
+use crate::cli::context::Context;
+use crate::cli::http_flags::HttpFlags;
+use crate::cli::table::columns;
+
+/// Shows the cluster version, and changes settings of the cluster
+#[derive(Subcommand)]
+#[command(after_help = "Examples:\n  \
+    quorate operator cluster status\n  \
+    quorate operator cluster set -enforce-agent-tokens=true")]
+pub enum Cluster {
+    /// Shows the cluster version and the settings
+    Status(Status),
+    /// Changes settings
+    Set(Set),
+}
+
+/// Shows the cluster version, the versions that the servers support, and the settings
+#[derive(Args)]
+#[command(after_help = "Examples:\n  quorate operator cluster status")]
+pub struct Status {
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+/// Changes settings. Settings without a flag keep their values
+#[derive(Args)]
+#[group(id = "settings", required = true, args = ["enforce_agent_tokens", "lock_delay"])]
+#[command(after_help = "Examples:\n  \
+    quorate operator cluster set -enforce-agent-tokens=true    after all agents have tokens\n  \
+    quorate operator cluster set -lock-delay=0s                after a recovery, if all old holders have stopped")]
+pub struct Set {
+    /// Agents need tokens to register their node, services and checks
+    #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          value_parser = truth)]
+    enforce_agent_tokens: Option<bool>,
+    /// Grant no lock for this long from now on. Replaces the delay of a recovery
+    #[arg(long, value_name = "DURATION")]
+    lock_delay: Option<GoDuration>,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+pub async fn run(cx: &mut Context, cluster: Cluster) -> anyhow::Result<ExitCode> {
+    match cluster {
+        Cluster::Status(Status { http }) => {
+            let status = http.client(cx).await?.cluster_status(http.stale).await?;
+            writeln!(cx.out, "Version = {}", status.version)?;
+            writeln!(cx.out, "EnforceAgentTokens = {}", status.enforce_agent_tokens)?;
+            writeln!(cx.out, "LockDelay = {}\n", status.lock_delay)?;
+            let mut rows = vec![["Server", "ID", "Supports"].map(String::from).to_vec()];
+            rows.extend(status.servers.into_iter().map(|server| {
+                let version = server.supported_version.map_or("no answer".into(), |version| version.to_string());
+                vec![server.node, server.id.to_string(), version]
+            }));
+            write!(cx.out, "{}", columns(&rows))?;
+        }
+        Cluster::Set(Set { enforce_agent_tokens, lock_delay, http }) => {
+            http.client(cx).await?.configure_cluster(&ClusterSettings { enforce_agent_tokens, lock_delay }).await?;
+            writeln!(cx.out, "Settings updated")?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,118 @@
+//! Rolling upgrades: nothing enters the log that a server of the cluster cannot apply.
+//!
+//! The leader raises the cluster version when every server, with or without a vote, has said that it supports a newer
+//! one. Until then newer commands are refused. From then on older servers cannot join.
+
+use futures_util::future::join_all;
+use uuid::Uuid;
+
+use super::Raft;
+use super::message::{ClusterVersionResponse, Join, Nothing, call};
+use super::service::unknown_call;
+use super::types::Member;
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::state::{BASE_VERSION, ClusterChange, Command, STATE_FORMAT, State};
+
+/// Refuses what needs a newer cluster version than this state has.
+pub(super) fn require(state: &State, needed: u8) -> Result<()> {
+    let version = state.cluster_version();
+    if needed <= version {
+        return Ok(());
+    }
+    Err(Error::Request(format!(
+        "this needs cluster version {needed}, and the cluster has version {version}: upgrade all servers, or remove \
+         those that are gone (quorate operator cluster status lists them)"
+    )))
+}
+
+impl Raft {
+    /// Refuses what needs a newer version than the cluster has.
+    pub(crate) async fn require_version(&self, needed: u8) -> Result<()> {
+        if needed <= BASE_VERSION || require(&self.view().state, needed).is_ok() {
+            return Ok(());
+        }
+        // This server may lag. Boxed, so that the future of every write stays small.
+        let view = Box::pin(self.linearizable()).await?;
+        require(&view.state, needed).map_err(|error| match needed <= self.inner.links.cluster.first_version() {
+            true => Error::Retry("No cluster leader has set up this new cluster yet".into()),
+            false => error,
+        })
+    }
+
+    /// The newest cluster version that a server supports.
+    pub(crate) async fn supported_version(&self, id: Uuid, member: &Member) -> Result<u8> {
+        if id == self.inner.joining.id {
+            return Ok(STATE_FORMAT);
+        }
+        match self.inner.links.ask((id, member), call::CLUSTER_VERSION, &Nothing, limits::GREETING_WAIT).await {
+            Ok(ClusterVersionResponse(version)) => Ok(version),
+            Err(failed) if failed.error == unknown_call(call::CLUSTER_VERSION) => Ok(BASE_VERSION),
+            Err(failed) => Err(Error::Retry(format!("server {} does not answer: {}", member.name, failed.error))),
+        }
+    }
+
+    /// The newest cluster version that all these servers support.
+    pub(super) async fn common_version(&self, servers: Vec<(Uuid, Member)>) -> Result<u8> {
+        let versions = join_all(servers.iter().map(|(id, member)| self.supported_version(*id, member))).await;
+        versions.into_iter().try_fold(STATE_FORMAT, |common, version| Ok(common.min(version?)))
+    }
+
+    /// Refuses a new server that cannot apply the log.
+    pub(super) async fn check_version_of(&self, Join { id, member, .. }: &Join) -> Result<()> {
+        if self.inner.links.is_member(id) {
+            return Ok(());
+        }
+        let supported = self.supported_version(*id, member).await?;
+        let version = self.view().state.cluster_version().max(self.inner.links.cluster.first_version());
+        if supported >= version {
+            return Ok(());
+        }
+        Err(Error::Request(format!(
+            "the cluster has version {version}, and server {} supports only {supported}: upgrade it",
+            member.name
+        )))
+    }
+
+    /// Stores the version of a new cluster. Its founder has asked all servers.
+    pub(crate) async fn initialize_version(&self, term: u64) -> Result<()> {
+        self.raise_version(term, self.inner.links.cluster.first_version(), true).await
+    }
+
+    /// Raises the cluster version as far as all servers support.
+    async fn upgrade(&self, term: u64) -> Result<()> {
+        self.initialize_version(term).await?;
+        let servers = || self.servers_here().into_iter().map(|server| (server.id, server.member)).collect::<Vec<_>>();
+        let asked = servers();
+        let version = self.common_version(asked.clone()).await?;
+        let _turn = self.inner.membership.lock().await;
+        // Without a roster the membership is changing, and a server that is being removed may stay.
+        if self.roster().is_none() || servers() != asked {
+            return Ok(());
+        }
+        self.raise_version(term, version, false).await
+    }
+
+    async fn raise_version(&self, term: u64, version: u8, new: bool) -> Result<()> {
+        if version > self.view().state.cluster_version() {
+            self.propose_in(term, Command::Cluster(ClusterChange::Upgrade { version, new })).await?;
+            tracing::info!(version, "all servers support this cluster version; older servers cannot join");
+        }
+        Ok(())
+    }
+}
+
+/// Tries to raise the cluster version while this server leads. Ends when it is the newest that this server knows.
+pub(super) async fn run(raft: Raft) {
+    loop {
+        raft.inner.world.sleep(limits::UPGRADE_POLL).await;
+        if raft.view().state.cluster_version() >= STATE_FORMAT {
+            return;
+        }
+        if let Some(term) = raft.leads_in().filter(|_| raft.is_writable())
+            && let Err(error) = raft.upgrade(term).await
+        {
+            tracing::debug!(%error, "cannot raise the cluster version; trying again");
+        }
+    }
+}
