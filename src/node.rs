@@ -7,6 +7,7 @@
 
 mod data;
 mod protection;
+mod recovery;
 mod server;
 mod service;
 
@@ -32,7 +33,7 @@ use crate::identity::{Identity, VERSION};
 use crate::leader::Nodes;
 use crate::limits;
 use crate::meter::Meter;
-use crate::raft::Cluster;
+use crate::raft::{Cluster, Member};
 use crate::rights::Access;
 use crate::rpc;
 use crate::state::catalog;
@@ -48,6 +49,7 @@ use protection::Protection;
 use server::Server;
 
 pub use crate::http::Ask;
+pub(crate) use recovery::Offline;
 
 /// Opens the checkpoint store in a directory. A [`World`] cannot do this, because fjall opens files and starts threads
 /// itself.
@@ -96,7 +98,7 @@ pub async fn start(world: World, config: Config) -> Result<Node> {
 ///
 /// # Errors
 /// Those of [`start`].
-pub async fn start_with(mut world: World, config: Config, open_checkpoint: OpenCheckpoint) -> Result<Node> {
+pub async fn start_with(mut world: World, mut config: Config, open_checkpoint: OpenCheckpoint) -> Result<Node> {
     // Reports mistakes in watches before anything is started.
     watches::read(&config.watches)?;
     // With the disk of the machine, even if the node's data is in memory.
@@ -112,7 +114,7 @@ pub async fn start_with(mut world: World, config: Config, open_checkpoint: OpenC
     let dir = config.data_dir.clone().unwrap_or_default();
     let interfaces = world.net.interfaces().map_err(|e| Error::io("cannot list this machine's addresses", &e))?;
     let advertise = config.advertise_addr(&interfaces)?;
-    let own = |id, server_port| Identity {
+    let own = |config: &Config, id, server_port| Identity {
         id,
         name: config.node_name.clone(),
         datacenter: config.datacenter.clone(),
@@ -128,7 +130,7 @@ pub async fn start_with(mut world: World, config: Config, open_checkpoint: OpenC
             ));
         }
         let (id, lock) = data::open_client(&world, &dir, &config).await?;
-        let (identity, known_as) = (own(id, 0), rpc::Identity::new(id));
+        let (identity, known_as) = (own(&config, id, 0), rpc::Identity::new(id));
         let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, &known_as.guard).await?;
         let gossip = gossip(&world, &config, &identity, (&known_as, keyring)).await?;
         let gossip = gossip.ok_or_else(|| Error::Bug("the port for gossip is on".into()))?;
@@ -138,12 +140,17 @@ pub async fn start_with(mut world: World, config: Config, open_checkpoint: OpenC
         let data = (Data::Elsewhere(carrier), cluster);
         return edges(&world, &config, identity, data, others, (ui, audit, protection), lock).await;
     }
-    let data::Data { id, wal, copied, lock } = data::open(&world, &dir, &config).await?;
+    let mut data = data::open(&world, &dir, &config).await?;
+    let address = SocketAddr::new(advertise, config.ports.server.unwrap_or(0)).to_string();
+    let member = Member { name: config.node_name.clone(), address };
+    let open_checkpoint = Box::pin(recovery::apply(&world, &config, &dir, member, &mut data, open_checkpoint)).await?;
+    recovery::rejoin(&world, &mut config, &dir, &data).await?;
+    let data::Data { id, wal, copied, lock } = data;
     let cluster = Cluster::open(&world, &dir, id).await?;
     let guard = &cluster.identity().guard;
     let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, guard).await?;
     let bound = server::bind(&world, &config, cluster).await?;
-    let identity = own(id, bound.port());
+    let identity = own(&config, id, bound.port());
     let gossip = gossip(&world, &config, &identity, (bound.cluster.identity(), keyring)).await?;
     let nodes = gossip.as_ref().map(|gossip| Nodes { members: gossip.follow(), dismissals: gossip.dismissals() });
     let data = (&*dir, wal, copied);

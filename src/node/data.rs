@@ -25,7 +25,7 @@ pub(super) struct Data {
 }
 
 /// The file with the node's id.
-const ID: &str = "node-id";
+pub(super) const ID: &str = "node-id";
 /// The names of our files in a data directory.
 const OURS: [&str; 13] = [
     "agent",

@@ -31,9 +31,9 @@ pub struct Cluster {
     left: Arc<AtomicBool>,
 }
 
-const FILE: &str = "cluster-id";
+pub(super) const FILE: &str = "cluster-id";
 /// This file exists while the server has left the cluster.
-const LEFT: &str = "left-cluster-id";
+pub(super) const LEFT: &str = "left-cluster-id";
 /// The position of [`Cluster::first_version`] in the id.
 const VERSION_BYTE: usize = 7;
 

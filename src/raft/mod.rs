@@ -35,6 +35,7 @@ mod message;
 mod network;
 mod reads;
 mod recall;
+pub(crate) mod recovery;
 mod roster;
 mod runtime;
 mod service;
@@ -88,6 +89,7 @@ pub use duties::Duties;
 pub use figures::Figures;
 pub use join::Discovery;
 pub use membership::Server;
+pub(crate) use recall::{Records, records};
 pub use roster::{Contact, Roster};
 pub use service::Service;
 pub use types::{Member, checkpoint_index};
@@ -166,14 +168,7 @@ impl Raft {
         if let Some(mark) = &options.copied {
             copied::check(id, &wal, &stored, mark)?;
         }
-        if wal.purged().map(types::to_log_id) > stored.applied {
-            return Err(Error::Operator(format!(
-                "the log begins after raft index {}, but the checkpoint ends at {}: one of them was lost or replaced. \
-                 {CURE}",
-                wal.purged().map_or(0, |position| position.index),
-                stored.applied_index().map_or_else(|| "nothing".into(), |index| index.to_string()),
-            )));
-        }
+        check_contiguous(&wal, &stored)?;
         let published = Arc::new(Published::new(stored, observers));
         let unreadable = Unreadable::default();
         let digests = Arc::<Digests>::default();
@@ -440,6 +435,19 @@ struct Admitted<'a> {
 impl Drop for Admitted<'_> {
     // The permits return by themselves. This makes the guard usable as `impl Drop`.
     fn drop(&mut self) {}
+}
+
+/// Refuses a gap between the checkpoint and the log.
+fn check_contiguous(wal: &Wal, stored: &View) -> Result<()> {
+    if wal.purged().map(types::to_log_id) > stored.applied {
+        return Err(Error::Operator(format!(
+            "the log begins after raft index {}, but the checkpoint ends at {}: one of them was lost or replaced. \
+                 {CURE}",
+            wal.purged().map_or(0, |position| position.index),
+            stored.applied_index().map_or_else(|| "nothing".into(), |index| index.to_string()),
+        )));
+    }
+    Ok(())
 }
 
 fn config(multiplier: u32) -> Result<Config> {

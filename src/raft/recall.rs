@@ -8,12 +8,14 @@
 //! Two servers exchange no message of raft before they have told each other what they know, since both of them started
 //! ([`Recall::hear`]). So a server with old data learns of it before it can vote, be elected or accept entries.
 //!
-//! Servers also compare their states (`digests.rs`). One that differs from a majority stops in the same way.
+//! Servers also compare their states (`digests.rs`). One that differs from a majority stops in the same way. So does
+//! one whose cluster was recovered without it.
 //!
 //! All this fails if no server that knows better can be reached. A copied data directory is detected without other
 //! servers ([`storage::original`](crate::storage::original)).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -33,7 +35,9 @@ use super::view::Published;
 use crate::codec::{self, Stored};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::rpc::{Refusal, RpcError, supersedes};
 use crate::storage::{CURE, Wal, small};
+use crate::world::World;
 
 /// How far a server was at some time. This never becomes wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,9 +97,9 @@ pub(super) struct Recall {
 }
 
 /// The file with the progress of the other servers.
-const FILE: &str = "members";
+pub(super) const FILE: &str = "members";
 /// If this file exists, the data directory must not be used again. The file says why.
-const REFUSED: &str = "refused";
+pub(super) const REFUSED: &str = "refused";
 
 /// A panic cannot leave the data half changed.
 fn hold<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -105,6 +109,32 @@ fn hold<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// The number of entries up to an index.
 fn count(last: Option<u64>) -> u64 {
     last.map_or(0, |index| index.saturating_add(1))
+}
+
+/// What a server has stored about itself and the others.
+pub(crate) struct Records {
+    /// Why its data must not be used again.
+    pub refused: Option<String>,
+    known: BTreeMap<Uuid, Progress>,
+}
+
+impl Records {
+    /// The index of the last committed entry that another server is known to have had.
+    pub(crate) fn committed(&self, id: Uuid) -> Option<u64> {
+        self.known.get(&id)?.committed.checked_sub(1)
+    }
+}
+
+/// Reads the records in a data directory.
+pub(crate) async fn records(world: &World, dir: &Path) -> Result<Records> {
+    let read = async |name| {
+        let path = dir.join(name);
+        small::read(world, &path).await.map_err(|error| Error::io(format!("cannot read {}", path.display()), &error))
+    };
+    let refused = read(REFUSED).await?.map(|why| String::from_utf8_lossy(&why).into_owned());
+    // If this file is missing, the other servers tell everything again.
+    let kept = read(FILE).await?.and_then(|bytes| codec::open::<Told>(&bytes).ok());
+    Ok(Records { refused, known: kept.map(|told| told.members.into_iter().collect()).unwrap_or_default() })
 }
 
 impl Recall {
@@ -118,17 +148,10 @@ impl Recall {
         published: Arc<Published>,
         digests: Arc<Digests>,
     ) -> Result<Self> {
-        let read = async |name| {
-            let path = links.cluster.file(name);
-            let read = small::read(&links.world, &path).await;
-            read.map_err(|error| Error::io(format!("cannot read {}", path.display()), &error))
-        };
-        if let Some(why) = read(REFUSED).await? {
-            return Err(Error::Operator(String::from_utf8_lossy(&why).into_owned()));
+        let Records { refused, known } = records(&links.world, &links.cluster.file("")).await?;
+        if let Some(why) = refused {
+            return Err(Error::Operator(why));
         }
-        // If this file is missing, the other servers tell everything again.
-        let kept = read(FILE).await?.and_then(|bytes| codec::open::<Told>(&bytes).ok());
-        let known = kept.map(|told| told.members.into_iter().collect()).unwrap_or_default();
         let (heard, refused) = (Mutex::default(), watch::Sender::new(None));
         Ok(Recall { links, wal, published, digests, known: Mutex::new(known), heard, refused })
     }
@@ -181,7 +204,11 @@ impl Recall {
 
     /// Stops this server.
     fn refuse(&self, why: &str) -> Error {
-        let error = Error::Operator(format!("{why}. {CURE}"));
+        self.stop(format!("{why}. {CURE}"))
+    }
+
+    fn stop(&self, cause_and_cure: String) -> Error {
+        let error = Error::Operator(cause_and_cure);
         self.refused.send_if_modified(|refused| {
             let first = refused.is_none();
             refused.get_or_insert_with(|| error.clone());
@@ -224,22 +251,34 @@ impl Recall {
         state: Option<Fingerprint>,
         deadline: Duration,
     ) -> Result<Option<Fingerprint>> {
-        let told = self.links.ask((peer, member), call::RECALL, &self.tell(state), deadline).await;
-        match told {
-            Ok(Told { members, state }) => self.take(peer, &members, true).map(|()| state),
+        let client = self.links.client(peer, member)?;
+        match client.call(call::RECALL, message::seal(&self.tell(state))?, deadline).await {
+            Ok(told) => {
+                let Told { members, state } = message::open(&told)?;
+                self.take(peer, &members, true).map(|()| state)
+            }
             // An older version does not know this call and has nothing to tell.
-            Err(failed) if failed.error == unknown_call(call::RECALL) => {
+            Err(RpcError::Answered(error)) if error == unknown_call(call::RECALL) => {
                 hold(&self.heard).insert(peer);
                 Ok(None)
             }
-            Err(failed) => Err(failed.error),
+            Err(RpcError::Refused { peer, reason: Refusal::WrongCluster { server, client } })
+                if supersedes(server, client) =>
+            {
+                Err(self.stop(format!(
+                    "the cluster was recovered without this server, and continues at {peer}. Move this server's data \
+                     directory away and start it again, so that it joins as a new server"
+                )))
+            }
+            Err(error) => Err(error.into()),
         }
     }
 
-    /// A follower has this number of committed entries on disk.
+    /// A follower has this number of committed entries on disk. It may not have answered a call of this module yet.
     fn follows(&self, id: Uuid, committed: u64) {
-        if let Some(known) = hold(&self.known).get_mut(&id) {
-            known.committed = known.committed.max(committed);
+        if committed > 0 && id != self.id() {
+            let progress = Progress { vote: Ticket::of(&Vote::new(0, Uuid::nil())), committed };
+            hold(&self.known).entry(id).or_insert(progress).advance(progress);
         }
     }
 
@@ -307,8 +346,6 @@ pub(super) async fn run(raft: Raft) {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use super::super::cluster::Cluster;
     use super::super::terms::Terms;
     use super::super::view::View;
@@ -330,18 +367,37 @@ mod tests {
         assert!(forgot(None, 0));
     }
 
+    /// A server that has voted, and has no entries.
+    async fn server(mut world: World, id: Uuid) -> Recall {
+        world.disk = Arc::new(MemoryDisk::default());
+        let cluster = Cluster::open(&world, Path::new(""), id).await.unwrap();
+        let wal = Wal::open(&world, Path::new("wal"), limits::SEGMENT_BYTES).await.unwrap();
+        let terms = Terms::new(world.clock.clone(), wal.clone());
+        let published = Arc::new(Published::new(View::default(), Vec::new()));
+        let links = Arc::new(Links::new(&world, cluster, terms, published.clone()));
+        wal.save_vote(wal::Vote { term: 1, candidate: 1, committed: true }, Box::new(drop));
+        Recall::open(links, wal, published, Arc::default()).await.unwrap()
+    }
+
+    #[test]
+    fn a_leader_remembers_the_entries_of_a_follower_that_has_told_it_nothing() {
+        real::block_on(|world| async move {
+            let leader = server(world.clone(), Uuid::from_u128(1)).await;
+            let follower = server(world, Uuid::from_u128(2)).await;
+            leader.follows(follower.id(), 0);
+            assert_eq!(follower.take(leader.id(), &leader.tell(None).members, true), Ok(()));
+            leader.follows(follower.id(), 9);
+            let error = follower.take(leader.id(), &leader.tell(None).members, true).unwrap_err();
+            assert!(error.to_string().contains("0 entries of the log, and had 9"), "{error}");
+        })
+        .unwrap();
+    }
+
     #[test]
     fn a_stranger_cannot_stop_a_server_that_has_data() {
-        real::block_on(|mut world| async move {
-            world.disk = Arc::new(MemoryDisk::default());
+        real::block_on(|world| async move {
             let [own, peer] = [1, 2].map(Uuid::from_u128);
-            let cluster = Cluster::open(&world, Path::new(""), own).await.unwrap();
-            let wal = Wal::open(&world, Path::new("wal"), limits::SEGMENT_BYTES).await.unwrap();
-            let terms = Terms::new(world.clock.clone(), wal.clone());
-            let published = Arc::new(Published::new(View::default(), Vec::new()));
-            let links = Arc::new(Links::new(&world, cluster, terms, published.clone()));
-            let recall = Recall::open(links, wal.clone(), published, Arc::default()).await.unwrap();
-            wal.save_vote(wal::Vote { term: 1, candidate: 1, committed: true }, Box::new(drop));
+            let recall = server(world, own).await;
             let more = [(own, Progress { vote: Ticket::of(&Vote::new(1, own)), committed: 9 })];
 
             assert!(matches!(recall.take(peer, &more, false), Err(Error::Retry(_))));

@@ -17,6 +17,7 @@ use super::message::{
     self, Answered, Append, Appended, Ballot, Joined, Nothing, Question, ReadIndex, Servers, Target, Transfer,
 };
 use super::message::{ClusterVersionResponse, Role, Transferred, Version, Voted, Write, call, stream};
+use super::recovery::RecoveryResponse;
 use super::terms::Terms;
 use super::types::{Member, TypeConfig};
 use super::{Raft, snapshot};
@@ -111,6 +112,7 @@ impl rpc::Service for Service {
             call::VERSION => message::seal(&Version(VERSION.into())),
             call::ROLE => message::seal(&Role { read_replica: self.raft()?.inner.read_replica }),
             call::CLUSTER_VERSION => message::seal(&ClusterVersionResponse(STATE_FORMAT)),
+            call::RECOVERY => message::seal(&RecoveryResponse::Running { cluster: self.raft()?.cluster() }),
             kind => Err(unknown_call(kind)),
         }
     }

@@ -3,6 +3,7 @@
 //! The disk and the checkpoint survive the server, so a new start is like a restart after `kill -9`.
 
 mod several;
+mod upgrade;
 
 use std::path::Path;
 use std::sync::Mutex;

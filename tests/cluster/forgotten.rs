@@ -14,7 +14,7 @@ use crate::cluster::{Cluster, get, put, stat};
 use crate::support::{stderr, wait_until};
 
 /// Copies like an operator, with owners, modes and times.
-fn copy(from: &Path, to: &Path) {
+pub fn copy(from: &Path, to: &Path) {
     assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
 }
 
@@ -31,11 +31,17 @@ fn with_copy() -> (Cluster, usize, std::path::PathBuf) {
     cluster.wait_for_leader();
     assert!(put(cluster.http(follower), "k", "after"));
     cluster.wait_for_one_truth();
+    // A follower can apply an entry before it has acknowledged it.
+    wait_until("the leader to have the acknowledgement", || {
+        let answer = cluster.agents[&cluster.leader()].get("/v1/operator/raft/configuration");
+        let equal = |all: &Vec<serde_json::Value>| all.iter().all(|one| one["LastIndex"] == all[0]["LastIndex"]);
+        answer.status == 200 && answer.json()["Servers"].as_array().is_some_and(equal)
+    });
     (cluster, follower, copied)
 }
 
 /// Waits until a server stops by itself. Returns its log.
-fn refusal(cluster: &mut Cluster, number: usize) -> String {
+pub fn refusal(cluster: &mut Cluster, number: usize) -> String {
     let mut agent = cluster.agents.remove(&number).unwrap();
     assert_eq!(agent.wait(), Some(1), "{}", agent.log());
     agent.log()

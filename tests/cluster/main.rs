@@ -10,6 +10,7 @@ mod cluster;
 mod forgotten;
 mod hosts;
 mod life;
+mod recovery;
 mod sessions;
 #[path = "../support/mod.rs"]
 mod support;

@@ -5,8 +5,9 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::process::Command;
 
-use super::support::{Agent, free_port, request, wait_until};
+use super::support::{Agent, free_port, program, request, wait_until};
 
 /// Servers that know each other's addresses. Each has its own data directory.
 pub struct Cluster {
@@ -17,6 +18,8 @@ pub struct Cluster {
     pub agents: BTreeMap<usize, Agent>,
     /// The flags of all agents.
     flags: Vec<String>,
+    /// The program of the agents that start next.
+    pub program: PathBuf,
 }
 
 impl Cluster {
@@ -27,9 +30,14 @@ impl Cluster {
 
     /// The same. All agents get these flags, also those that start later.
     pub fn found_with(flags: &[&str]) -> Cluster {
+        Cluster::found_by(program(), flags)
+    }
+
+    /// The same with another program.
+    pub fn found_by(program: PathBuf, flags: &[&str]) -> Cluster {
         let ports = (0..3).map(|_| (free_port(), free_port(), free_port())).collect();
         let flags = flags.iter().map(|flag| flag.to_string()).collect();
-        let mut cluster = Cluster { dir: tempfile::tempdir().unwrap(), ports, agents: BTreeMap::new(), flags };
+        let mut cluster = Cluster { dir: tempfile::tempdir().unwrap(), ports, agents: BTreeMap::new(), flags, program };
         for number in 0..3 {
             cluster.start(number);
         }
@@ -46,8 +54,13 @@ impl Cluster {
     /// Starts a cluster of one server.
     pub fn alone() -> Cluster {
         let ports = vec![(free_port(), free_port(), free_port())];
-        let mut cluster =
-            Cluster { dir: tempfile::tempdir().unwrap(), ports, agents: BTreeMap::new(), flags: Vec::new() };
+        let mut cluster = Cluster {
+            dir: tempfile::tempdir().unwrap(),
+            ports,
+            agents: BTreeMap::new(),
+            flags: Vec::new(),
+            program: program(),
+        };
         cluster.start_with(0, &["-bootstrap"]);
         cluster.wait_for_leader();
         cluster
@@ -82,7 +95,7 @@ impl Cluster {
         args.push(format!("-data-dir={}", self.dir.path().join(name).display()));
         args.extend(self.joins().into_iter().chain(self.flags.clone()));
         args.extend(more.iter().map(|arg| arg.to_string()));
-        let agent = Agent::spawn_on(&args, http);
+        let agent = Agent::spawn_by(Command::new(&self.program), &args, http);
         agent.wait_for_leader();
         agent
     }
@@ -104,7 +117,7 @@ impl Cluster {
             "-hcl=autopilot { server_stabilization_time = \"1s\" }".into(),
         ];
         args.extend(self.flags.iter().cloned().chain(more.iter().map(|arg| arg.to_string())));
-        self.agents.insert(number, Agent::spawn_on(&args, http));
+        self.agents.insert(number, Agent::spawn_by(Command::new(&self.program), &args, http));
     }
 
     /// Starts another server, and returns its number.

@@ -2,6 +2,7 @@
 
 mod autopilot;
 mod cluster;
+mod recover;
 mod usage;
 
 use std::process::ExitCode;
@@ -44,6 +45,8 @@ pub enum Raft {
     RemovePeer(RemovePeer),
     /// Makes another server the leader
     TransferLeader(TransferLeader),
+    /// Recovers a cluster that has lost most of its servers
+    Recover(recover::Recover),
 }
 
 /// Lists the servers
@@ -102,6 +105,7 @@ pub async fn run(cx: &mut Context, operator: Operator) -> anyhow::Result<ExitCod
             client.raft_remove_peer(&peer).await?;
             writeln!(cx.out, "Removed peer with {said}")?;
         }
+        Raft::Recover(recover) => recover::run(cx, recover).await?,
         Raft::TransferLeader(transfer) => {
             let client = transfer.http.client(cx).await?;
             client.raft_transfer_leader(transfer.id.as_deref()).await?;

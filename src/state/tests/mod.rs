@@ -78,6 +78,13 @@ fn a_clone_does_not_see_later_changes() {
 }
 
 #[test]
+fn the_state_of_a_newer_cluster_is_refused() {
+    let mut state = State::default();
+    state.upgrade(STATE_FORMAT + 1, false);
+    assert!(load(rows(&state)).unwrap_err().to_string().contains("start a newer one"));
+}
+
+#[test]
 fn the_first_root_stays() {
     let root = |id: &str| Root { id: id.into(), ..format::root() };
     let mut state = State::default();
@@ -138,6 +145,8 @@ fn every_field_of_the_header_is_in_the_digest() {
     let mut begun = base.clone();
     begun.apply(1, &entry(Command::Restore { id: Uuid::nil(), stage }), &mut Vec::new());
     let begun = begun.staging;
+    let mut upgraded = base.clone();
+    upgraded.upgrade(SETTINGS_VERSION, false);
     let changed = [
         State { kv: floor, ..base.clone() },
         State { kv: bytes, ..base.clone() },
@@ -148,6 +157,7 @@ fn every_field_of_the_header_is_in_the_digest() {
         State { requests, ..base.clone() },
         State { indexes, ..base.clone() },
         State { indexes: later, ..base.clone() },
+        State { cluster: upgraded.cluster, ..base.clone() },
         State { epoch: 1, ..base.clone() },
         State { staging: begun, ..base.clone() },
     ];

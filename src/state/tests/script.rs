@@ -21,6 +21,8 @@
 //! query ID [NAME] [template=true] [session=NAME] [asks=T]    requery ID ...    drop-query ID
 //! queries            answers NAME               all queries; the query that answers for a name
 //! autopilot min_quorum=N [cas=N]       autopilot-settings      the settings of autopilot
+//! upgrade VERSION [new=true]           configure [enforce=BOOL] [delay=SECONDS]      cluster      the cluster's settings
+//! recover                              continues without the majority
 //! indexes                              of all subjects
 //! txn "VERB ARGS"...   read-txn ...      see `operation`; read-txn needs no log entry
 //! wait SECONDS                         lets log time pass; the next entry has the new time
@@ -65,7 +67,8 @@ impl goldenscript::Runner for Runner {
         let output = match line.name.as_str() {
             "keep-history" | "put" | "delete" | "delete-tree" | "fenced" | "lock" | "call-off" | "let-go" | "pass"
             | "acquire" | "release" | "session" | "destroy" | "expire" | "node" | "service" | "check"
-            | "deregister" | "txn" | "query" | "requery" | "drop-query" | "autopilot" | "place" => {
+            | "deregister" | "txn" | "query" | "requery" | "drop-query" | "autopilot" | "place" | "upgrade"
+            | "configure" => {
                 let request = request(&mut args)?;
                 let command = command(&line.name, &mut args)?;
                 args.reject_rest()?;
@@ -85,6 +88,12 @@ impl goldenscript::Runner for Runner {
                 let foreign = args.next_pos().is_some_and(|word| word.value == "foreign");
                 args.reject_rest()?;
                 return self.restore(foreign);
+            }
+            "recover" => self.state.recover().map(|()| format!("revision {}", self.state.revision()))?,
+            "cluster" => {
+                let format = rows(&self.state)[0].row.as_ref().map_or(0, |header| header[0]);
+                let enforced = self.state.cluster.is_some_and(|cluster| cluster.enforce_agent_tokens);
+                format!("format {format}, enforced {enforced}, locks delayed by {:?}", self.state.lock_delay())
             }
             "epoch" => self.state.epoch().to_string(),
             "sealed" => self.state.is_sealed().to_string(),
@@ -403,6 +412,14 @@ fn command(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
             let config = AutopilotConfig { min_quorum, ..format::autopilot() };
             Command::AutopilotSet { config, cas }
         }
+        "upgrade" => Command::Cluster(ClusterChange::Upgrade {
+            version: next(args)?.parse()?,
+            new: args.lookup_parse("new")?.unwrap_or(false),
+        }),
+        "configure" => Command::Cluster(ClusterChange::Configure {
+            enforce_agent_tokens: args.lookup_parse("enforce")?,
+            lock_delay: args.lookup_parse("delay")?.map(Duration::from_secs),
+        }),
         "place" => {
             let at = |pair: &goldenscript::Argument| -> Parsed<(String, Coordinate)> {
                 let mut at = Coordinate::default();
@@ -675,4 +692,9 @@ fn restore_scripts() {
 #[test]
 fn stored_scripts() {
     run("stored");
+}
+
+#[test]
+fn cluster_scripts() {
+    run("cluster");
 }

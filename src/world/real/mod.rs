@@ -10,6 +10,7 @@ mod clock;
 mod disk;
 mod machine;
 mod net;
+pub(crate) mod owner;
 pub mod process;
 mod program;
 pub mod supervise;

@@ -1,0 +1,113 @@
+//! `quorate operator raft recover`: shows what a stopped server has, and prepares it to continue without a majority.
+
+use std::io::{self, Write};
+use std::path::PathBuf;
+
+use anyhow::bail;
+use clap::Args;
+use uuid::Uuid;
+
+use crate::api::duration::GoDuration;
+use crate::cli::context::Context;
+use crate::cli::table::columns;
+use crate::node::Offline;
+use crate::world::real::owner::other_owner;
+use crate::world::real::process::create_private_files;
+
+/// Recovers a cluster that has lost most of its servers
+#[derive(Args)]
+#[command(
+    after_help = "Stop all servers first. Without -keep, this only shows what the server has and what may be lost.\n\
+    With -keep it writes raft/peers.json. Run it with the same list on each listed server, and start them.\n\n\
+    Examples:\n  \
+    quorate operator raft recover -data-dir=/var/lib/quorate\n  \
+    quorate operator raft recover -data-dir=/var/lib/quorate -keep=s1          s1 is the only survivor\n  \
+    quorate operator raft recover -data-dir=/var/lib/quorate -keep=s1,s2,s3    the newest of three copies wins"
+)]
+pub struct Recover {
+    /// The data directory of the stopped server
+    #[arg(long, value_name = "DIR")]
+    data_dir: PathBuf,
+    /// The servers that continue, by name or id. Write NAME=IP:PORT for one with a new address
+    #[arg(long, value_name = "SERVER,...", value_delimiter = ',')]
+    keep: Vec<String>,
+}
+
+pub async fn run(cx: &mut Context, Recover { data_dir, keep }: Recover) -> anyhow::Result<()> {
+    if let Some(owner) = other_owner(&data_dir.join("raft")) {
+        bail!(
+            "the data in {} belongs to user {owner}, who could not read what this command writes: run it as that user \
+             (sudo -u '#{owner}' quorate ...)",
+            data_dir.display()
+        );
+    }
+    create_private_files();
+    writeln!(cx.err, "Reading {} ...", data_dir.display())?;
+    let offline = Offline::open(&cx.world, &data_dir).await?;
+    report(&mut cx.out, &offline)?;
+    if keep.is_empty() {
+        writeln!(cx.out, "Nothing was changed. To recover, add -keep with the servers that continue.")?;
+        return Ok(());
+    }
+    let servers = keep.iter().map(|text| resolve(&offline, text.trim())).collect::<anyhow::Result<_>>()?;
+    let path = offline.write_peers(&cx.world, servers).await?;
+    let next = if keep.len() == 1 { "Start this server" } else { "Do the same on each listed server, and start them" };
+    writeln!(cx.out, "Wrote {}. {next}. To cancel, remove the file before.", path.display())?;
+    Ok(())
+}
+
+/// The id and the address of an element of `-keep`.
+fn resolve(offline: &Offline, text: &str) -> anyhow::Result<(Uuid, String)> {
+    let (name, address) = text.split_once('=').map_or((text, None), |(name, address)| (name, Some(address)));
+    let id = Uuid::try_parse(name).ok();
+    let found = offline.survivor.members().filter(|(own, member)| member.name == name || Some(*own) == id);
+    match (&found.collect::<Vec<_>>()[..], id.zip(address)) {
+        ([(id, member)], _) => Ok((*id, address.unwrap_or(&member.address).into())),
+        ([], Some((id, address))) => Ok((id, address.into())),
+        ([], None) => bail!("this data knows no server {name:?}: use a name of the table, or ID=IP:PORT"),
+        _ => bail!("several servers have the name {name:?}: use the id"),
+    }
+}
+
+fn report(out: &mut dyn Write, Offline { id, survivor, records, is_copy, .. }: &Offline) -> io::Result<()> {
+    let (state, last) = (survivor.state(), survivor.last());
+    let facts = [
+        ("Last entry", format!("term {}, raft index {}", last.term, last.index)),
+        ("Index", state.revision().to_string()),
+        ("Keys", state.kv().len().to_string()),
+        ("Nodes", state.catalog().nodes().count().to_string()),
+        ("Service instances", state.catalog().all_services().count().to_string()),
+        ("Sessions", state.sessions().len().to_string()),
+        ("Held locks", state.kv().holds().count().to_string()),
+    ];
+    writeln!(out, "{}", columns(&facts.map(|(name, value)| vec![name.into(), value])))?;
+
+    let mut members: Vec<_> = survivor.members().collect();
+    members.sort_by_key(|(_, member)| &member.name);
+    let mut rows = vec![["Server", "ID", "Address", "Raft Index"].map(String::from).to_vec()];
+    rows.extend(members.iter().map(|(server, member)| {
+        let index = match records.committed(*server) {
+            _ if server == id => format!("{} (this server)", last.index),
+            Some(index) => format!("{index} or later"),
+            None => "unknown".into(),
+        };
+        vec![member.name.clone(), server.to_string(), member.address.clone(), index]
+    }));
+    writeln!(out, "{}", columns(&rows))?;
+
+    if let Some(why) = &records.refused {
+        writeln!(out, "This server has stopped itself: {why}\n")?;
+    }
+    writeln!(out, "If the cluster continues with this data:")?;
+    writeln!(out, "- Writes after raft index {} are lost, also changes of tokens and policies.", last.index)?;
+    let known = members.iter().filter_map(|(server, _)| records.committed(*server)).max().unwrap_or(0);
+    if known > last.index {
+        writeln!(out, "  Another server had at least {} more entries.", known - last.index)?;
+    }
+    if *is_copy {
+        writeln!(out, "  This directory is a copy, and lacks what was written since it was made.")?;
+    }
+    writeln!(out, "- All sessions end, and no lock is granted for {}.", GoDuration::from(state.recovery_delay()))?;
+    writeln!(out, "- Indexes and fences continue far above the old ones.")?;
+    writeln!(out, "- Servers that are not kept can return only with an empty data directory.\n")
+}

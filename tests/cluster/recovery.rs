@@ -1,0 +1,136 @@
+//! A cluster that has lost its majority is recovered with the commands of docs/recovery.md.
+
+use std::fs;
+use std::process::Output;
+
+use crate::cluster::{Cluster, get, put};
+use crate::forgotten::{copy, refusal};
+use crate::support::{Agent, quorate, stderr, stdout, wait_until};
+
+fn recover(cluster: &Cluster, number: usize, more: &[&str]) -> Output {
+    let dir = format!("-data-dir={}", cluster.data(number).display());
+    quorate(&[&["operator", "raft", "recover", &dir], more].concat())
+}
+
+#[track_caller]
+fn succeeds(output: Output) -> String {
+    assert!(output.status.success(), "{}", stderr(&output));
+    stdout(&output)
+}
+
+/// Tries to take a lock with a new session. Returns the fence.
+fn lock(agent: &Agent, key: &str) -> Option<u64> {
+    let mut session = String::new();
+    wait_until("a session", || {
+        let created = agent.put("/v1/session/create", r#"{"TTL": "5m", "LockDelay": "0s"}"#);
+        if created.status == 200 {
+            session = created.json()["ID"].as_str().unwrap().into();
+        }
+        !session.is_empty()
+    });
+    let acquired = agent.put(&format!("/v1/kv/{key}?acquire={session}"), "");
+    assert_eq!(acquired.status, 200, "{}", acquired.text());
+    acquired.header("X-Quorate-Fence").map(|fence| fence.parse().unwrap())
+}
+
+#[test]
+fn a_survivor_that_missed_a_lock_continues_alone_and_the_lost_servers_stay_out() {
+    let mut cluster = Cluster::found();
+    let host = cluster.host("host", &[]);
+    assert!(put(host.http, "k", "kept") && lock(&host, "known").is_some());
+    cluster.wait_for_one_truth();
+    let survivor = cluster.follower();
+    assert!(stderr(&recover(&cluster, survivor, &[])).contains("in use by another quorate process"));
+    cluster.kill(survivor);
+    let old_fence = lock(&cluster.agents[&cluster.leader()], "missed").unwrap();
+    let lost = cluster.kill_all();
+
+    let report = succeeds(recover(&cluster, survivor, &[]));
+    assert!(report.contains("Held locks         1\n") && report.contains("no lock is granted for 10m0s"), "{report}");
+    assert!(stderr(&recover(&cluster, survivor, &["-keep=s9"])).contains("no server \"s9\""));
+    let peers = cluster.data(survivor).join("raft/peers.json");
+    assert!(!peers.exists());
+    succeeds(recover(&cluster, survivor, &[&format!("-keep=s{survivor}")]));
+    cluster.start(survivor);
+    wait_until("the running client agent to follow", || get(host.http, "k").as_deref() == Some("kept"));
+    assert!(!peers.exists() && host.get("/v1/kv/k").index() > old_fence);
+    assert_eq!(host.get("/v1/session/list").text().trim(), "[]");
+
+    cluster.kill(survivor);
+    cluster.start(survivor);
+    cluster.wait_for_leader();
+    assert_eq!([lock(&host, "known"), lock(&host, "missed")], [None, None], "their holders may rely on them");
+    succeeds(host.run(&["operator", "cluster", "set", "-lock-delay=0s"]));
+    assert!(lock(&host, "missed").unwrap() > old_fence);
+
+    // Together they are a majority of the old cluster.
+    lost.iter().for_each(|number| cluster.start(*number));
+    for number in lost {
+        let log = refusal(&mut cluster, number);
+        assert!(log.contains("recovered without this server"), "{log}");
+        fs::remove_dir_all(cluster.data(number)).unwrap();
+        cluster.start(number);
+    }
+    wait_until("three voters", || cluster.peers().len() == 3);
+    cluster.wait_for_one_truth();
+}
+
+#[test]
+fn three_copies_of_different_ages_continue_with_the_newest() {
+    let mut cluster = Cluster::found_with(&["-encrypt=AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="]);
+    for (number, value) in [(2, "oldest"), (0, "older"), (1, "newest")] {
+        wait_until("a write", || put(cluster.http(number), "k", value));
+        cluster.wait_for_one_truth();
+        let mut agent = cluster.agents.remove(&number).unwrap();
+        agent.signal("TERM");
+        agent.wait();
+        copy(&cluster.data(number), &cluster.data(number).with_extension("copy"));
+        cluster.start(number);
+    }
+    wait_until("a write", || put(cluster.http(0), "k", "in no copy"));
+    let index = cluster.agents[&0].get("/v1/kv/k").index();
+    for number in cluster.kill_all() {
+        fs::remove_dir_all(cluster.data(number)).unwrap();
+        fs::rename(cluster.data(number).with_extension("copy"), cluster.data(number)).unwrap();
+    }
+    cluster.start(0);
+    assert!(refusal(&mut cluster, 0).contains("operator raft recover"));
+
+    for number in 0..3 {
+        assert!(succeeds(recover(&cluster, number, &["-keep=s0,s1,s2"])).contains("is a copy"));
+    }
+    cluster.start(0);
+    cluster.start_with(2, &["-bootstrap"]);
+    let missing = format!("the server at 127.0.0.1:{} does not take part", cluster.ports[1].1);
+    wait_until("the older two to wait", || cluster.agents.values().all(|agent| agent.log().contains(&missing)));
+    cluster.start(1);
+    cluster.wait_for_leader();
+    wait_until("three voters", || cluster.peers().len() == 3);
+    for agent in cluster.agents.values() {
+        let read = agent.get("/v1/kv/k?raw");
+        assert!(read.text() == "newest" && read.index() > index, "{read:?}");
+    }
+    cluster.wait_for_one_truth();
+}
+
+#[test]
+fn a_peers_file_of_consul_recovers_only_when_the_other_servers_are_gone() {
+    let mut cluster = Cluster::found();
+    assert!(put(cluster.http(0), "k", "kept"));
+    cluster.wait_for_one_truth();
+    cluster.kill(0);
+    let (path, address) = (cluster.data(0).join("raft/peers.json"), format!("127.0.0.1:{}", cluster.ports[0].1));
+    let right = serde_json::json!([{"id": cluster.id(0), "address": address, "non_voter": false}]);
+    for (text, cause) in
+        [(serde_json::json!([address]), "It must look like"), (right, "is not in peers.json, but runs")]
+    {
+        fs::write(&path, text.to_string()).unwrap();
+        cluster.start(0);
+        let log = refusal(&mut cluster, 0);
+        assert!(log.contains(cause), "{log}");
+    }
+    cluster.kill_all();
+    cluster.start(0);
+    wait_until("the data", || get(cluster.http(0), "k").as_deref() == Some("kept"));
+    assert_eq!(cluster.peers(), [address]);
+}
