@@ -1,0 +1,162 @@
+//! Three servers and two client agents go from the last release to this version under load, as docs/upgrading.md says.
+
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "tests drive real processes from outside")]
+
+#[path = "../support/cluster.rs"]
+mod cluster;
+#[path = "../support/mod.rs"]
+mod support;
+#[path = "../support/witness.rs"]
+mod witness;
+
+use std::fs;
+use std::path::PathBuf;
+
+use cluster::Cluster;
+use quorate::state::STATE_FORMAT;
+use serde_json::Value;
+use support::{Agent, program, request, stderr, wait_until};
+use witness::Witness;
+
+const FLAGS: &[&str] = &[
+    "-encrypt=AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=",
+    r#"-hcl=acl { enabled = true, default_policy = "deny", tokens {
+        initial_management = "00000000-0000-4000-8000-00000000000a", default = "00000000-0000-4000-8000-00000000000a" } }"#,
+    "-hcl=leave_on_terminate = false",
+    // A server that was away needs a snapshot.
+    r#"-hcl=raft_snapshot_interval = "1s", raft_trailing_logs = 10"#,
+];
+const ENFORCE: &[&str] = &["operator", "cluster", "set", "-enforce-agent-tokens=true"];
+
+fn release() -> PathBuf {
+    std::env::var_os("QUORATE_RELEASE").expect("run tests/upgrade/run").into()
+}
+
+struct Upgrade {
+    cluster: Cluster,
+    hosts: Vec<Agent>,
+    witness: Witness,
+    /// The locked keys, with their sessions and indexes.
+    locks: Value,
+}
+
+impl Upgrade {
+    fn begin() -> Upgrade {
+        let cluster = Cluster::found_by(release(), FLAGS);
+        let hosts = vec![cluster.host("h0", &[]), cluster.host("h1", &[])];
+        for (number, host) in hosts.iter().enumerate() {
+            assert_eq!(host.put("/v1/agent/service/register", r#"{"Name": "web"}"#).status, 200);
+            wait_until("its node", || host.get(&format!("/v1/health/node/h{number}")).text().contains("serfHealth"));
+            for (kind, body) in [("gossip", "{}"), ("ttl", r#"{"TTL": "10m"}"#)] {
+                let session = host.put("/v1/session/create", body).json()["ID"].as_str().unwrap().to_string();
+                assert_eq!(host.put(&format!("/v1/kv/locks/{kind}{number}?acquire={session}"), "").text(), "true");
+            }
+        }
+        let (witness, locks) = (Witness::start(cluster.all(), 2), hosts[0].get("/v1/kv/locks/?recurse").json());
+        let upgrade = Upgrade { cluster, hosts, witness, locks };
+        upgrade.check();
+        upgrade
+    }
+
+    /// Writes flow through all agents, and every lock has its first holder.
+    fn check(&self) {
+        self.witness.use_servers(self.hosts.iter().map(|host| host.http).chain(self.cluster.all()).collect());
+        self.witness.wait_for(200);
+        for host in &self.hosts {
+            assert_eq!(host.get("/v1/kv/locks/?recurse").json(), self.locks);
+            assert_eq!(host.get("/v1/health/service/web?passing").json().as_array().unwrap().len(), 2);
+        }
+    }
+
+    fn restart_server(&mut self, number: usize, program: PathBuf) {
+        stop(&mut self.cluster.agents.remove(&number).unwrap());
+        self.witness.wait_for(300);
+        self.cluster.program = program;
+        self.cluster.start(number);
+        wait_until("healthy servers", || {
+            let health = request(self.cluster.http(number), "GET", "/v1/operator/autopilot/health", &[], b"");
+            health.is_ok_and(|health| health.status == 200)
+        });
+        self.check();
+    }
+
+    fn upgrade_host(&mut self, number: usize) {
+        stop(&mut self.hosts[number]);
+        self.cluster.program = program();
+        self.hosts[number] = self.cluster.host(&format!("h{number}"), &[]);
+        self.check();
+    }
+
+    fn lead(&self, number: usize) {
+        let transfer = ["operator", "raft", "transfer-leader", &format!("-id={}", self.cluster.id(number))];
+        wait_until("the transfer", || self.cluster.agents[&number].run(&transfer).status.success());
+    }
+
+    fn wait_for_version(&self) {
+        let status = || self.cluster.agents[&0].get("/v1/operator/cluster").json();
+        wait_until("the new cluster version", || status()["Version"] == STATE_FORMAT);
+        assert_eq!(status()["EnforceAgentTokens"], false);
+    }
+
+    fn finish(self) -> Cluster {
+        self.wait_for_version();
+        assert_eq!(stderr(&self.hosts[0].run(ENFORCE)), "");
+        self.check();
+        println!("{}", self.witness.finish());
+        self.cluster.wait_for_one_truth();
+        self.cluster
+    }
+}
+
+fn stop(agent: &mut Agent) {
+    agent.signal("TERM");
+    agent.wait();
+}
+
+#[test]
+fn servers_first_with_a_rollback_on_the_way() {
+    let mut upgrade = Upgrade::begin();
+    upgrade.restart_server(0, program());
+    for leader in [1, 0] {
+        upgrade.lead(leader);
+        let refusal = stderr(&upgrade.cluster.agents[&0].run(ENFORCE));
+        assert!(refusal.contains("upgrade all servers"), "{refusal}");
+    }
+    let new = Agent::start(&["-dev"]);
+    wait_until("its version", || new.get("/v1/operator/cluster").json()["Version"] == STATE_FORMAT);
+    let refusal = upgrade.cluster.agents[&0].put("/v1/snapshot", new.get("/v1/snapshot").body).text();
+    assert!(refusal.contains("upgrade all servers"), "{refusal}");
+
+    // The release reads the data directory, the entries and the snapshots of this version.
+    upgrade.restart_server(1, program());
+    wait_until("a snapshot from the new leader", || {
+        upgrade.restart_server(1, release());
+        upgrade.cluster.agents[&1].log().contains("receiving a snapshot")
+    });
+    (1..3).for_each(|number| upgrade.restart_server(number, program()));
+    upgrade.wait_for_version();
+    upgrade.check();
+    (0..2).for_each(|number| upgrade.upgrade_host(number));
+    upgrade.finish();
+}
+
+#[test]
+fn client_agents_first_and_no_old_server_afterwards() {
+    let mut upgrade = Upgrade::begin();
+    (0..2).for_each(|number| upgrade.upgrade_host(number));
+    for number in 0..3 {
+        upgrade.lead(number);
+        upgrade.restart_server(number, program());
+    }
+    let mut cluster = upgrade.finish();
+
+    cluster.kill(2);
+    cluster.program = release();
+    cluster.start(2);
+    let mut old = cluster.agents.remove(&2).unwrap();
+    assert!(old.wait() == Some(1) && old.log().contains("start the version that wrote it"));
+    drop(old);
+    fs::remove_dir_all(cluster.data(2)).unwrap();
+    cluster.start(2);
+    wait_until("the refusal", || cluster.agents[&2].log().contains("supports only 7: upgrade it"));
+}
