@@ -89,7 +89,9 @@ impl Upgrade {
 
     fn lead(&self, number: usize) {
         let transfer = ["operator", "raft", "transfer-leader", &format!("-id={}", self.cluster.id(number))];
-        wait_until("the transfer", || self.cluster.agents[&number].run(&transfer).status.success());
+        wait_until("the transfer", || {
+            self.cluster.leader() == number || self.cluster.agents[&number].run(&transfer).status.success()
+        });
     }
 
     fn wait_for_version(&self) {
