@@ -108,10 +108,7 @@ impl Work {
 /// All probes that the definition asks for.
 fn targets(check: &CheckDefinition) -> Vec<Target> {
     let tls = || Tls { server_name: check.tls_server_name.clone(), skip_verify: check.tls_skip_verify };
-    let words = match check.script.as_str() {
-        "" => check.args.clone(),
-        script => vec!["/bin/sh".into(), "-c".into(), script.into()],
-    };
+    let words = command_line(check);
     let named = |text: &str, target: fn(String) -> Target| Some(target(text.into())).filter(|_| !text.is_empty());
     let http = (!check.http.is_empty()).then(|| Target::Http {
         url: check.http.clone(),
@@ -137,17 +134,18 @@ fn targets(check: &CheckDefinition) -> Vec<Target> {
     });
     let command = match check.docker_container_id.as_str() {
         "" => (!words.is_empty()).then_some(Target::Command { words }),
-        container => Some(Target::Docker { container: container.into(), words: in_container(&check.shell, words) }),
+        container => Some(Target::Docker { container: container.into(), words }),
     };
     let udp = named(&check.udp, |address| Target::Udp { address });
     let os_service = named(&check.os_service, |name| Target::OsService { name });
     [http, tcp, udp, grpc, h2_ping, command, os_service].into_iter().flatten().collect()
 }
 
-/// The arguments of a command in a container, with a shell if one is named.
-fn in_container(shell: &str, words: Vec<String>) -> Vec<String> {
-    match shell {
-        "" => words,
-        shell => vec![shell.into(), "-c".into(), words.join(" ")],
+/// The command of a check. `Args` never pass through a shell, which would split and expand them again.
+fn command_line(check: &CheckDefinition) -> Vec<String> {
+    if !check.args.is_empty() || check.script.is_empty() {
+        return check.args.clone();
     }
+    let named = !check.docker_container_id.is_empty() && !check.shell.is_empty();
+    vec![if named { check.shell.clone() } else { "/bin/sh".into() }, "-c".into(), check.script.clone()]
 }

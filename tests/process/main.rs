@@ -11,6 +11,7 @@ mod commands;
 mod configuration;
 mod data_directory;
 mod dns;
+mod docker;
 mod durability;
 mod exec;
 mod greed;
