@@ -129,3 +129,35 @@ fn a6_a_server_whom_nobody_to_join_answers_ends_after_retry_max() {
     assert_eq!(agent.wait(), Some(1));
     assert!(agent.log().contains("no node to join has answered in 3 rounds (retry_max"), "{}", agent.log());
 }
+
+#[test]
+fn signals_without_a_meaning_end_its_programs_but_not_the_agent() {
+    let agent = Agent::start(&["-dev", "-enable-script-checks"]);
+    for signal in ["USR1", "USR2", "ALRM", "VTALRM", "PROF", "IO", "PWR", "XCPU", "XFSZ", "PIPE", "35", "64"] {
+        agent.signal(signal);
+        assert_eq!(agent.put("/v1/kv/a", signal).text(), "true");
+    }
+    let check = r#"{"Name": "c", "Interval": "1s", "Args": ["sh", "-c", "echo begun; kill -USR1 $$; echo survived"]}"#;
+    assert_eq!(agent.put("/v1/agent/check/register", check).status, 200);
+    let output = || agent.get("/v1/agent/checks").json()["c"]["Output"].clone();
+    wait_until("the check to run", || output() != "");
+    assert_eq!(output(), "begun\n");
+}
+
+#[test]
+fn it_survives_signals_while_it_reads_its_configuration() {
+    // A pipe without a writer holds up the start.
+    let dir = tempfile::tempdir().unwrap();
+    let pipe = dir.path().join("agent.json");
+    assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    let mut agent = Agent::spawn(&["-dev", "-config-file", pipe.to_str().unwrap()]);
+    wait_until("a handler for USR1", || {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", agent.pid())).unwrap();
+        let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap();
+        u64::from_str_radix(caught.trim(), 16).unwrap() & (1 << (rustix::process::Signal::USR1.as_raw() - 1)) != 0
+    });
+    for signal in ["USR1", "HUP", "TERM"] {
+        agent.signal(signal);
+    }
+    assert_eq!(agent.wait(), Some(1), "a process that a signal kills has no exit code");
+}

@@ -20,7 +20,7 @@ use crate::error::Error;
 use crate::limits;
 use crate::node::{self, Ask, Event, Node};
 use crate::telemetry::log::{self, Logs};
-use crate::world::real::process::{create_private_files, own_pid, raise_open_files};
+use crate::world::real::process::{create_private_files, discard_unused_signals, own_pid, raise_open_files};
 use crate::world::real::{Signal, Signals};
 use crate::world::{OpenMode, World};
 
@@ -46,11 +46,15 @@ pub struct Agent {
 pub async fn run(cx: &mut Context, agent: Agent) -> anyhow::Result<ExitCode> {
     let world = cx.world.clone();
     let flags = agent.flags.0;
-    let config = Config::load(&world, &flags).await?;
+    let mut signals = Signals::new().context("cannot listen for signals")?;
+    discard_unused_signals().context("cannot listen for signals")?;
+    let config = tokio::select! {
+        config = Config::load(&world, &flags) => config?,
+        _ = signals.next_stop() => return Ok(ExitCode::FAILURE),
+    };
     let (subscriber, logs) =
         log::logger(log::level(config.log_level), config.log_json, world.clock.clone(), std::io::stdout);
     tracing::subscriber::set_global_default(subscriber).context("a logger is running already")?;
-    let mut signals = Signals::new().context("cannot listen for signals")?;
 
     writeln!(cx.out, "==> Starting quorate agent...")?;
     cx.out.flush()?;
@@ -64,7 +68,7 @@ pub async fn run(cx: &mut Context, agent: Agent) -> anyhow::Result<ExitCode> {
     create_private_files();
     let mut node = tokio::select! {
         started = node::start(world.clone(), config.clone()) => started?,
-        signal = stop_signal(&mut signals) => {
+        signal = signals.next_stop() => {
             info!(target: "quorate::agent", ?signal, "caught a signal while starting");
             return Ok(ExitCode::FAILURE);
         }
@@ -188,7 +192,7 @@ async fn stop(world: &World, config: &Config, signal: Signal, signals: &mut Sign
             };
             left
         }
-        _ = stop_signal(signals) => {
+        _ = signals.next_stop() => {
             warn!(target: "quorate::agent", "caught a second signal, ending at once");
             return ExitCode::FAILURE;
         }
@@ -205,16 +209,6 @@ async fn end(node: Node, leaves: bool) -> bool {
     }
     node.shutdown().await;
     leaves && left.is_ok()
-}
-
-/// Waits for a signal that ends the process.
-async fn stop_signal(signals: &mut Signals) -> Signal {
-    loop {
-        match signals.next().await {
-            Signal::Hangup => {}
-            signal => return signal,
-        }
-    }
 }
 
 /// A dead process can have left its file there.

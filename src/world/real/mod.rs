@@ -128,6 +128,14 @@ impl Signals {
         })
     }
 
+    /// Waits for a signal that ends the process. A hangup stays for [`Signals::next`].
+    pub(crate) async fn next_stop(&mut self) -> Signal {
+        tokio::select! {
+            _ = self.interrupt.recv() => Signal::Interrupt,
+            _ = self.terminate.recv() => Signal::Terminate,
+        }
+    }
+
     pub async fn next(&mut self) -> Signal {
         tokio::select! {
             _ = self.interrupt.recv() => Signal::Interrupt,

@@ -1,12 +1,13 @@
-//! CPU time, open files, and the permissions of new files.
+//! CPU time, open files, unused signals, and the permissions of new files.
 
 use std::fs;
 use std::io;
 use std::time::Duration;
 
 use rustix::fs::Mode;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 use rustix::time::{ClockId, clock_gettime};
+use tokio::signal::unix::{SignalKind, signal};
 
 /// The CPU time that this process has used, with all its threads.
 pub fn own_cpu() -> Duration {
@@ -42,6 +43,32 @@ const TICK_MILLIS: u64 = 10;
 pub fn raise_open_files() -> io::Result<()> {
     let limit = getrlimit(Resource::Nofile);
     Ok(setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })?)
+}
+
+/// From now on, this process survives the signals that have no effect on a Go program such as Consul.
+///
+/// They get a handler, which tokio never removes. Child programs would inherit `SIG_IGN`, but not a handler.
+///
+/// # Errors
+/// Those of the operating system.
+pub(crate) fn discard_unused_signals() -> io::Result<()> {
+    const REAL_TIME: std::ops::RangeInclusive<i32> = 34..=64;
+    for unused in [
+        Signal::USR1,
+        Signal::USR2,
+        Signal::ALARM,
+        Signal::VTALARM,
+        Signal::PROF,
+        Signal::IO,
+        Signal::POWER,
+        Signal::XCPU,
+        Signal::XFSZ,
+    ] {
+        drop(signal(SignalKind::from_raw(unused.as_raw()))?);
+    }
+    // The C library can reserve some of these, and then refuses a handler.
+    REAL_TIME.for_each(|number| drop(signal(SignalKind::from_raw(number))));
+    Ok(())
 }
 
 pub fn own_pid() -> u32 {
