@@ -81,6 +81,10 @@ pub const REFUSAL_TIME: Duration = Duration::from_secs(1);
 pub const HTTPS_HANDSHAKE: Duration = Duration::from_secs(5);
 /// Largest file with certificates. Those of all authorities that browsers trust take 220 KB.
 pub const PEM_FILE: usize = 4 * MIB;
+/// The log warns about a certificate that expires within this time.
+pub(crate) const CERTIFICATE_WARNING: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+/// How often it repeats the warning.
+pub(crate) const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(60 * 60);
 /// Pause after a failed accept. The usual reason is a lack of open files, which passes when connections end.
 pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How long a stopping server waits for requests in flight. It answers blocking queries at once.

@@ -198,6 +198,7 @@ async fn edges(
     };
     let secure = protection.https(config.https_addrs());
     let (http, carried) = http::serve(served, HttpConfig { ui, secure, ..http_config(config) }).await?;
+    http.report_expiry(protection.expiry());
     if let Some(server) = &server {
         server.open(access, carried);
     }

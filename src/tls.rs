@@ -8,6 +8,7 @@
 mod acceptor;
 mod credential;
 mod der;
+pub(crate) mod expiry;
 mod explain;
 mod files;
 pub mod issue;

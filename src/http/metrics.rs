@@ -14,6 +14,7 @@ use crate::shown;
 use crate::state::catalog::Status;
 use crate::store::Figures;
 use crate::telemetry::log;
+use crate::tls::expiry::Role;
 
 use Figure::{Age, Counter, Gauge, Time};
 
@@ -71,7 +72,23 @@ fn families(edge: &Edge) -> Vec<Family> {
     let help = "Bytes of large answers that their clients have not read yet.";
     families.push(Family::one("quorate_http_held_bytes", help, Gauge(edge.held.bytes() as u64)));
     families.extend(edge.traffic.families());
+    families.extend(of_certificates(edge));
     families
+}
+
+/// The time that the files with certificates have left.
+fn of_certificates(edge: &Edge) -> impl Iterator<Item = Family> {
+    let expiries = edge.expiry.get().map(|monitor| monitor.expiries()).unwrap_or_default();
+    let family = |wanted, name, help| {
+        let files = expiries.remaining(edge.world.clock.wall()).filter(|(role, ..)| *role == wanted);
+        let figures = files.map(|(_, file, left)| (Labels::from([("file", file.display().to_string())]), Age(left)));
+        Family { name, help, figures: figures.collect() }
+    };
+    let families = [
+        family(Role::Certificate, "quorate_agent_tls_cert_expiry_seconds", "Time until a certificate expires."),
+        family(Role::Authority, "quorate_agent_tls_ca_expiry_seconds", "Time until a CA certificate expires."),
+    ];
+    families.into_iter().filter(|family| !family.figures.is_empty())
 }
 
 /// The metrics of a server: its log, its state and raft.

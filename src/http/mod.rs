@@ -245,6 +245,8 @@ pub(crate) struct Edge {
     /// On a client agent: the reads that several clients share, and the cache.
     shared_queries: SharedQueries,
     cache: AnswerCache,
+    /// When the certificates of this node expire.
+    expiry: std::sync::OnceLock<Arc<crate::tls::expiry::ExpiryMonitor>>,
 }
 
 impl std::ops::Deref for Edge {

@@ -83,6 +83,7 @@ pub async fn serve(node: Served, config: HttpConfig) -> Result<(Server, Carried)
         held: Default::default(),
         shared_queries: SharedQueries::default(),
         cache: AnswerCache::new(),
+        expiry: Default::default(),
         offload,
     };
     let edge = Arc::new(edge);
@@ -114,6 +115,13 @@ impl Server {
     /// The HTTPS addresses.
     pub fn secure_addrs(&self) -> &[SocketAddr] {
         &self.secure
+    }
+
+    /// Adds the certificates of this node to the metrics.
+    pub(crate) fn report_expiry(&self, monitor: Arc<tls::expiry::ExpiryMonitor>) {
+        if let Some(router) = &self.router {
+            router.edge.expiry.get_or_init(|| monitor);
+        }
     }
 
     /// Changes the DNS domain.

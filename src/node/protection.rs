@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::Arc;
 
 use super::server;
 use crate::config::{Certificates, Config};
@@ -9,6 +10,7 @@ use crate::error::{Error, Result};
 use crate::gossip::Keyring;
 use crate::http::Secure;
 use crate::rpc::{Guard, Own};
+use crate::tls::expiry::{Expiries, ExpiryMonitor};
 use crate::tls::{self, Acceptor, Files, Served};
 use crate::world::World;
 
@@ -22,6 +24,7 @@ pub(super) struct Protection {
     /// The guard of the port for servers.
     guard: Guard,
     https: Option<Acceptor>,
+    expiry: Arc<ExpiryMonitor>,
 }
 
 impl Protection {
@@ -45,7 +48,13 @@ impl Protection {
             true => None,
             false => Some(Acceptor::new(machine, served(machine, config).await?)?),
         };
-        Ok((Protection { machine: machine.clone(), guard: guard.clone(), https }, keyring))
+        let expiry = Arc::<ExpiryMonitor>::default();
+        expiry.watch(machine, expiries(machine, config, https.is_some()).await?);
+        Ok((Protection { machine: machine.clone(), guard: guard.clone(), https, expiry }, keyring))
+    }
+
+    pub(super) fn expiry(&self) -> Arc<ExpiryMonitor> {
+        self.expiry.clone()
     }
 
     /// The settings of HTTPS, if it is on.
@@ -72,18 +81,21 @@ impl Protection {
             true => Some(served(&self.machine, config).await?),
             false => None,
         };
-        Ok(Renewed { own, served })
+        let expiries = expiries(&self.machine, config, served.is_some()).await?;
+        Ok(Renewed { own, served, expiries })
     }
 
     /// Uses the certificates for new connections. Open connections do not change.
     ///
     /// # Errors
     /// [`Error::Operator`] if a certificate cannot be used. Then it is not replaced.
-    pub(super) fn renew(&self, Renewed { own, served }: Renewed) -> Result<()> {
+    pub(super) fn renew(&self, Renewed { own, served, expiries }: Renewed) -> Result<()> {
         if let (Some(https), Some(served)) = (&self.https, served) {
             https.replace(&self.machine, served)?;
         }
-        self.guard.change(&self.machine, |rules| rules.own = own)
+        self.guard.change(&self.machine, |rules| rules.own = own)?;
+        self.expiry.watch(&self.machine, expiries);
+        Ok(())
     }
 }
 
@@ -91,6 +103,17 @@ impl Protection {
 pub(super) struct Renewed {
     own: Option<Own>,
     served: Option<Served>,
+    expiries: Expiries,
+}
+
+/// When the certificates that are in use expire.
+async fn expiries(machine: &World, config: &Config, https: bool) -> Result<Expiries> {
+    let mut expiries = Expiries::default();
+    expiries.read(machine, &files(&config.tls.internal_rpc)).await?;
+    if https {
+        expiries.read(machine, &files(&config.tls.https)).await?;
+    }
+    Ok(expiries)
 }
 
 fn files(certificates: &Certificates) -> Files {

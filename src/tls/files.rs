@@ -57,12 +57,17 @@ impl Files {
         Ok(Certificates { authorities, credential })
     }
 
-    async fn authorities(&self, world: &World) -> Result<Option<RootCertStore>> {
+    pub(super) async fn authority_files(&self, world: &World) -> Result<Vec<PathBuf>> {
         let mut files: Vec<PathBuf> = self.ca_file.iter().cloned().collect();
         if let Some(dir) = &self.ca_path {
             let names = world.disk.list(dir).await.map_err(|error| wrong(dir, error))?;
             files.extend(names.into_iter().take(limits::MAX_CONFIG_FILES).map(|name| dir.join(name)));
         }
+        Ok(files)
+    }
+
+    async fn authorities(&self, world: &World) -> Result<Option<RootCertStore>> {
+        let files = self.authority_files(world).await?;
         if files.is_empty() {
             return Ok(None);
         }

@@ -19,17 +19,24 @@ pub struct Subject {
     pub key_id: Vec<u8>,
 }
 
-/// Reads the subject of a certificate. `None` if the format is not supported.
-pub fn read(mut certificate: &[u8]) -> Option<Subject> {
+/// The fields of a certificate, from its validity on.
+pub fn from_validity(mut certificate: &[u8]) -> Option<&[u8]> {
     let mut signed = der::expect(&mut certificate, SEQUENCE)?;
     let mut fields = der::expect(&mut signed, SEQUENCE)?;
-    // Skips the serial number, the algorithm, the issuer and the validity.
+    // Skips the serial number, the algorithm and the issuer.
     if fields.first() == Some(&VERSION) {
         der::next(&mut fields)?;
     }
-    for _ in 0..4 {
+    for _ in 0..3 {
         der::next(&mut fields)?;
     }
+    Some(fields)
+}
+
+/// Reads the subject of a certificate. `None` if the format is not supported.
+pub fn read(certificate: &[u8]) -> Option<Subject> {
+    let mut fields = from_validity(certificate)?;
+    der::next(&mut fields)?;
     let name = name(der::expect(&mut fields, SEQUENCE)?)?;
     let mut key_id = Vec::new();
     while let Some((tag, mut value)) = der::next(&mut fields) {

@@ -10,6 +10,8 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
+use quorate::tls::issue::{Wanted, authority};
+
 use crate::support::{Agent, HANG, free_port, program, stderr, stdout, wait_until};
 
 /// A directory with an authority, and with certificates for a server and for people.
@@ -215,4 +217,38 @@ fn a_check_uses_the_certificates_of_its_agent_only_on_request() {
 fn base64(text: &str) -> String {
     use base64::Engine;
     base64::engine::general_purpose::STANDARD.encode(text)
+}
+
+#[test]
+fn certificates_that_expire_are_in_the_log_and_in_the_metrics() {
+    const DAY: u64 = 24 * 60 * 60;
+    let dir = tempfile::tempdir().unwrap();
+    let [ca, cert, key] = ["ca.pem", "own.pem", "own.key"].map(|name| path(dir.path(), name));
+    let issue = |name: &str, seconds| {
+        let life = Duration::from_secs(seconds);
+        let wanted = Wanted { name: name.into(), names: Vec::new(), addresses: Vec::new(), uri: None, life };
+        let issued = authority(&quorate::world::real::world(), wanted).unwrap();
+        fs::write(dir.path().join(format!("{name}.pem")), issued.certificate).unwrap();
+        fs::write(dir.path().join(format!("{name}.key")), issued.key).unwrap();
+    };
+    // Years from 2050 on have another encoding.
+    issue("ca", 20_000 * DAY);
+    issue("own", 10 * DAY);
+    let tls = format!(r#"-hcl=tls {{ defaults {{ ca_file = "{ca}" cert_file = "{cert}" key_file = "{key}" }} }}"#);
+    let agent = Agent::start(&["-dev", &tls]);
+    let days = |kind: &str| {
+        let metrics = agent.get("/v1/agent/metrics?format=prometheus").text();
+        let line = metrics.lines().find(|line| line.starts_with(&format!("quorate_agent_tls_{kind}_expiry_seconds")));
+        (line.unwrap().rsplit(' ').next().unwrap().parse::<f64>().unwrap() / DAY as f64).round()
+    };
+    let logged = |parts: &[&str]| agent.log().lines().any(|line| parts.iter().all(|part| line.contains(part)));
+    assert_eq!((days("ca"), days("cert")), (20_000.0, 10.0));
+    wait_until("the warning", || logged(&["WARN", "a certificate expires in", &cert]));
+    assert!(!logged(&[&ca]), "{}", agent.log());
+
+    issue("own", 90 * DAY);
+    issue("ca", 2);
+    assert_eq!(agent.put("/v1/agent/reload", "").status, 200);
+    wait_until("the error", || logged(&["ERROR", "a CA certificate has expired", &ca]));
+    assert_eq!((days("ca"), days("cert")), (0.0, 90.0));
 }
