@@ -2,14 +2,18 @@
 //!
 //! A client agent has no data. It sends requests as HTTP/2 over a stream of [`rpc`], and the answers come back the same
 //! way, also if they wait or never end. One connection to each server carries all requests. [`Carrier`] chooses a
-//! server, and another one if that fails. This module does not interpret requests or answers.
+//! server, and another one if that fails or is cut off (`health.rs`, `attempts.rs`). Of a request, this module only
+//! knows whether it may be repeated.
 //!
 //! Start with [`Carrier::send`], and on the server with [`Streams::serve`]. [`SharedQueries`] combines equal blocking
 //! queries of a host. [`AnswerCache`] caches answers for clients that allow it.
 
+mod attempts;
 mod cache;
+mod health;
 mod pipe;
 mod question;
+mod request_ids;
 mod shared_queries;
 mod streams;
 #[cfg(test)]
@@ -25,7 +29,7 @@ use axum_core::body::Body;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use http::request::Parts;
-use http::{HeaderName, HeaderValue, Method, Request, Response};
+use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper::rt::Executor;
 use hyper_util::rt::TokioIo;
@@ -39,9 +43,15 @@ use crate::limits;
 use crate::rpc::{self, Pool};
 use crate::store::Store;
 use crate::sync::{Mutex, PoisonError};
-use crate::world::{Instant, World};
+use crate::world::{Instant, Task, World};
+
+use attempts::Attempts;
+use health::{Health, Status};
+use request_ids::RequestIds;
 
 pub use cache::{Age, AnswerCache};
+pub(crate) use health::probe_response;
+pub(crate) use question::with as with_parameters;
 pub use shared_queries::SharedQueries;
 pub use streams::Streams;
 
@@ -60,7 +70,20 @@ pub const ELSEWHERE: HeaderName = HeaderName::from_static("x-quorate-elsewhere")
 #[derive(Clone)]
 pub struct Carrier {
     inner: Arc<Inner>,
+    _monitor: Arc<Monitor>,
 }
+
+/// The task that probes the servers. It ends with the last [`Carrier`].
+struct Monitor(Task<()>);
+
+impl Drop for Monitor {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+/// The address and the id of a server.
+type Server = (SocketAddr, Uuid);
 
 struct Inner {
     world: World,
@@ -68,7 +91,9 @@ struct Inner {
     name: HeaderValue,
     pool: Pool,
     members: watch::Receiver<Members>,
-    links: Mutex<BTreeMap<(SocketAddr, Uuid), Link>>,
+    links: Mutex<BTreeMap<Server, Link>>,
+    health: Health,
+    request_ids: RequestIds,
 }
 
 /// The connection to a server, if there is one, and the value of [`Guard::shown`](rpc::Guard::shown) when it was
@@ -96,6 +121,17 @@ impl Content {
     pub fn nothing() -> Content {
         Content::Whole(Bytes::new())
     }
+
+    /// One copy of the request.
+    fn request(&mut self, head: &Parts) -> Request<Body> {
+        let mut request = Request::new(match self {
+            Content::Whole(bytes) => Body::from(bytes.clone()),
+            Content::Once(body) => std::mem::take(body),
+        });
+        (*request.method_mut(), *request.uri_mut()) = (head.method.clone(), head.uri.clone());
+        *request.headers_mut() = head.headers.clone();
+        request
+    }
 }
 
 /// Why a request has no answer.
@@ -108,15 +144,25 @@ struct Lost {
 impl Carrier {
     /// Creates the way from this node to the servers among the members.
     pub fn new(world: &World, identity: &rpc::Identity, name: &str, gossip: &Gossip) -> Carrier {
-        let (identity, pool, members) = (identity.clone(), Pool::new(world, identity), gossip.follow());
-        let name = HeaderValue::from_str(name).unwrap_or_else(|_| HeaderValue::from_static("agent"));
-        Carrier {
-            inner: Arc::new(Inner { world: world.clone(), identity, name, pool, members, links: Mutex::default() }),
-        }
+        Carrier::following(world, identity, name, gossip.follow())
     }
 
-    /// Sends a request to a server and returns its answer. Tries other servers if nothing was done, or if the request
-    /// is a read.
+    fn following(world: &World, identity: &rpc::Identity, name: &str, members: watch::Receiver<Members>) -> Carrier {
+        let inner = Arc::new(Inner {
+            world: world.clone(),
+            identity: identity.clone(),
+            name: HeaderValue::from_str(name).unwrap_or_else(|_| HeaderValue::from_static("agent")),
+            pool: Pool::new(world, identity),
+            members,
+            links: Mutex::default(),
+            health: Health::default(),
+            request_ids: RequestIds::default(),
+        });
+        Carrier { _monitor: Arc::new(Monitor(world.spawn(health::monitor(inner.clone())))), inner }
+    }
+
+    /// Sends a request to a server and returns its answer. Tries other servers if nothing was done, or if a second copy
+    /// does no harm: of a read, of a renewal, or of a write with a request id of this agent.
     ///
     /// # Errors
     /// [`Error::Retry`] if no server took the request. [`Error::Unknown`] if a server may have executed it.
@@ -124,30 +170,45 @@ impl Carrier {
         head.headers.insert(AGENT, self.inner.name.clone());
         let harmless = [Method::GET, Method::HEAD, Method::OPTIONS].contains(&head.method);
         let begun = self.inner.world.clock.now();
+        let harmless = harmless || head.uri.path().starts_with("/v1/session/renew/");
+        let (inner, whole) = (&*self.inner, matches!(content, Content::Whole(_)));
+        let id = (whole && !harmless && inner.known().len() > 1)
+            .then(|| inner.request_ids.assign(&inner.world, &mut head))
+            .flatten();
+        let repeatable = whole && (harmless || id.is_some());
+        // The outcome of a copy that may have been applied. Only the success of another copy overrides it, because a
+        // server can refuse a copy before it looks at its id.
+        let mut unknown = None;
         loop {
-            let mut last = Err(nobody());
-            for server in self.inner.servers() {
-                let body = match &mut content {
-                    Content::Whole(bytes) => Body::from(bytes.clone()),
-                    Content::Once(body) => std::mem::replace(body, Body::empty()),
-                };
-                let mut request = Request::new(body);
-                (*request.method_mut(), *request.uri_mut()) = (head.method.clone(), head.uri.clone());
-                *request.headers_mut() = head.headers.clone();
-                last = match self.inner.ask(server, request).await {
-                    Ok(answer) if !answer.headers().contains_key(&ELSEWHERE) => return Ok(answer),
-                    Ok(refusal) => Ok(refusal),
-                    Err(Lost { why, undone }) if undone || harmless => Err(Error::Retry(why)),
-                    Err(Lost { why, .. }) => return Err(Error::Unknown(format!("{why}; it may have been done"))),
-                };
-                if matches!(content, Content::Once(_)) {
-                    return last;
+            let mut attempts = Attempts::new(inner, repeatable);
+            let (mut last, mut retry) = (Err(nobody()), true);
+            while let Some(outcome) = match retry {
+                true => attempts.next(|server| inner.ask(server, content.request(&head), whole)).await,
+                false => attempts.next_open().await,
+            } {
+                match outcome {
+                    Ok(refusal) if refusal.headers().contains_key(&ELSEWHERE) => {
+                        last = if retry { Ok(refusal) } else { last };
+                    }
+                    Ok(answer) if harmless || answer.status().is_success() => return Ok(answer),
+                    Ok(answer) if answer.status() == StatusCode::GATEWAY_TIMEOUT => {
+                        (unknown, retry) = (Some(Ok(answer)), false);
+                    }
+                    Ok(refusal) => (last, retry) = (Ok(refusal), false),
+                    Err(Lost { why, undone }) if undone || harmless => {
+                        last = if retry { Err(Error::Retry(why)) } else { last };
+                    }
+                    Err(Lost { why, .. }) => {
+                        unknown = Some(Err(Error::Unknown(format!("{why}; it may have been done"))));
+                        retry &= repeatable;
+                    }
                 }
+                retry &= whole;
             }
-            if self.inner.world.clock.now().since(begun) >= limits::LEADER_WAIT {
-                return last;
+            if !retry || self.now().since(begun) >= limits::LEADER_WAIT {
+                return unknown.unwrap_or(last);
             }
-            self.inner.world.sleep(limits::FORWARD_RETRY).await;
+            inner.world.sleep(limits::FORWARD_RETRY).await;
         }
     }
 }
@@ -163,7 +224,12 @@ impl Carrier {
 
     /// The number of servers that this agent can ask.
     pub fn servers(&self) -> usize {
-        self.inner.servers().len()
+        self.inner.known().len()
+    }
+
+    /// Whether no server is known, or none responds to probes.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.inner.known().into_iter().all(|server| self.inner.health.status(server) == Status::Down)
     }
 
     /// Sends a call that changes nothing to a server, and returns its answer.
@@ -172,8 +238,13 @@ impl Carrier {
     /// The error of the last server.
     pub async fn call(&self, kind: u8, body: Bytes, deadline: Duration) -> Result<Bytes> {
         let mut last = nobody();
-        for (address, id) in self.inner.servers() {
-            match self.inner.pool.get(address, Some(id)).call(kind, body.clone(), deadline).await {
+        let call = |(address, id): Server| {
+            let (client, body) = (self.inner.pool.get(address, Some(id)), body.clone());
+            async move { client.call(kind, body, deadline).await }
+        };
+        let mut attempts = Attempts::new(&self.inner, true);
+        while let Some(outcome) = attempts.next(call).await {
+            match outcome {
                 Ok(answer) => return Ok(answer),
                 Err(error) => last = error.into(),
             }
@@ -187,9 +258,16 @@ fn nobody() -> Error {
 }
 
 impl Inner {
+    /// The known servers, the healthiest first.
+    fn servers(&self) -> Vec<Server> {
+        let mut servers = self.known();
+        servers.sort_by_cached_key(|server| self.health.status(*server));
+        servers
+    }
+
     /// The live servers in an order that depends on this node. So each server is the first choice for a part of the
     /// nodes, and remains it.
-    fn servers(&self) -> Vec<(SocketAddr, Uuid)> {
+    fn known(&self) -> Vec<Server> {
         let members = self.members.borrow().clone();
         let mut servers: Vec<_> =
             members.iter().filter_map(|member| member.server().map(|address| (address, member.id))).collect();
@@ -198,8 +276,24 @@ impl Inner {
         servers
     }
 
-    async fn ask(&self, server: (SocketAddr, Uuid), request: Request<Body>) -> Result<Response<Body>, Lost> {
-        let mut link = self.link(server).await.map_err(|error| Lost { why: error.to_string(), undone: true })?;
+    /// Waits until probes have found a better server.
+    async fn superseded(&self, server: Server) {
+        loop {
+            self.health.changed().await;
+            if self.servers().first().is_some_and(|best| self.health.prefers(*best, server)) {
+                return;
+            }
+        }
+    }
+
+    /// Sends one copy of a request. A `movable` one stops waiting for a connection when there is a better server.
+    async fn ask(&self, server: Server, request: Request<Body>, movable: bool) -> Result<Response<Body>, Lost> {
+        let link = tokio::select! {
+            biased;
+            link = self.link(server) => link.map_err(|error| error.to_string()),
+            () = self.superseded(server), if movable => Err(format!("{} was not asked: no connection yet", server.0)),
+        };
+        let mut link = link.map_err(|why| Lost { why, undone: true })?;
         match link.try_send_request(request).await {
             Ok(answer) => Ok(answer.map(Body::new)),
             Err(mut error) => {
@@ -210,7 +304,7 @@ impl Inner {
     }
 
     /// The open connection to a server, or a new one.
-    async fn link(&self, server: (SocketAddr, Uuid)) -> Result<SendRequest<Body>> {
+    async fn link(&self, server: Server) -> Result<SendRequest<Body>> {
         let link = {
             let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
             if links.len() >= limits::MAX_SERVERS {

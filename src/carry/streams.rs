@@ -38,6 +38,8 @@ impl Streams {
             let served = http2::Builder::new(Tasks(world.clone()))
                 .auto_date_header(false)
                 .max_concurrent_streams(limits::CARRIED_AT_ONCE)
+                // After a pause, this server finds all the requests that the agent has moved to another one cancelled.
+                .max_pending_accept_reset_streams(limits::CARRIED_AT_ONCE as usize)
                 .max_header_list_size(limits::MAX_HEAD as u32)
                 .initial_stream_window_size(limits::CARRIED_WINDOW)
                 .initial_connection_window_size(limits::CARRIED_WINDOW * 4)

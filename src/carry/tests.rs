@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use futures_util::join;
+use tokio::sync::{mpsc, oneshot};
 
 use super::*;
 use crate::gossip::{Life, Member};
@@ -27,11 +28,12 @@ impl rpc::Service for Counting {
 
     async fn stream(&self, _: Peer, _: u8, incoming: Receiver, outgoing: Sender) {
         let (world, done) = (self.world.clone(), self.done.clone());
-        let answer = move |_| {
+        let answer = move |request: Request<Body>| {
+            let writes = usize::from(request.method() == Method::PUT);
             let (world, done) = (world.clone(), done.clone());
             async move {
                 world.sleep(Duration::from_millis(1)).await;
-                done.fetch_add(1, SeqCst);
+                done.fetch_add(writes, SeqCst);
                 Response::new(Body::empty())
             }
         };
@@ -65,16 +67,7 @@ fn a_write_is_done_once_although_its_server_stops() {
         }
         let members: Members = Arc::new(servers.iter().map(|(id, (server, _))| member(*id, server)).collect());
         let identity = rpc::Identity::new(Uuid::from_u128(9));
-        let carrier = Carrier {
-            inner: Arc::new(Inner {
-                world: world.clone(),
-                name: HeaderValue::from_static("agent"),
-                pool: Pool::new(&world, &identity),
-                identity,
-                members: watch::channel(members).1,
-                links: Mutex::default(),
-            }),
-        };
+        let carrier = Carrier::following(&world, &identity, "agent", watch::channel(members).1);
         let write = async || {
             let mut acknowledged = 0;
             while !over.load(SeqCst) {
@@ -104,4 +97,146 @@ fn a_write_is_done_once_although_its_server_stops() {
         world.timeout(Duration::from_secs(120), test(world.clone())).await.expect("the test hangs");
     })
     .unwrap();
+}
+
+/// A server whose responses the test writes.
+#[derive(Clone)]
+struct Scripted {
+    world: World,
+    /// Whether it sends no count of entries, as servers of earlier versions.
+    old: bool,
+    has_leader: Arc<AtomicBool>,
+    requests: mpsc::Sender<(Parts, oneshot::Sender<u16>)>,
+}
+
+#[async_trait]
+impl rpc::Service for Scripted {
+    async fn call(&self, _: Peer, _: u8, body: Bytes) -> Result<Bytes> {
+        let (head, ()) = Request::new(()).into_parts();
+        self.status(head).await;
+        Ok(body)
+    }
+
+    async fn stream(&self, _: Peer, _: u8, incoming: Receiver, outgoing: Sender) {
+        let server = self.clone();
+        Streams::default().serve(&self.world, incoming, outgoing, move |request| server.clone().respond(request)).await;
+    }
+}
+
+impl Scripted {
+    async fn status(&self, head: Parts) -> u16 {
+        let (respond, status) = oneshot::channel();
+        self.requests.send((head, respond)).await.unwrap();
+        status.await.unwrap_or(500)
+    }
+
+    async fn respond(self, request: Request<Body>) -> Response<Body> {
+        let (head, _) = request.into_parts();
+        if !head.headers.contains_key(ITSELF) {
+            return Response::builder().status(self.status(head).await).body(Body::empty()).unwrap();
+        }
+        let mut response = Response::new(Body::from(if self.has_leader.load(SeqCst) { "\"a:1\"" } else { "\"\"\n" }));
+        response.headers_mut().extend((!self.old).then(|| (health::ENTRIES, 7.into())));
+        response
+    }
+}
+
+/// The test's end of a [`Scripted`] server.
+struct Script {
+    has_leader: Arc<AtomicBool>,
+    requests: mpsc::Receiver<(Parts, oneshot::Sender<u16>)>,
+    server: rpc::Server,
+}
+
+/// Runs a test with two servers, the agent's first choice first.
+fn with_two_servers(old: bool, test: impl AsyncFnOnce(&Carrier, Script, Script)) {
+    real::block_on(async |world| {
+        let mut scripts = BTreeMap::new();
+        for id in [1, 2].map(Uuid::from_u128) {
+            let (has_leader, (send, requests)) = (Arc::new(AtomicBool::new(true)), mpsc::channel(8));
+            let service = Scripted { world: world.clone(), old, has_leader: has_leader.clone(), requests: send };
+            let listen = "127.0.0.1:0".parse().unwrap();
+            let server = rpc::serve(&world, listen, &rpc::Identity::new(id), Arc::new(service)).await.unwrap();
+            scripts.insert(id, Script { has_leader, requests, server });
+        }
+        let members: Members = Arc::new(scripts.iter().map(|(id, script)| member(*id, &script.server)).collect());
+        let identity = rpc::Identity::new(Uuid::from_u128(9));
+        let carrier = Carrier::following(&world, &identity, "agent", watch::channel(members).1);
+        let known = carrier.inner.known();
+        let [first, second] = [0, 1].map(|rank| scripts.remove(&known[rank].1).unwrap());
+        let test = async {
+            while carrier.inner.health.status(known[0]) != Status::Healthy {
+                carrier.inner.health.changed().await;
+            }
+            test(&carrier, first, second).await;
+        };
+        world.timeout(Duration::from_secs(120), Box::pin(test)).await.expect("the test hangs");
+    })
+    .unwrap();
+}
+
+async fn status_of(carrier: &Carrier, method: &str, path: &str) -> Result<u16> {
+    let (head, ()) = Request::builder().method(method).uri(path).body(()).unwrap().into_parts();
+    Ok(carrier.send(head, Content::nothing()).await?.status().as_u16())
+}
+
+#[test]
+fn queries_renewals_and_calls_leave_a_server_without_a_leader() {
+    with_two_servers(true, async |carrier, mut first, mut second| {
+        let servers = async {
+            let held = [first.requests.recv().await, first.requests.recv().await, first.requests.recv().await];
+            first.has_leader.store(false, SeqCst);
+            for _ in &held {
+                second.requests.recv().await.unwrap().1.send(200).unwrap();
+            }
+            held
+        };
+        let (query, renewal, call, _held) = join!(
+            status_of(carrier, "GET", "/v1/kv/a?index=5"),
+            status_of(carrier, "PUT", "/v1/session/renew/s"),
+            carrier.call(1, "call".into(), Duration::from_secs(600)),
+            servers
+        );
+        assert_eq!((query, renewal, call), (Ok(200), Ok(200), Ok("call".into())));
+    });
+}
+
+#[test]
+fn a_write_without_a_request_id_stays_at_its_server_while_new_ones_leave() {
+    for (old, path) in [(true, "/v1/kv/a"), (false, "/v1/lock/a")] {
+        with_two_servers(old, async |carrier, mut first, mut second| {
+            let servers = async {
+                let (_, respond) = first.requests.recv().await.unwrap();
+                first.has_leader.store(false, SeqCst);
+                carrier.inner.superseded(carrier.inner.known()[0]).await;
+                let serve = async {
+                    let (head, respond) = second.requests.recv().await.unwrap();
+                    assert_eq!(head.uri.path(), "/v1/kv/next");
+                    respond.send(200).unwrap();
+                };
+                assert_eq!(join!(status_of(carrier, "PUT", "/v1/kv/next"), serve).0, Ok(200));
+                respond.send(200).unwrap();
+            };
+            assert_eq!(join!(status_of(carrier, "PUT", path), servers).0, Ok(200));
+            assert!(second.requests.is_empty());
+        });
+    }
+}
+
+#[test]
+fn copies_of_a_write_have_one_id_and_a_refusal_of_one_hides_nothing_about_the_other() {
+    for (original, copy, expected) in [(200, 403, 200), (504, 403, 504), (504, 200, 200), (409, 409, 409)] {
+        with_two_servers(false, async |carrier, mut first, mut second| {
+            let servers = async {
+                let one = first.requests.recv().await.unwrap();
+                first.has_leader.store(false, SeqCst);
+                let two = second.requests.recv().await.unwrap();
+                let [id, same] = [&one, &two].map(|(head, _)| head.headers["x-quorate-request-id"].to_str().unwrap());
+                assert!(id == same && id.ends_with("/1/1/7"), "{id} {same}");
+                two.1.send(copy).unwrap();
+                one.1.send(original).unwrap();
+            };
+            assert_eq!(join!(status_of(carrier, "PUT", "/v1/txn"), servers).0, Ok(expected));
+        });
+    }
 }

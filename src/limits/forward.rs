@@ -29,3 +29,15 @@ pub const KEPT_UNASKED: Duration = Duration::from_secs(10 * 60);
 pub const KEPT_LOOK: Duration = Duration::from_secs(60);
 /// How often a cached answer is read again if its endpoint has no blocking queries.
 pub const KEPT_AGAIN: Duration = Duration::from_secs(10);
+/// How often a client agent probes a server that it uses. With [`SERVER_SLOW`], it leaves a silent one within 1.5 s.
+pub(crate) const SERVER_PROBE_INTERVAL: Duration = Duration::from_millis(500);
+/// Other servers are preferred to one that takes longer for a probe. TCP repeats a lost segment twice in this time.
+pub(crate) const SERVER_SLOW: Duration = Duration::from_secs(1);
+/// A server that takes longer for a probe would fail a DNS lookup too, so names with another source do not wait for it.
+pub(crate) const SERVER_DOWN: Duration = DNS_LOOK;
+/// How old a count of applied entries may be to go into a request id. Longer than it takes to leave a server.
+pub(crate) const ENTRIES_MAX_AGE: Duration = Duration::from_secs(3);
+/// DNS answers that a client agent caches with `dns_config.use_cache`.
+pub(crate) const DNS_CACHE_ANSWERS: usize = 16_384;
+/// Bytes of these answers together.
+pub(crate) const DNS_CACHE_BYTES: usize = 16 * MIB;

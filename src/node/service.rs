@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::{Either, ready};
 
 use crate::access::AccessControl;
 use crate::carry::{self, Streams};
@@ -65,7 +66,13 @@ impl rpc::Service for Service {
         // A server that is starting refuses each request. If it only ended the stream, the agent would not know whether a
         // write was applied.
         let edges = self.edges.clone();
-        let http = move || edges.get().map(|(_, _, http)| http.clone()).unwrap_or_default();
-        self.streams.serve(&self.world, incoming, outgoing, move |request| http().answer(request)).await;
+        let answer = move |request| {
+            let probed = edges.get().and_then(|(store, ..)| carry::probe_response(store, &request));
+            match probed {
+                Some(response) => Either::Left(ready(response)),
+                None => Either::Right(edges.get().map(|(_, _, http)| http.clone()).unwrap_or_default().answer(request)),
+            }
+        };
+        self.streams.serve(&self.world, incoming, outgoing, answer).await;
     }
 }

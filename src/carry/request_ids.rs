@@ -1,0 +1,107 @@
+//! Gives forwarded writes a request id, so that a copy can go to a second server and only one is applied (R3).
+//!
+//! A stopped server can pass on its copy hours later. The state refuses such a copy by the id's `born`, a number of
+//! entries that were applied before the write began (`state/requests.rs`). Probes bring this number. Without a recent
+//! one, a write gets no id and is not repeated.
+
+use std::collections::BTreeSet;
+
+use http::request::Parts;
+use http::{HeaderName, HeaderValue};
+use uuid::Uuid;
+
+use crate::limits;
+use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::world::{Instant, World};
+
+const REQUEST_ID: HeaderName = HeaderName::from_static("x-quorate-request-id");
+
+/// The writes that are one command, and whose success follows from its reply alone.
+const PATHS: [&str; 6] = [
+    "/v1/kv/",
+    "/v1/txn",
+    "/v1/session/create",
+    "/v1/session/destroy/",
+    "/v1/catalog/register",
+    "/v1/catalog/deregister",
+];
+
+#[derive(Default)]
+pub(super) struct RequestIds(Mutex<Writer>);
+
+#[derive(Default)]
+struct Writer {
+    /// The number of entries from the last probe, and when that was sent.
+    observed: Option<(u64, Instant)>,
+    incarnation: Option<Incarnation>,
+}
+
+struct Incarnation {
+    id: Uuid,
+    born: u64,
+    begun: Instant,
+    last: u64,
+    /// The writes that can still be repeated.
+    open: BTreeSet<u64>,
+}
+
+/// The servers remember the result of a write until this is dropped.
+pub(super) struct OpenWrite<'a> {
+    ids: &'a RequestIds,
+    incarnation: Uuid,
+    sequence: u64,
+}
+
+impl RequestIds {
+    fn writer(&self) -> MutexGuard<'_, Writer> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes how many entries a server had applied.
+    pub fn observe(&self, entries: u64, at: Instant) {
+        let mut writer = self.writer();
+        if writer.observed.is_some_and(|(_, last)| at < last) {
+            return;
+        }
+        // After an outage, the servers may have another log.
+        let outage = writer.observed.is_some_and(|(_, last)| at.since(last) > limits::ENTRIES_MAX_AGE);
+        writer.incarnation.take_if(|incarnation| outage || entries < incarnation.born);
+        writer.observed = Some((entries, at));
+    }
+
+    /// Adds an id to a write, if it can have one. A client that sends its own id repeats its writes itself.
+    pub fn assign(&self, world: &World, head: &mut Parts) -> Option<OpenWrite<'_>> {
+        if head.headers.contains_key(REQUEST_ID) || !PATHS.iter().any(|path| head.uri.path().starts_with(path)) {
+            return None;
+        }
+        let (now, mut writer) = (world.clock.now(), self.writer());
+        let (born, _) = writer.observed.filter(|(_, at)| now.since(*at) <= limits::ENTRIES_MAX_AGE)?;
+        // Replaced before the state can forget it, even if none of its writes has reached the log.
+        writer.incarnation.take_if(|incarnation| now.since(incarnation.begun) >= limits::REQUEST_MEMORY / 2);
+        let new = || Incarnation { id: world.entropy.uuid(), born, begun: now, last: 0, open: BTreeSet::new() };
+        let own = writer.incarnation.get_or_insert_with(new);
+        // A full state forgets early, and then refuses an old `born`. A newer one is safe while no write is open: it
+        // comes with a watermark above all earlier writes.
+        if own.open.is_empty() {
+            own.born = born;
+        }
+        let sequence = own.last + 1;
+        let watermark = own.open.first().copied().unwrap_or(sequence);
+        if sequence - watermark >= limits::OPEN_REQUESTS as u64 {
+            return None;
+        }
+        let id = HeaderValue::try_from(format!("{}/{sequence}/{watermark}/{}", own.id, own.born)).ok()?;
+        head.headers.insert(REQUEST_ID, id);
+        own.last = sequence;
+        own.open.insert(sequence);
+        Some(OpenWrite { ids: self, incarnation: own.id, sequence })
+    }
+}
+
+impl Drop for OpenWrite<'_> {
+    fn drop(&mut self) {
+        if let Some(own) = self.ids.writer().incarnation.as_mut().filter(|own| own.id == self.incarnation) {
+            own.open.remove(&self.sequence);
+        }
+    }
+}
