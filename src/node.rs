@@ -183,6 +183,7 @@ async fn edges(
     let tokens = Tokens::open(world, config.acl.tokens.clone(), file).await?;
     let rights = (access.clone(), tokens.clone());
     let dns = dns::serve(world, &identity, data.clone(), rights, &names, settings, answered.clone()).await?;
+    dns.configure_cache(config.dns_cache);
     let id = identity.id;
     let served = Served {
         world: world.clone(),
@@ -382,6 +383,7 @@ impl Node {
         let certificates = self.protection.read(config).await?;
         let defined = defined(config, self.protection.for_checks(config).await?);
         self.dns.configure(config.dns.clone())?;
+        self.dns.configure_cache(config.dns_cache);
         self.http.rename(&config.dns.domain);
         self.agent.reload(defined).await.map_err(|refused| Error::Operator(refused.text().into()))?;
         self.protection.renew(certificates)?;

@@ -51,6 +51,13 @@ pub struct Dns {
     pub soa: Soa,
 }
 
+/// The cache of a client agent. It is no part of [`Dns`], which travels to the servers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct DnsCache {
+    /// How long the answer to a prepared query is reused.
+    pub max_age: Option<Duration>,
+}
+
 /// The order in which name servers are asked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RecursorStrategy {
@@ -117,6 +124,11 @@ pub fn read(read: &Read) -> Result<Dns> {
             min_ttl: seconds("dns_config.soa.min_ttl", 0)?,
         },
     })
+}
+
+pub(super) fn cache(read: &Read) -> Result<Option<DnsCache>> {
+    let max_age = read.optional_duration("dns_config.cache_max_age")?;
+    Ok(read.flag("dns_config.use_cache", false).then_some(DnsCache { max_age }))
 }
 
 fn recursors(read: &Read) -> Result<Vec<SocketAddr>> {

@@ -60,6 +60,8 @@ pub struct Config {
     pub tls: Tls,
     /// The settings of DNS.
     pub dns: Dns,
+    /// The cache of DNS answers, if it is on.
+    pub(crate) dns_cache: Option<super::DnsCache>,
     /// Limits for clients.
     pub limits: Limits,
     /// What HTTP clients may not do, and extra headers of answers.
@@ -384,6 +386,7 @@ impl Config {
     /// Takes over the keys that a reload can change.
     pub fn take_over(&mut self, from: &Config) {
         (self.log_level, self.dns, self.tls) = (from.log_level, from.dns.clone(), from.tls.clone());
+        self.dns_cache = from.dns_cache;
         for key in self.changed_keys(from).into_iter().filter(|key| Config::is_live(key)) {
             match from.written.get(&key) {
                 Some(value) => drop(self.written.insert(key, value.clone())),

@@ -35,6 +35,7 @@ use crate::world::World;
 pub use acl::Acl;
 pub use audit::AuditLog;
 pub use certificates::{Certificates, Tls};
+pub(crate) use dns::DnsCache;
 pub use dns::{Dns, RecursorStrategy, Soa};
 pub use meant::{
     Addresses, Autopilot, CheckRules, Checkpoints, Config, Encrypt, HttpRules, Join, Limits, LogLevel, Performance,

@@ -77,6 +77,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         ports,
         acl: acl::read(&read)?,
         dns: dns::read(&read)?,
+        dns_cache: dns::cache(&read)?,
         limits: client_limits(&read, server)?,
         http: http_rules(&read)?,
         default_query_time,

@@ -90,14 +90,23 @@ pub fn answer(question: &Question, facts: &Facts<'_>) -> Reply {
     let (answer, better) = match search.name(&question.name, question.kind) {
         Some(answer) if search.unknown.is_empty() => (answer, Better::Nothing),
         Some(answer) => (answer, Better::Aliases(search.unknown)),
-        // An address can always belong to another name server.
-        None if facts.settings.dns.recursors.is_empty() && !names::is_reverse(&question.name) => {
-            (Answer::only(OptRcode::REFUSED), Better::All)
-        }
-        None => (Answer::only(OptRcode::SERVFAIL), Better::All),
+        None => return foreign(question, facts.settings),
     };
     let answer = Answer { local: search.local, ..answer };
     Reply { alone: encode(question, &answer, facts.settings), better }
+}
+
+/// The reply for a name that is not ours. It needs no state.
+pub fn foreign(question: &Question, settings: &Settings) -> Reply {
+    // An address can always belong to another name server.
+    let refused = settings.dns.recursors.is_empty() && !names::is_reverse(&question.name);
+    let code = if refused { OptRcode::REFUSED } else { OptRcode::SERVFAIL };
+    Reply { alone: encode(question, &Answer::only(code), settings), better: Better::All }
+}
+
+/// The address that a reverse lookup asks for.
+pub fn reverse_lookup(name: &Name, kind: Rtype) -> Option<IpAddr> {
+    names::reverse(name).filter(|_| matches!(kind, Rtype::PTR | Rtype::ANY))
 }
 
 struct Search<'a> {
@@ -135,11 +144,8 @@ impl<'a> Search<'a> {
         if matches!(kind, Rtype::SOA | Rtype::NS) {
             return Some(self.zone(&zone, kind));
         }
-        let labels: Result<Vec<&str>, _> = name.iter().map(|label| str::from_utf8(label.as_slice())).collect();
-        let labels = labels.unwrap_or_default();
-        let inner = labels.len().saturating_sub(zone.label_count());
         let settings = self.facts.settings;
-        let found = match names::read(&labels[..inner], kind, &settings.datacenter) {
+        let found = match names::in_zone(name, &zone, kind, &settings.datacenter) {
             Some(Asked::Node(node)) => self.node(name, kind, &node),
             Some(Asked::Service { name: service, tag }) => self.service(name, &zone, kind, (&service, tag.as_deref())),
             Some(Asked::Query(query)) => self.query(name, &zone, kind, &query),
@@ -308,7 +314,7 @@ impl<'a> Search<'a> {
 
     /// Finds the node with an address, or an instance that has the address itself.
     fn owner(&self, name: &Name, kind: Rtype) -> Option<Answer> {
-        let address = names::reverse(name).filter(|_| matches!(kind, Rtype::PTR | Rtype::ANY))?;
+        let address = reverse_lookup(name, kind)?;
         let (catalog, settings) = (self.facts.state.catalog(), self.facts.settings);
         let has = |text: &str| text.parse() == Ok(address);
         let node = || {

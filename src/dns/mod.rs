@@ -2,12 +2,13 @@
 //!
 //! `question.rs` reads a message, `answer.rs` answers it from the state, and `wire.rs` encodes as much of the answer as
 //! fits. These three are pure. `server.rs` has the sockets. `outside.rs` asks other name servers about names outside
-//! our zones. `distant.rs` sends the questions of a client agent to a server. DNS never changes anything, and no
-//! message can stop the server.
+//! our zones. `distant.rs` sends the questions of a client agent to a server, and `cache.rs` caches the answers. DNS
+//! never changes anything, and no message can stop the server.
 //!
 //! Start with `answer.rs` and one of the scripts in `testscripts/`.
 
 mod answer;
+mod cache;
 mod distant;
 mod names;
 mod outside;

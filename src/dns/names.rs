@@ -26,6 +26,12 @@ pub enum Asked {
     Nothing,
 }
 
+/// Reads a name that ends with this zone.
+pub fn in_zone(name: &Name, zone: &Name, kind: Rtype, datacenter: &str) -> Option<Asked> {
+    let labels: Vec<&str> = name.iter().map(|label| str::from_utf8(label.as_slice()).ok()).collect::<Option<_>>()?;
+    read(&labels[..labels.len().saturating_sub(zone.label_count())], kind, datacenter)
+}
+
 /// Reads the labels before the zone. `None` if no name can have this form.
 pub fn read(labels: &[&str], kind: Rtype, datacenter: &str) -> Option<Asked> {
     const KINDS: [&str; 4] = ["node", "service", "query", "addr"];

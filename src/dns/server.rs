@@ -6,19 +6,20 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::task::Poll;
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use domain::base::iana::OptRcode;
 use futures_util::future::join_all;
 use tokio::sync::{Semaphore, watch};
 
-use super::answer::{Aliases, Better, Facts, Reply, answer};
+use super::answer::{Aliases, Better, Facts, Reply, answer, foreign, reverse_lookup};
+use super::cache::{Cache, Cached, Key};
 use super::question::{Question, Way};
 use super::settings::Settings;
 use super::wire::{Answer, encode};
 use super::{distant, outside};
 use crate::access::{AccessControl, Tokens};
 use crate::carry::Data;
-use crate::config::Dns;
+use crate::config::{Dns, DnsCache};
 use crate::error::{Error, Result};
 use crate::identity::Identity;
 use crate::limits;
@@ -65,6 +66,7 @@ pub async fn serve(
         access,
         tokens,
         settings: ArcSwap::from_pointee(settings),
+        cache: ArcSwapOption::empty(),
         pending: Arc::new(Semaphore::new(limits::DNS_PENDING)),
         seats: Seats::new(most, limits::DNS_CONNECTIONS_PER_CLIENT),
         answered,
@@ -117,6 +119,17 @@ impl Server {
         Ok(())
     }
 
+    /// Switches the cache of a client agent on or off, after [`Server::configure`]. Its answers stay if no setting has
+    /// changed, because a reload can happen during an outage.
+    pub(crate) fn configure_cache(&self, cache: Option<DnsCache>) {
+        let edge = &self.edge;
+        let cache = cache.filter(|_| matches!(edge.data, Data::Elsewhere(_)));
+        let config = cache.map(|cache| (cache, edge.settings.load().dns.clone()));
+        if edge.cache.load().as_ref().map(|cache| &cache.config) != config.as_ref() {
+            edge.cache.store(config.map(|config| Arc::new(Cache::new(config))));
+        }
+    }
+
     /// Stops the server, and waits until all questions are answered.
     pub async fn shutdown(self) {
         self.stop.send_replace(true);
@@ -133,10 +146,22 @@ struct Edge {
     /// DNS questions have no token, so clients have the rights of this one.
     tokens: Arc<Tokens>,
     settings: ArcSwap<Settings>,
+    cache: ArcSwapOption<Cache>,
     /// Limits the number of answers that wait for other name servers or the leader.
     pending: Arc<Semaphore>,
     seats: Arc<Seats>,
     answered: Arc<Meter>,
+}
+
+/// A question, with all that is known about it.
+#[derive(Clone, Copy)]
+struct Lookup<'a> {
+    message: &'a [u8],
+    question: &'a Question,
+    client: IpAddr,
+    token: &'a str,
+    settings: &'a Settings,
+    seed: u64,
 }
 
 impl Edge {
@@ -151,59 +176,91 @@ impl Edge {
     }
 
     async fn answer(&self, message: Vec<u8>, way: Way, client: IpAddr) -> Option<Vec<u8>> {
-        let settings = self.settings.load_full();
+        let (cache, settings) = (self.cache.load_full(), self.settings.load_full());
         let question = match Question::read(&message, way, &settings) {
             Ok(question) => question,
             Err(reply) => return reply,
         };
-        let (dns, seed, mut aliases) = (&settings.dns, self.world.entropy.u64(), Aliases::new());
-        let asked = (&message[..], &question, client);
-        let reply = self.look(asked, &settings, seed, &aliases).await;
-        if dns.recursors.is_empty() {
-            return Some(reply.alone);
+        let (question, settings) = (&question, &*settings);
+        let in_zone = settings.zone_of(&question.name).is_some();
+        let mut reply = None;
+        if in_zone || reverse_lookup(&question.name, question.kind).is_some() {
+            let (token, seed) = (&self.tokens.for_names(), self.world.entropy.u64());
+            let lookup = Lookup { message: &message, question, client, token, settings, seed };
+            let recursive = !in_zone && !settings.dns.recursors.is_empty();
+            reply = match cache {
+                Some(cache) => Box::pin(self.resolve_cached(&cache, lookup, recursive)).await,
+                None => self.resolve(lookup, recursive).await,
+            };
         }
+        let reply = match reply {
+            Some(reply) => reply,
+            None if in_zone => return Some(encode(question, &Answer::only(OptRcode::SERVFAIL), settings)),
+            None => foreign(question, settings),
+        };
         match reply.better {
-            Better::Nothing => Some(reply.alone),
-            Better::All => outside::forward(&self.world, dns, &question, &message).await.or(Some(reply.alone)),
-            Better::Aliases(names) => {
+            Better::All => outside::forward(&self.world, &settings.dns, question, &message).await.or(Some(reply.alone)),
+            Better::Nothing | Better::Aliases(_) => Some(reply.alone),
+        }
+    }
+
+    /// Like [`Edge::resolve`], with a cache.
+    async fn resolve_cached(&self, cache: &Cache, lookup: Lookup<'_>, has_fallback: bool) -> Option<Reply> {
+        let key = Key::new(lookup.question, lookup.settings, lookup.client, lookup.token);
+        let (now, complete) = (self.world.clock.now(), |alone| Reply { alone, better: Better::Nothing });
+        let stale = match cache.get(&key, lookup.question, now) {
+            Some(Cached::Fresh(answer)) => return Some(complete(answer)),
+            Some(Cached::Stale(answer)) => Some(complete(answer)),
+            None => None,
+        };
+        let Some(reply) = self.resolve(lookup, has_fallback || stale.is_some()).await else { return stale };
+        cache.set(key, (reply.better != Better::All).then_some(&reply.alone), now);
+        Some(reply)
+    }
+
+    /// The reply from the state, with the records of its aliases. `None` without a state. A caller with a fallback gets
+    /// that before its client gives up.
+    async fn resolve(&self, lookup: Lookup<'_>, has_fallback: bool) -> Option<Reply> {
+        let (Lookup { question, settings, .. }, mut aliases) = (lookup, Aliases::new());
+        let reply = match &self.data {
+            _ if !has_fallback => self.look(lookup, &aliases).await?,
+            Data::Elsewhere(carrier) if carrier.is_cut_off() => return None,
+            _ => self.world.timeout(limits::DNS_LOOK, self.look(lookup, &aliases)).await??,
+        };
+        match reply.better {
+            Better::Aliases(names) if !settings.dns.recursors.is_empty() => {
                 let known =
-                    join_all(names.iter().map(|name| outside::resolve(&self.world, &settings, name, question.kind)));
+                    join_all(names.iter().map(|name| outside::resolve(&self.world, settings, name, question.kind)));
                 let known = known.await;
                 aliases.extend(names.into_iter().zip(known));
-                Some(self.look(asked, &settings, seed, &aliases).await.alone)
+                self.look(lookup, &aliases).await
             }
+            _ => Some(reply),
         }
     }
 
     /// Finds the answer on this node or on a server, with a state that is fresh enough.
-    async fn look(
-        &self,
-        (message, question, client): (&[u8], &Question, IpAddr),
-        settings: &Settings,
-        seed: u64,
-        aliases: &Aliases,
-    ) -> Reply {
+    async fn look(&self, lookup: Lookup<'_>, aliases: &Aliases) -> Option<Reply> {
+        let Lookup { message, question, client, token, settings, seed } = lookup;
         let now = self.world.clock.wall().0 / 1000;
         let node = &*self.identity.name;
         let found = match &self.data {
             Data::Here(store) => {
-                let (client, token) = (Some(client), self.tokens.for_names());
+                let client = Some(client);
                 let look = |state: &State| {
                     let rights_of = &|token: &str| known(&self.access, state, token);
-                    let rights = &rights_of(&token);
+                    let rights = &rights_of(token);
                     answer(question, &Facts { settings, state, node, client, seed, now, aliases, rights, rights_of })
                 };
                 store.glance(&freshness(&settings.dns), look).await.map(|found| found.value)
             }
             Data::Elsewhere(carrier) => {
                 let asked = (message, question.way, client);
-                let asked = distant::ask(carrier, settings, asked, (node, seed, now), aliases, self.tokens.for_names());
+                let asked = distant::ask(carrier, settings, asked, (node, seed, now), aliases, token.into());
                 asked.await.map(Some)
             }
         };
-        found.inspect_err(|error| tracing::debug!(%error, "no state to answer DNS from")).ok().flatten().unwrap_or_else(
-            || Reply { alone: encode(question, &Answer::only(OptRcode::SERVFAIL), settings), better: Better::Nothing },
-        )
+        found.inspect_err(|error| tracing::debug!(%error, "no state to answer DNS from")).ok().flatten()
     }
 }
 
