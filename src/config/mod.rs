@@ -21,6 +21,7 @@ mod meant;
 mod merge;
 pub mod raw;
 mod rules;
+mod server_only;
 
 #[cfg(test)]
 mod tests;

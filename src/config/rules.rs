@@ -49,6 +49,9 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
     if default_query_time > max_query_time {
         return Err(read.wrong("default_query_time", "is longer than max_query_time"));
     }
+    if !server {
+        warnings.extend(super::server_only::warnings(&read));
+    }
     let client_addr = read.addrs("client_addr")?;
     let ports = ports(&read, &mut warnings)?;
     let data_dir = data_dir(&read, dev)?;

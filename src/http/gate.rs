@@ -135,6 +135,9 @@ pub async fn carry(
         // Otherwise the server would take this agent for the client.
         head.headers.entry(FORWARDED_FOR).or_insert(address);
     }
+    if let Err(refused) = super::forwarded::apply_settings(&edge.config, route, &mut head) {
+        return refused.into_response();
+    }
     let sharing = match sharing(edge, route, &head) {
         Ok(sharing) => sharing,
         Err(refused) => return refused.into_response(),

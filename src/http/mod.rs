@@ -25,6 +25,7 @@ mod cluster;
 mod coordinate;
 mod event;
 mod extract;
+mod forwarded;
 mod gate;
 mod health;
 mod held;
