@@ -1,12 +1,20 @@
 //! The rights that each command needs. The compiler finds commands that are missing here.
+//!
+//! A write needs the right to what it creates, and to what it replaces. Rules compare names exactly, but the catalog
+//! ignores their case. So a write needs the right for the name in the request, and for the name in the catalog.
 
 use uuid::Uuid;
 
+use crate::api::catalog::Mesh;
 use crate::rights::Access::{Read, Write};
 use crate::rights::{Denied, Resource, Rights};
 use crate::state::catalog::{Catalog, Check, Node, Service};
+use crate::state::session::SERF_HEALTH;
 use crate::state::txn::{CatalogVerb, Failure, KvVerb, Operation};
 use crate::state::{Command, Registration, State};
+
+/// The kind of a service that gets the traffic of another one.
+pub(crate) const PROXY: &str = "connect-proxy";
 
 /// Checks the rights for a command.
 ///
@@ -24,19 +32,24 @@ pub fn permit(state: &State, rights: &Rights, command: &Command) -> Result<(), D
         | Command::LockRelease { lock: key, .. } => rights.demand(Resource::Key, key.as_bytes(), Write),
         Command::KvDeleteTree { prefix } => rights.demand_all(Resource::Key, prefix.as_bytes(), Write),
         Command::KvFenced { key, verb, .. } => on_key(rights, key.as_bytes(), verb),
-        Command::SessionCreateWithin { session, .. } => rights.demand(Resource::Session, &session.node, Write),
-        Command::SessionCreate { session, .. } => rights.demand(Resource::Session, &session.node, Write),
+        Command::SessionCreateWithin { session, .. } => {
+            permit_on_node(catalog, rights, Resource::Session, &session.node)
+        }
+        Command::SessionCreate { session, .. } => permit_on_node(catalog, rights, Resource::Session, &session.node),
         Command::SessionDestroy { id } => on_session(state, rights, *id),
         Command::Txn(operations) => operations.iter().try_for_each(|operation| permit_part(state, rights, operation)),
         Command::Register(registration) => register(state, rights, registration),
-        Command::Deregister { node, service, check } => match (service, check) {
-            (_, Some(id)) => on_old_check(catalog, rights, node, id),
-            (Some(id), None) => match catalog.service(node, id) {
-                Some(row) => rights.demand(Resource::Service, &row.service.name, Write),
-                None => rights.demand(Resource::Node, node, Write),
-            },
-            (None, None) => rights.demand(Resource::Node, node, Write),
-        },
+        // Whoever may remove a node may remove its parts. Agents deregister with this right.
+        Command::Deregister { node, service, check } => {
+            permit_on_node(catalog, rights, Resource::Node, node).or_else(|denied| match (service, check) {
+                (_, Some(id)) => on_old_check(catalog, rights, node, id),
+                (Some(id), None) => {
+                    let row = catalog.service(node, id).ok_or(denied)?;
+                    rights.demand(Resource::Service, &row.service.name, Write)
+                }
+                (None, None) => Err(denied),
+            })
+        }
         Command::QuerySet { id, query, .. } => {
             on_query(state, rights, *id)?;
             by_name(rights, &query.name, query.template)
@@ -76,15 +89,22 @@ fn permit_part(state: &State, rights: &Rights, operation: &Operation) -> Result<
         | Operation::Service { verb: CatalogVerb::Get, .. }
         | Operation::Check { verb: CatalogVerb::Get, .. } => Ok(()),
         Operation::Node { node, .. } => on_node(catalog, rights, node),
+        Operation::Service { verb: CatalogVerb::Set | CatalogVerb::Cas(_), node, service }
+            if !service.name.is_empty() =>
+        {
+            on_service(catalog, rights, node, service)
+        }
         Operation::Service { node, service, .. } => {
             let there = catalog.service(node, &service.id).map(|row| &row.service.name);
             there.map_or(Ok(()), |name| rights.demand(Resource::Service, name, Write))?;
             let name = if service.name.is_empty() { there } else { Some(&service.name) };
             name.map_or(Ok(()), |name| rights.demand(Resource::Service, name, Write))
         }
-        Operation::Check { verb: CatalogVerb::Delete | CatalogVerb::DeleteCas(_), node, check } => {
-            on_old_check(catalog, rights, node, &check.id)
-        }
+        Operation::Check {
+            verb: CatalogVerb::Delete | CatalogVerb::DeleteCas(_) | CatalogVerb::DeleteAt(_),
+            node,
+            check,
+        } => on_old_check(catalog, rights, node, &check.id),
         Operation::Check { node, check, .. } => on_check(catalog, rights, node, check, None),
     }
 }
@@ -110,13 +130,52 @@ fn on_key(rights: &Rights, key: &[u8], verb: &KvVerb) -> Result<(), Denied> {
 /// Ending a session that does not exist needs no right.
 fn on_session(state: &State, rights: &Rights, id: Uuid) -> Result<(), Denied> {
     let node = state.sessions().get(id).map(|row| &row.session.node);
-    node.map_or(Ok(()), |node| rights.demand(Resource::Session, node, Write))
+    node.map_or(Ok(()), |node| permit_on_node(state.catalog(), rights, Resource::Session, node))
+}
+
+/// Checks the right to write a node or its sessions, under the given name and under the registered one.
+pub(crate) fn permit_on_node(catalog: &Catalog, rights: &Rights, resource: Resource, node: &str) -> Result<(), Denied> {
+    rights.demand(resource, node, Write)?;
+    catalog.node(node).map_or(Ok(()), |row| rights.demand(resource, &row.node.name, Write))
+}
+
+/// Writing an instance needs the right for its service, for the instance that it replaces, and for the service whose
+/// traffic it gets as a proxy.
+fn on_service(catalog: &Catalog, rights: &Rights, node: &str, service: &Service) -> Result<(), Denied> {
+    on_service_name(catalog, rights, &service.name)?;
+    if let Some(row) = catalog.service(node, &service.id) {
+        rights.demand(Resource::Service, &row.service.name, Write)?;
+    }
+    if service.kind == PROXY {
+        let mesh: Mesh = serde_json::from_str(&service.mesh).unwrap_or_default();
+        on_service_name(catalog, rights, &mesh.proxy.destination_service_name)?;
+    }
+    Ok(())
+}
+
+/// An instance of `DB` is found by those who look for `db`. So a new spelling needs the right for the existing ones.
+fn on_service_name(catalog: &Catalog, rights: &Rights, name: &str) -> Result<(), Denied> {
+    rights.demand(Resource::Service, name, Write)?;
+    if catalog.instances(name).any(|row| row.service.name == name) {
+        return Ok(());
+    }
+    catalog.instances(name).try_for_each(|row| rights.demand(Resource::Service, &row.service.name, Write))
+}
+
+/// The id of the service for which the id of a check is reserved, or an empty text for the node. Such an id has its
+/// owner even while no check has it: another check under this id would keep maintenance from starting.
+pub(crate) fn reserved_for(check: &str) -> Option<&str> {
+    if [SERF_HEALTH, "_node_maintenance"].iter().any(|id| id.eq_ignore_ascii_case(check)) {
+        return Some("");
+    }
+    let (prefix, service) = check.split_once(':')?;
+    prefix.eq_ignore_ascii_case("_service_maintenance").then_some(service)
 }
 
 /// If a node is registered with the id of another node, the other node is removed with everything on it. So this needs
 /// the right for both.
 fn on_node(catalog: &Catalog, rights: &Rights, node: &Node) -> Result<(), Denied> {
-    rights.demand(Resource::Node, &node.name, Write)?;
+    permit_on_node(catalog, rights, Resource::Node, &node.name)?;
     let before = node.id.and_then(|id| catalog.node_by_id(id));
     before.map_or(Ok(()), |row| rights.demand(Resource::Node, &row.node.name, Write))
 }
@@ -133,20 +192,24 @@ fn on_check(
     if catalog.check(node, &check.id).is_some() {
         on_old_check(catalog, rights, node, &check.id)?;
     }
-    let beside = beside.filter(|service| service.id.eq_ignore_ascii_case(&check.service_id));
-    let service = beside.or_else(|| catalog.service(node, &check.service_id).map(|row| &row.service));
-    on_part(rights, node, service.map_or("", |service| &service.name))
+    [check.service_id.as_str()].into_iter().chain(reserved_for(&check.id)).try_for_each(|owner| {
+        let beside = beside.filter(|service| service.id.eq_ignore_ascii_case(owner));
+        let service = beside.or_else(|| catalog.service(node, owner).map(|row| &row.service));
+        on_part(catalog, rights, node, service.map_or("", |service| &service.name))
+    })
 }
 
 /// Removing a check needs the right for its service or node. Without a check, the right for the node is enough.
 fn on_old_check(catalog: &Catalog, rights: &Rights, node: &str, id: &str) -> Result<(), Denied> {
-    on_part(rights, node, catalog.check(node, id).map_or("", |row| &row.check.service_name))
+    // The name in the check is an old one if the service was renamed.
+    let service = catalog.check(node, id).and_then(|row| catalog.service(node, &row.check.service_id));
+    on_part(catalog, rights, node, service.map_or("", |row| &row.service.name))
 }
 
 /// The check of a service needs a right for the service, all others a right for the node.
-fn on_part(rights: &Rights, node: &str, service: &str) -> Result<(), Denied> {
+fn on_part(catalog: &Catalog, rights: &Rights, node: &str, service: &str) -> Result<(), Denied> {
     match service {
-        "" => rights.demand(Resource::Node, node, Write),
+        "" => permit_on_node(catalog, rights, Resource::Node, node),
         service => rights.demand(Resource::Service, service, Write),
     }
 }
@@ -157,16 +220,17 @@ fn register(state: &State, rights: &Rights, registration: &Registration) -> Resu
     // A registration that does not change the node needs no right for it.
     let known = |row: &Node| {
         let same_id = node.id.is_none() || node.id == row.id;
-        same_id && row.address == node.address && row.tagged_addresses == node.tagged_addresses && row.meta == node.meta
+        same_id
+            && row.name == node.name
+            && row.address == node.address
+            && row.tagged_addresses == node.tagged_addresses
+            && row.meta == node.meta
     };
     if !skip_node && !catalog.node(&node.name).is_some_and(|row| known(&row.node)) {
         on_node(catalog, rights, node)?;
     }
     if let Some(service) = service {
-        rights.demand(Resource::Service, &service.name, Write)?;
-        if let Some(there) = catalog.service(&node.name, &service.id) {
-            rights.demand(Resource::Service, &there.service.name, Write)?;
-        }
+        on_service(catalog, rights, &node.name, service)?;
     }
     checks.iter().try_for_each(|check| on_check(catalog, rights, &node.name, check, service.as_ref()))
 }
