@@ -3,11 +3,13 @@
 //! Everything that can grow has a limit here: queues, sizes, waits, lists. If an operator can change a limit, the
 //! number here is the default, and the comment names the configuration key.
 
+mod acl;
 mod forward;
 mod gossip;
 
 use std::time::Duration;
 
+pub(crate) use acl::*;
 pub use forward::*;
 pub use gossip::*;
 

@@ -5,6 +5,7 @@
 //!
 //! Start with [`start`].
 
+mod anti_entropy;
 mod data;
 mod protection;
 mod recovery;
@@ -20,7 +21,7 @@ use tokio::sync::mpsc;
 use uuid::Uuid;
 
 use crate::access::{self, AccessControl, Tokens};
-use crate::agent::{Agent, Cluster as AgentCluster, Defined, Distant};
+use crate::agent::{Agent, Defined};
 use crate::carry::{Carrier, Data};
 use crate::client::address::Address;
 use crate::config::Config;
@@ -135,9 +136,8 @@ pub async fn start_with(mut world: World, mut config: Config, open_checkpoint: O
         let gossip = gossip(&world, &config, &identity, (&known_as, keyring)).await?;
         let gossip = gossip.ok_or_else(|| Error::Bug("the port for gossip is on".into()))?;
         let carrier = Carrier::new(&world, &known_as, &identity.name, &gossip);
-        let cluster: Arc<dyn AgentCluster> = Arc::new(Distant::new(carrier.clone(), &identity.datacenter));
         let others = (None, Some(gossip));
-        let data = (Data::Elsewhere(carrier), cluster);
+        let data = Data::Elsewhere(carrier);
         return edges(&world, &config, identity, data, others, (ui, audit, protection), lock).await;
     }
     let mut data = data::open(&world, &dir, &config).await?;
@@ -155,7 +155,7 @@ pub async fn start_with(mut world: World, mut config: Config, open_checkpoint: O
     let nodes = gossip.as_ref().map(|gossip| Nodes { members: gossip.follow(), dismissals: gossip.dismissals() });
     let data = (&*dir, wal, copied);
     let server = Box::pin(bound.start(&world, &config, &identity, nodes, data, open_checkpoint)).await?;
-    let data = (Data::Here(server.store.clone()), Arc::new(server.store.clone()) as Arc<dyn AgentCluster>);
+    let data = Data::Here(server.store.clone());
     edges(&world, &config, identity, data, (Some(server), gossip), (ui, audit, protection), lock).await
 }
 
@@ -164,7 +164,7 @@ async fn edges(
     world: &World,
     config: &Config,
     identity: Identity,
-    (data, cluster): (Data, Arc<dyn AgentCluster>),
+    data: Data,
     (server, gossip): (Option<Server>, Option<Gossip>),
     (ui, audit, protection): (Option<Ui>, Option<Audit>, Protection),
     lock: Box<dyn Lock>,
@@ -174,13 +174,16 @@ async fn edges(
     node.meta.extend(config.node_meta.clone());
     let files = config.data_dir.as_ref().map(|dir| dir.join("agent"));
     let defined = defined(config, protection.for_checks(config).await?);
-    let agent = Agent::start(world, cluster, (node, identity.server), gossip.clone(), files, defined).await?;
+    let file = config.data_dir.as_ref().filter(|_| config.acl.persist).map(|dir| dir.join(access::TOKENS));
+    let tokens = Tokens::open(world, config.acl.tokens.clone(), file).await?;
+    let (servers, api) = anti_entropy::connect(config, &data);
+    let agent =
+        Agent::start_with(world, servers, tokens.clone(), (node, identity.server), gossip.clone(), files, defined)
+            .await?;
     let (ask, asks) = mpsc::channel(1);
     let answered = Arc::<Meter>::default();
     let (names, settings) = (config.dns_addrs(), config.dns.clone());
     let access = Arc::new(access_control(config));
-    let file = config.data_dir.as_ref().filter(|_| config.acl.persist).map(|dir| dir.join(access::TOKENS));
-    let tokens = Tokens::open(world, config.acl.tokens.clone(), file).await?;
     let rights = (access.clone(), tokens.clone());
     let dns = dns::serve(world, &identity, data.clone(), rights, &names, settings, answered.clone()).await?;
     dns.configure_cache(config.dns_cache);
@@ -200,6 +203,7 @@ async fn edges(
     let secure = protection.https(config.https_addrs());
     let (http, carried) = http::serve(served, HttpConfig { ui, secure, ..http_config(config) }).await?;
     http.report_expiry(protection.expiry());
+    api.send_replace(carried.clone());
     if let Some(server) = &server {
         server.open(access, carried);
     }
@@ -262,10 +266,12 @@ fn defined(config: &Config, certificates: Certificates) -> Defined {
 /// Access control as configured.
 fn access_control(config: &Config) -> AccessControl {
     let acl = &config.acl;
-    match acl.enabled {
+    let mut access = match acl.enabled {
         true => AccessControl::new(acl.default_policy, acl.key_lists, &config.datacenter),
         false => AccessControl::off(),
-    }
+    };
+    access.async_cache = acl.async_cache;
+    access
 }
 
 fn http_config(config: &Config) -> HttpConfig {

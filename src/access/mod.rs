@@ -23,6 +23,7 @@ use crate::state::{State, Subject};
 use crate::sync::{Mutex, PoisonError};
 use crate::world::World;
 
+pub(crate) use demands::{PROXY, permit_on_node, reserved_for};
 pub use demands::{permit, refused_parts};
 pub use tokens::{Named, Purpose, RESET, TOKENS, Tokens, has_reset, reset};
 
@@ -97,6 +98,8 @@ pub struct AccessControl {
     otherwise: Access,
     /// `acl.enable_key_list_policy`: whether listing keys needs the right `list`.
     pub key_lists: bool,
+    /// `acl.down_policy = "async-cache"`: whether a client agent uses expired rights while it refreshes them.
+    pub(crate) async_cache: bool,
     everything: Rights,
     datacenter: String,
     /// A cache of rights for one index of tokens, policies and roles.
@@ -110,6 +113,7 @@ impl AccessControl {
             enabled: true,
             otherwise,
             key_lists,
+            async_cache: false,
             everything: Rights::everything(),
             datacenter: datacenter.into(),
             kept: Mutex::default(),

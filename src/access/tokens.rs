@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 
 use crate::codec::{self, Stored};
 use crate::error::{Error, Result};
@@ -53,6 +54,7 @@ pub struct Tokens {
     world: World,
     now: ArcSwap<Named>,
     parts: Mutex<Parts>,
+    changes: watch::Sender<()>,
     /// The file for tokens from the API (`acl.enable_token_persistence`).
     file: Option<PathBuf>,
 }
@@ -95,7 +97,13 @@ impl Tokens {
         };
         let parts = Parts { configured, given: given.0 };
         let now = ArcSwap::from_pointee(parts.together());
-        Ok(Arc::new(Tokens { world: world.clone(), now, parts: Mutex::new(parts), file }))
+        Ok(Arc::new(Tokens {
+            world: world.clone(),
+            now,
+            parts: Mutex::new(parts),
+            changes: watch::Sender::new(()),
+            file,
+        }))
     }
 
     /// The token for a purpose. Empty if there is none.
@@ -105,7 +113,18 @@ impl Tokens {
 
     /// The token for DNS, or else the default token.
     pub fn for_names(&self) -> String {
-        Some(self.get(Purpose::Dns)).filter(|token| !token.is_empty()).unwrap_or_else(|| self.get(Purpose::Default))
+        self.or_default(Purpose::Dns).0
+    }
+
+    /// The token for a purpose, or else the default token.
+    pub(crate) fn or_default(&self, purpose: Purpose) -> Secret {
+        let tokens = self.now.load();
+        tokens.get(&purpose).or_else(|| tokens.get(&Purpose::Default)).cloned().unwrap_or_default()
+    }
+
+    /// Tells when a token is set, or the configuration is read again.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
     }
 
     /// Replaces the tokens of the configuration.
@@ -132,6 +151,7 @@ impl Tokens {
         let mut parts = self.parts.lock().unwrap_or_else(PoisonError::into_inner);
         change(&mut parts);
         self.now.store(Arc::new(parts.together()));
+        self.changes.send_replace(());
         parts.given.clone()
     }
 }

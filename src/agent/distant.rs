@@ -1,9 +1,11 @@
-//! The catalog for a client agent, which reads and writes it through the HTTP API of a server.
+//! Reads and writes the catalog through the HTTP API of a server, which authorizes and audits each request. A client
+//! agent uses any server, and the agent of a server uses its own.
 
 use async_trait::async_trait;
 use axum_core::body::Body;
 use bytes::Bytes;
-use http::{Method, Request, Response, StatusCode};
+use futures_util::future::BoxFuture;
+use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
@@ -11,19 +13,30 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::cluster::{Cluster, Seen};
+use super::servers::{NodeView, Servers, SyncError};
 use crate::api::coordinate::Place;
 use crate::api::decode::{self, Unknown};
 use crate::api::register::{NewCheck, NewNode, NewService};
-use crate::carry::{Carrier, Content, ELSEWHERE, ITSELF};
+use crate::carry::{AGENT, Carrier, Content, ELSEWHERE, ITSELF};
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
+use crate::secret::Secret;
 use crate::state::{Catalog, Command, Entry, LogTime, Registration, Reply, State};
+use crate::store::Store;
 use crate::{limits, registration, shown};
 
 /// The catalog of the servers.
 pub struct Distant {
-    carrier: Carrier,
+    transport: Transport,
     datacenter: String,
+}
+
+/// Hands a request to the HTTP API of this process.
+pub(crate) type Loopback = Box<dyn Fn(Request<Body>) -> BoxFuture<'static, Response<Body>> + Send + Sync>;
+
+enum Transport {
+    Remote(Carrier),
+    Local(Store, Loopback),
 }
 
 /// The answer of `/v1/catalog/node-services`.
@@ -37,34 +50,60 @@ struct OnNode {
 impl Distant {
     /// The catalog of this datacenter.
     pub fn new(carrier: Carrier, datacenter: &str) -> Distant {
-        Distant { carrier, datacenter: datacenter.into() }
+        Distant { transport: Transport::Remote(carrier), datacenter: datacenter.into() }
     }
 
-    async fn ask(&self, method: Method, path: &str, body: Vec<u8>) -> Result<Response<Bytes>> {
-        let request = Request::builder().method(method).uri(path).header(ITSELF, "true").body(());
-        let (head, ()) = request.map_err(|error| Error::Bug(format!("{path}: {error}")))?.into_parts();
-        let (head, body): (_, Body) = self.carrier.send(head, Content::Whole(body.into())).await?.into_parts();
+    /// The catalog of this server.
+    pub(crate) fn local(store: Store, api: Loopback) -> Distant {
+        Distant { datacenter: store.identity().datacenter.clone(), transport: Transport::Local(store, api) }
+    }
+
+    async fn ask(
+        &self,
+        method: Method,
+        path: &str,
+        body: Vec<u8>,
+        token: &Secret,
+    ) -> Result<Response<Bytes>, SyncError> {
+        let mut token = HeaderValue::try_from(&token.0)
+            .map_err(|_| SyncError::Denied("ACL not found: the token has a control character".into()))?;
+        token.set_sensitive(true);
+        let request =
+            Request::builder().method(method).uri(path).header(ITSELF, "true").header("x-consul-token", token);
+        let (mut head, ()) = request.body(()).map_err(|error| Error::Bug(format!("{path}: {error}")))?.into_parts();
+        let response = match &self.transport {
+            Transport::Remote(carrier) => carrier.send(head, Content::Whole(body.into())).await?,
+            Transport::Local(store, api) => {
+                head.headers.extend(HeaderValue::try_from(&store.identity().name).ok().map(|name| (AGENT, name)));
+                api(Request::from_parts(head, body.into())).await
+            }
+        };
+        let (head, body) = response.into_parts();
         let body = Limited::new(body, limits::MAX_NODE_ANSWER).collect().await;
         let body = body.map_err(|error| Error::Retry(format!("the answer of a server was cut off: {error}")))?;
         let answer = Response::from_parts(head, body.to_bytes());
         match answer.status() {
             status if status.is_success() => Ok(answer),
-            _ if answer.headers().contains_key(ELSEWHERE) => Err(Error::Retry(text(&answer))),
-            StatusCode::GATEWAY_TIMEOUT => Err(Error::Unknown(text(&answer))),
-            StatusCode::SERVICE_UNAVAILABLE => Err(Error::Busy(text(&answer))),
-            _ => Err(Error::Request(text(&answer))),
+            _ if answer.headers().contains_key(ELSEWHERE) => Err(Error::Retry(text(&answer)).into()),
+            StatusCode::GATEWAY_TIMEOUT => Err(Error::Unknown(text(&answer)).into()),
+            StatusCode::SERVICE_UNAVAILABLE => Err(Error::Busy(text(&answer)).into()),
+            StatusCode::FORBIDDEN => Err(SyncError::Denied(text(&answer))),
+            _ => Err(SyncError::Refused(text(&answer))),
         }
     }
 
     /// Reads a node with its services and checks. With an index, it waits until a check has changed after this index.
-    async fn look(&self, node: &str, query: &str) -> Result<Seen> {
+    async fn look(&self, node: &str, query: &str, token: &Secret) -> Result<NodeView, SyncError> {
         let node = utf8_percent_encode(node, NON_ALPHANUMERIC);
-        let checks = self.ask(Method::GET, &format!("/v1/health/node/{node}?{query}"), Vec::new()).await?;
+        let checks = self.ask(Method::GET, &format!("/v1/health/node/{node}?{query}"), Vec::new(), token).await?;
         let number = |name: &str| checks.headers().get(name).and_then(|number| number.to_str().ok()?.parse().ok());
         let (index, epoch) = (number("x-consul-index"), number("x-quorate-epoch"));
-        let services = self.ask(Method::GET, &format!("/v1/catalog/node-services/{node}"), Vec::new()).await?;
+        let mode = if query == "stale" { "?stale" } else { "" };
+        let services =
+            self.ask(Method::GET, &format!("/v1/catalog/node-services/{node}{mode}"), Vec::new(), token).await?;
+        let filtered = services.headers().contains_key("x-consul-results-filtered-by-acls");
         let catalog = self.catalog(read(&services)?, read(&checks)?)?;
-        Ok(Seen { index: index.unwrap_or(0), epoch: epoch.unwrap_or(0), catalog })
+        Ok(NodeView { seen: Seen { index: index.unwrap_or(0), epoch: epoch.unwrap_or(0), catalog }, filtered })
     }
 
     /// Makes a catalog from the answers, which has only this node.
@@ -118,30 +157,64 @@ fn request(command: Command) -> Option<(&'static str, serde_json::Value)> {
 }
 
 #[async_trait]
-impl Cluster for Distant {
-    async fn write(&self, command: Command) -> Result<Reply> {
+impl Servers for Distant {
+    async fn sync(&self, command: Command, token: &Secret) -> Result<(), SyncError> {
         let (path, body) =
             request(command).ok_or_else(|| Error::Bug("an agent changes nothing but the catalog".into()))?;
-        match self.ask(Method::PUT, path, body.to_string().into_bytes()).await {
-            Ok(_) => Ok(Reply::Done(true)),
-            Err(Error::Request(why)) => Ok(Reply::Refused(why)),
-            Err(error) => Err(error),
+        self.ask(Method::PUT, path, body.to_string().into_bytes(), token).await.map(drop)
+    }
+
+    async fn watch_node(&self, node: &str, index: u64, token: &Secret) -> Result<NodeView, SyncError> {
+        let Transport::Local(store, _) = &self.transport else {
+            let wait = limits::LOOK_INTERVAL.as_secs();
+            return self.look(node, &format!("index={index}&wait={wait}s"), token).await;
+        };
+        // The store can wait for services and checks at once.
+        let index = store.changed(node, index).await?.index;
+        let mut view = self.look(node, "stale", token).await?;
+        view.seen.index = index;
+        Ok(view)
+    }
+
+    async fn read_node(&self, node: &str, token: &Secret) -> Result<NodeView, SyncError> {
+        self.look(node, "stale", token).await
+    }
+
+    async fn update_coordinate(&self, node: &str, at: Coordinate, token: &Secret) -> Result<(), SyncError> {
+        let place = Place { node: node.into(), segment: String::new(), coord: (&at).into() };
+        let body = serde_json::to_vec(&place).map_err(|error| Error::Bug(error.to_string()))?;
+        self.ask(Method::PUT, "/v1/coordinate/update", body, token).await.map(drop)
+    }
+}
+
+/// These requests have the anonymous token.
+#[async_trait]
+impl Cluster for Distant {
+    async fn write(&self, command: Command) -> Result<Reply> {
+        match self.sync(command, &Secret::default()).await {
+            Ok(()) => Ok(Reply::Done(true)),
+            Err(SyncError::Denied(why) | SyncError::Refused(why)) => Ok(Reply::Refused(why)),
+            Err(SyncError::Failed(error)) => Err(error),
         }
     }
 
     async fn changed(&self, node: &str, index: u64) -> Result<Seen> {
-        let wait = limits::LOOK_INTERVAL.as_secs();
-        self.look(node, &format!("index={index}&wait={wait}s")).await
+        Ok(self.watch_node(node, index, &Secret::default()).await.map_err(plain)?.seen)
     }
 
     async fn known(&self, node: &str) -> Result<Catalog> {
-        self.look(node, "stale").await.map(|seen| seen.catalog)
+        Ok(self.read_node(node, &Secret::default()).await.map_err(plain)?.seen.catalog)
     }
 
     async fn place(&self, node: &str, at: Coordinate) -> Result<()> {
-        let place = Place { node: node.into(), segment: String::new(), coord: (&at).into() };
-        let body = serde_json::to_vec(&place).map_err(|error| Error::Bug(error.to_string()))?;
-        self.ask(Method::PUT, "/v1/coordinate/update", body).await.map(drop)
+        self.update_coordinate(node, at, &Secret::default()).await.map_err(plain)
+    }
+}
+
+fn plain(error: SyncError) -> Error {
+    match error {
+        SyncError::Denied(why) | SyncError::Refused(why) => Error::Request(why),
+        SyncError::Failed(error) => error,
     }
 }
 

@@ -6,6 +6,7 @@
 //! As in the catalog, ids that differ only in case are the same.
 
 mod kept;
+mod tokens;
 mod unsent;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -23,6 +24,7 @@ use crate::config::CheckRules;
 use crate::limits;
 use crate::state::catalog::{Check, Service, Status};
 use crate::world::Instant;
+pub(super) use tokens::Credential;
 use unsent::Unsent;
 
 /// The id of the check that a node has during its maintenance.
@@ -105,6 +107,8 @@ pub struct OwnCheck {
     critical: Option<Instant>,
     /// The times when its status changed, newest last.
     turns: VecDeque<Instant>,
+    /// The number of its last change that had to be synced at once.
+    pub(super) last_change: u64,
 }
 
 /// A check that is due.
@@ -146,6 +150,8 @@ pub struct Local {
     followers: BTreeSet<String>,
     /// What to send to the cluster, and when.
     unsent: Unsent,
+    /// The credentials of removed items, until the catalog has taken the removal.
+    removed: BTreeMap<Item, Credential>,
     /// The changed definitions that are not stored yet, each with the number of its change.
     unkept: BTreeMap<Item, u64>,
     /// The number of changes to store so far.
@@ -166,6 +172,7 @@ impl Local {
             of_service: BTreeSet::new(),
             followers: BTreeSet::new(),
             unsent: Unsent::default(),
+            removed: BTreeMap::new(),
             unkept: BTreeMap::new(),
             writes: 0,
             changes: 0,
@@ -227,7 +234,7 @@ impl Local {
             let gone = self.ids_under(&id).into_iter().filter(|id| !checks.iter().any(|(new, _)| new == id));
             gone.for_each(|id| self.drop_check(&id, now));
         }
-        if self.services.get(&id).is_none_or(|old| old.service != service) {
+        if self.services.get(&id).is_none_or(|old| old.service != service || old.definition.token != definition.token) {
             self.tell(Item::Service(id.clone()), now);
         }
         // The checks that stay must have the service's new name and tags.
@@ -272,7 +279,8 @@ impl Local {
     /// Removes a service and its checks.
     pub fn deregister(&mut self, id: &str, now: Instant) -> Result<()> {
         let key = id.to_ascii_lowercase();
-        self.services.remove(&key).ok_or_else(|| unknown("service", id))?;
+        let own = self.services.remove(&key).ok_or_else(|| unknown("service", id))?;
+        self.removed.insert(Item::Service(key.clone()), Credential::new(&own.definition.token, own.source));
         self.keep(Item::Service(key.clone()));
         // The cluster removes the checks together with their service.
         for check in self.ids_under(&key) {
@@ -316,6 +324,17 @@ impl Local {
     /// Starts maintenance of the node or of a service, or ends it if `reason` is `None`. During maintenance, another
     /// reason changes nothing.
     pub fn maintain(&mut self, service: Option<&str>, reason: Option<&str>, now: Instant) -> Result<()> {
+        self.maintain_with(service, reason, String::new(), now)
+    }
+
+    /// Like [`Local::maintain`], with the token that syncs the check.
+    pub(super) fn maintain_with(
+        &mut self,
+        service: Option<&str>,
+        reason: Option<&str>,
+        token: String,
+        now: Instant,
+    ) -> Result<()> {
         let service = match service {
             None => None,
             Some(id) => Some(self.service(id).ok_or_else(|| unknown("service", id))?.service.id.clone()),
@@ -334,7 +353,7 @@ impl Local {
                 };
                 let service_id = service.unwrap_or_default();
                 let definition =
-                    CheckDefinition { id, name: name.into(), notes, service_id, ..CheckDefinition::default() };
+                    CheckDefinition { id, name: name.into(), notes, service_id, token, ..CheckDefinition::default() };
                 self.register_check(definition, Source::Program, now)
             }
         }
@@ -510,7 +529,21 @@ impl Local {
         let judge = Judge::of(&definition);
         let id = check.id.to_ascii_lowercase();
         let turns = VecDeque::new();
-        Ok((id, OwnCheck { check, definition, source, work, judge, next: None, run: 0, critical: None, turns }))
+        Ok((
+            id,
+            OwnCheck {
+                check,
+                definition,
+                source,
+                work,
+                judge,
+                next: None,
+                run: 0,
+                critical: None,
+                turns,
+                last_change: 0,
+            },
+        ))
     }
 
     /// Adds a check, or replaces the one with its id. The status and output of the old check stay.
@@ -521,7 +554,7 @@ impl Local {
             (own.check.status, own.check.output) = (old.check.status, old.check.output.clone());
             (own.critical, own.turns) = (old.critical, old.turns.clone());
         }
-        if old.as_ref().is_none_or(|old| old.check != own.check) {
+        if old.as_ref().is_none_or(|old| old.check != own.check || old.definition.token != own.definition.token) {
             self.tell(Item::Check(id.clone()), now);
         }
         if old.as_ref().is_none_or(|old| (&old.definition, old.source) != (&own.definition, own.source)) {
@@ -554,8 +587,10 @@ impl Local {
 
     /// Removes a check here and from the catalog.
     fn drop_check(&mut self, id: &str, now: Instant) {
+        let item = Item::Check(id.into());
+        self.removed.insert(item.clone(), self.credential(&item));
         self.forget_check(id);
-        self.tell(Item::Check(id.into()), now);
+        self.tell(item, now);
     }
 
     fn forget_check(&mut self, id: &str) {
@@ -566,7 +601,8 @@ impl Local {
     }
 
     /// Adds a check, also to the lists in which it belongs.
-    fn list(&mut self, id: String, own: OwnCheck) {
+    fn list(&mut self, id: String, mut own: OwnCheck) {
+        own.last_change = self.changes;
         self.of_service.insert((own.check.service_id.to_ascii_lowercase(), id.clone()));
         self.schedule.extend(own.next.map(|next| (next, id.clone())));
         if own.work.follows_on(&self.node) {
@@ -626,6 +662,9 @@ impl Local {
         // The output of a check changes often, and does not matter to clients who look for a service.
         let when = if turned { now } else { now + self.rules.output_interval };
         self.tell(Item::Check(id.into()), when);
+        if let Some(own) = self.checks.get_mut(id).filter(|_| when == now) {
+            own.last_change = self.changes;
+        }
     }
 
     /// Updates the alias checks that follow checks on this node.
@@ -635,7 +674,12 @@ impl Local {
             let there = service.as_ref().is_none_or(|service| self.service(service).is_some());
             let others =
                 self.ids_under(service.as_deref().unwrap_or_default()).into_iter().filter(|other| *other != id);
-            let found = judge::together(there, others.map(|other| &self.checks[&other].check));
+            let mut found = judge::together(there, others.map(|other| &self.checks[&other].check));
+            if found.status != Status::Passing
+                && service.as_ref().is_some_and(|of| !self.may_quote(&self.checks[&id], of))
+            {
+                found.output = "A check of the aliased service is failing.".into();
+            }
             self.stand(&id, found.status, found.output, now);
         }
     }
@@ -689,14 +733,17 @@ fn unknown(what: &str, id: &str) -> Refused {
     Refused::Missing(format!("this agent has no {what} with the id {id:?}; a {what}'s name is not its id"))
 }
 
-/// Takes the checks out of a definition, and gives them their ids and the id of the service.
-fn take_checks(definition: &mut ServiceDefinition) -> Vec<CheckDefinition> {
+/// Takes the checks out of a definition, and gives them their ids, and the id and the token of the service.
+pub(crate) fn take_checks(definition: &mut ServiceDefinition) -> Vec<CheckDefinition> {
     let id = definition.own_id().to_string();
     let one = definition.check.take().filter(|check| !check.is_empty());
     let mut checks: Vec<CheckDefinition> = one.into_iter().chain(std::mem::take(&mut definition.checks)).collect();
     let single = checks.len() == 1;
     for (number, check) in (1..).zip(&mut checks) {
         check.service_id.clone_from(&id);
+        if check.token.is_empty() {
+            check.token.clone_from(&definition.token);
+        }
         if check.id.is_empty() {
             check.id = if single { format!("service:{id}") } else { format!("service:{id}:{number}") };
         }
@@ -712,7 +759,8 @@ fn check_ids(definition: &ServiceDefinition) -> Vec<String> {
     take_checks(&mut definition.clone()).iter().map(own_id).collect()
 }
 
-fn own_id(check: &CheckDefinition) -> String {
+/// The id of a check, in lower case.
+pub(crate) fn own_id(check: &CheckDefinition) -> String {
     let id = if check.id.is_empty() { &check.name } else { &check.id };
     id.to_ascii_lowercase()
 }

@@ -14,7 +14,9 @@ mod judge;
 pub mod local;
 mod place;
 pub mod probe;
+mod refusals;
 mod run;
+mod servers;
 mod taken;
 mod tell;
 mod work;
@@ -22,7 +24,6 @@ mod work;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -30,6 +31,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use tokio::sync::{Mutex as AsyncMutex, watch};
 
+use crate::access::{Named, Tokens};
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::config::CheckRules;
 use crate::error::{Error, Result};
@@ -42,9 +44,12 @@ use crate::world::{Instant, Task, World};
 
 pub use cluster::Cluster;
 pub use distant::Distant;
+pub(crate) use distant::Loopback;
 pub use events::{Events, pattern};
 use files::Files;
 use local::{Item, Kept, Local, Refused, Source};
+use refusals::Refusals;
+pub(crate) use servers::{Servers, WithoutAcl};
 
 /// The services and checks of the configuration.
 #[derive(Debug, Clone, Default)]
@@ -78,7 +83,8 @@ pub struct Agent {
 
 struct Inner {
     world: World,
-    cluster: Arc<dyn Cluster>,
+    servers: Arc<dyn Servers>,
+    tokens: Arc<Tokens>,
     /// This node, as it should be in the catalog.
     node: Node,
     server: bool,
@@ -92,7 +98,7 @@ struct Inner {
     /// The number of changes so far.
     changes: watch::Sender<u64>,
     /// The services and checks that the cluster has refused, with the reasons.
-    refused: Mutex<BTreeMap<Item, String>>,
+    refused: Mutex<Refusals>,
     /// The number of changes that the cluster has received, or that the agent has failed to send.
     told: watch::Sender<u64>,
     /// The user events that are meant for this node.
@@ -108,6 +114,20 @@ impl Agent {
     pub async fn start(
         world: &World,
         cluster: Arc<dyn Cluster>,
+        (node, server): (Node, bool),
+        gossip: Option<Gossip>,
+        dir: Option<PathBuf>,
+        defined: Defined,
+    ) -> Result<Agent> {
+        let tokens = Tokens::open(world, Named::new(), None).await?;
+        Agent::start_with(world, Arc::new(WithoutAcl(cluster)), tokens, (node, server), gossip, dir, defined).await
+    }
+
+    /// Like [`Agent::start`], for servers that ask for tokens.
+    pub(crate) async fn start_with(
+        world: &World,
+        servers: Arc<dyn Servers>,
+        tokens: Arc<Tokens>,
         (node, server): (Node, bool),
         gossip: Option<Gossip>,
         dir: Option<PathBuf>,
@@ -141,7 +161,8 @@ impl Agent {
         local.remember(states, now);
         let inner = Arc::new(Inner {
             world: world.clone(),
-            cluster,
+            servers,
+            tokens,
             node,
             server,
             local: Mutex::new(local),
@@ -179,8 +200,24 @@ impl Agent {
     /// The definition is wrong, or the cluster refuses it.
     pub async fn register(&self, service: ServiceDefinition, replace_checks: bool) -> Result<(), Refused> {
         let item = Item::Service(service.own_id().to_ascii_lowercase());
-        self.change(|local, now| local.register(service, Source::Program, replace_checks, now)).await?;
-        match self.inner.refused().get(&item) {
+        self.register_item(item, |local, now| local.register(service, Source::Program, replace_checks, now)).await
+    }
+
+    /// Makes a registration, and reports if the cluster refuses it. An earlier refusal does not count for it.
+    async fn register_item(
+        &self,
+        item: Item,
+        register: impl FnOnce(&mut Local, Instant) -> Result<(), Refused>,
+    ) -> Result<(), Refused> {
+        let retry = self.inner.refused().remove(&item);
+        self.change(|local, now| {
+            if retry {
+                local.tell(item.clone(), now);
+            }
+            register(local, now)
+        })
+        .await?;
+        match self.inner.refused().reason(&item) {
             None => Ok(()),
             Some(why) => Err(Refused::Denied(format!(
                 "The agent has registered it, but the cluster refuses it: {why}. The agent tries again"
@@ -193,7 +230,8 @@ impl Agent {
     /// # Errors
     /// The definition is wrong, or this agent does not have its service.
     pub async fn register_check(&self, check: CheckDefinition) -> Result<(), Refused> {
-        self.change(|local, now| local.register_check(check, Source::Program, now)).await
+        let item = Item::Check(local::own_id(&check));
+        self.register_item(item, |local, now| local.register_check(check, Source::Program, now)).await
     }
 
     /// Removes a service and its checks.
@@ -217,7 +255,13 @@ impl Agent {
     /// # Errors
     /// No check has this id, or programs cannot report this check.
     pub async fn report(&self, id: &str, status: Status, output: &str) -> Result<(), Refused> {
-        self.change(|local, now| local.report(id, status, output, now)).await
+        let upto = self.inner.change(|local, now| {
+            let before = local.changes();
+            local.report(id, status, output, now)?;
+            // A report that only renews the TTL does not wait for other items, which can be stuck without a leader.
+            Ok(local.check(id).map(|own| own.last_change).filter(|last| *last <= before).unwrap_or(local.changes()))
+        })?;
+        self.commit((), upto).await
     }
 
     /// Starts maintenance of the node or of a service, or ends it if there is no reason.
@@ -226,6 +270,16 @@ impl Agent {
     /// No service has this id.
     pub async fn maintain(&self, service: Option<&str>, reason: Option<&str>) -> Result<(), Refused> {
         self.change(|local, now| local.maintain(service, reason, now)).await
+    }
+
+    /// Like [`Agent::maintain`], with the token that syncs the check.
+    pub(crate) async fn maintain_with(
+        &self,
+        service: Option<&str>,
+        reason: Option<&str>,
+        token: String,
+    ) -> Result<(), Refused> {
+        self.change(|local, now| local.maintain_with(service, reason, token, now)).await
     }
 
     /// Replaces the definitions of the configuration. What has not changed keeps running undisturbed.
@@ -263,6 +317,11 @@ impl Agent {
     async fn change<T>(&self, change: impl FnOnce(&mut Local, Instant) -> Result<T, Refused>) -> Result<T, Refused> {
         let done = self.inner.change(change)?;
         let upto = *self.inner.changes.borrow();
+        self.commit(done, upto).await
+    }
+
+    /// Stores all changes, and returns `done` when the cluster has received those up to this number.
+    async fn commit<T>(&self, done: T, upto: u64) -> Result<T, Refused> {
         // Another task does it, because the client may disconnect.
         let agent = self.inner.clone();
         if let Ok(Err(error)) = self.inner.world.spawn(async move { agent.keep().await }).await {
@@ -282,7 +341,7 @@ impl Inner {
         self.local.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn refused(&self) -> MutexGuard<'_, BTreeMap<Item, String>> {
+    fn refused(&self) -> MutexGuard<'_, Refusals> {
         self.refused.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

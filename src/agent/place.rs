@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Inner;
+use super::local::Credential;
+use super::servers::SyncError;
 use crate::coordinate::Coordinate;
 use crate::gossip::Gossip;
 use crate::limits;
@@ -12,6 +14,7 @@ use crate::world::Instant;
 /// Runs until the agent stops.
 pub(super) async fn tell(agent: Arc<Inner>, gossip: Gossip) {
     let mut told: Option<(Coordinate, Instant)> = None;
+    let mut warned: Option<Instant> = None;
     loop {
         // The more agents there are, the less often each sends, so that the load of the leader does not grow.
         let turn = Duration::from_secs(gossip.members().len() as u64 / limits::PLACES_TOLD);
@@ -22,8 +25,15 @@ pub(super) async fn tell(agent: Arc<Inner>, gossip: Gossip) {
         let old =
             |(said, when): (Coordinate, Instant)| at.has_moved(&said) || now.since(when) >= limits::TELL_PLACE_ANYWAY;
         if told.is_none_or(old) {
-            match agent.cluster.place(&agent.node.name, at).await {
+            let token = Credential::AGENT.resolve(&agent.tokens);
+            match agent.servers.update_coordinate(&agent.node.name, at, &token).await {
                 Ok(()) => told = Some((at, now)),
+                Err(SyncError::Denied(why))
+                    if warned.is_none_or(|at| now.since(at) >= limits::SYNC_WARNING_INTERVAL) =>
+                {
+                    warned = Some(now);
+                    tracing::warn!(%why, "the cluster refuses the coordinate of this node: {}", Credential::AGENT.cure());
+                }
                 Err(error) => tracing::debug!(%error, "cannot send the coordinate of this node"),
             }
         }

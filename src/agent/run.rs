@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 
-use super::local::{Due, What};
+use super::local::{Due, Item, What};
 use super::{Inner, judge, probe};
 use crate::limits;
 use crate::state::catalog::{Check, Status};
@@ -33,7 +33,7 @@ pub(super) async fn run(agent: Arc<Inner>) {
                         let _turn = if probe.target.runs_program() { commands.acquire().await.ok() } else { None };
                         probe::look(&runner.world, &probe, &runner.certificates.load_full()).await
                     }
-                    What::Follow { node, service } => follow(&runner, &node, service.as_deref()).await,
+                    What::Follow { node, service } => follow(&runner, &id, &node, service.as_deref()).await,
                 };
                 drop(permit);
                 runner.change(|local, now| local.found(&id, run, found, now));
@@ -45,16 +45,21 @@ pub(super) async fn run(agent: Arc<Inner>) {
     }
 }
 
-/// The status of the checks on another node, as the catalog has them.
-async fn follow(agent: &Inner, node: &str, service: Option<&str>) -> probe::Found {
-    let catalog = match agent.cluster.known(node).await {
-        Ok(catalog) => catalog,
+/// The status of the checks on another node, as far as the token of the alias check `id` may read them.
+async fn follow(agent: &Inner, id: &str, node: &str, service: Option<&str>) -> probe::Found {
+    let token = agent.local().credential(&Item::Check(id.into())).resolve(&agent.tokens);
+    let (catalog, filtered) = match agent.servers.read_node(node, &token).await {
+        Ok(view) => (view.seen.catalog, view.filtered),
         Err(error) => return probe::Found { status: Status::Critical, output: error.to_string() },
     };
     let there = match service {
         None => catalog.node(node).is_some(),
         Some(service) => catalog.service(node, service).is_some(),
     };
+    if filtered && !there {
+        let output = "What this check follows is not registered, or its token lacks node:read or service:read for it.";
+        return probe::Found { status: Status::Critical, output: output.into() };
+    }
     let of_it = |check: &&Check| check.service_id.eq_ignore_ascii_case(service.unwrap_or_default());
     judge::together(there, catalog.checks_on(node).map(|row| &row.check).filter(of_it))
 }

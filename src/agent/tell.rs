@@ -9,19 +9,21 @@ use futures_util::future;
 
 use super::Inner;
 use super::cluster::Seen;
-use super::local::{Item, Local};
+use super::local::{Credential, Item, Local};
+use super::servers::{NodeView, SyncError};
 use crate::error::Error;
 use crate::limits;
 use crate::shown;
 use crate::state::catalog::{Check, Node};
 use crate::state::session::SERF_HEALTH;
-use crate::state::{Catalog, Command, Registration, Reply};
+use crate::state::{Catalog, Command, Registration};
 use crate::world::Instant;
 
 /// The service of the servers, which the leader registers.
 const CONSUL: &str = "consul";
 
-/// The commands that write these items to the catalog, each with the items that it covers.
+/// The commands that write these items to the catalog, each with the items that it covers. The token of the least
+/// item counts for a command: that of the service, if it has one.
 pub(super) fn commands(local: &Local, node: &Node, items: Vec<Item>) -> Vec<(Vec<Item>, Command)> {
     let deregister = |service: Option<&String>, check: Option<&String>| Command::Deregister {
         node: node.name.clone(),
@@ -30,12 +32,13 @@ pub(super) fn commands(local: &Local, node: &Node, items: Vec<Item>) -> Vec<(Vec
     };
     let mut gone = Vec::new();
     // A service is registered together with its checks, so that nobody sees it without them.
-    let mut registered: BTreeMap<String, (Vec<Item>, Registration)> = BTreeMap::new();
+    let mut registered: BTreeMap<(String, &str), (Vec<Item>, Registration)> = BTreeMap::new();
+    let services: BTreeSet<Item> = items.iter().filter(|item| matches!(item, Item::Service(_))).cloned().collect();
     for item in items {
         let (key, service, check) = match &item {
-            Item::Node => (String::new(), None, None),
+            Item::Node => ((String::new(), ""), None, None),
             Item::Service(id) => match local.service(id) {
-                Some(own) => (id.clone(), Some(own.service.clone()), None),
+                Some(own) => ((id.clone(), ""), Some(own.service.clone()), None),
                 None => {
                     let command = deregister(Some(id), None);
                     gone.push((vec![item], command));
@@ -43,7 +46,16 @@ pub(super) fn commands(local: &Local, node: &Node, items: Vec<Item>) -> Vec<(Vec
                 }
             },
             Item::Check(id) => match local.check(id) {
-                Some(own) => (own.check.service_id.to_ascii_lowercase(), None, Some(own.check.clone())),
+                Some(own) => {
+                    // Other checks share a command only if they are allowed or denied together.
+                    let service = own.check.service_id.to_ascii_lowercase();
+                    let group = match service.as_str() {
+                        "" => own.check.id.as_str(),
+                        id if services.contains(&Item::Service(id.into())) => "",
+                        _ => own.definition.token.as_str(),
+                    };
+                    ((service, group), None, Some(own.check.clone()))
+                }
                 None => {
                     let command = deregister(None, Some(id));
                     gone.push((vec![item], command));
@@ -122,69 +134,122 @@ fn left_out(local: &Local, items: &[Item]) -> BTreeSet<Item> {
     services.filter(|service| !items.contains(service)).collect()
 }
 
+/// A command, with what is needed to send it.
+struct Batch {
+    items: Vec<Item>,
+    /// The item whose credential counts.
+    lead: Item,
+    credential: Credential,
+    command: Command,
+}
+
+impl Batch {
+    fn new(local: &Local, (items, command): (Vec<Item>, Command)) -> Batch {
+        let lead = items.iter().min().cloned().unwrap_or(Item::Node);
+        Batch { credential: local.credential(&lead), items, lead, command }
+    }
+
+    async fn send(&self, agent: &Inner) -> Result<(), SyncError> {
+        let token = self.credential.resolve(&agent.tokens);
+        let outcome = agent.servers.sync(self.command.clone(), &token).await;
+        if !matches!(outcome, Err(SyncError::Denied(_))) {
+            return outcome;
+        }
+        let retry = if let Command::Register(_) = self.command {
+            // The token of a service cannot create the node, and the leader may not have done so yet.
+            let own = Credential::AGENT.resolve(&agent.tokens);
+            let node =
+                Command::Register(Box::new(Registration { node: agent.node.clone(), ..Registration::default() }));
+            let first = agent.refused().reason(&self.lead).is_none();
+            (first && own != token && agent.servers.sync(node, &own).await.is_ok()).then_some(token)
+        } else {
+            let former = agent.local().former_credential(&self.lead);
+            former.map(|former| former.resolve(&agent.tokens)).filter(|former| *former != token)
+        };
+        match retry {
+            Some(token) => agent.servers.sync(self.command.clone(), &token).await,
+            None => outcome,
+        }
+    }
+}
+
 /// Sends all changes to the cluster at once, and repeats what fails.
 pub(super) async fn tell(agent: std::sync::Arc<Inner>) {
-    let mut changes = agent.changes.subscribe();
+    let (mut changes, mut tokens) = (agent.changes.subscribe(), agent.tokens.subscribe());
     // Items that the cluster did not get. Until it has them, callers that wait for their changes keep waiting.
     let mut owed = BTreeSet::new();
     loop {
         changes.borrow_and_update();
         let now = agent.world.clock.now();
-        let (commands, upto, next) = {
+        let (batches, upto) = {
             let mut local = agent.local();
             let items = local.unsent(now, agent.world.entropy.portion(limits::TOLD_AT_ONCE));
-            let next = local.next_unsent();
             // All changes up to now are being sent, unless some have to wait for the next round.
-            let upto = next.is_none_or(|next| next > now).then(|| local.changes());
-            (commands(&local, &agent.node, items), upto, next)
+            let upto = local.next_unsent().is_none_or(|next| next > now).then(|| local.changes());
+            let batches = commands(&local, &agent.node, items).into_iter().map(|batch| Batch::new(&local, batch));
+            (batches.collect::<Vec<_>>(), upto)
         };
-        let written = commands.into_iter().map(|(items, command)| async {
-            let reply = agent.cluster.write(command.clone()).await;
-            (items, command, reply)
-        });
-        for (mut items, command, reply) in future::join_all(written).await {
-            let pause = match reply {
-                Ok(Reply::Refused(why)) => {
-                    let services = left_out(&agent.local(), &items);
-                    if services.is_empty() {
-                        tracing::warn!(%why, "the cluster refuses a registration of this agent: the agent tries again");
-                        owed.retain(|item| !items.contains(item));
-                        let refused = items.iter().map(|item| (item.clone(), why.clone()));
-                        agent.refused().extend(refused);
-                        limits::REFUSED_AGAIN
-                    } else {
-                        // A restored backup may lack the services of these checks. Callers wait for the second attempt.
-                        items.extend(services);
-                        owed.extend(items.iter().cloned());
-                        Duration::ZERO
-                    }
-                }
-                Ok(_) => {
-                    log(&command);
-                    owed.retain(|item| !items.contains(item));
-                    let mut refused = agent.refused();
-                    items.iter().for_each(|item| drop(refused.remove(item)));
-                    continue;
-                }
-                Err(error) => {
-                    tracing::debug!(%error, "cannot send a change to the cluster: the agent tries again");
-                    owed.extend(items.iter().cloned());
-                    limits::TELL_AGAIN
-                }
-            };
-            let when = agent.world.clock.now() + pause;
-            let mut local = agent.local();
-            items.into_iter().for_each(|item| local.tell(item, when));
+        let outcomes = future::join_all(batches.iter().map(|batch| batch.send(&agent))).await;
+        for (batch, outcome) in batches.into_iter().zip(outcomes) {
+            settle(&agent, batch, outcome, &mut owed);
         }
         owed.retain(|item| agent.local().is_unsent(item));
         if let Some(upto) = upto.filter(|_| owed.is_empty()) {
             agent.told.send_replace(upto);
         }
         if upto.is_some() {
+            let next = agent.local().next_unsent();
             let next = next.map_or(limits::LOOK_INTERVAL, |next| next.since(agent.world.clock.now()));
-            let _ = agent.world.timeout(next, changes.changed()).await;
+            tokio::select! {
+                biased;
+                Ok(()) = tokens.changed() => {
+                    let refused = agent.refused().items();
+                    agent.change(|local, now| refused.into_iter().for_each(|item| local.tell(item, now)));
+                }
+                _ = agent.world.timeout(next, changes.changed()) => {}
+            }
         }
     }
+}
+
+/// Notes the outcome of a batch, and plans its retry.
+fn settle(agent: &Inner, batch: Batch, outcome: Result<(), SyncError>, owed: &mut BTreeSet<Item>) {
+    let Batch { mut items, lead, credential, command } = batch;
+    let now = agent.world.clock.now();
+    let pause = match outcome {
+        Ok(()) => {
+            log(&command);
+            for item in &items {
+                owed.remove(item);
+                agent.refused().remove(item);
+                agent.local().synced(item);
+            }
+            return;
+        }
+        Err(SyncError::Failed(error)) => {
+            tracing::debug!(%error, "cannot send a change to the cluster: the agent tries again");
+            owed.extend(items.iter().cloned());
+            limits::TELL_AGAIN
+        }
+        Err(refusal) => {
+            let services = left_out(&agent.local(), &items);
+            if services.is_empty() {
+                owed.retain(|item| !items.contains(item));
+                let reason = match refusal {
+                    SyncError::Denied(why) => format!("{why}; {}", credential.cure()),
+                    other => other.to_string(),
+                };
+                agent.refused().record(&lead, reason, now)
+            } else {
+                // A restored backup may lack the services of these checks. Callers wait for the second attempt.
+                items.extend(services);
+                owed.extend(items.iter().cloned());
+                Duration::ZERO
+            }
+        }
+    };
+    let mut local = agent.local();
+    items.into_iter().for_each(|item| local.tell(item, now + pause));
 }
 
 /// Logs what the catalog has taken. The output of a check is left out, because it can contain secrets.
@@ -229,17 +294,39 @@ impl Cleaning {
 pub(super) async fn look(agent: std::sync::Arc<Inner>) {
     let mut index = 0;
     let mut cleaning = Cleaning::default();
+    let mut tokens = agent.tokens.subscribe();
     loop {
-        match agent.cluster.changed(&agent.node.name, index).await {
-            Ok(Seen { index: newest, epoch, catalog }) => {
-                index = newest;
-                let foreign = cleaning.is_due(&agent.node, &catalog, epoch, agent.world.clock.now());
-                agent.change(|local, now| compare(local, &agent.node, agent.server, &catalog, foreign, now));
-            }
-            Err(Error::Bug(bug)) => tracing::error!(%bug, "the agent cannot read the catalog"),
-            Err(_) => {}
+        let token = Credential::AGENT.resolve(&agent.tokens);
+        let round = async {
+            let pause = match agent.servers.watch_node(&agent.node.name, index, &token).await {
+                Ok(NodeView { seen: Seen { index: newest, epoch, catalog }, filtered }) => {
+                    let foreign = cleaning.is_due(&agent.node, &catalog, epoch, agent.world.clock.now());
+                    agent.change(|local, now| compare(local, &agent.node, agent.server, &catalog, foreign, now));
+                    // What the token may not read seems to be missing, and is synced again after each comparison.
+                    index = if filtered { 0 } else { newest };
+                    if filtered { limits::LOOK_INTERVAL } else { limits::LOOK_PAUSE }
+                }
+                Err(SyncError::Denied(_)) => {
+                    // The sync of the node has the same token, and logs the refusal.
+                    agent.change(|local, now| local.tell(Item::Node, now));
+                    index = 0;
+                    limits::REFUSED_AGAIN
+                }
+                Err(SyncError::Failed(Error::Bug(bug))) => {
+                    tracing::error!(%bug, "the agent cannot read the catalog");
+                    limits::LOOK_PAUSE
+                }
+                Err(_) => limits::LOOK_PAUSE,
+            };
+            agent.world.sleep(pause).await;
+        };
+        let replaced =
+            async { while tokens.changed().await.is_ok() && Credential::AGENT.resolve(&agent.tokens) == token {} };
+        tokio::select! {
+            biased;
+            () = replaced => index = 0,
+            () = round => {}
         }
-        agent.world.sleep(limits::LOOK_PAUSE).await;
     }
 }
 

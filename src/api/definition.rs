@@ -35,7 +35,7 @@ pub struct ServiceDefinition {
     pub enable_tag_override: bool,
     pub check: Option<CheckDefinition>,
     pub checks: Vec<CheckDefinition>,
-    /// Not used, because an agent registers its own node without a token.
+    /// The token with which the agent syncs this. Over HTTP, the token of the request replaces it.
     pub token: String,
     /// The role in a service mesh. Empty for an ordinary service.
     pub kind: String,
@@ -80,7 +80,7 @@ pub struct CheckDefinition {
     /// The id of the service. Empty for a check of the node.
     #[serde(rename = "ServiceID")]
     pub service_id: String,
-    /// Not used, because an agent registers its own node without a token.
+    /// The token with which the agent syncs this. Over HTTP, the token of the request replaces it.
     pub token: String,
 
     /// The program must report at least this often.

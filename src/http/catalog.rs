@@ -16,6 +16,7 @@ use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::api::register::Deregistration;
 use crate::registration;
+use crate::rights::{Access, Resource};
 use crate::shown;
 use crate::state::catalog::{ServiceRow, first_id, watch_key};
 use crate::state::{Catalog, Command, Key, Reply, State, Subject};
@@ -153,6 +154,10 @@ pub async fn node(call: Call) -> Outcome {
 /// `GET /v1/catalog/node-services/:node`
 pub async fn node_services(call: Call) -> Outcome {
     let name = node_named(&call, NODE_SERVICES)?;
+    // Agents read their own nodes here, and those that their alias checks follow.
+    call.edge
+        .store()
+        .here(|state| call.warn_if_exempt(state, |rights| rights.demand(Resource::Node, &name, Access::Read)));
     let filter = call.query.filter()?;
     let found = |state: &State, sight: &Sight| {
         let node = state.catalog().node_called(&name).filter(|row| sight.node(&row.node.name));
@@ -223,6 +228,7 @@ async fn read(call: &Call, body: Body) -> Result<bytes::Bytes, Failure> {
 }
 
 async fn write(call: &Call, command: Command) -> Outcome {
+    let Some(command) = call.catalog_command(command).await? else { return Ok(reply::done(true)) };
     match call.write(command).await? {
         // Consul answers 500 to an invalid registration.
         Reply::Refused(text) => Err(Failure::internal(text)),

@@ -7,11 +7,12 @@ use super::body::{self, Limit};
 use super::reply::{self, Failure};
 use super::sight::Sight;
 use super::{Call, Outcome, extract};
+use crate::access;
 use crate::api::coordinate::{Datacenter, Place, Update};
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::coordinate::Coordinate;
-use crate::rights::{Access, Resource};
+use crate::rights::{Access, Resource, Rights};
 use crate::state::{Key, State, Subject};
 use crate::store::{Found, Scope};
 
@@ -85,7 +86,14 @@ pub async fn update(call: Call, body: Body) -> Outcome {
     }
     // Consul answers 500 here.
     let at = Coordinate::try_from(coord).map_err(|why| Failure::internal(format!("Invalid coordinate: {why}")))?;
-    call.demand(|sight| sight.demand(Resource::Node, &node, Access::Write)).await?;
+    let authorize = |state: &State, sight: &Sight| {
+        let permit = |rights: &Rights| access::permit_on_node(state.catalog(), rights, Resource::Node, &node);
+        call.warn_if_exempt(state, permit);
+        Ok(permit(sight.rights())?)
+    };
+    if call.edge.access.is_on() {
+        call.judge(true, authorize).await?;
+    }
     call.edge.store().place(node, at).await?;
     Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
 }

@@ -23,7 +23,13 @@ pub async fn fire(call: Call, body: Body) -> Outcome {
         return Err(Failure::bad_request("Missing name"));
     }
     call.query.check_datacenter(&call.edge.identity.datacenter)?;
+    let known = call.edge.checks_tokens().await || call.edge.enforcement.get().is_some();
     call.demand(|sight| sight.demand(Resource::Event, &name, Access::Write)).await?;
+    // No server sees an event before it spreads.
+    if !known {
+        let why = "No known servers: this agent cannot tell yet whether events need a token; repeat the request";
+        return Err(Failure::internal(why));
+    }
     let filter = |name: &str| call.query.text(name).unwrap_or_default().into_owned();
     let (node, service, tag) = (filter("node"), filter("service"), filter("tag"));
     if !tag.is_empty() && service.is_empty() {

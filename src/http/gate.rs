@@ -66,7 +66,8 @@ pub fn admit<'a>(
 
 /// The secret of the request's token. Without one, the default token of the agent that the client asked counts.
 fn token(edge: &Edge, query: &Query, headers: &HeaderMap) -> String {
-    if !edge.access.is_on() {
+    // The servers of a client agent can have access control although the agent has none.
+    if !edge.access.is_on() && matches!(edge.data, Data::Here(_)) {
         return String::new();
     }
     let asked = query.text("token").filter(|token| !token.is_empty()).map(Cow::into_owned);

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use twox_hash::XxHash3_128;
 
 use super::body::{self, Limit};
+use super::local_rights::Authorizer;
 use super::reply::{self, Failure};
 use super::{Call, Outcome, extract};
 use crate::agent::local::{Local, NODE_MAINTENANCE, OwnCheck, OwnService, Refused, SERVICE_MAINTENANCE};
@@ -18,7 +19,7 @@ use crate::api::decode::Unknown;
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::json;
 use crate::limits;
-use crate::rights::{Access, Resource};
+use crate::rights::{Access, Denied, Resource};
 use crate::shown;
 use crate::state::catalog::Status;
 
@@ -91,9 +92,11 @@ pub async fn service(call: Call) -> Outcome {
 /// `PUT /v1/agent/service/register`
 pub async fn register(call: Call, body: Body) -> Outcome {
     let replace = call.query.switch("replace-existing-checks")?;
-    let definition: ServiceDefinition = read(&call, body).await?;
-    call.demand(|sight| sight.demand(Resource::Service, &definition.name, Access::Write)).await?;
-    demand(&call, Owner::Service(definition.own_id()), Access::Write).await?;
+    let mut definition: ServiceDefinition = read(&call, body).await?;
+    authorize(&call, |authorizer| authorizer.service(&definition)).await?;
+    definition.token.clone_from(&call.token);
+    // The checks get the token of their service.
+    definition.check.iter_mut().chain(&mut definition.checks).for_each(|check| check.token.clear());
     done(call.edge.agent.register(definition, replace).await)
 }
 
@@ -123,14 +126,14 @@ async fn maintain(call: &Call, service: Option<&str>) -> Outcome {
     demand(call, service.map_or(Owner::Node, Owner::Service), Access::Write).await?;
     let reason = query.text("reason").unwrap_or_default();
     let reason = query.switch("enable")?.then_some(&*reason);
-    done(call.edge.agent.maintain(service, reason).await)
+    done(call.edge.agent.maintain_with(service, reason, call.token.clone()).await)
 }
 
 /// `PUT /v1/agent/check/register`
 pub async fn register_check(call: Call, body: Body) -> Outcome {
-    let definition: CheckDefinition = read(&call, body).await?;
-    let service = Some(&*definition.service_id).filter(|id| !id.is_empty());
-    demand(&call, service.map_or(Owner::Node, Owner::Service), Access::Write).await?;
+    let mut definition: CheckDefinition = read(&call, body).await?;
+    authorize(&call, |authorizer| authorizer.check(&definition, None)).await?;
+    definition.token.clone_from(&call.token);
     done(call.edge.agent.register_check(definition).await)
 }
 
@@ -192,10 +195,10 @@ pub async fn health_by_id(call: Call) -> Outcome {
 /// `GET /v1/agent/health/service/name/:name`
 pub async fn health_by_name(call: Call) -> Outcome {
     let name = named_or(&call, "/v1/agent/health/service/name/", || Failure::internal("Missing service name"))?;
-    call.demand(|sight| sight.demand(Resource::Service, &name, Access::Read)).await?;
+    let sight = call.demand(|sight| sight.demand(Resource::Service, &name, Access::Read)).await?;
     let all: Vec<ServiceHealth> = call.edge.agent.look(|local| {
         let of_it = local.services().filter(|own| own.service.name.eq_ignore_ascii_case(&name));
-        of_it.map(|own| health(&call, local, own)).collect()
+        of_it.filter(|own| sight.service(&own.service.name)).map(|own| health(&call, local, own)).collect()
     });
     match all.iter().map(|health| health.aggregated_status).max_by_key(|status| rank(status)) {
         Some(worst) => healthy(&call, worst, &all),
@@ -306,6 +309,12 @@ async fn demand(call: &Call, owner: Owner<'_>, wanted: Access) -> Result<(), Fai
     });
     let Some((resource, name)) = owner else { return call.demand(|_| Ok(())).await.map(drop) };
     call.demand(|sight| sight.demand(resource, &name, wanted)).await.map(drop)
+}
+
+/// Checks the client's rights for a registration.
+async fn authorize(call: &Call, check: impl Fn(&Authorizer<'_>) -> Result<(), Denied>) -> Result<(), Failure> {
+    let (agent, node) = (&call.edge.agent, &call.edge.identity);
+    call.demand(|sight| agent.look(|local| check(&Authorizer { rights: sight.rights(), node, local }))).await.map(drop)
 }
 
 async fn read<T: DeserializeOwned>(call: &Call, body: Body) -> Result<T, Failure> {

@@ -16,6 +16,7 @@
 mod acl;
 mod activity;
 mod agent;
+mod anti_entropy;
 mod authority;
 mod autopilot;
 mod body;
@@ -23,6 +24,7 @@ mod browser;
 mod catalog;
 mod cluster;
 mod coordinate;
+mod enforcement;
 mod event;
 mod extract;
 mod forwarded;
@@ -34,6 +36,7 @@ mod keyring;
 mod kv;
 mod listing;
 mod local;
+mod local_rights;
 mod lock;
 mod members;
 mod metrics;
@@ -61,6 +64,7 @@ mod snapshot;
 mod status;
 mod stream;
 mod summary;
+mod token_cache;
 mod traffic;
 
 #[cfg(test)]
@@ -232,7 +236,9 @@ pub(crate) struct Edge {
     activity: Activity,
     /// The index of the newest change of tokens, policies and roles on this server.
     rights: watch::Sender<u64>,
-    remote_rights: remote_rights::RemoteRights,
+    token_cache: Arc<token_cache::TokenCache>,
+    enforcement: enforcement::Enforcement,
+    sync_warnings: anti_entropy::Warnings,
     clients: rates::Clients,
     /// See [`HttpConfig::domain`].
     domain: Arc<ArcSwap<String>>,
@@ -353,7 +359,7 @@ impl Call {
     /// Returns a function that tells whether the answer hides something from the client. Clients without a token are
     /// not told.
     fn left_out(&self) -> impl Fn() -> bool + use<> {
-        let (hidden, known) = (self.hidden.clone(), !self.token.is_empty());
+        let (hidden, known) = (self.hidden.clone(), !self.token.is_empty() || self.is_sync());
         move || known && hidden.load(Ordering::Relaxed)
     }
 

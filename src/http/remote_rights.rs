@@ -1,26 +1,22 @@
-//! The rights of tokens on a client agent. It has no tokens itself, so it asks a server and caches the answers.
-
-use std::collections::BTreeMap;
-use std::time::Duration;
+//! The calls with which a client agent asks a server for the rights of a token. `token_cache.rs` caches the answers.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::Edge;
-use super::reply::Failure;
-use crate::access::{DownPolicy, UnknownToken};
+use super::{Edge, sight};
 use crate::carry::Carrier;
 use crate::codec::{self, Stored};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::rights::{Access, Bearer, Rights, Rules};
+use crate::rights::Rights;
 use crate::secret::Secret;
+use crate::state::State;
 use crate::store::ReadOptions;
-use crate::sync::{Mutex, PoisonError};
-use crate::world::{Instant, World};
 
-/// The number of the call that asks a server.
+/// The number of the call that waits for a leader. Servers of all versions know it.
 pub const CALL: u8 = 66;
+/// The number of the call that never waits for a leader.
+pub(crate) const RESOLVE_TOKEN: u8 = 70;
 
 /// The secret of the token.
 #[derive(Debug, Serialize, Deserialize)]
@@ -40,64 +36,88 @@ impl Stored for Answer {
     const VERSION: u8 = 1;
 }
 
-/// The cached rights, with the time of the answer, and how long they count.
-pub(super) struct RemoteRights {
-    kept: Mutex<BTreeMap<String, (Instant, Option<Rights>)>>,
-    holds: Duration,
-    alone: DownPolicy,
+#[derive(Debug, Serialize, Deserialize)]
+struct ResolveTokenRequest {
+    secret: Secret,
+    /// Whether the server answers from its own state, however old that is.
+    stale: bool,
 }
 
-impl RemoteRights {
-    pub fn new(holds: Duration, alone: DownPolicy) -> RemoteRights {
-        RemoteRights { kept: Mutex::default(), holds, alone }
-    }
+impl Stored for ResolveTokenRequest {
+    const NAME: &'static str = "request to resolve a token";
+    const VERSION: u8 = 1;
+}
 
-    /// The rights of a token.
-    ///
-    /// # Errors
-    /// No token has this secret, or no server answers and nothing is cached.
-    pub async fn rights(&self, world: &World, carrier: &Carrier, secret: &str) -> std::result::Result<Rights, Failure> {
-        let now = world.clock.now();
-        let known = self.kept.lock().unwrap_or_else(PoisonError::into_inner).get(secret).cloned();
-        let said = match known {
-            Some((since, said)) if now.since(since) < self.holds => said,
-            known => match ask(carrier, secret).await {
-                Ok(said) => {
-                    self.keep(secret, now, said.clone());
-                    said
-                }
-                Err(error) => match (self.alone, known) {
-                    (DownPolicy::Extend, Some((_, said))) => said,
-                    (DownPolicy::Allow, _) => Some(Rights::everything()),
-                    (DownPolicy::Extend, None) => return Err(error.into()),
-                    (DownPolicy::Deny, _) => Some(Rights::new(Bearer::Anonymous, Rules::default(), Access::Deny)),
-                },
-            },
-        };
-        Ok(said.ok_or(UnknownToken)?)
-    }
+#[derive(Debug, Serialize, Deserialize)]
+struct ResolveTokenResponse {
+    /// `None` if no token has the secret.
+    rights: Option<Rights>,
+    /// Whether the cluster has access control, and applies it to its agents.
+    enforced: bool,
+}
 
-    fn keep(&self, secret: &str, now: Instant, said: Option<Rights>) {
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        if kept.len() >= limits::RIGHTS_KEPT {
-            kept.clear();
+impl Stored for ResolveTokenResponse {
+    const NAME: &'static str = "resolved token";
+    const VERSION: u8 = 1;
+}
+
+/// The rights of a token, or `None` if no token has the secret. A server without a leader is believed only if no other
+/// one has a leader, because it may be cut off and have missed a revocation.
+pub(super) async fn resolve(carrier: Carrier, secret: Secret) -> Result<Option<Rights>> {
+    for stale in [false, true] {
+        if let Ok(response) = call(&carrier, secret.clone(), stale).await {
+            return Ok(response.rights);
         }
-        kept.insert(secret.into(), (now, said));
     }
-}
-
-async fn ask(carrier: &Carrier, secret: &str) -> Result<Option<Rights>> {
-    let unreadable = |error: codec::CodecError| Error::Retry(format!("cannot ask a server for rights: {error}"));
-    let question: Bytes = codec::seal(&Question(Secret(secret.into()))).map_err(unreadable)?.into();
+    // The servers are of an older version, slow, or still starting.
+    let question: Bytes = codec::seal(&Question(secret)).map_err(unreadable)?.into();
     let said = carrier.call(CALL, question, limits::LEADER_WAIT).await?;
     let Answer(rights) = codec::open(&said).map_err(unreadable)?;
     Ok(rights)
 }
 
-/// Answers the question of a client agent.
+/// Whether the cluster has access control, and applies it to its agents.
+///
+/// # Errors
+/// [`Error::Request`] from a server that does not know the call.
+pub(super) async fn is_enforced(carrier: &Carrier) -> Result<bool> {
+    Ok(call(carrier, Secret::default(), true).await?.enforced)
+}
+
+async fn call(carrier: &Carrier, secret: Secret, stale: bool) -> Result<ResolveTokenResponse> {
+    let request = codec::seal(&ResolveTokenRequest { secret, stale }).map_err(unreadable)?;
+    let response = carrier.call(RESOLVE_TOKEN, request.into(), limits::TOKEN_CALL_TIMEOUT).await?;
+    codec::open(&response).map_err(unreadable)
+}
+
+fn unreadable(error: impl std::fmt::Display) -> Error {
+    Error::Retry(format!("cannot ask a server for rights: {error}"))
+}
+
+fn malformed(error: impl std::fmt::Display) -> Error {
+    Error::Request(format!("cannot read a question for rights: {error}"))
+}
+
+/// Answers [`CALL`].
 pub(super) async fn answer(edge: &Edge, question: &[u8]) -> Result<Bytes> {
-    let wrong = |error: codec::CodecError| Error::Request(format!("cannot read a question for rights: {error}"));
-    let Question(Secret(secret)) = codec::open(question).map_err(wrong)?;
+    let Question(Secret(secret)) = codec::open(question).map_err(malformed)?;
+    edge.wait_for_acl().await?;
     let rights = edge.store().glance(&ReadOptions::default(), |state| edge.access.rights(state, &secret).ok()).await?;
-    codec::seal(&Answer(rights.value.flatten())).map(Bytes::from).map_err(wrong)
+    codec::seal(&Answer(rights.value.flatten())).map(Bytes::from).map_err(malformed)
+}
+
+/// Answers [`RESOLVE_TOKEN`].
+pub(super) async fn resolve_here(edge: &Edge, request: &[u8]) -> Result<Bytes> {
+    let ResolveTokenRequest { secret, stale } = codec::open(request).map_err(malformed)?;
+    if !stale && !edge.catch_up().await {
+        return Err(Error::Retry("No cluster leader".into()));
+    }
+    if !edge.has_acl_state() {
+        return Err(sight::starting());
+    }
+    let response = edge.store().here(|state: &State| ResolveTokenResponse {
+        rights: edge.access.rights(state, &secret.0).ok(),
+        enforced: edge.access.is_on() && state.enforces_agent_tokens(),
+    });
+    codec::seal(&response).map(Bytes::from).map_err(malformed)
 }

@@ -22,10 +22,12 @@ use hyper_util::rt::TokioIo;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
 
+use super::enforcement::{self, Enforcement};
 use super::offload::Offload;
 use super::patience::{Patience, Watched};
-use super::remote_rights::{self, RemoteRights};
+use super::remote_rights;
 use super::reply::{Failure, Response};
+use super::token_cache::TokenCache;
 use super::traffic::Traffic;
 use super::{Edge, HttpConfig, Served, activity, router, sight};
 use crate::carry::{AnswerCache, Data, SharedQueries};
@@ -69,12 +71,14 @@ pub async fn serve(node: Served, config: HttpConfig) -> Result<(Server, Carried)
     let offload = Offload::new(&world);
     let domain = Arc::new(ArcSwap::from_pointee(config.domain.clone()));
     let edge = Edge {
+        token_cache: TokenCache::new(&world, config.tokens, node.access.async_cache),
+        enforcement: Enforcement::load(&node, &config.data_dir).await,
+        sync_warnings: Default::default(),
         node,
         traffic: Traffic::new(),
         activity: Default::default(),
         rights: watch::Sender::new(0),
         clients: Default::default(),
-        remote_rights: RemoteRights::new(config.tokens.0, config.tokens.1),
         domain: domain.clone(),
         config,
         stopping: stopping.clone(),
@@ -92,6 +96,8 @@ pub async fn serve(node: Served, config: HttpConfig) -> Result<(Server, Carried)
         if edge.access.is_on() {
             world.spawn(sight::follow(edge.clone()));
         }
+    } else if !edge.access.is_on() {
+        world.spawn(enforcement::follow(edge.clone()));
     }
     let router = Arc::new(router::Router::new(&edge));
     let most = affordable(world.disk.open_files(), limits::HTTP_CONNECTIONS, limits::HTTP_FILES);
@@ -159,6 +165,12 @@ impl Carried {
     pub async fn rights(&self, question: &[u8]) -> Result<Bytes> {
         let router = self.0.upgrade().ok_or_else(no_router)?;
         remote_rights::answer(&router.edge, question).await
+    }
+
+    /// Answers [`remote_rights::RESOLVE_TOKEN`].
+    pub(crate) async fn resolve_token(&self, request: &[u8]) -> Result<Bytes> {
+        let router = self.0.upgrade().ok_or_else(no_router)?;
+        remote_rights::resolve_here(&router.edge, request).await
     }
 }
 

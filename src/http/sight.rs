@@ -8,17 +8,22 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use http::Method;
 
 use super::reply::Failure;
 use super::routes::{By, Right};
-use super::{Call, Edge, extract};
+use super::{Call, Edge, extract, remote_rights};
 use crate::access::{self, Purpose, UnknownToken};
-use crate::carry::{self, Data};
+use crate::carry::{Carrier, Data};
 use crate::error::Error;
 use crate::limits;
 use crate::rights::{Access, Bearer, Denied, Resource, Rights, Rules};
+use crate::secret::Secret;
+use crate::state::acl::ANONYMOUS;
 use crate::state::catalog::{CheckRow, ServiceRow};
-use crate::state::txn::Given;
+use crate::state::txn::{Given, Operation};
 use crate::state::{Command, Origin, Reply, SessionRow, State, Subject};
 use crate::store::{Answer, Consistency, Found, ReadOptions, Scope};
 
@@ -123,9 +128,16 @@ impl Sight {
 impl Call {
     /// What the client may see according to this state.
     fn sight(&self, state: &State) -> Result<Sight, Failure> {
-        let trusted = if self.edge.access.is_on() { self.needs_no_token() } else { None };
-        let rights = trusted.map_or_else(|| self.edge.access.rights(state, &self.token), Ok)?;
-        Ok(self.sight_of(rights))
+        if !self.edge.access.is_on() {
+            return self.sight_of_token(state, "");
+        }
+        let trusted = if self.is_exempt(state) { Some(self.exempt_rights()) } else { self.recovery_rights() };
+        let sight = self.sight_of(trusted.map_or_else(|| self.edge.access.rights(state, &self.token), Ok)?);
+        // A read can be answered from a newer state than the one that admitted it.
+        if self.route.method == Method::GET {
+            self.authorize_route(&sight)?;
+        }
+        Ok(sight)
     }
 
     /// What the client may see according to this server's state.
@@ -139,23 +151,16 @@ impl Call {
     }
 
     fn sight_of(&self, rights: Rights) -> Sight {
-        Sight { rights, open: !self.edge.access.is_on(), hidden: self.hidden.clone() }
+        Sight { rights, open: self.edge.enforcement.get() != Some(true), hidden: self.hidden.clone() }
     }
 
-    /// The rights of requests that need no token: those of an agent for its own node, and those with this agent's
-    /// recovery token.
-    fn needs_no_token(&self) -> Option<Rights> {
-        let itself = self.head.headers.contains_key(carry::ITSELF);
-        if !itself && (self.token.is_empty() || self.token != self.edge.tokens.get(Purpose::Recovery)) {
+    /// The rights of this agent's recovery token, if the request has it.
+    pub(super) fn recovery_rights(&self) -> Option<Rights> {
+        if self.token.is_empty() || self.token != self.edge.tokens.get(Purpose::Recovery) {
             return None;
         }
         let name = self.asked().to_string();
         let mut rules = Rules::beginning(Resource::Node, "", Access::Read);
-        if itself {
-            rules.join(&Rules::one(Resource::Node, &name, Access::Write));
-            rules.join(&Rules::beginning(Resource::Service, "", Access::Write));
-            return Some(Rights::new(Bearer::Agent(name), rules, Access::Deny));
-        }
         rules.join(&Rules::one(Resource::Agent, &name, Access::Write));
         Some(Rights::new(Bearer::Recovery(name), rules, Access::Deny))
     }
@@ -215,18 +220,38 @@ impl Call {
     }
 
     /// Looks at this server's state. If that refuses the client, looks at the newest state, because another server may
-    /// have just added the right.
-    async fn judge<T>(&self, newest: bool, look: impl Fn(&State, &Sight) -> Result<T, Failure>) -> Result<T, Failure> {
-        let here = || self.edge.store().here(|state| self.sight(state).and_then(|sight| look(state, &sight)));
-        if !newest && let Ok(found) = here() {
+    /// have just added the right. Stale reads and requests about this node are also decided without a leader.
+    pub(super) async fn judge<T>(
+        &self,
+        newest: bool,
+        look: impl Fn(&State, &Sight) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let store = self.edge.store();
+        let here = || store.here(|state| self.sight(state).and_then(|sight| look(state, &sight)));
+        let stale = self.is_stale_read();
+        if (!newest || stale)
+            && let Ok(found) = here()
+        {
             return Ok(found);
+        }
+        // A server that has heard no leader since its start may not have applied its own log yet.
+        if stale || (self.route.by == By::Node && self.edge.leader_contact().await.is_some()) {
+            Box::pin(self.edge.catch_up()).await;
+            return here();
         }
         let answer = self.glance(&ReadOptions::default(), look).await?;
         answer.value.ok_or_else(|| Failure::internal("bug: a glance shows something"))
     }
 
+    fn is_stale_read(&self) -> bool {
+        let has = |name: &str| self.route.declares(name) && self.query.has(name);
+        self.route.method == Method::GET && (has("stale") || has("max_stale"))
+    }
+
     /// The request id of a write, and the index of the rights that allow it.
     pub async fn origin(&self, command: &Command, newest: bool) -> Result<Origin, Failure> {
+        // The log does not check again what a write to the catalog replaces, so this server must not be behind.
+        let newest = newest || writes_catalog(command);
         let request = extract::request_id(&self.head.headers, self.edge.store().entries())?;
         let permitted = |state: &State, sight: &Sight| {
             access::permit(state, &sight.rights, command)?;
@@ -260,6 +285,9 @@ impl Call {
         let refused = |state: &State, sight: &Sight| Ok(access::refused_parts(state, &sight.rights, parts));
         match self.edge.access.is_on() {
             false => Ok(Vec::new()),
+            true if parts.iter().all(Operation::only_reads) => {
+                Ok(self.glance(&self.query.freshness()?, refused).await?.value.unwrap_or_default())
+            }
             true => match self.judge(false, refused).await? {
                 none if none.is_empty() => Ok(none),
                 _ => self.judge(true, refused).await,
@@ -271,28 +299,53 @@ impl Call {
     /// whole.
     pub async fn demand(&self, may: impl Fn(&Sight) -> Result<(), Denied>) -> Result<Sight, Failure> {
         let edge = &self.edge;
-        if !edge.access.is_on() {
+        if !edge.checks_tokens().await {
             return Ok(self.sight_of(Rights::everything()));
         }
         let permitted = |sight: Sight| may(&sight).map(|()| sight).map_err(Failure::from);
-        if let Some(rights) = self.needs_no_token() {
+        if let Some(rights) = self.recovery_rights() {
             return permitted(self.sight_of(rights));
         }
         match &edge.data {
             Data::Here(_) => self.judge(self.route.by != By::Node, |_, sight| permitted(sight.clone())).await,
-            Data::Elsewhere(carrier) => {
-                permitted(self.sight_of(edge.remote_rights.rights(&edge.world, carrier, &self.token).await?))
-            }
+            Data::Elsewhere(carrier) => permitted(self.sight_of(edge.resolve_token(carrier, &self.token).await?)),
         }
     }
 
     /// Checks the rights that the route declares, unless they depend on a key, a node or a service.
     pub async fn admit(&self) -> Result<(), Failure> {
-        if !self.edge.access.is_on() {
+        if self.edge.enforcement.get() == Some(false) {
             return Ok(());
         }
+        // The futures are boxed, so that the future of every other request stays small.
+        if self.lacks_acl_state() {
+            Box::pin(self.edge.wait_for_acl()).await?;
+        }
+        if self.route_rights().next().is_none() {
+            return Ok(());
+        }
+        Box::pin(self.demand(|sight| self.authorize_route(sight))).await.map(drop)
+    }
+
+    /// Whether the request has a token that this server cannot know yet.
+    fn lacks_acl_state(&self) -> bool {
+        let Data::Here(store) = &self.edge.data else { return false };
+        // Routes that neither need a right nor read the state, such as `/v1/status/leader`, ignore the token.
+        !self.token.is_empty()
+            && !self.edge.has_acl_state()
+            && (!self.route.needs.is_empty() || self.route.declares("consistent"))
+            && self.recovery_rights().is_none()
+            && !store.here(|state| self.is_exempt(state))
+    }
+
+    fn authorize_route(&self, sight: &Sight) -> Result<(), Denied> {
+        self.route_rights().try_for_each(|(resource, name, access)| sight.demand(resource, name, access))
+    }
+
+    /// The rights that the route needs, whatever the request names.
+    fn route_rights(&self) -> impl Iterator<Item = (Resource, &str, Access)> {
         let name = &self.edge.identity.name;
-        let whole = |right: &Right| match *right {
+        let whole = move |right: &Right| match *right {
             Right::Acl(access) => Some((Resource::Acl, "", access)),
             Right::Everything => Some((Resource::Acl, "", Access::Write)),
             Right::Keyring(access) => Some((Resource::Keyring, "", access)),
@@ -307,15 +360,61 @@ impl Call {
             | Right::Event(_)
             | Right::EachOperation => None,
         };
-        let whole: Vec<_> = self.route.needs.iter().filter_map(whole).collect();
-        if whole.is_empty() {
-            return Ok(());
+        self.route.needs.iter().filter_map(whole)
+    }
+}
+
+impl Edge {
+    /// The rights of a token, on a client agent.
+    pub(super) async fn resolve_token(&self, carrier: &Carrier, secret: &str) -> Result<Rights, Failure> {
+        self.token_cache.rights(secret, || remote_rights::resolve(carrier.clone(), Secret(secret.into()))).await
+    }
+
+    /// Whether this server can tell that a token does not exist. One entry creates the anonymous token and the
+    /// configured management token.
+    pub(super) fn has_acl_state(&self) -> bool {
+        !self.access.is_on() || self.store().here(|state| state.acl().token(ANONYMOUS).is_some())
+    }
+
+    /// Waits for [`Edge::has_acl_state`], as long as a request waits for a leader.
+    pub(super) async fn wait_for_acl(&self) -> Result<(), Error> {
+        let begun = self.world.clock.now();
+        while !self.has_acl_state() {
+            if self.world.clock.now().since(begun) >= limits::LEADER_WAIT || *self.stopping.borrow() {
+                return Err(starting());
+            }
+            self.world.sleep(limits::FORWARD_RETRY).await;
         }
-        let may = |sight: &Sight| {
-            whole.iter().try_for_each(|(resource, name, access)| sight.demand(*resource, name, *access))
-        };
-        // Boxed, so that the future of every other request stays small.
-        Box::pin(self.demand(may)).await.map(drop)
+        Ok(())
+    }
+
+    /// Whether this server hears a leader. `None` if it has heard none since its start.
+    async fn leader_contact(&self) -> Option<bool> {
+        let stale = ReadOptions { consistency: Consistency::Stale, ..ReadOptions::default() };
+        let answer = self.store().glance(&stale, |_| ()).await.ok()?;
+        (answer.last_contact != Duration::MAX).then_some(answer.known_leader)
+    }
+
+    /// Brings this server's state up to date if a leader answers at once, and says whether it did.
+    pub(super) async fn catch_up(&self) -> bool {
+        let newest = async { self.store().glance(&ReadOptions::default(), |_| ()).await.is_ok() };
+        self.leader_contact().await == Some(true)
+            && self.world.timeout(limits::TOKEN_CONFIRM_TIMEOUT, newest).await == Some(true)
+    }
+}
+
+/// The error of a server that does not have the first tokens yet.
+pub(super) fn starting() -> Error {
+    Error::Retry("No cluster leader has given this server the tokens yet; repeat the request".into())
+}
+
+fn writes_catalog(command: &Command) -> bool {
+    match command {
+        Command::Register(_) | Command::Deregister { .. } => true,
+        Command::Txn(operations) => operations.iter().any(|operation| {
+            matches!(operation, Operation::Node { .. } | Operation::Service { .. } | Operation::Check { .. })
+        }),
+        _ => false,
     }
 }
 

@@ -42,6 +42,8 @@ pub async fn save(call: Call) -> Outcome {
     // The state is read after the wait, so it is not older than needed.
     let turn = turn(store.world(), &backups.save).await?;
     let answer = store.backup(&options).await?;
+    // Rights can have been removed during the wait.
+    call.sight_here()?;
     let mut headers = reply::indexed(&answer);
     let Backup { state, origin } = answer.value.ok_or_else(|| Error::Bug("a backup without a state".into()))?;
     // The work continues if the client leaves, so it holds the turn.

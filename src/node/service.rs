@@ -44,7 +44,7 @@ impl rpc::Service for Service {
     }
 
     async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
-        if ![dns::CALL, remote_rights::CALL].contains(&kind) {
+        if ![dns::CALL, remote_rights::CALL, remote_rights::RESOLVE_TOKEN].contains(&kind) {
             return match peer.server {
                 true => self.raft.call(peer, kind, body).await,
                 false => Err(Error::Request("only a peer with the certificate of a server can send this".into())),
@@ -52,7 +52,11 @@ impl rpc::Service for Service {
         }
         let edges = self.edges.get().ok_or_else(|| Error::Retry("this server is starting; ask again".into()))?;
         let (store, access, http) = edges;
-        if kind == remote_rights::CALL { http.rights(&body).await } else { dns::look(store, access, &body).await }
+        match kind {
+            remote_rights::CALL => http.rights(&body).await,
+            remote_rights::RESOLVE_TOKEN => http.resolve_token(&body).await,
+            _ => dns::look(store, access, &body).await,
+        }
     }
 
     async fn stream(&self, peer: Peer, kind: u8, incoming: Receiver, outgoing: Sender) {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde::Serialize;
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::log::timestamp;
 use crate::config::AuditLog;
@@ -26,7 +26,7 @@ pub struct Record {
     pub time: String,
     /// The accessor of the token, or `anonymous` without one.
     pub accessor: String,
-    /// The address of the client. Missing if another agent forwarded the request.
+    /// The address of the client. Missing if an agent sent the request for itself.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client: Option<String>,
     /// The agent that the client asked.
@@ -43,6 +43,7 @@ pub struct Record {
 pub struct Audit {
     lines: mpsc::Sender<Vec<u8>>,
     missing: Arc<AtomicU64>,
+    incomplete: Arc<Semaphore>,
 }
 
 impl Audit {
@@ -58,9 +59,14 @@ impl Audit {
         }
         let open = Open::at(world, &sink.path).await.map_err(failed)?;
         let (lines, noted) = mpsc::channel(limits::AUDIT_LINES);
-        let audit = Audit { lines, missing: Arc::default() };
+        let audit = Audit { lines, missing: Arc::default(), incomplete: Arc::new(Semaphore::new(limits::AUDIT_LINES)) };
         world.spawn(write(world.clone(), sink, open, noted));
         Ok(audit)
+    }
+
+    /// A permit to hold back a record until it is complete. `None` if too many are held back.
+    pub(crate) fn reserve(&self) -> Option<OwnedSemaphorePermit> {
+        self.incomplete.clone().try_acquire_owned().ok()
     }
 
     pub fn note(&self, record: &Record) {

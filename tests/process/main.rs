@@ -6,6 +6,7 @@
 mod support;
 
 mod access;
+mod agent_tokens;
 mod bad_input;
 mod commands;
 mod configuration;

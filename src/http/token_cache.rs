@@ -1,0 +1,172 @@
+//! Caches the rights of tokens on a client agent, and applies `acl.down_policy` if no server resolves them in time.
+//!
+//! One task at a time resolves a token. Requests wait for it only during its first moments, so silent servers do not
+//! delay one request after the other.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use super::reply::Failure;
+use crate::access::{DownPolicy, UnknownToken};
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::rights::{Access, Bearer, Rights, Rules};
+use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::world::{Instant, World};
+
+/// The rights, or `None` if no token has the secret.
+type Resolved = Result<Option<Rights>>;
+
+pub(super) struct TokenCache {
+    world: World,
+    ttl: Duration,
+    down_policy: DownPolicy,
+    async_cache: bool,
+    tables: Mutex<Tables>,
+}
+
+/// Both tables are by secret.
+#[derive(Default)]
+struct Tables {
+    /// The last response, with the time of its request. That a token is unknown counts only while no server answers,
+    /// because the token can be created at any moment.
+    cached: BTreeMap<String, (Instant, Option<Rights>)>,
+    pending: BTreeMap<String, Lookup>,
+}
+
+#[derive(Clone)]
+struct Lookup {
+    started: Instant,
+    result: watch::Receiver<Option<Resolved>>,
+}
+
+impl TokenCache {
+    pub fn new(world: &World, (ttl, down_policy): (Duration, DownPolicy), async_cache: bool) -> Arc<TokenCache> {
+        Arc::new(TokenCache { world: world.clone(), ttl, down_policy, async_cache, tables: Mutex::default() })
+    }
+
+    /// The rights of a token. `resolve` asks the servers.
+    ///
+    /// # Errors
+    /// No token has this secret, or no server answers and the down policy needs a cached answer.
+    pub async fn rights<F>(self: &Arc<Self>, secret: &str, resolve: impl FnOnce() -> F) -> Result<Rights, Failure>
+    where
+        F: Future<Output = Resolved> + Send + 'static,
+    {
+        let now = self.world.clock.now();
+        let cached = self.tables().cached.get(secret).cloned();
+        let wait = match (self.down_policy, &cached) {
+            (_, Some((since, Some(rights)))) if now.since(*since) < self.ttl => return Ok(rights.clone()),
+            (DownPolicy::Extend, Some((_, Some(_)))) if self.async_cache => Duration::ZERO,
+            (DownPolicy::Extend, Some((_, Some(_)))) => limits::TOKEN_REFRESH_WAIT,
+            (DownPolicy::Extend, None) => limits::LEADER_WAIT,
+            _ => limits::DOWN_POLICY_WAIT,
+        };
+        let Lookup { started, mut result } = self.lookup(secret, now, resolve)?;
+        let done = async { result.wait_for(Option::is_some).await.ok().and_then(|done| done.clone()) };
+        let left = wait.saturating_sub(now.since(started));
+        let resolved = if left.is_zero() { None } else { self.world.timeout(left, done).await.flatten() };
+        let rights = match (resolved.unwrap_or_else(|| Err(timed_out())), self.down_policy) {
+            (Ok(rights), _) => rights,
+            (Err(_), DownPolicy::Allow) => Some(Rights::everything()),
+            (Err(_), DownPolicy::Deny) => Some(Rights::new(Bearer::Anonymous, Rules::default(), Access::Deny)),
+            // Whatever became of the call, the client's request was not executed.
+            (Err(error), DownPolicy::Extend) => cached.ok_or_else(|| Error::Retry(error.to_string()))?.1,
+        };
+        Ok(rights.ok_or(UnknownToken)?)
+    }
+
+    /// Whose token this was when a server last resolved it.
+    pub fn bearer(&self, secret: &str) -> Option<Bearer> {
+        Some(self.tables().cached.get(secret)?.1.as_ref()?.bearer().clone())
+    }
+
+    /// The running lookup of a token, or a new one.
+    fn lookup<F>(self: &Arc<Self>, secret: &str, started: Instant, resolve: impl FnOnce() -> F) -> Result<Lookup>
+    where
+        F: Future<Output = Resolved> + Send + 'static,
+    {
+        let mut tables = self.tables();
+        if let Some(lookup) = tables.pending.get(secret) {
+            return Ok(lookup.clone());
+        }
+        if tables.pending.len() >= limits::RIGHTS_KEPT && !tables.cached.contains_key(secret) {
+            return Err(Error::Busy("This agent is resolving too many tokens; repeat the request later".into()));
+        }
+        let (done, result) = watch::channel(None);
+        let lookup = Lookup { started, result };
+        tables.pending.insert(secret.into(), lookup.clone());
+        drop(tables);
+        let (cache, secret, resolving) = (self.clone(), secret.to_owned(), resolve());
+        self.world.spawn(async move {
+            let resolved = cache.world.timeout(limits::TOKEN_RESOLVE_TIMEOUT, resolving).await;
+            let resolved = resolved.unwrap_or_else(|| Err(timed_out()));
+            cache.tables().finish(secret, started, &resolved);
+            done.send_replace(Some(resolved));
+        });
+        Ok(lookup)
+    }
+
+    fn tables(&self) -> MutexGuard<'_, Tables> {
+        self.tables.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Tables {
+    fn finish(&mut self, secret: String, started: Instant, resolved: &Resolved) {
+        self.pending.remove(&secret);
+        let Ok(rights) = resolved else { return };
+        self.cached.insert(secret, (started, rights.clone()));
+        if self.cached.len() > limits::RIGHTS_KEPT {
+            // Unknown tokens go first, so that wrong secrets cannot push out what an outage needs.
+            let evicted = self.cached.iter().min_by_key(|(_, (since, rights))| (rights.is_some(), *since));
+            if let Some(secret) = evicted.map(|(secret, _)| secret.clone()) {
+                self.cached.remove(&secret);
+            }
+        }
+    }
+}
+
+fn timed_out() -> Error {
+    Error::Retry("No server has resolved the token in time; repeat the request".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+
+    use futures_util::FutureExt;
+
+    use super::*;
+    use crate::world::real;
+
+    fn reader() -> Rights {
+        Rights::new(Bearer::Anonymous, Rules::default(), Access::Read)
+    }
+
+    #[test]
+    fn silent_servers_delay_at_most_the_first_request() {
+        real::block_on(async |world| {
+            for async_cache in [false, true] {
+                let cache = TokenCache::new(&world, (Duration::ZERO, DownPolicy::Extend), async_cache);
+                cache.rights("t", || ready(Ok(Some(reader())))).await.unwrap();
+                assert_eq!(cache.rights("t", pending).now_or_never().is_some(), async_cache);
+                assert_eq!(cache.rights("t", pending).await.unwrap(), reader());
+                assert_eq!(cache.rights("t", pending).now_or_never().unwrap().unwrap(), reader());
+            }
+        })
+        .unwrap();
+    }
+
+    #[test]
+    fn wrong_secrets_do_not_evict_a_valid_token() {
+        let mut tables = Tables::default();
+        tables.finish("valid".into(), Instant(0), &Ok(Some(reader())));
+        (0..=limits::RIGHTS_KEPT).for_each(|number| tables.finish(number.to_string(), Instant(1), &Ok(None)));
+        assert_eq!(tables.cached.len(), limits::RIGHTS_KEPT);
+        assert!(tables.cached.contains_key("valid"));
+    }
+}

@@ -1,0 +1,421 @@
+//! Access control through client agents, with default deny: syncs, writes that replace something, and outages.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use crate::support::{Agent, Response, free_port, request, stderr, wait_until};
+
+const ROOT: &str = "10000000-0000-4000-8000-000000000001";
+const UNKNOWN: &str = "10000000-0000-4000-8000-00000000dead";
+const SERVICE: &str = "/v1/agent/service/register";
+const CHECK: &str = "/v1/agent/check/register";
+const CATALOG: &str = "/v1/catalog/register";
+
+/// A server `s1` without an agent token, and the directory of all agents.
+struct Site {
+    server: Agent,
+    gossip: u16,
+    dir: tempfile::TempDir,
+}
+
+impl Site {
+    fn start() -> Site {
+        let site = Site::spawn(1);
+        site.wait_for_root();
+        site
+    }
+
+    /// Starts the first of so many servers.
+    fn spawn(servers: u32) -> Site {
+        let (dir, gossip) = (tempfile::tempdir().unwrap(), free_port());
+        Site { server: spawn(dir.path(), "s1", gossip, server(servers)), gossip, dir }
+    }
+
+    fn wait_for_root(&self) {
+        wait_until("the first token", || get(&self.server, ROOT, "/v1/acl/token/self").status == 200);
+    }
+
+    fn add(&self, name: &str, mut config: Value) -> Agent {
+        config["retry_join"] = json!([format!("127.0.0.1:{}", self.gossip)]);
+        spawn(self.dir.path(), name, 0, config)
+    }
+
+    fn client(&self, name: &str, config: Value) -> Agent {
+        let agent = self.add(name, config);
+        agent.wait_for_leader();
+        wait_until("the node", || self.check(name, "serfHealth")["Status"] == "passing");
+        agent
+    }
+
+    /// A token with rules such as `service:web:write`.
+    fn token(&self, rules: &[&str]) -> String {
+        let rule = |rule: &&str| {
+            let parts: Vec<&str> = rule.split(':').collect();
+            format!("{} {:?} {{ policy = {:?} }}\n", parts[0], parts[1], parts[2])
+        };
+        let name = rules.join("-").replace(':', "_");
+        let policy = json!({"Name": name, "Rules": rules.iter().map(rule).collect::<String>()});
+        allowed(&self.server, ROOT, "/v1/acl/policy", policy);
+        let token = allowed(&self.server, ROOT, "/v1/acl/token", json!({"Policies": [{"Name": name}]}));
+        token.json()["SecretID"].as_str().unwrap().into()
+    }
+
+    fn accessor(&self, token: &str) -> String {
+        get(&self.server, token, "/v1/acl/token/self").json()["AccessorID"].as_str().unwrap().into()
+    }
+
+    fn has(&self, service: &str) -> bool {
+        get(&self.server, ROOT, &format!("/v1/catalog/service/{service}")).json() != json!([])
+    }
+
+    fn check(&self, node: &str, id: &str) -> Value {
+        let checks = get(&self.server, ROOT, &format!("/v1/health/node/{node}")).json();
+        checks.as_array().unwrap().iter().find(|check| check["CheckID"] == id).cloned().unwrap_or_default()
+    }
+
+    /// Waits for a line with these fields in the audit log of a node.
+    #[track_caller]
+    fn audited(&self, node: &str, fields: Value) {
+        wait_until(&format!("the audit line {fields}"), || {
+            let log = fs::read_to_string(self.dir.path().join(format!("{node}.audit"))).unwrap();
+            let mut lines = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+            lines.any(|line| fields.as_object().unwrap().iter().all(|(name, value)| line[name] == *value))
+        });
+    }
+}
+
+fn spawn(dir: &std::path::Path, name: &str, gossip: u16, mut config: Value) -> Agent {
+    config["node_name"] = json!(name);
+    config["data_dir"] = json!(dir.join(name));
+    config["audit"] = json!({"enabled": true, "sink": {"file": {"path": dir.join(format!("{name}.audit"))}}});
+    let file = dir.join(format!("{name}.json"));
+    fs::write(&file, config.to_string()).unwrap();
+    let (file, port) = (format!("-config-file={}", file.display()), format!("-serf-lan-port={gossip}"));
+    let agent = Agent::spawn(&["-bind=127.0.0.1", "-retry-interval=1s", &file, &port]);
+    wait_until("the HTTP port", || request(agent.http, "GET", "/v1/agent/version", &[], b"").is_ok());
+    agent
+}
+
+fn acl(tokens: Value) -> Value {
+    let mut acl = json!({"enabled": true, "default_policy": "deny"});
+    acl["tokens"] = tokens;
+    acl
+}
+
+fn server(expect: u32) -> Value {
+    json!({
+        "server": true, "bootstrap_expect": expect, "acl": acl(json!({"initial_management": ROOT})),
+        "services": [{"name": "on-server"}],
+    })
+}
+
+fn get(agent: &Agent, token: &str, path: &str) -> Response {
+    request(agent.http, "GET", path, &[("X-Consul-Token", token)], b"").unwrap()
+}
+
+fn put(agent: &Agent, token: &str, path: &str, body: &Value) -> Response {
+    request(agent.http, "PUT", path, &[("X-Consul-Token", token)], body.to_string().as_bytes()).unwrap()
+}
+
+#[track_caller]
+fn allowed(agent: &Agent, token: &str, path: &str, body: Value) -> Response {
+    let response = put(agent, token, path, &body);
+    assert_eq!(response.status, 200, "{path} {body}: {}", response.text());
+    response
+}
+
+#[track_caller]
+fn denied(agent: &Agent, token: &str, path: &str, body: Value) {
+    let response = put(agent, token, path, &body);
+    assert!(response.text().contains("Permission denied"), "{path} {body}: {} {}", response.status, response.text());
+    assert_eq!(response.status, if path.starts_with("/v1/txn") { 409 } else { 403 }, "{path} {body}");
+}
+
+#[test]
+fn an_agent_syncs_only_what_its_tokens_allow() {
+    let site = Site::start();
+    let (web, node) = (site.token(&["service:web:write"]), site.token(&["node:c1:write", "service_prefix::read"]));
+    let external = json!({"Node": "c1", "Address": "127.0.0.9", "Service": {"Service": "external"}});
+    allowed(&site.server, ROOT, CATALOG, external);
+    let services = json!([{"name": "db"}, {"name": "web", "token": web, "check": {"ttl": "1h"}}]);
+    let client = site.client("c1", json!({"acl": acl(json!({})), "node_meta": {"rack": "7"}, "services": services}));
+    let has_meta = || get(&site.server, ROOT, "/v1/catalog/nodes?node-meta=rack:7").json() != json!([]);
+
+    wait_until("the service with a token", || site.has("web"));
+    assert!(!site.has("db") && !site.has("on-server"));
+    for (name, agent) in [("c1", &client), ("s1", &site.server)] {
+        site.audited("s1", json!({"agent": name, "path": CATALOG, "accessor": "anonymous", "status": 403}));
+        wait_until("the cure", || agent.log().contains("acl.tokens.config_file_service_registration"));
+    }
+    site.audited("s1", json!({"agent": "c1", "path": CATALOG, "accessor": site.accessor(&web), "status": 200}));
+    wait_until("the cure for the node", || client.log().contains("acl.tokens.agent"));
+    assert!(!site.has("db") && !site.has("on-server") && site.has("external") && !has_meta());
+
+    allowed(&client, ROOT, "/v1/agent/token/config_file_service_registration", json!({"Token": ROOT}));
+    allowed(&site.server, ROOT, "/v1/agent/token/default", json!({"Token": ROOT}));
+    wait_until("the services from files", || site.has("db") && site.has("on-server"));
+    allowed(&client, ROOT, "/v1/agent/token/agent", json!({"Token": node}));
+    wait_until("the agent to own its node", || has_meta() && !site.has("external"));
+    assert!([ROOT, &web, &node].iter().all(|secret| !(client.log() + &site.server.log()).contains(secret)));
+}
+
+#[test]
+fn a_registration_has_its_token_until_it_is_removed() {
+    let site = Site::start();
+    let (web, config) = (site.token(&["service:web:write"]), json!({"acl": acl(json!({}))}));
+    let mut client = site.client("c1", config.clone());
+    allowed(&client, &web, SERVICE, json!({"Name": "web", "Check": {"TTL": "1h"}}));
+    client.kill();
+    let client = site.client("c1", config);
+    allowed(&client, &web, "/v1/agent/check/pass/service:web", Value::Null);
+    wait_until("the status", || site.check("c1", "service:web")["Status"] == "passing");
+    allowed(&client, ROOT, "/v1/agent/maintenance?enable=true", Value::Null);
+    wait_until("the maintenance", || site.check("c1", "_node_maintenance").is_object());
+    allowed(&client, ROOT, "/v1/agent/maintenance?enable=false", Value::Null);
+    allowed(&client, &web, "/v1/agent/service/deregister/web", Value::Null);
+    wait_until("the removals", || !site.has("web") && site.check("c1", "_node_maintenance").is_null());
+    site.audited("s1", json!({"path": "/v1/catalog/deregister", "accessor": site.accessor(&web), "status": 200}));
+}
+
+#[test]
+fn an_agent_without_an_acl_block_checks_tokens_also_after_a_restart_without_servers() {
+    let mut site = Site::start();
+    let mut client = site.client("c1", json!({}));
+    denied(&client, "", SERVICE, json!({"Name": "web"}));
+    denied(&client, "", "/v1/event/fire/deploy", Value::Null);
+    allowed(&client, ROOT, "/v1/event/fire/deploy", Value::Null);
+    allowed(&client, &site.token(&["service:web:write"]), SERVICE, json!({"Name": "web"}));
+    wait_until("the service", || site.has("web"));
+    wait_until("the advice", || client.log().contains("set acl.enabled = true"));
+    site.server.kill();
+    client.kill();
+    let client = site.add("c1", json!({}));
+    assert_eq!(client.put("/v1/agent/service/deregister/web", "").status, 500);
+}
+
+#[test]
+fn a_cluster_that_does_not_enforce_tokens_warns_and_exempts_only_agents() {
+    let site = Site::start();
+    let enforce = |on: bool| {
+        let body = json!({"EnforceAgentTokens": on});
+        wait_until("the switch", || put(&site.server, ROOT, "/v1/operator/cluster", &body).status == 200);
+    };
+    enforce(false);
+    let client = site.client("c1", json!({"acl": {"token_ttl": "1s"}}));
+    for port in [80, 81] {
+        allowed(&client, "", SERVICE, json!({"Name": "web", "Port": port}));
+        wait_until("the port", || get(&client, ROOT, "/v1/catalog/service/web").json()[0]["ServicePort"] == port);
+    }
+    let words = ["c1", "service:write", "web", "-enforce-agent-tokens=true"];
+    let warnings = || site.server.log().lines().filter(|line| words.iter().all(|word| line.contains(word))).count();
+    wait_until("the warning", || warnings() > 0);
+    assert_eq!(warnings(), 1);
+
+    let forged = [("X-Quorate-Itself", "true"), ("x-quorate-itself", "true"), ("X-Quorate-Agent", "c1")];
+    let body = json!({"Node": "c1", "SkipNodeUpdate": true, "Service": {"Service": "db"}}).to_string();
+    for agent in [&client, &site.server] {
+        assert_eq!(request(agent.http, "PUT", CATALOG, &forged, body.as_bytes()).unwrap().status, 403);
+    }
+
+    enforce(true);
+    wait_until("the agent to check tokens", || put(&client, "", SERVICE, &json!({"Name": "db"})).status == 403);
+    assert!(site.has("web") && !site.has("db"));
+}
+
+#[test]
+fn a_write_needs_the_right_to_what_it_replaces() {
+    let site = Site::start();
+    let (web, client) = (site.token(&["service:web:write"]), site.client("c1", json!({"acl": acl(json!({}))})));
+    allowed(&client, ROOT, SERVICE, json!({"Name": "db", "Check": {"TTL": "1h"}}));
+    allowed(&client, &web, SERVICE, json!({"Name": "web"}));
+    wait_until("the services", || site.has("web") && site.has("db"));
+    let requests = |id: &str| {
+        let check = json!({"Node": "c1", "CheckID": id, "Name": "x", "ServiceID": "web"});
+        [
+            (CHECK, json!({"Name": id, "ServiceID": "web", "TTL": "1h"})),
+            (SERVICE, json!({"Name": "web", "Check": {"CheckID": id, "TTL": "1h"}})),
+            (CATALOG, json!({"Node": "c1", "SkipNodeUpdate": true, "Check": check})),
+            ("/v1/txn", json!([{"Check": {"Verb": "set", "Check": check}}])),
+        ]
+    };
+    let taken = ["service:db", "SERVICE:DB", "serfHealth", "_Node_Maintenance", "_service_maintenance:db"];
+    for (path, body) in taken.into_iter().flat_map(requests) {
+        denied(&client, &web, path, body);
+    }
+    for (path, body) in requests("own") {
+        allowed(&client, &web, path, body);
+    }
+    denied(&client, &web, SERVICE, json!({"Name": "web", "ID": "DB"}));
+    denied(&site.server, &web, SERVICE, json!({"Name": "web", "ID": "consul"}));
+
+    let (both, proxy) =
+        (site.token(&["service:web:write", "service:db:write"]), json!({"DestinationServiceName": "db"}));
+    let service = json!({"Service": "web", "Kind": "connect-proxy", "Port": 1, "Proxy": proxy});
+    for (path, body) in [
+        (SERVICE, json!({"Name": "web", "Kind": "connect-proxy", "Port": 1, "Proxy": proxy})),
+        (CATALOG, json!({"Node": "c1", "SkipNodeUpdate": true, "Service": service})),
+        ("/v1/txn", json!([{"Service": {"Verb": "set", "Node": "c1", "Service": service}}])),
+    ] {
+        denied(&client, &web, path, body.clone());
+        allowed(&client, &both, path, body);
+    }
+}
+
+#[test]
+fn an_alias_check_reads_with_its_own_token() {
+    let site = Site::start();
+    let client = site.client("c1", json!({"acl": acl(json!({"agent": ROOT}))}));
+    let check = json!({"CheckID": "c", "Name": "c", "ServiceID": "db", "Status": "warning", "Output": "private"});
+    allowed(
+        &client,
+        ROOT,
+        CATALOG,
+        json!({"Node": "db1", "Address": "127.0.0.9", "Service": {"Service": "db"}, "Check": check}),
+    );
+    let alias = |id: &str, node: &str, service: &str| json!({"Name": "web", "ID": id, "Check": {"CheckID": id, "AliasNode": node, "AliasService": service}});
+    let shows = |id: &str, text: &str| {
+        wait_until(text, || get(&client, ROOT, "/v1/agent/checks").json()[id]["Output"].to_string().contains(text));
+    };
+    let web = site.token(&["service:web:write"]);
+    for (node, service) in [("db1", "db"), ("db1", ""), ("", "db"), ("C1", "")] {
+        denied(&client, &web, SERVICE, alias("a", node, service));
+    }
+    allowed(&client, &site.token(&["service:web:write", "node:db1:read"]), SERVICE, alias("a", "db1", "db"));
+    shows("a", "its token lacks");
+    let reader = site.token(&["service:web:write", "node:db1:read", "service:db:read"]);
+    allowed(&client, &reader, SERVICE, alias("b", "db1", "db"));
+    shows("b", "private");
+
+    allowed(&client, &reader, SERVICE, alias("c", "", "db"));
+    allowed(&client, ROOT, SERVICE, json!({"Name": "vault", "ID": "db", "Check": {"TTL": "1h"}}));
+    allowed(&client, ROOT, "/v1/agent/check/fail/service:db?note=private", Value::Null);
+    shows("c", "A check of the aliased service is failing.");
+}
+
+#[test]
+fn another_case_of_a_name_does_not_escape_its_rule() {
+    let site = Site::start();
+    let client = site.client("c1", json!({"acl": acl(json!({}))}));
+    allowed(&client, ROOT, CATALOG, json!({"Node": "db1", "Address": "127.0.0.9", "Service": {"Service": "db"}}));
+    let node = json!({"Node": "DB1", "Address": "127.0.0.9"});
+    denied(&client, "", CATALOG, node.clone());
+    let all = ["node_prefix::write", "service_prefix::write", "session_prefix::write"];
+    let others = site.token(&[all, ["node:db1:deny", "service:db:deny", "session:db1:deny"]].concat());
+    for (path, body) in [
+        (CATALOG, node.clone()),
+        (CATALOG, json!({"Node": "DB1", "SkipNodeUpdate": true, "Check": {"Name": "down"}})),
+        (CATALOG, json!({"Node": "other", "Address": "127.0.0.8", "Service": {"Service": "DB"}})),
+        ("/v1/catalog/deregister", json!({"Node": "DB1"})),
+        ("/v1/catalog/deregister", json!({"Node": "DB1", "ServiceID": "DB"})),
+        ("/v1/txn", json!([{"Node": {"Verb": "set", "Node": node}}])),
+        ("/v1/txn", json!([{"Node": {"Verb": "delete", "Node": node}}])),
+        ("/v1/session/create", json!({"Node": "DB1", "Checks": []})),
+        ("/v1/coordinate/update", json!({"Node": "DB1", "Coord": {"Vec": [0, 0, 0, 0, 0, 0, 0, 0]}})),
+    ] {
+        denied(&client, &others, path, body);
+    }
+    allowed(&client, ROOT, SERVICE, json!({"Name": "db"}));
+    assert_eq!(get(&client, &others, "/v1/agent/health/service/name/DB").status, 404);
+    allowed(&client, ROOT, CATALOG, node);
+}
+
+#[test]
+fn a_client_agent_audits_accessors_and_does_not_remember_unknown_tokens() {
+    let site = Site::start();
+    let client = site.client("c1", json!({"acl": acl(json!({}))}));
+    assert_eq!(get(&client, UNKNOWN, "/v1/agent/services").status, 403);
+    site.audited("c1", json!({"path": "/v1/agent/services", "accessor": "unknown"}));
+    allowed(&client, ROOT, "/v1/acl/token", json!({"SecretID": UNKNOWN}));
+    for (token, path) in [(UNKNOWN, "/v1/agent/services"), (ROOT, "/v1/agent/version")] {
+        assert_eq!(get(&client, token, path).status, 200);
+        site.audited("c1", json!({"path": path, "accessor": site.accessor(token)}));
+    }
+}
+
+#[test]
+fn the_initial_management_token_is_never_unknown() {
+    let site = Site::spawn(2);
+    let client = site.add("c1", json!({"acl": acl(json!({}))}));
+    std::thread::scope(|scope| {
+        for agent in [&site.server, &client] {
+            for path in ["/v1/acl/token/self", "/v1/catalog/nodes?stale", "/v1/agent/self"] {
+                scope.spawn(move || {
+                    wait_until(path, || {
+                        let response = get(agent, ROOT, path);
+                        assert!([200, 500].contains(&response.status), "{path}: {}", response.text());
+                        response.status == 200
+                    });
+                });
+            }
+        }
+        // Returned, so that it runs until the requests have ended.
+        site.add("s2", server(2))
+    });
+}
+
+#[test]
+fn stale_reads_and_the_agent_work_without_a_leader() {
+    let site = Site::spawn(2);
+    let mut second = site.add("s2", server(2));
+    site.wait_for_root();
+    let client = site.client("c1", json!({"acl": acl(json!({}))}));
+    allowed(&client, ROOT, "/v1/kv/a", json!(1));
+    assert_eq!(get(&site.server, ROOT, "/v1/kv/a").status, 200);
+    second.kill();
+    let leader = || get(&site.server, ROOT, "/v1/kv/a?stale").header("X-Consul-KnownLeader") == Some("true");
+    wait_until("no leader", || !leader());
+
+    let routes = site.server.get("/v1/openapi.json").json();
+    let stale = |route: &Value| route["get"]["parameters"].to_string().contains(r#""name":"stale""#);
+    let paths = routes["paths"].as_object().unwrap().iter().filter(|(_, route)| stale(route)).map(|(path, _)| path);
+    let paths: Vec<_> = paths.filter(|path| !path.contains('{') && *path != "/v1/watch").collect();
+    assert!(paths.len() > 10, "{paths:?}");
+    for agent in [&site.server, &client] {
+        let file = site.dir.path().join("backup");
+        let saved = agent.run(&["snapshot", "save", "-stale", "-token", ROOT, file.to_str().unwrap()]);
+        assert!(saved.status.success(), "{}", stderr(&saved));
+        for path in &paths {
+            assert_eq!(get(agent, ROOT, &format!("{path}?stale")).status, 200, "{path}");
+        }
+        for path in ["/v1/snapshot?stale", "/v1/acl/tokens?stale", "/v1/kv/a?stale&index=1", "/v1/agent/self"] {
+            assert_eq!([ROOT, "", UNKNOWN].map(|token| get(agent, token, path).status), [200, 403, 403], "{path}");
+        }
+        denied(agent, "", "/v1/txn?stale", json!([{"KV": {"Verb": "check-index", "Key": "a", "Index": 1}}]));
+        assert!(get(agent, ROOT, "/v1/agent/members").text().contains("c1"));
+    }
+}
+
+#[test]
+fn each_down_policy_decides_while_the_server_is_silent() {
+    let site = Site::start();
+    let (web, pass) = (site.token(&["service:web:write"]), "/v1/agent/check/pass/service:web");
+    let policies =
+        [("extend-cache", [200, 403]), ("async-cache", [200, 403]), ("deny", [403, 403]), ("allow", [200, 200])];
+    let clients = policies.map(|(policy, _)| {
+        let client = site.client(policy, json!({"acl": {"enabled": true, "down_policy": policy, "token_ttl": "1ns"}}));
+        allowed(&client, &web, SERVICE, json!({"Name": "web", "Check": {"TTL": "1h", "Status": "passing"}}));
+        denied(&client, "", pass, Value::Null);
+        client
+    });
+
+    // `async-cache` answers from expired rights first, even while the server is well.
+    let revoked = site.token(&["service_prefix::write"]);
+    allowed(&clients[1], &revoked, pass, Value::Null);
+    let path = format!("/v1/acl/token/{}?token={ROOT}", site.accessor(&revoked));
+    assert_eq!(site.server.request("DELETE", &path, b"").status, 200);
+    allowed(&clients[1], &revoked, pass, Value::Null);
+    wait_until("the refresh", || put(&clients[1], &revoked, pass, &Value::Null).status == 403);
+
+    site.server.signal("STOP");
+    std::thread::scope(|scope| {
+        for (client, (policy, statuses)) in clients.iter().zip(policies) {
+            for (token, status) in [web.as_str(), ""].into_iter().zip(statuses) {
+                scope.spawn(move || {
+                    assert_eq!(put(client, token, pass, &Value::Null).status, status, "{policy}");
+                    assert_eq!(get(client, token, "/v1/agent/members").status, 200, "{policy}");
+                });
+            }
+        }
+    });
+}
