@@ -6,9 +6,13 @@
 //!
 //! Start with [`parse`].
 
+mod node;
+
 use std::str::CharIndices;
 
-use serde_json::{Map, Value};
+use serde_json::Value;
+
+pub(crate) use node::{Entry, Node, group};
 
 /// What is nested deeper is no configuration.
 const MAX_DEPTH: usize = 32;
@@ -20,42 +24,100 @@ type Result<T> = std::result::Result<T, String>;
 /// # Errors
 /// The line, and what is wrong in it.
 pub fn parse(text: &str) -> Result<Value> {
-    // A file of this language may also hold JSON.
-    if text.trim_start().starts_with('{') {
-        return serde_json::from_str(text).map_err(|error| error.to_string());
+    document(text).map(|document| document.to_value())
+}
+
+/// A file of this language may also hold JSON.
+pub(crate) fn is_json(text: &str) -> bool {
+    text.trim_start().starts_with('{')
+}
+
+/// Reads a whole text, with every value of a repeated key.
+pub(crate) fn document(text: &str) -> Result<Node> {
+    Reader::new(text, false).document()
+}
+
+/// Reads a text that an earlier release has accepted, in which comments may lack their end. Also returns an object with
+/// all that looks like an entry in these comments.
+pub(crate) fn lenient(text: &str) -> Result<(Node, Node)> {
+    let mut reader = Reader::new(text, true);
+    let document = reader.document()?;
+    let mut entries = Vec::new();
+    for comment in reader.unclosed {
+        let comment = comment.replace('\r', "\n");
+        let mut rest = comment.trim_start();
+        // Prose and entries are mixed, so an entry can begin at any word.
+        while !rest.is_empty() {
+            let mut reader = Reader::new(rest, false);
+            if reader.skip().is_ok() {
+                rest = reader.rest;
+                entries.extend(reader.entry(0));
+            }
+            rest = rest.trim_start_matches(|c: char| !c.is_whitespace()).trim_start();
+        }
     }
-    let mut reader = Reader { rest: text };
-    reader.body(false, 0).map(Value::Object).map_err(|why| {
-        let read = &text[..text.len() - reader.rest.len()];
-        format!("line {}: {why}", read.matches('\n').count() + 1)
-    })
+    Ok((document, Node::Object(entries)))
 }
 
 struct Reader<'a> {
     /// What is not read yet.
     rest: &'a str,
+    /// See [`lenient`].
+    lenient: bool,
+    /// What comments without a proper end have swallowed.
+    unclosed: Vec<&'a str>,
 }
 
 impl<'a> Reader<'a> {
+    fn new(text: &'a str, lenient: bool) -> Self {
+        Reader { rest: text, lenient, unclosed: Vec::new() }
+    }
+
+    fn document(&mut self) -> Result<Node> {
+        let text = self.rest;
+        if is_json(text) {
+            return serde_json::from_str(text).map_err(|error| error.to_string());
+        }
+        self.body(false, 0).map_err(|why| {
+            let read = &text[..text.len() - self.rest.len()];
+            format!("line {}: {why}", read.matches('\n').count() + 1)
+        })
+    }
+
     /// Skips blanks and comments.
-    fn skip(&mut self) {
+    fn skip(&mut self) -> Result<()> {
         loop {
-            self.rest = self.rest.trim_start();
-            let end = match self.rest {
-                rest if rest.starts_with('#') || rest.starts_with("//") => rest.find('\n'),
-                rest if rest.starts_with("/*") => rest.find("*/").map(|at| at + 2),
-                _ => return,
-            };
-            self.rest = &self.rest[end.unwrap_or(self.rest.len())..];
+            let rest = self.rest.trim_start();
+            self.rest = rest;
+            if rest.starts_with('#') || rest.starts_with("//") {
+                let line = self.take(|c| c != '\n');
+                if let Some((_, swallowed)) = line.trim_end().split_once('\r') {
+                    self.swallow(swallowed, "a carriage return does not end a comment: end lines with LF or CRLF")?;
+                }
+            } else if let Some(inside) = rest.strip_prefix("/*") {
+                // Earlier releases take `/*/` for a whole comment.
+                let end = if self.lenient { rest } else { inside }.split_once("*/");
+                if end.is_none() {
+                    self.swallow(inside, "the end of a comment, */, is missing")?;
+                }
+                self.rest = end.map_or("", |(_, after)| after);
+            } else {
+                return Ok(());
+            }
         }
     }
 
+    fn swallow(&mut self, text: &'a str, why: &str) -> Result<()> {
+        self.unclosed.push(text);
+        if self.lenient { Ok(()) } else { Err(why.into()) }
+    }
+
     /// Whether this comes next; if so it is read.
-    fn eat(&mut self, token: char) -> bool {
-        self.skip();
+    fn eat(&mut self, token: char) -> Result<bool> {
+        self.skip()?;
         let after = self.rest.strip_prefix(token);
         self.rest = after.unwrap_or(self.rest);
-        after.is_some()
+        Ok(after.is_some())
     }
 
     /// The characters that fit, from here on.
@@ -66,25 +128,27 @@ impl<'a> Reader<'a> {
     }
 
     /// Keys and their values, of a block up to its end, or else of the whole text.
-    fn body(&mut self, block: bool, depth: usize) -> Result<Map<String, Value>> {
-        let mut map = Map::new();
+    fn body(&mut self, block: bool, depth: usize) -> Result<Node> {
+        let mut entries = Vec::new();
         loop {
-            if block && self.eat('}') {
-                return Ok(map);
+            if block && self.eat('}')? {
+                return Ok(Node::Object(entries));
             }
-            self.skip();
+            self.skip()?;
             if self.rest.is_empty() {
-                return if block { Err("the end of a block, }, is missing".into()) } else { Ok(map) };
+                return if block { Err("the end of a block, }, is missing".into()) } else { Ok(Node::Object(entries)) };
             }
-            let key = self.key()?;
-            let value = self.assigned(depth)?;
-            add(&mut map, key, value);
-            self.eat(',');
+            entries.push(self.entry(depth)?);
+            self.eat(',')?;
         }
     }
 
+    fn entry(&mut self, depth: usize) -> Result<Entry> {
+        Ok((self.key()?, self.assigned(depth)?))
+    }
+
     fn key(&mut self) -> Result<String> {
-        self.skip();
+        self.skip()?;
         if self.rest.starts_with('"') {
             return self.text();
         }
@@ -95,30 +159,33 @@ impl<'a> Reader<'a> {
     }
 
     /// What follows a key: a value, a block, or one more key of the block.
-    fn assigned(&mut self, depth: usize) -> Result<Value> {
+    fn assigned(&mut self, depth: usize) -> Result<Node> {
         if depth == MAX_DEPTH {
             return Err(format!("more than {MAX_DEPTH} blocks or lists are inside each other"));
         }
-        if self.eat('=') {
+        if self.eat('=')? {
             return self.value(depth + 1);
         }
-        if self.eat('{') {
-            return self.body(true, depth + 1).map(Value::Object);
+        if self.eat('{')? {
+            return self.body(true, depth + 1);
         }
-        let key = self.key()?;
-        Ok(Value::Object(Map::from_iter([(key, self.assigned(depth + 1)?)])))
+        Ok(Node::Object(vec![self.entry(depth + 1)?]))
     }
 
-    fn value(&mut self, depth: usize) -> Result<Value> {
+    fn value(&mut self, depth: usize) -> Result<Node> {
         if depth >= MAX_DEPTH {
             return Err(format!("more than {MAX_DEPTH} blocks or lists are inside each other"));
         }
-        if self.eat('{') {
-            return self.body(true, depth + 1).map(Value::Object);
+        if self.eat('{')? {
+            return self.body(true, depth + 1);
         }
-        if self.eat('[') {
-            return self.list(depth + 1).map(Value::Array);
+        if self.eat('[')? {
+            return self.list(depth + 1).map(Node::List);
         }
+        self.scalar().map(Node::Scalar)
+    }
+
+    fn scalar(&mut self) -> Result<Value> {
         if self.rest.starts_with('"') {
             return self.text().map(Value::String);
         }
@@ -129,15 +196,18 @@ impl<'a> Reader<'a> {
         match word {
             "true" => Ok(true.into()),
             "false" => Ok(false.into()),
-            word => number(word).ok_or_else(|| format!("{word:?} is not a value: write texts in quotes")),
+            word => match number(word) {
+                Some(Value::Null) if !self.lenient => Err(format!("{word} is too large for a number")),
+                number => number.ok_or_else(|| format!("{word:?} is not a value: write texts in quotes")),
+            },
         }
     }
 
-    fn list(&mut self, depth: usize) -> Result<Vec<Value>> {
+    fn list(&mut self, depth: usize) -> Result<Vec<Node>> {
         let mut list = Vec::new();
-        while !self.eat(']') {
+        while !self.eat(']')? {
             list.push(self.value(depth)?);
-            if !self.eat(',') && !self.rest.starts_with(']') {
+            if !self.eat(',')? && !self.rest.starts_with(']') {
                 return Err("a comma or ] is missing in a list".into());
             }
         }
@@ -223,23 +293,6 @@ fn number(word: &str) -> Option<Value> {
     word.parse::<i64>().map(Value::from).ok().or_else(|| Some(Value::from(word.parse::<f64>().ok()?)))
 }
 
-/// Lists of one name are joined, and blocks of one name become a list. Of anything else the last one counts.
-fn add(map: &mut Map<String, Value>, key: String, value: Value) {
-    let value = match (map.remove(&key), value) {
-        (Some(Value::Array(mut list)), Value::Array(more)) => {
-            list.extend(more);
-            Value::Array(list)
-        }
-        (Some(Value::Array(mut list)), block @ Value::Object(_)) => {
-            list.push(block);
-            Value::Array(list)
-        }
-        (Some(first @ Value::Object(_)), second @ Value::Object(_)) => Value::Array(vec![first, second]),
-        (_, value) => value,
-    };
-    map.insert(key, value);
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -262,6 +315,9 @@ mod tests {
             ("a = <<EOF\n  x\n\n y\nEOF\nb = 1", json!({ "a": "  x\n\n y\n", "b": 1 })),
             ("a = <<-EOF\n    x\n\n      y\n  EOF\n", json!({ "a": "x\n\n  y\n" })),
             (" { \"a\": 1 }", json!({ "a": 1 })),
+            ("a { b = 1 }\na = [{ b = 2 }]", json!({ "a": [{ "b": 1 }, { "b": 2 }] })),
+            (r#"{"a": {"b": 1}, "a": {"b": 2}}"#, json!({ "a": [{ "b": 1 }, { "b": 2 }] })),
+            ("/*/ a = 1 /* */ # one\r\nb = 2", json!({ "b": 2 })),
             ("", json!({})),
         ] {
             assert_eq!(parse(text), Ok(meant), "{text}");
@@ -280,6 +336,9 @@ mod tests {
             ("a = \"\\q\"", "line 1: \\q has no meaning in a text"),
             ("a = [1 2]", "line 1: a comma or ] is missing in a list"),
             ("a = <<EOF\nx\n", "line 1: the end of the lines behind \"<<EOF\" is missing"),
+            ("a = 1\n/* b\nc = 2", "line 2: the end of a comment, */, is missing"),
+            ("# a\rb = 1", "line 1: a carriage return does not end a comment: end lines with LF or CRLF"),
+            ("a = 1e999", "line 1: 1e999 is too large for a number"),
             ("a = inf", "line 1: \"inf\" is not a value: write texts in quotes"),
         ] {
             assert_eq!(parse(text), Err(why.into()), "{text}");
@@ -294,7 +353,7 @@ mod tests {
         /// Any text is an answer or an error, never a panic.
         #[test]
         fn no_text_panics(text in "([a-z]|=|\\{|\\}|\\[|\\]|,|\"|\\\\|u|\\$|<<|-|\n| |é|[0-9]|#|/\\*|\\*/){0,40}") {
-            let _ = parse(&text);
+            let _ = (parse(&text), lenient(&text));
         }
     }
 }

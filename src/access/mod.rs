@@ -12,6 +12,7 @@ mod tokens;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use uuid::Uuid;
 
@@ -104,6 +105,8 @@ pub struct AccessControl {
     datacenter: String,
     /// A cache of rights for one index of tokens, policies and roles.
     kept: Mutex<(u64, BTreeMap<Uuid, Rights>)>,
+    /// The index up to which the stored policies have been checked.
+    checked: AtomicU64,
 }
 
 impl AccessControl {
@@ -117,6 +120,7 @@ impl AccessControl {
             everything: Rights::everything(),
             datacenter: datacenter.into(),
             kept: Mutex::default(),
+            checked: AtomicU64::new(0),
         }
     }
 
@@ -148,6 +152,7 @@ impl AccessControl {
             return Err(UnknownToken);
         }
         let index = state.index_of(Subject::Acl);
+        self.check_policies(state, index);
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
         if kept.0 != index || kept.1.len() >= limits::RIGHTS_KEPT {
             *kept = (index, BTreeMap::new());
@@ -161,18 +166,25 @@ impl AccessControl {
         Ok(rights.clone())
     }
 
+    /// Warns once about each version of a policy that needs to be rewritten.
+    fn check_policies(&self, state: &State, index: u64) {
+        let checked = self.checked.fetch_max(index, Ordering::Relaxed);
+        if checked >= index {
+            return;
+        }
+        for (id, row) in state.acl().all_policies().filter(|(_, row)| row.modify_index > checked) {
+            if let Some(reason) = Rules::warning(&row.policy.rules) {
+                tracing::warn!(policy = row.policy.name, %id, %reason, "rewrite this policy with quorate acl policy update");
+            }
+        }
+    }
+
     /// Adds the rules of a token or a role.
     fn gather(&self, state: &State, grants: &Grants, rules: &mut Rules) {
         let here = |datacenters: &[String]| datacenters.is_empty() || datacenters.contains(&self.datacenter);
-        for (id, row) in grants.policies.iter().filter_map(|id| Some((id, state.acl().policy(*id)?))) {
-            if !here(&row.policy.datacenters) {
-                continue;
-            }
-            match Rules::parse(&row.policy.rules) {
-                Ok(policy) => rules.join(&policy),
-                // Only a newer version can have stored a policy that this one cannot read. Its denials are lost as
-                // well.
-                Err(error) => tracing::error!(policy = %id, %error, "a policy cannot be read, and allows nothing"),
+        for row in grants.policies.iter().filter_map(|id| state.acl().policy(*id)) {
+            if here(&row.policy.datacenters) {
+                rules.join(&Rules::of_stored(&row.policy.rules));
             }
         }
         for service in grants.services.iter().filter(|service| here(&service.datacenters)) {

@@ -218,7 +218,7 @@ pub async fn set_policy(call: Call, body: Body) -> Outcome {
     let asked: api::Policy = read(&call, body).await?;
     let (id, new) = id_to_set(&call, POLICY, &asked.id)?;
     fine_name("policy", &asked.name, "/-_")?;
-    Rules::parse(&asked.rules).map_err(|why| Failure::internal(format!("The rules cannot be read: {why}")))?;
+    Rules::check_storable(&asked.rules).map_err(|why| Failure::internal(format!("The rules cannot be read: {why}")))?;
     let policy = Policy {
         name: asked.name,
         description: asked.description,

@@ -1,11 +1,13 @@
 //! The rights of a token, and the error message for a missing right.
 //!
-//! A token has policies, which `rules.rs` parses. [`Rights`] combines them, with the default access for everything
+//! A token has policies, which `policy.rs` parses. [`Rights`] combines them, with the default access for everything
 //! else. This module is pure. `access` finds the tokens in the state.
 //!
 //! Start with [`Rights::demand`].
 
+mod policy;
 mod rules;
+mod stored;
 #[cfg(test)]
 mod tests;
 

@@ -1,4 +1,4 @@
-//! Parses the rules of policies, and finds the rule for a name.
+//! Combines the rules of policies, and finds the rule for a name.
 //!
 //! A rule gives access to one name (`key "a"`), to all names with a prefix (`key_prefix "a/"`), or to a resource
 //! without names (`operator = "read"`). The rule for the exact name wins, then the one with the longest prefix.
@@ -9,10 +9,9 @@ use std::collections::BTreeMap;
 use std::ops::Bound::{Included, Unbounded};
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
 
+use super::policy::Policy;
 use super::{Access, Resource};
-use crate::error::nearest_of;
 use crate::hcl;
 
 /// The rules of one or more policies.
@@ -29,39 +28,13 @@ struct Section {
 }
 
 impl Rules {
-    /// Parses a policy in HCL or JSON. Rules for unknown resources, such as Consul's `mesh`, have no effect.
+    /// Parses a policy in HCL or JSON. For a policy of the state, use [`Rules::of_stored`].
     ///
     /// # Errors
-    /// A rule is wrong.
+    /// A part of the text is no valid rule.
     pub fn parse(text: &str) -> Result<Rules, String> {
-        let mut rules = Rules::default();
-        let Value::Object(sections) = hcl::parse(text)? else { return Err("rules are blocks with names".into()) };
-        for (kind, said) in &sections {
-            let whole = Resource::ALL.into_iter().find(|resource| !resource.has_names() && resource.name() == kind);
-            if let Some(resource) = whole {
-                let access = access(resource, said).map_err(|why| format!("{kind}: {why}"))?;
-                rules.add(resource, |section| merge(&mut section.whole, access));
-                continue;
-            }
-            let beginning = kind.strip_suffix("_prefix");
-            let named = beginning.unwrap_or(kind);
-            let resource = Resource::ALL.into_iter().find(|resource| resource.has_names() && resource.name() == named);
-            let Some(resource) = resource else { continue };
-            for (name, body) in blocks(said).map_err(|why| format!("{kind}: {why}"))? {
-                let wrong = |why| format!("{kind} {name:?}: {why}");
-                for body in objects(body).map_err(wrong)? {
-                    let Some(policy) = body.get("policy") else {
-                        return Err(wrong("it has no policy = \"…\"".into()));
-                    };
-                    let access = access(resource, policy).map_err(wrong)?;
-                    rules.add(resource, |section| match beginning {
-                        Some(_) => section.beginnings.entry(name.as_bytes().into()).or_insert(access).merge(access),
-                        None => section.names.entry(name.as_bytes().into()).or_insert(access).merge(access),
-                    });
-                }
-            }
-        }
-        Ok(rules)
+        let Policy { rules, error } = Policy::read(&hcl::document(text)?);
+        error.map_or(Ok(rules), Err)
     }
 
     /// A rule for one name. For a resource without names it is empty.
@@ -119,6 +92,33 @@ impl Rules {
         [below(&section.names), below(&section.beginnings)].into_iter().flatten().fold(own, Access::min)
     }
 
+    /// Only the deny rules.
+    pub(super) fn denials(mut self) -> Rules {
+        self.0.retain(|_, section| {
+            section.whole.take_if(|access| *access != Access::Deny);
+            section.names.retain(|_, access| *access == Access::Deny);
+            section.beginnings.retain(|_, access| *access == Access::Deny);
+            *section != Section::default()
+        });
+        self
+    }
+
+    /// Names the first rule that `other` lacks, or has with another level.
+    pub(super) fn first_not_in(&self, other: &Rules) -> Option<String> {
+        let empty = Section::default();
+        self.0.iter().find_map(|(resource, ours)| {
+            let (word, theirs) = (resource.name(), other.0.get(resource).unwrap_or(&empty));
+            if ours.whole.is_some() && ours.whole != theirs.whole {
+                return Some(word.into());
+            }
+            let tables = [("", &ours.names, &theirs.names), ("_prefix", &ours.beginnings, &theirs.beginnings)];
+            tables.into_iter().find_map(|(suffix, ours, theirs)| {
+                let (name, _) = ours.iter().find(|(name, access)| theirs.get(*name) != Some(*access))?;
+                Some(format!("{word}{suffix} {:?}", String::from_utf8_lossy(name)))
+            })
+        })
+    }
+
     fn add(&mut self, resource: Resource, change: impl FnOnce(&mut Section)) {
         change(self.0.entry(resource).or_default());
     }
@@ -142,33 +142,4 @@ impl Section {
 
 fn merge(there: &mut Option<Access>, access: Access) {
     there.get_or_insert(access).merge(access);
-}
-
-/// Parses the level of a rule.
-fn access(resource: Resource, said: &Value) -> Result<Access, String> {
-    const LEVELS: [(&str, Access); 4] =
-        [("deny", Access::Deny), ("read", Access::Read), ("list", Access::List), ("write", Access::Write)];
-    let known = LEVELS.into_iter().filter(|(_, access)| *access != Access::List || resource == Resource::Key);
-    let Value::String(said) = said else { return Err(format!("{said} is no level: write it in quotes")) };
-    if let Some((_, access)) = known.clone().find(|(name, _)| name == said) {
-        return Ok(access);
-    }
-    let names: Vec<&str> = known.map(|(name, _)| name).collect();
-    let meant = nearest_of(said, names.iter().copied()).map(|name| format!(" (meant {name:?}?)")).unwrap_or_default();
-    Err(format!("{said:?} is none of {}{meant}", names.join(", ")))
-}
-
-/// The entries of `{"a": …}`, or of several such objects in a list, which is how repeated blocks are parsed.
-fn blocks(said: &Value) -> Result<Vec<(&String, &Value)>, String> {
-    Ok(objects(said)?.into_iter().flatten().collect())
-}
-
-fn objects(said: &Value) -> Result<Vec<&Map<String, Value>>, String> {
-    fn one(value: &Value) -> Result<&Map<String, Value>, String> {
-        value.as_object().ok_or_else(|| format!("{value} is no block"))
-    }
-    match said {
-        Value::Array(list) => list.iter().map(one).collect(),
-        value => Ok(vec![one(value)?]),
-    }
 }

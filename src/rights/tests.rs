@@ -59,7 +59,39 @@ fn a_wrong_rule_is_named_with_its_cause() {
         assert_eq!(Rules::parse(text).unwrap_err(), why);
     }
     assert!(Rules::parse(r#"key_prefix "" { policy = "#).is_err());
-    assert_eq!(Rules::parse(r#"mesh = "write" bucket "x" { policy = "read" }"#).unwrap(), Rules::default());
+}
+
+#[test]
+fn rules_for_a_service_mesh_are_accepted() {
+    let text = r#"mesh = "write" peering = "read" identity_prefix "" { policy = "read" intentions = "" }
+                  service "web" { policy = "write" intentions = "deny" }"#;
+    assert_eq!((Rules::check_storable(text), Rules::warning(text)), (Ok(()), None));
+    assert_eq!(Rules::of_stored(text), Rules::one(Resource::Service, "web", Access::Write));
+}
+
+#[test]
+fn a_stored_policy_gains_its_skipped_denials_and_no_grant() {
+    const DENY: &str = r#"key "d" { policy = "deny" }"#;
+    const READ: &str = r#"key "r" { policy = "read" }"#;
+    const SKIPPED: &str = r#"key "w" { policy = "write" }"#;
+    let json = r#"{"key": {"d": {"policy": "deny"}, "w": {"policy": "write"}}, "key": {"r": {"policy": "read"}}}"#;
+    for (text, why) in [
+        (json.into(), r#"key "w": this rule is not applied"#),
+        (format!(r#"{READ} KEY "d" {{ Policy = "Deny" }} ACL = "write""#), "acl: this rule is not applied"),
+        (format!(r#"{DENY} key = [{{ r {{ policy = "write" policy = "read" }} }}]"#), r#"key "r": this rule"#),
+        (format!("{READ} /* keep them out\n{DENY} {SKIPPED}\n# key \"r\" {{ policy = \"deny\" }}"), "*/, is missing"),
+        (format!("{READ} # keep them out\r{DENY}\r{SKIPPED}"), "carriage return"),
+        (format!("{DENY} /*/ {READ} /* */"), r#"key "r": this rule"#),
+        (format!(r#"keyprefix "" {{ policy = "write" }} {READ} {DENY}"#), r#"(meant "key_prefix"?)"#),
+        (format!(r#"namespace "a" {{ {SKIPPED} }} {READ} {DENY}"#), "Consul Enterprise"),
+        (format!(r#"key "r" {{ policy = "read" {SKIPPED} }} {DENY}"#), r#""key" has no meaning inside"#),
+        (format!("mesh = 1e999 {READ} {DENY}"), "too large"),
+    ] {
+        assert_eq!(Ok(Rules::of_stored(&text)), Rules::parse(&format!("{READ} {DENY}")), "{text}");
+        let refusal = Rules::check_storable(&text).unwrap_err();
+        assert!(refusal.contains(why), "{text}: {refusal}");
+        assert_eq!(Rules::warning(&text), Some(refusal));
+    }
 }
 
 #[test]
@@ -89,6 +121,41 @@ fn any_access() -> impl Strategy<Value = Access> {
 }
 
 proptest! {
+    /// Writes rules in every form, and compares with the rules themselves.
+    #[test]
+    fn every_rule_is_applied_or_the_policy_is_refused(
+        rules in proptest::collection::vec(("(key|key|Key)(_prefix)?", "[ab]{0,2}", any_access(), 0..3), 0..6),
+        json: bool,
+        other in ("[ab]{0,2}", any_access()),
+        name in "[ab]{0,3}",
+    ) {
+        let (mut written, mut parts) = (Rules::default(), Vec::new());
+        for (word, name, access, form) in &rules {
+            let rule = if word.ends_with("_prefix") { Rules::beginning } else { Rules::one };
+            written.join(&rule(Resource::Key, name, *access));
+            let is = if json { ':' } else { '=' };
+            let body = format!(r#"{{"policy" {is} "{}"}}"#, access.name());
+            parts.push(match form {
+                0 if !json => format!("{word} {name:?} {body}"),
+                1 => format!("{word:?} {is} [{{{name:?} {is} [{body}]}}]"),
+                _ => format!("{word:?} {is} {{{name:?} {is} {body}}}"),
+            });
+        }
+        let text = if json { format!("{{{}}}", parts.join(",")) } else { parts.join("\n") };
+        let stored = Rules::of_stored(&text);
+        prop_assert_eq!(&Rules::parse(&text).unwrap(), &written);
+        prop_assert_eq!(Rules::check_storable(&text).is_ok(), stored == written);
+        prop_assert_eq!(stored.clone().denials(), written.denials());
+        // Whatever other policy the token has, it gains no right.
+        for default in [Access::Deny, Access::Write] {
+            let access = |mut rules: Rules| {
+                rules.join(&Rules::beginning(Resource::Key, &other.0, other.1));
+                Rights::new(Bearer::Anonymous, rules, default).access(Resource::Key, &name)
+            };
+            prop_assert!(access(stored.clone()) <= access(stored::legacy_of(&text).unwrap()));
+        }
+    }
+
     /// Compares with a simple algorithm that looks at every rule.
     #[test]
     fn the_longest_beginning_is_found(

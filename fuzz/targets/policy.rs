@@ -1,0 +1,24 @@
+//! Policies in HCL or JSON: no text panics, and no accepted text can lose a deny rule that comes before or after it.
+
+#![no_main]
+
+use libfuzzer_sys::fuzz_target;
+use quorate::rights::{Access, Resource, Rules};
+
+const HCL: &str = r#"key_prefix "secret/" { policy = "deny" }"#;
+const JSON: &str = r#""key_prefix": {"secret/": {"policy": "deny"}}"#;
+
+fuzz_target!(|text: &str| {
+    let stored = Rules::of_stored(text);
+    if Rules::check_storable(text).is_ok() {
+        assert_eq!(Rules::parse(text), Ok(stored));
+    }
+    for text in [format!("{HCL}\n{text}"), format!("{text}\n{HCL}"), format!("{{{JSON}, {text}}}")] {
+        if Rules::check_storable(&text).is_ok() {
+            let stored = Rules::of_stored(&text);
+            let mut denied = stored.clone();
+            denied.join(&Rules::beginning(Resource::Key, "secret/", Access::Deny));
+            assert_eq!(stored, denied, "{text}");
+        }
+    }
+});

@@ -1,0 +1,130 @@
+//! Reads the text of a policy. Every part of it becomes a rule or an error.
+//!
+//! Start with [`Policy::read`].
+
+use serde_json::Value;
+
+use super::{Access, Resource, Rules};
+use crate::error::nearest_of;
+use crate::hcl::{Entry, Node};
+
+/// Resources of Consul's service mesh, and whether they have names. No request needs a right to them, so their rules
+/// are checked and have nothing to allow or deny.
+const MESH: [(&str, bool); 3] = [("identity", true), ("mesh", false), ("peering", false)];
+
+/// What the text of a policy says.
+#[derive(Default)]
+pub(super) struct Policy {
+    /// All valid rules, also those after an error.
+    pub rules: Rules,
+    /// The first part that is no valid rule.
+    pub error: Option<String>,
+}
+
+/// What the first word of a rule means.
+struct Kind {
+    /// `None` for one of [`MESH`].
+    resource: Option<Resource>,
+    has_names: bool,
+    prefix: bool,
+}
+
+impl Policy {
+    /// As in Consul, case matters only in the names that rules apply to.
+    pub fn read(document: &Node) -> Policy {
+        let mut policy = Policy::default();
+        for (word, node) in policy.blocks("rules", document).into_iter().flatten() {
+            match Kind::parse(word) {
+                Err(why) => policy.refuse(word, &why),
+                Ok(kind) if kind.has_names => {
+                    for (name, bodies) in policy.blocks(word, node).into_iter().flatten() {
+                        let context = format!("{word} {name:?}");
+                        for body in policy.blocks(&context, bodies) {
+                            policy.body(&context, &kind, name, body);
+                        }
+                    }
+                }
+                Ok(kind) => policy.rule(word, &kind, "", node),
+            }
+        }
+        policy
+    }
+
+    fn body(&mut self, context: &str, kind: &Kind, name: &str, body: &[Entry]) {
+        if !body.iter().any(|(field, _)| field.eq_ignore_ascii_case("policy")) {
+            self.refuse(context, "it has no policy = \"…\"");
+        }
+        for (field, node) in body {
+            match (field.to_ascii_lowercase().as_str(), kind.resource) {
+                ("policy", _) => self.rule(context, kind, name, node),
+                // Templates write an empty text for the default.
+                ("intentions", Some(Resource::Service) | None) if node.scalar().is_some_and(|level| level == "") => {}
+                ("intentions", Some(Resource::Service) | None) => {
+                    self.rule(context, &Kind { resource: None, ..*kind }, name, node);
+                }
+                _ => self
+                    .refuse(context, &format!("{field:?} has no meaning inside this rule: move it out or remove it")),
+            }
+        }
+    }
+
+    fn rule(&mut self, context: &str, kind: &Kind, name: &str, node: &Node) {
+        match (level(kind.resource, &node.to_value()), kind.resource) {
+            (Err(why), _) => self.refuse(context, &why),
+            (Ok(_), None) => {}
+            (Ok(access), Some(resource)) if kind.prefix => self.rules.join(&Rules::beginning(resource, name, access)),
+            (Ok(access), Some(resource)) => self.rules.join(&Rules::one(resource, name, access)),
+        }
+    }
+
+    /// The entries of a block, or of each block in a list.
+    fn blocks<'a>(&mut self, context: &str, node: &'a Node) -> Vec<&'a [Entry]> {
+        if let Some(other) = node.elements().iter().find(|node| node.entries().is_none()) {
+            self.refuse(context, &format!("{} is no block", other.to_value()));
+        }
+        node.elements().iter().filter_map(Node::entries).collect()
+    }
+
+    fn refuse(&mut self, context: &str, why: &str) {
+        self.error.get_or_insert_with(|| format!("{context}: {why}"));
+    }
+}
+
+impl Kind {
+    fn parse(word: &str) -> Result<Kind, String> {
+        let word = word.to_ascii_lowercase();
+        let (stem, prefix) = word.strip_suffix("_prefix").map_or((&*word, false), |stem| (stem, true));
+        let own = Resource::ALL.map(|resource| (resource.name(), resource.has_names(), Some(resource)));
+        let mut known = own.into_iter().chain(MESH.map(|(name, has_names)| (name, has_names, None)));
+        match known.find(|(name, has_names, _)| *name == stem && (*has_names || !prefix)) {
+            Some((_, has_names, resource)) => Ok(Kind { resource, has_names, prefix }),
+            None if matches!(stem, "namespace" | "partition") => {
+                Err(format!("{stem}s belong to Consul Enterprise: move the rules out of this block"))
+            }
+            None => Err(unknown(&word)),
+        }
+    }
+}
+
+fn unknown(word: &str) -> String {
+    let names = Resource::ALL.map(Resource::name);
+    let named = Resource::ALL.into_iter().filter(|resource| resource.has_names());
+    let prefixes: Vec<String> = named.map(|resource| format!("{}_prefix", resource.name())).collect();
+    match nearest_of(word, prefixes.iter().map(String::as_str).chain(names)) {
+        Some(meant) => format!("there is no such rule (meant {meant:?}?)"),
+        None => format!("there is no such rule: rules are about {}", names.join(", ")),
+    }
+}
+
+/// Parses the level of a rule.
+pub(super) fn level(resource: Option<Resource>, value: &Value) -> Result<Access, String> {
+    let all = [Access::Deny, Access::Read, Access::List, Access::Write];
+    let known = all.into_iter().filter(|access| *access != Access::List || resource == Some(Resource::Key));
+    let Value::String(text) = value else { return Err(format!("{value} is no level: write it in quotes")) };
+    if let Some(access) = known.clone().find(|access| access.name().eq_ignore_ascii_case(text)) {
+        return Ok(access);
+    }
+    let names: Vec<&str> = known.map(Access::name).collect();
+    let meant = nearest_of(text, names.iter().copied()).map(|name| format!(" (meant {name:?}?)")).unwrap_or_default();
+    Err(format!("{text:?} is none of {}{meant}", names.join(", ")))
+}
