@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use serde_json::Value;
 
 use super::rules::Read;
 use crate::api::decode::{self, Unknown};
@@ -52,13 +51,8 @@ struct One {
 /// Reads the settings. `None` if the audit log is off.
 pub(super) fn read(read: &Read, data_dir: Option<&Path>) -> Result<Option<AuditLog>> {
     let Some(value) = read.value("audit").filter(|value| !value.is_null()) else { return Ok(None) };
-    let value = match value {
-        // Several blocks are a list. The last one counts.
-        Value::Array(blocks) => blocks.last().cloned().unwrap_or_default(),
-        value => value.clone(),
-    };
     let Section { enabled, sink, .. } =
-        decode::from_value(value, Unknown::Refused).map_err(|why| read.wrong("audit", why))?;
+        decode::from_value(value.clone(), Unknown::Refused).map_err(|why| read.wrong("audit", why))?;
     if !enabled {
         return Ok(None);
     }

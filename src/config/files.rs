@@ -19,7 +19,7 @@ pub async fn read(
     let mut layers = Vec::new();
     for path in paths {
         match contents(world, path).await {
-            Ok(text) => layers.push(file(path, &text, format)?),
+            Ok(text) => layers.push(file(path, &text, format, warnings)?),
             Err(error) => match names(world, path, &error).await? {
                 Some(names) => directory(world, path, names, format, warnings, &mut layers).await?,
                 None => return Err(unreadable(path, &error)),
@@ -29,13 +29,13 @@ pub async fn read(
     Ok(layers)
 }
 
-fn file(path: &Path, text: &str, format: Option<Format>) -> Result<Layer> {
+fn file(path: &Path, text: &str, format: Option<Format>, warnings: &mut Vec<String>) -> Result<Layer> {
     let source = path.display().to_string();
     let Some(format) = format.or_else(|| Format::of_name(&source)) else {
         let why = "cannot tell its format: name it .json or .hcl, or give -config-format";
         return Err(Error::Operator(format!("{source}: {why}")));
     };
-    Layer::parse(&source, text, format)
+    Layer::read(&source, text, format, warnings)
 }
 
 async fn directory(
@@ -57,7 +57,7 @@ async fn directory(
             continue;
         }
         match contents(world, &path).await {
-            Ok(text) => layers.push(file(&path, &text, format)?),
+            Ok(text) => layers.push(file(&path, &text, format, warnings)?),
             Err(error) if error.kind() == io::ErrorKind::IsADirectory => {
                 warnings.push(format!("{}: skipped, directories inside a directory are not read", path.display()));
             }

@@ -14,6 +14,8 @@ use super::raw::{Layer, parts};
 #[derive(Debug, Default)]
 pub struct Merged {
     tree: BTreeMap<String, Setting>,
+    /// Warnings about keys that one source has under two names.
+    replaced: Vec<String>,
 }
 
 /// The value of one key of the table.
@@ -46,6 +48,11 @@ impl Merged {
                 Entry::Vacant(free) => drop(free.insert(Setting { value, source, written })),
                 Entry::Occupied(mut taken) => {
                     let below = taken.get_mut();
+                    let replaces = !value.is_array() && !value.is_object() && value != below.value;
+                    if replaces && below.source == source && below.written != written {
+                        let old = &below.written;
+                        self.replaced.push(format!("{source}: \"{old}\" has no effect: \"{written}\" replaces it"));
+                    }
                     overlay(&mut below.value, value);
                     (below.source, below.written) = (source, written);
                 }
@@ -71,7 +78,7 @@ impl Merged {
 
     /// A warning for each key that has no effect or a new name.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
-        self.settings().filter_map(|(key, Setting { value, source, written })| {
+        let of_keys = self.settings().filter_map(|(key, Setting { value, source, written })| {
             let idle = match key.fate {
                 Fate::Idle(why) if !keys::asks_for_nothing(value) => Some(format!("has no effect: {why}")),
                 _ => None,
@@ -80,7 +87,8 @@ impl Merged {
             let renamed = old.then(|| format!("is called {} now", key.path));
             let parts: Vec<String> = idle.into_iter().chain(renamed).collect();
             (!parts.is_empty()).then(|| format!("{source}: \"{written}\" {}", parts.join("; it ")))
-        })
+        });
+        of_keys.chain(self.replaced.iter().cloned())
     }
 }
 

@@ -20,6 +20,7 @@ pub mod keys;
 mod meant;
 mod merge;
 pub mod raw;
+mod repeated;
 mod rules;
 mod server_only;
 
@@ -101,7 +102,7 @@ impl Config {
         layers.extend(files::read(world, &flags.paths, flags.format, &mut warnings).await?);
         layers.extend(flags.scalars.iter().map(Layer::of_flag));
         for fragment in &flags.hcl {
-            layers.push(Layer::parse("-hcl", fragment, Format::Hcl)?);
+            layers.push(Layer::read("-hcl", fragment, Format::Hcl, &mut warnings)?);
         }
         let mut merged = Merged::default();
         for layer in layers {

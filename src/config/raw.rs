@@ -6,17 +6,17 @@
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-use super::FlagValue;
 use super::keys::{self, Kind};
+use super::{FlagValue, repeated};
 use crate::api::decode::{self, DecodeError, Unknown};
 use crate::api::definition::{CheckDefinition, ServiceDefinition, WatchDefinition};
 use crate::error::{Error, Result};
-use crate::hcl;
+use crate::hcl::{self, Node};
 
 /// The format of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
-    /// JSON. If a key is repeated, its last value counts.
+    /// JSON. A key may be repeated, as in HCL.
     Json,
     /// HashiCorp's configuration language.
     Hcl,
@@ -59,17 +59,25 @@ impl Layer {
     /// # Errors
     /// The text is not valid, or is not an object.
     pub fn parse(source: &str, text: &str, format: Format) -> Result<Layer> {
-        let parsed = match format {
+        Layer::read(source, text, format, &mut Vec::new())
+    }
+
+    /// [`Layer::parse`], with a warning for each value that a later one in the same text replaces.
+    pub(super) fn read(source: &str, text: &str, format: Format, warnings: &mut Vec<String>) -> Result<Layer> {
+        let wrong = |why: String| Error::Operator(format!("{source}: {why}"));
+        let document = match format {
             // An empty file is valid in both formats.
-            _ if text.trim().is_empty() => Ok(Value::Object(Map::new())),
-            Format::Json => serde_json::from_str(text).map_err(|e| format!("not JSON: {e}")),
-            Format::Hcl => hcl::parse(text).map_err(|e| format!("not HCL: {e}")),
+            _ if text.trim().is_empty() => Node::Object(Vec::new()),
+            Format::Json => serde_json::from_str(text).map_err(|e| wrong(format!("not JSON: {e}")))?,
+            Format::Hcl => hcl::document(text).map_err(|e| wrong(format!("not HCL: {e}")))?,
         };
-        match parsed {
-            Ok(Value::Object(tree)) => Ok(Layer { source: source.into(), tree }),
-            Ok(_) => Err(Error::Operator(format!("{source}: a configuration is an object: {{ \"key\": value }}"))),
-            Err(why) => Err(Error::Operator(format!("{source}: {why}"))),
-        }
+        let entries =
+            document.entries().ok_or_else(|| wrong("a configuration is an object: { \"key\": value }".into()))?;
+        let (tree, replaced) = repeated::combine(entries, hcl::is_json(text)).map_err(wrong)?;
+        let warning =
+            |path| format!("{source}: \"{path}\" has several values, and the last one counts: remove the others");
+        warnings.extend(replaced.into_iter().map(warning));
+        Ok(Layer::new(source, tree))
     }
 
     /// Checks the keys and types.

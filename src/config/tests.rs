@@ -125,6 +125,56 @@ fn what_is_no_configuration_in_a_directory_is_skipped_with_a_warning() {
 fn of_a_key_written_twice_in_json_the_last_counts_and_null_says_nothing() {
     let config = load_files(&[("/a.json", r#"{"node_name": "x", "node_name": "y", "server": null}"#)]).unwrap();
     assert_eq!((config.node_name.as_str(), config.server), ("y", false));
+    assert_eq!(
+        config.warnings,
+        [r#"/a.json: "node_name" has several values, and the last one counts: remove the others"#]
+    );
+}
+
+#[test]
+fn repeated_keys_combine_as_if_they_were_in_several_files() {
+    let json = r#"{"acl": {"enabled": true}, "acl": {"enable_key_list_policy": true}, "acl": null,
+        "retry_join": ["a"], "retry_join": "b", "node_meta": {"a": "1"}, "node_meta": {"A": "2"},
+        "audit": {"enabled": true}, "audit": {"sink": {"file": {"path": "audit"}}},
+        "service": {"name": "a", "checks": [{"ttl": "1s"}], "Checks": [{"ttl": "2s"}]},
+        "service": {"name": "b", "meta": {"a_b": "1", "ab": "2"}}}"#;
+    let hcl = r#"acl { enabled = true } acl = [{ enable_key_list_policy = true }]
+        retry_join = "a" retry_join = "b" node_meta { a = "1" } Node_Meta { A = "2" }
+        audit { enabled = true } audit { sink "file" { path = "audit" } }
+        services { name = "a" checks { ttl = "1s" } checks = [{ ttl = "2s" }] }
+        services = [{ name = "b" meta { a_b = "1" ab = "2" } }]"#;
+    for file in [("/a.json", json), ("/a.hcl", hcl)] {
+        let config = load_files(&[file]).unwrap();
+        assert!(config.acl.enabled && config.acl.key_lists && config.audit.is_some(), "{file:?}");
+        assert_eq!(config.join.retry_join, ["a", "b"]);
+        assert_eq!(json!(config.node_meta), json!({"a": "1", "A": "2"}));
+        let services: Vec<_> =
+            config.services.iter().map(|one| (&*one.name, one.checks.len(), one.meta.len())).collect();
+        assert_eq!(services, [("a", 2, 0), ("b", 0, 2)]);
+        assert_eq!(config.warnings, [""; 0]);
+    }
+}
+
+#[test]
+fn no_part_of_a_file_is_dropped_silently() {
+    for (text, why) in [
+        ("/* off\nacl { enabled = true }", "*/, is missing"),
+        ("acl = true acl { enabled = false }", "acl: is there several times"),
+        (r#"{"acl": {"enabeld": true}, "acl": {}}"#, "unknown key \"acl.enabeld\""),
+        (r#"{"check": {"args": ["a"], "Args": ["b"]}}"#, "check.args: is there several times"),
+        (r#"{"service": {"check": {"ttl": "1s"}, "check": {"ttl": "2s"}}}"#, "Check must be an object"),
+    ] {
+        let refusal = message(load_files(&[("/a.hcl", text)]));
+        assert!(refusal.contains(why), "{text}: {refusal}");
+    }
+    for (text, why) in [
+        ("acl { enabled = true } ACL { Enabled = false }", "\"acl.enabled\" has several values"),
+        (r#"service { name = "a" port = 1 Port = 2 }"#, "\"service.port\" has several values"),
+        (r#"acl_default_policy = "deny" acl { default_policy = "allow" }"#, "\"acl_default_policy\" has no effect"),
+    ] {
+        let warnings = load_files(&[("/a.hcl", text)]).unwrap().warnings;
+        assert!(warnings.concat().contains(why), "{text}: {warnings:?}");
+    }
 }
 
 #[test]

@@ -1,0 +1,103 @@
+//! Combines the values of keys that one source repeats, in any spelling.
+//!
+//! They combine as if they were in several files: sections and maps are merged, and lists are appended. A later scalar
+//! replaces an earlier one, as in Consul, with a warning. What cannot be combined is an error.
+
+use serde_json::Value;
+
+use super::keys::{self, Fate, Kind};
+use crate::hcl::{self, Entry, Node};
+
+/// Fields of definitions whose keys the user chooses, in their normal form.
+const MAPS: [&str; 5] = ["config", "header", "meta", "sink", "taggedaddresses"];
+
+/// What the keys of an object are.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    /// Keys of the table.
+    Section,
+    /// Fields of a definition, such as a service.
+    Fields,
+    /// Names that the user chooses.
+    Map,
+}
+
+impl Scope {
+    fn normalize(self, key: &str) -> String {
+        match self {
+            Scope::Section => key.to_ascii_lowercase(),
+            Scope::Fields => key.to_ascii_lowercase().replace('_', ""),
+            Scope::Map => key.into(),
+        }
+    }
+}
+
+/// The tree of a source, and the paths of the scalars that it sets to different values.
+pub(super) fn combine(entries: &[Entry], json: bool) -> Result<(Value, Vec<String>), String> {
+    let mut combiner = Combiner { json, replaced: Vec::new() };
+    let tree = combiner.object("", &[entries], Scope::Section)?;
+    Ok((tree, combiner.replaced))
+}
+
+struct Combiner {
+    json: bool,
+    replaced: Vec<String>,
+}
+
+impl Combiner {
+    /// Merges blocks into one object.
+    fn object(&mut self, path: &str, blocks: &[&[Entry]], scope: Scope) -> Result<Value, String> {
+        let groups = hcl::group(blocks.iter().copied().flatten(), |key| scope.normalize(key));
+        let combined = groups.into_iter().map(|(name, mut nodes)| {
+            let path = if path.is_empty() { name.into() } else { format!("{path}.{name}") };
+            nodes.retain(|node| node.scalar() != Some(&Value::Null));
+            if self.json {
+                nodes.dedup();
+            }
+            let value = match scope {
+                _ if nodes.is_empty() => Value::Null,
+                Scope::Section => self.setting(&path, &nodes)?,
+                Scope::Fields if MAPS.contains(&&*scope.normalize(name)) => self.field(&path, &nodes, Scope::Map)?,
+                Scope::Fields | Scope::Map => self.field(&path, &nodes, scope)?,
+            };
+            Ok((name, value))
+        });
+        combined.collect()
+    }
+
+    /// Combines the values of a key of the table. Unknown keys and wrong types are left for `Layer::check`.
+    fn setting(&mut self, path: &str, nodes: &[&Node]) -> Result<Value, String> {
+        let Some(key) = keys::find(path) else { return Ok(Node::combine(nodes)) };
+        let elements = || nodes.iter().flat_map(|node| node.elements());
+        let blocks: Option<Vec<_>> = elements().map(Node::entries).collect();
+        match (key.kind, blocks) {
+            (Kind::Any, _) if key.fate != Fate::Used => Ok(Node::combine(nodes)),
+            (Kind::Section, Some(blocks)) => self.object(path, &blocks, Scope::Section),
+            (Kind::Any, Some(blocks)) => self.object(path, &blocks, Scope::Fields),
+            (Kind::Labels | Kind::Durations, Some(blocks)) => self.object(path, &blocks, Scope::Map),
+            (Kind::Texts, _) if nodes.len() > 1 => Ok(elements().map(Node::to_value).collect()),
+            _ => self.field(path, nodes, Scope::Fields),
+        }
+    }
+
+    /// Combines values by their shapes. `scope` is that of the objects among them.
+    fn field(&mut self, path: &str, nodes: &[&Node], scope: Scope) -> Result<Value, String> {
+        let elements = || nodes.iter().flat_map(|node| node.elements());
+        let scalars = nodes.iter().filter(|node| node.scalar().is_some()).count();
+        if scalars == nodes.len() {
+            if nodes.windows(2).any(|pair| pair[0] != pair[1]) {
+                self.replaced.push(path.into());
+            }
+            return Ok(Node::combine(nodes));
+        }
+        // Only HCL defines that such lists are appended. Two `args` would become a command that nobody has written.
+        let ambiguous = self.json && elements().any(|node| node.scalar().is_some());
+        match nodes {
+            [Node::Object(entries)] => self.object(path, &[entries], scope),
+            [_, _, ..] if scalars > 0 || ambiguous => {
+                Err(format!("{path}: is there several times, with values that cannot be combined: write it once"))
+            }
+            _ => elements().map(|node| self.field(path, &[node], scope)).collect(),
+        }
+    }
+}
