@@ -32,8 +32,10 @@ use crate::world::WallTime;
 const TOKEN: &str = "/v1/acl/token/";
 const POLICY: &str = "/v1/acl/policy/";
 const ROLE: &str = "/v1/acl/role/";
+/// How Go writes that there is no time.
+const NEVER: &str = "0001-01-01T00:00:00Z";
 /// Replaces a secret that the client may not see.
-const HIDDEN: &str = "<hidden>";
+pub(super) const HIDDEN: &str = "<hidden>";
 
 /// `PUT /v1/acl/bootstrap`
 pub async fn bootstrap(call: Call, body: Body) -> Outcome {
@@ -139,8 +141,11 @@ pub async fn set_token(call: Call, body: Body) -> Outcome {
         return Err(Failure::bad_request("The accessor in the path differs from that in the body"));
     }
     let world = &call.edge.world;
-    // An update cannot change when a token expires. Clients send back the time that they have read.
-    let life = if named.is_none() { life(&asked, world.clock.wall())? } else { None };
+    let created = world.clock.wall().0;
+    let life = if named.is_none() { life(&asked, WallTime(created))? } else { None };
+    if let Some(row) = named.and_then(|id| call.edge.store().here(|state| state.acl().token(id).cloned())) {
+        check_same_expiration(&asked.expiration_time, row.token.ends)?;
+    }
     let grants = stored(&call, |acl| grants(acl, &asked)).await?.map_err(Failure::internal)?;
     let secret = match (asked.secret_id.is_empty(), named) {
         (true, None) => world.entropy.uuid().to_string(),
@@ -148,7 +153,6 @@ pub async fn set_token(call: Call, body: Body) -> Outcome {
         (false, None) => new_secret(&asked.secret_id)?,
         (false, Some(_)) => asked.secret_id,
     };
-    let created = world.clock.wall().0;
     let token = Token {
         secret: Secret(secret),
         description: asked.description,
@@ -186,6 +190,10 @@ async fn store_token(call: &Call, change: Change, id: Uuid) -> Outcome {
 pub async fn delete_token(call: Call) -> Outcome {
     is_on(&call)?;
     let id = accessor(&named(&call, TOKEN, "token AccessorID")?)?;
+    // So whoever deletes tokens keeps one that can create others. This server has just authorized it, so it knows it.
+    if call.edge.store().here(|state| state.acl().borne(&call.token).is_some_and(|(own, _)| own == id)) {
+        return Err(Failure::internal("A token cannot delete itself: use another token with the right acl:write"));
+    }
     delete(&call, Change::DropToken(id), "token").await
 }
 
@@ -290,8 +298,7 @@ pub async fn delete_role(call: Call) -> Outcome {
 
 /// `GET /v1/acl/replication`
 pub async fn replication(call: Call) -> Outcome {
-    let never = "0001-01-01T00:00:00Z";
-    answer(&call, &api::Replication { last_success: never.into(), last_error: never.into(), ..Default::default() })
+    answer(&call, &api::Replication { last_success: NEVER.into(), last_error: NEVER.into(), ..Default::default() })
 }
 
 /// `PUT /v1/agent/token/:kind`
@@ -299,6 +306,7 @@ pub async fn agent_token(call: Call, body: Body) -> Outcome {
     is_on(&call)?;
     let kind = extract::rest(&call.head.uri, "/v1/agent/token/")?;
     let asked: api::AgentToken = read(&call, body).await?;
+    check_not_hidden(&asked.token)?;
     let purpose = Purpose::named(&kind).ok_or_else(|| {
         let text = format!(
             "An agent has no token {kind:?}: there are default, agent, agent_recovery, replication, \
@@ -413,13 +421,24 @@ fn accessor(text: &str) -> Result<Uuid, Failure> {
     known.ok_or_else(|| Failure::internal(format!("{text:?} is not an id: an id is a UUID with 36 characters")))
 }
 
-/// Checks a secret that the client has chosen.
+/// Refuses the placeholder that a client has read instead of a secret, and now writes back. The stored secret cannot
+/// stand in for it: the client could then use rights that it does not have.
+pub(super) fn check_not_hidden(secret: &str) -> Result<(), Failure> {
+    if secret != HIDDEN {
+        return Ok(());
+    }
+    Err(Failure::internal(format!(
+        "Token is {HIDDEN:?}, which stands for a secret that only acl:write may see: send a real secret, or none"
+    )))
+}
+
+/// Checks a secret that the client has chosen. It keeps its spelling, because secrets are compared byte by byte.
 fn new_secret(text: &str) -> Result<String, Failure> {
     match Uuid::try_parse(text) {
         Err(_) => Err(Failure::internal("A secret of your own must be a UUID, so that nobody can guess it")),
         // Consul reserves these.
         Ok(id) if id.as_u128() < 0x100 => Err(Failure::internal("Secrets that begin with zeros are reserved")),
-        Ok(id) => Ok(id.to_string()),
+        Ok(_) => Ok(text.into()),
     }
 }
 
@@ -452,6 +471,15 @@ fn life(asked: &api::Token, now: WallTime) -> Result<Option<Duration>, Failure> 
         life if life < limits::TOKEN_LIFE_MIN => Err(wrong("it must live for a minute at least")),
         life => Ok(Some(life)),
     }
+}
+
+/// An update cannot change when a token expires. Clients send back the time that they have read, some in whole seconds.
+fn check_same_expiration(written: &str, ends: Option<u64>) -> Result<(), Failure> {
+    let same = time::unix_millis(written).zip(ends).is_some_and(|(written, ends)| written.abs_diff(ends) < 1000);
+    if same || written.is_empty() || written == NEVER {
+        return Ok(());
+    }
+    Err(Failure::internal("The ExpirationTime of a token cannot change: leave it out, or make a new token"))
 }
 
 /// The links of a token, with the ids that belong to the names.

@@ -78,13 +78,15 @@ fn token(edge: &Edge, query: &Query, headers: &HeaderMap) -> String {
     }
 }
 
+/// The token in the headers. Any bytes are a token: otherwise a damaged one would get the default token's rights.
 fn borne(headers: &HeaderMap) -> Option<String> {
-    let text = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
+    let bytes = |name: HeaderName| headers.get(name).map(HeaderValue::as_bytes);
     let bearer = || {
-        let (scheme, token) = text(AUTHORIZATION)?.split_once(' ')?;
-        scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
+        let (scheme, token) = bytes(AUTHORIZATION)?.split_at_checked("bearer".len())?;
+        (scheme.eq_ignore_ascii_case(b"bearer") && !token.first()?.is_ascii_graphic()).then(|| token.trim_ascii())
     };
-    text(TOKEN).filter(|token| !token.is_empty()).or_else(bearer).map(str::to_owned)
+    let token = bytes(TOKEN).filter(|token| !token.is_empty()).or_else(bearer)?;
+    Some(String::from_utf8_lossy(token).into_owned())
 }
 
 /// Whether a request can share its answer with others.

@@ -7,10 +7,10 @@ use rand::rngs::StdRng;
 use uuid::Uuid;
 
 use super::body::{self, Limit};
-use super::extract;
 use super::reply::{self, Failure};
 use super::sight::Sight;
 use super::{Call, Outcome};
+use super::{acl, extract};
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::api::query::{Created, Execution, Explanation, Origin, Query};
@@ -158,7 +158,7 @@ fn shown_to(sight: &Sight, id: Uuid, row: &QueryRow) -> Query {
 /// The token of a query. Only clients that may see all tokens get it.
 fn hidden(sight: &Sight, token: String) -> String {
     let shown = token.is_empty() || sight.rights().allows(Resource::Acl, "", Access::Write);
-    if shown { token } else { "<hidden>".into() }
+    if shown { token } else { acl::HIDDEN.into() }
 }
 
 fn unknown() -> Failure {
@@ -180,6 +180,7 @@ async fn read(call: &Call, body: Body) -> Result<Query, Failure> {
 
 /// Stores a query and returns its id. If the request is a repeat, that is the id from the first time.
 async fn store(call: &Call, id: Uuid, new: bool, query: Query) -> Result<Uuid, Failure> {
+    acl::check_not_hidden(&query.token)?;
     // Consul answers 500 to an invalid query.
     let wrong = |why: String| Failure::internal(format!("Invalid prepared query: {why}"));
     let query = Box::new(queries::checked(query).map_err(wrong)?);
