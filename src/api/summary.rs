@@ -134,6 +134,7 @@ pub struct Lock {
     pub key: String,
     /// The revision that granted the lock. 0 if nobody holds it.
     pub fence: u64,
+    /// Null if nobody holds it, or if the client may not see the session.
     pub holder: Option<Session>,
     /// The number of waiting sessions.
     pub waiting: usize,

@@ -13,6 +13,7 @@ use http::{HeaderMap, HeaderValue};
 use super::extract::{self, Query};
 use super::listing;
 use super::reply::{self, Failure};
+use super::summary::authorize_listing;
 use super::{Call, Outcome};
 use crate::api::json::{Style, Writer};
 use crate::limits;
@@ -31,9 +32,9 @@ pub async fn get(call: Call) -> Outcome {
     let prefix = extract::bounded(query.bytes("prefix").unwrap_or_default())?;
     let since = since(query, &call.head.headers)?;
     let shape = Shape { events: wants_events(&call.head.headers), prev: query.has("prev") };
-    let begun = call.edge.store().stream(&options, prefix, since).await?;
+    let begun = call.edge.store().stream(&options, prefix.clone(), since).await?;
     // An unknown token gets an error, and not an empty stream.
-    call.glance(&query.freshness()?, |_, _| Ok(())).await?;
+    call.glance(&query.freshness()?, |_, sight| authorize_listing(&call, sight, &prefix)).await?;
     let stream = begun.map_err(Failure::gone)?;
 
     let mut headers = HeaderMap::new();
@@ -47,6 +48,7 @@ pub async fn get(call: Call) -> Outcome {
         writer: Writer::new(Style::Compact),
         stopped: Box::pin(call.edge.stopped()),
         call,
+        prefix,
         shut_out: false,
     };
     let chunks = futures_util::stream::unfold(text, |mut text| async {
@@ -96,7 +98,8 @@ struct Text {
     writer: Writer,
     stopped: Pin<Box<dyn Future<Output = ()> + Send>>,
     call: Call,
-    /// Whether the client's token has been deleted, which ends the stream.
+    prefix: Key,
+    /// Whether the client's token has been deleted or may no longer list the prefix, which ends the stream.
     shut_out: bool,
 }
 
@@ -138,7 +141,8 @@ impl Text {
             None => return false,
             Some(Event::Changes { revision, mut changes }) => {
                 // This server's state is at least as new as the change, so its rights apply.
-                let Ok(sight) = self.call.sight_here() else {
+                let may_list = |sight: &_| authorize_listing(&self.call, sight, &self.prefix).is_ok();
+                let Some(sight) = self.call.sight_here().ok().filter(may_list) else {
                     self.shut_out = true;
                     return false;
                 };

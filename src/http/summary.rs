@@ -19,6 +19,7 @@ use super::{Call, Outcome, kv};
 use crate::api::json;
 use crate::api::summary::{self as api, Health, List};
 use crate::limits;
+use crate::rights::{Access, Resource};
 use crate::shown;
 use crate::state::catalog::{CheckRow, ServiceRow, Status};
 use crate::state::{Catalog, Key, KvRow, State, Subject};
@@ -29,6 +30,7 @@ const VERSIONS: &str = "/v1/versions/";
 /// `GET /v1/summary`
 pub async fn overview(call: Call) -> Outcome {
     let limit = kv::page_limit(&call.query)?.unwrap_or(limits::SUMMARY_ROWS);
+    let listing = KeyListing::new(&call, "".into());
     let overview = move |state: &State, sight: &Sight| {
         let catalog = state.catalog();
         let offers = offers(catalog, |row| sight.instance(row));
@@ -38,8 +40,8 @@ pub async fn overview(call: Call) -> Outcome {
         };
         failing.sort_by_key(|row| Reverse(row.modify_index));
         let nodes = catalog.nodes().filter(|row| sight.node(&row.node.name));
-        let keys = state.kv().prefix(b"").filter(|(key, _)| sight.key(key.as_bytes()));
-        let waited = state.queues().locks().filter(|key| sight.key(key.as_bytes()));
+        let keys = state.kv().prefix(b"").filter(|(key, _)| listing.shows(sight, key));
+        let waited = state.queues().locks().filter(|key| listing.shows(sight, key));
         api::Overview {
             services: health(offers.values().map(Offer::status)),
             instances: offers.values().map(|offer| offer.instances).sum(),
@@ -47,7 +49,7 @@ pub async fn overview(call: Call) -> Outcome {
             checks: health(catalog.checks().filter(|row| sight.check(row)).map(|row| row.check.status)),
             keys: if sight.is_open() { state.kv().len() } else { keys.count() },
             sessions: state.sessions().iter().filter(|(_, row)| sight.session(row)).count(),
-            locks: state.kv().holds().filter(|(_, key)| sight.key(key.as_bytes())).count(),
+            locks: state.kv().holds().filter(|(_, key)| listing.shows(sight, key)).count(),
             waiting: waited.map(|key| state.queues().of(&key).count()).sum(),
             failing: failing.into_iter().take(limit).map(|row| failing_check(row)).collect(),
         }
@@ -138,23 +140,25 @@ pub async fn keys(call: Call) -> Outcome {
 pub async fn locks(call: Call) -> Outcome {
     let part = Part::of(&call.query)?;
     let prefix = extract::bounded(call.query.bytes("prefix").unwrap_or_default())?;
+    let listing = KeyListing::new(&call, prefix.clone());
     let locks = move |state: &State, sight: &Sight| {
         let held = state.kv().holds().map(|(_, key)| key.clone());
         let all: BTreeSet<Key> = held.chain(state.queues().locks()).collect();
         let holder = |key: &Key| state.kv().get(key.as_bytes()).and_then(|row| row.holder);
         let all = all.iter();
-        let all = all.filter(|key| key.as_bytes().starts_with(prefix.as_bytes()) && sight.key(key.as_bytes()));
+        let all = all.filter(|key| key.as_bytes().starts_with(prefix.as_bytes()) && listing.shows(sight, key));
         let wanted = all.filter(|key| {
-            part.has(&key.to_string()) || holder(key).is_some_and(|holder| part.has_session(state, holder.session))
+            part.has(&key.to_string())
+                || holder(key).is_some_and(|holder| part.has_session(state, sight, holder.session))
         });
         part.list(wanted, |key| {
             let queue = state.queues().of(key).map(|(_, waiter)| waiter.session);
             api::Lock {
                 key: key.to_string(),
                 fence: holder(key).map_or(0, |holder| holder.fence),
-                holder: holder(key).and_then(|holder| session(state, holder.session)),
+                holder: holder(key).and_then(|holder| session(state, sight, &listing, holder.session)),
                 waiting: state.queues().of(key).count(),
-                queue: queue.take(limits::SUMMARY_NAMES).filter_map(|id| session(state, id)).collect(),
+                queue: queue.filter_map(|id| session(state, sight, &listing, id)).take(limits::SUMMARY_NAMES).collect(),
             }
         })
     };
@@ -167,10 +171,11 @@ pub async fn locks(call: Call) -> Outcome {
 /// `GET /v1/summary/sessions`
 pub async fn sessions(call: Call) -> Outcome {
     let part = Part::of(&call.query)?;
+    let listing = KeyListing::new(&call, "".into());
     let sessions = move |state: &State, sight: &Sight| {
         let wanted = state.sessions().iter();
-        let wanted = wanted.filter(|(id, row)| sight.session(row) && part.has_session(state, *id));
-        let List { total, failing, rows } = part.list(wanted, |(id, _)| session(state, id));
+        let wanted = wanted.filter(|(id, _)| part.has_session(state, sight, *id));
+        let List { total, failing, rows } = part.list(wanted, |(id, _)| session(state, sight, &listing, id));
         List { total, failing, rows: rows.into_iter().flatten().collect() }
     };
     let (headers, mut list) = look(&call, Scope::Prefix(Subject::Session, "".into()), sessions).await?;
@@ -225,8 +230,12 @@ async fn look<T: Send + 'static>(
         Scope::Key(Subject::Kv, key) => state.kv().key_index(key.as_bytes()),
         other => state.index_of(other.subject()),
     };
-    let found =
-        |state: &State, sight: &Sight| Ok(Found { value: Some((state.clone(), sight.clone())), index: index(state) });
+    let found = |state: &State, sight: &Sight| {
+        if let Scope::Prefix(Subject::Kv, prefix) = &scope {
+            authorize_listing(call, sight, prefix)?;
+        }
+        Ok(Found { value: Some((state.clone(), sight.clone())), index: index(state) })
+    };
     let answer = call.read(&options, scope.clone(), found).await?;
     let headers = reply::indexed(&answer);
     let (state, sight) = answer.value.ok_or_else(|| Failure::internal("bug: a state is always there"))?;
@@ -236,6 +245,33 @@ async fn look<T: Send + 'static>(
 
 fn answer(call: &Call, headers: HeaderMap, body: &impl Serialize) -> reply::Response {
     reply::json(&call.head.headers, headers, json::to_vec(body, call.style()))
+}
+
+/// With `acl.enable_key_list_policy`, asking for the keys with a prefix needs the right `list` to it.
+pub(super) fn authorize_listing(call: &Call, sight: &Sight, prefix: &Key) -> Result<(), Failure> {
+    if call.edge.access.key_lists {
+        sight.demand(Resource::Key, prefix.as_bytes(), Access::List)?;
+    }
+    Ok(())
+}
+
+/// Decides which keys a summary of other things may name or count.
+struct KeyListing {
+    /// `acl.enable_key_list_policy`
+    needs_list: bool,
+    /// What the client has named itself.
+    prefix: Key,
+}
+
+impl KeyListing {
+    fn new(call: &Call, prefix: Key) -> KeyListing {
+        KeyListing { needs_list: call.edge.access.key_lists, prefix }
+    }
+
+    fn shows(&self, sight: &Sight, key: &Key) -> bool {
+        let may_list = || sight.rights().allows(Resource::Key, key.as_bytes(), Access::List);
+        sight.key(key.as_bytes()) && (!self.needs_list || *key == self.prefix || may_list())
+    }
 }
 
 /// The part of the rows that the client wants.
@@ -261,9 +297,9 @@ impl Part {
         self.contains.is_empty() || name.to_lowercase().contains(&self.contains)
     }
 
-    fn has_session(&self, state: &State, id: Uuid) -> bool {
+    fn has_session(&self, state: &State, sight: &Sight, id: Uuid) -> bool {
         let named = |row: &crate::state::SessionRow| self.has(&row.session.name) || self.has(&row.session.node);
-        self.has(&id.to_string()) || state.sessions().get(id).is_some_and(|row| named(row))
+        state.sessions().get(id).is_some_and(|row| sight.session(row) && (self.has(&id.to_string()) || named(row)))
     }
 
     /// Counts all rows and converts those of the wanted part.
@@ -359,9 +395,11 @@ fn failing_check(row: &CheckRow) -> api::Failing {
     }
 }
 
-fn session(state: &State, id: Uuid) -> Option<api::Session> {
-    let session = shown::session(id, state.sessions().get(id)?);
-    let held = state.kv().held_by(id);
+/// A session and its locks, as far as the client may see them.
+fn session(state: &State, sight: &Sight, listing: &KeyListing, id: Uuid) -> Option<api::Session> {
+    let session = shown::session(id, state.sessions().get(id).filter(|row| sight.session(row))?);
+    let mut held = state.kv().held_by(id);
+    held.retain(|key| listing.shows(sight, key));
     let locks = held.iter().take(limits::SUMMARY_NAMES).map(Key::to_string).collect();
     Some(api::Session { session, lease_ms: None, holds: held.len(), locks })
 }

@@ -51,7 +51,7 @@ export function Locks({ view, name, search }) {
 function LockRow({ of: { Key, Fence, Holder, Waiting }, current, search }) {
   return html`<a class="row short" href=${link('locks', Key, search)} aria-current=${current ? 'true' : undefined}>
     <span class="mono name">${Key}</span>
-    <span class="some">${Holder ? t('lock.by', { name: nameOf(Holder), node: Holder.Node }) : t('lock.free')}</span>
+    <span class="some">${Holder ? t('lock.by', { name: nameOf(Holder), node: Holder.Node }) : Fence > 0 ? t('lock.hidden') : t('lock.free')}</span>
     <span class="faint when">${Waiting > 0 ? t('lock.waiting', { n: Waiting }) : Fence > 0 && html`<${When} index=${Fence} />`}</span>
   </a>`;
 }
@@ -90,7 +90,7 @@ function Lock({ name }) {
             <//>
             <${End} session=${lock.Holder} next=${lock.Queue[0]} />
           </section>`
-        : html`<p class="empty">${t('lock.delayed')}</p>`}
+        : html`<p class="empty">${lock.Fence > 0 ? t('lock.hidden') : t('lock.delayed')}</p>`}
       <section aria-label=${t('lock.queue')}>
         <h2>${t('lock.queue')}</h2>
         ${!lock.Waiting && html`<p class="empty">${t('lock.queue.none')}</p>`}

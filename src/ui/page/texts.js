@@ -118,6 +118,7 @@ const TEXTS = {
   "lock.delayed": ["Nobody holds it yet. It is kept free for a moment, because its last holder may not have noticed that it has lost it.", "暂时无人持有。它会空闲片刻，因为上一个持有者可能还没有发现自己已失去它。"],
   "lock.fence": ["Fence", "栅栏号"],
   "lock.free": ["free", "空闲"],
+  "lock.hidden": ["Held by a session that you may not see", "由您无权查看的会话持有"],
   "lock.holder": ["Held by", "持有者"],
   "lock.nobody": ["Nobody holds this lock or waits for it.", "没有人持有或等待这把锁。"],
   "lock.queue": ["Next in line", "等待队列"],
