@@ -32,7 +32,7 @@ pub struct Coord {
 #[derive(Debug, Clone, PartialEq, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Update {
-    /// Not used, because there is only one datacenter.
+    /// Empty means the agent's datacenter.
     pub datacenter: String,
     pub node: String,
     /// Must be empty.

@@ -48,10 +48,15 @@ type Result<T, E = DecodeError> = std::result::Result<T, E>;
 /// # Errors
 /// If the body is not JSON, is nested too deeply, or does not fit the type.
 pub fn read<T: DeserializeOwned>(body: &[u8], unknown: Unknown) -> Result<T> {
+    from_value(document(body)?, unknown)
+}
+
+/// The first JSON document of a body.
+pub(crate) fn document(body: &[u8]) -> Result<Value> {
     match serde_json::Deserializer::from_slice(body).into_iter::<Value>().next() {
         None => Err(DecodeError::custom("the body is empty, expected JSON")),
         Some(Err(error)) => Err(DecodeError::custom(format!("the body is not JSON: {error}"))),
-        Some(Ok(value)) => from_value(value, unknown),
+        Some(Ok(value)) => Ok(value),
     }
 }
 

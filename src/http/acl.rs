@@ -41,7 +41,7 @@ pub(super) const HIDDEN: &str = "<hidden>";
 pub async fn bootstrap(call: Call, body: Body) -> Outcome {
     is_on(&call)?;
     let bytes = read_bytes(&call, body).await?;
-    let asked = if bytes.is_empty() { api::Bootstrap::default() } else { body::json(&bytes, Unknown::Refused)? };
+    let asked = if bytes.is_empty() { api::Bootstrap::default() } else { body::json(&call, &bytes, Unknown::Refused)? };
     let world = &call.edge.world;
     let secret = Some(asked.bootstrap_secret).filter(|secret| !secret.is_empty());
     let secret = secret.map_or_else(|| Ok(world.entropy.uuid().to_string()), |secret| new_secret(&secret))?;
@@ -81,12 +81,14 @@ pub async fn tokens(call: Call) -> Outcome {
     let id =
         |name| call.query.text(name).filter(|id| !id.is_empty()).map(|id| Uuid::try_parse(&id).unwrap_or_default());
     let (policy, role, method) = (id("policy"), id("role"), id("authmethod"));
+    let service = call.query.text("servicename").filter(|name| !name.is_empty());
     let all = |state: &State, sight: &Sight| {
         let acl = state.acl();
         let wanted = |row: &TokenRow| {
             let grants = &row.token.grants;
             policy.is_none_or(|id| grants.policies.contains(&id))
                 && role.is_none_or(|id| grants.roles.contains(&id))
+                && service.as_ref().is_none_or(|name| grants.services.iter().any(|own| own.name == *name))
                 && method.is_none()
         };
         let mut rows: Vec<_> = acl.all_tokens().filter(|(_, row)| wanted(row)).collect();
@@ -170,7 +172,7 @@ pub async fn set_token(call: Call, body: Body) -> Outcome {
 }
 
 async fn clone_token(call: &Call, of: Uuid, body: Body) -> Outcome {
-    let api::Copied { description } = body::json(&read_bytes(call, body).await?, Unknown::Ignored)?;
+    let api::Copied { description } = body::json(call, &read_bytes(call, body).await?, Unknown::Ignored)?;
     let (world, id) = (&call.edge.world, call.edge.world.entropy.uuid());
     let row = stored(call, |acl| acl.token(of).cloned()).await?.ok_or_else(no_token)?;
     let description = if description.is_empty() { row.token.description.clone() } else { description };
@@ -352,7 +354,7 @@ async fn read_bytes(call: &Call, body: Body) -> Result<bytes::Bytes, Failure> {
 }
 
 async fn read<T: DeserializeOwned>(call: &Call, body: Body) -> Result<T, Failure> {
-    body::json(&read_bytes(call, body).await?, Unknown::Refused)
+    body::json(call, &read_bytes(call, body).await?, Unknown::Refused)
 }
 
 /// Looks at the newest tokens, policies and roles, without a check of rights.

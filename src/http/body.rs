@@ -13,6 +13,7 @@ use hyper::body::Body as HttpBody;
 use serde::de::DeserializeOwned;
 
 use super::reply::Failure;
+use super::{Call, target};
 use crate::api::decode::{self, Unknown};
 use crate::limits;
 use crate::world::World;
@@ -63,9 +64,12 @@ pub async fn read(world: &World, headers: &HeaderMap, body: Body, limit: &Limit)
 /// Parses a JSON body.
 ///
 /// # Errors
-/// 400 with the field that is wrong.
-pub fn json<T: DeserializeOwned>(body: &[u8], unknown: Unknown) -> Result<T, Failure> {
-    decode::read(body, unknown).map_err(|error| Failure::bad_request(format!("Request decode failed: {error}")))
+/// 400 with the field that is wrong. 500 if the body names another datacenter.
+pub fn json<T: DeserializeOwned>(call: &Call, body: &[u8], unknown: Unknown) -> Result<T, Failure> {
+    let wrong = |error| Failure::bad_request(format!("Request decode failed: {error}"));
+    let document = decode::document(body).map_err(wrong)?;
+    target::check_body(&document, &call.edge.identity.datacenter)?;
+    decode::from_value(document, unknown).map_err(wrong)
 }
 
 fn too_large(limit: &Limit, size: &str) -> Failure {

@@ -195,7 +195,7 @@ pub fn of_service(name: &str) -> Scope {
 /// `PUT /v1/catalog/register`
 pub async fn register(call: Call, body: Body) -> Outcome {
     let body = read(&call, body).await?;
-    let registration = body::json(&body, Unknown::Refused)?;
+    let registration = body::json(&call, &body, Unknown::Refused)?;
     let datacenter = &call.edge.identity.datacenter;
     // Consul answers 500 to an invalid registration.
     let mut registration = registration::registration(registration, datacenter).map_err(Failure::internal)?;
@@ -211,7 +211,7 @@ pub async fn register(call: Call, body: Body) -> Outcome {
 /// `PUT /v1/catalog/deregister`
 pub async fn deregister(call: Call, body: Body) -> Outcome {
     let body = read(&call, body).await?;
-    let Deregistration { node, service_id, check_id, .. } = body::json(&body, Unknown::Refused)?;
+    let Deregistration { node, service_id, check_id, .. } = body::json(&call, &body, Unknown::Refused)?;
     if node.is_empty() {
         return Err(Failure::internal("Must provide node"));
     }

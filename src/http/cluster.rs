@@ -38,7 +38,7 @@ pub async fn status(call: Call) -> Outcome {
 pub async fn configure(call: Call, body: Body) -> Outcome {
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
     let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
-    let ClusterSettings { enforce_agent_tokens, lock_delay } = body::json(&body, Unknown::Refused)?;
+    let ClusterSettings { enforce_agent_tokens, lock_delay } = body::json(&call, &body, Unknown::Refused)?;
     let lock_delay = lock_delay.map(|delay| time("LockDelay", delay)).transpose().map_err(Failure::bad_request)?;
     kv::done(call.write(Command::Cluster(ClusterChange::Configure { enforce_agent_tokens, lock_delay })).await?)
 }

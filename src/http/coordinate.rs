@@ -77,7 +77,7 @@ pub async fn update(call: Call, body: Body) -> Outcome {
     check_on(&call)?;
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
     let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
-    let Update { node, segment, coord, .. } = body::json(&body, Unknown::Refused)?;
+    let Update { node, segment, coord, .. } = body::json(&call, &body, Unknown::Refused)?;
     if node.is_empty() {
         return Err(Failure::bad_request("Node is missing"));
     }

@@ -12,6 +12,7 @@ use http::{HeaderMap, HeaderName, StatusCode, Uri};
 
 use super::parameters::{COMMON, Parameter};
 use super::reply::Failure;
+use super::target;
 use crate::api::duration::GoDuration;
 use crate::filter::{Filter, Selected};
 use crate::limits;
@@ -156,16 +157,16 @@ impl Query {
         [COMMON].iter().chain(self.declared).copied().flatten().any(|declared| declared.name == name)
     }
 
-    /// Whether the client sent this parameter, even if the route does not declare it.
-    fn says(&self, name: &str) -> bool {
-        self.places.iter().any(|(own, _)| self.decoded[own.clone()] == *name.as_bytes())
+    /// The values of a parameter, even if the route does not declare it.
+    pub(super) fn sent(&self, name: &str) -> impl Iterator<Item = &[u8]> {
+        let named = self.places.iter().filter(move |(own, _)| self.decoded[own.clone()] == *name.as_bytes());
+        named.map(|(_, value)| &self.decoded[value.clone()])
     }
 
     /// The values of a parameter.
     fn values(&self, name: &str) -> impl Iterator<Item = &[u8]> {
         debug_assert!(self.declares(name), "{name:?} is read, and the table of routes does not say so");
-        let named = self.places.iter().filter(move |(own, _)| self.decoded[own.clone()] == *name.as_bytes());
-        named.map(|(_, value)| &self.decoded[value.clone()])
+        self.sent(name)
     }
 
     /// Whether the parameter is there, also without a value.
@@ -254,10 +255,8 @@ impl Query {
 
     /// Refuses all datacenters but ours. `datacenter` overrides `dc`.
     pub fn check_datacenter(&self, ours: &str) -> Result<(), Failure> {
-        match self.filled("datacenter").or_else(|| self.filled("dc")) {
-            Some(asked) if asked != ours => Err(Failure::internal("No path to datacenter")),
-            _ => Ok(()),
-        }
+        let named = self.filled("datacenter").or_else(|| self.filled("dc"));
+        target::check_datacenter(&named.unwrap_or_default(), ours)
     }
 
     /// How fresh the answer must be, and how long it can wait for a change.
@@ -278,7 +277,7 @@ impl Query {
         let stale = self.has("stale") || max_stale.is_some();
         let consistency = match (self.has("consistent"), stale) {
             (true, true) => return Err(conflicting("stale")),
-            (true, false) if self.says("cached") => return Err(conflicting("cached")),
+            (true, false) if self.sent("cached").next().is_some() => return Err(conflicting("cached")),
             (true, false) => Consistency::Consistent,
             (false, true) => Consistency::Stale,
             (false, false) => Consistency::Default,

@@ -1,7 +1,7 @@
 //! Checks what the route declares about a request, before the handler gets it.
 //!
 //! 1. It reads the parameters. It ignores those that the route does not declare, as Consul does.
-//! 2. It refuses a request that names a namespace or a partition, because there are none.
+//! 2. It refuses a request for a target that the route cannot act on, such as another datacenter ([`target`]).
 //! 3. It finds out who may answer ([`By`]). A client agent has no data, so it sends the whole request to a server, also
 //!    if the answer waits or never ends. Clients that wait for the same change share one request, and `?cached` is
 //!    answered from a cache (`carry`).
@@ -23,7 +23,7 @@ use super::extract::Query;
 use super::near::FORWARDED_FOR;
 use super::reply::{Failure, Response};
 use super::routes::{By, Route};
-use super::{Call, ENDLESS, Edge, extract, on_its_own};
+use super::{Call, ENDLESS, Edge, extract, on_its_own, target};
 use crate::access::Purpose;
 use crate::carry::{self, Age, Carrier, Content, Data};
 use crate::error::Error;
@@ -54,12 +54,7 @@ pub fn admit<'a>(
         return Ok(Admitted::Elsewhere(carrier, head));
     }
     let query = Query::parse(head.uri.query().unwrap_or_default(), route.parameters)?;
-    query.check_tenancy(&head.headers)?;
-    match route.by {
-        // Clients name their datacenter in every request, also if it does not matter.
-        By::Node => {}
-        By::Server | By::Leader => query.check_datacenter(&edge.identity.datacenter)?,
-    }
+    target::check(route, &query, &head.headers, &edge.identity.datacenter)?;
     let token = token(edge, &query, &head.headers);
     Ok(Admitted::Here(Call::new(edge.clone(), route, head, peer, query, token)))
 }

@@ -59,7 +59,7 @@ pub async fn change(call: Call, step: KeyStep, body: Body) -> Outcome {
     }
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
     let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
-    let Key { key } = body::json(&body, Unknown::Ignored)?;
+    let Key { key } = body::json(&call, &body, Unknown::Ignored)?;
     let key = STANDARD.decode(key).map_err(|_| Failure::internal("The key is not written in base64"))?;
     // Consul answers 500 to any error with a key.
     gossip(&call)?.change_keys(step, &key).await.map_err(|error| Failure::internal(error.to_string()))?;

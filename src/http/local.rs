@@ -320,7 +320,7 @@ async fn authorize(call: &Call, check: impl Fn(&Authorizer<'_>) -> Result<(), De
 async fn read<T: DeserializeOwned>(call: &Call, body: Body) -> Result<T, Failure> {
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
     let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
-    body::json(&body, Unknown::Refused)
+    body::json(call, &body, Unknown::Refused)
 }
 
 fn named(call: &Call, route: &str, what: &str) -> Result<String, Failure> {

@@ -15,7 +15,7 @@ use crate::gossip::{self, Gossip, Life};
 /// `GET /v1/agent/members`
 pub async fn members(call: Call) -> Outcome {
     let (query, edge) = (&call.query, &call.edge);
-    let wide = query.has("wan") && query.text("wan").is_none_or(|wan| !matches!(&wan[..], "0" | "false"));
+    let wide = query.switch("wan").unwrap_or(true);
     let filter = query.filter()?;
     if wide && !edge.identity.server {
         // Client agents do not know other datacenters.

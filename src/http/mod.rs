@@ -65,6 +65,7 @@ mod status;
 mod stream;
 mod summary;
 mod token_cache;
+mod target;
 mod traffic;
 
 #[cfg(test)]

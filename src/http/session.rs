@@ -31,7 +31,7 @@ pub async fn create(call: Call, body: Body) -> Outcome {
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
     let body = body::read(store.world(), &call.head.headers, body, &limit).await?;
     // An empty body means all defaults.
-    let new = if body.is_empty() { NewSession::default() } else { body::json(&body, Unknown::Ignored)? };
+    let new = if body.is_empty() { NewSession::default() } else { body::json(&call, &body, Unknown::Ignored)? };
     let node = if new.node.is_empty() { call.asked().into() } else { new.node };
     let new = NewSession { exact: query.has("exact"), node, ..new };
     let session = state::Session { node: new.node.clone(), ..Default::default() };

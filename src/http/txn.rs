@@ -32,7 +32,7 @@ pub async fn put(call: Call, body: Body) -> Outcome {
     let bytes = call.edge.config.max_body.max(call.edge.config.max_value);
     let limit = Limit::new("Request body", bytes, "limits.txn_max_req_len");
     let body = body::read(store.world(), &call.head.headers, body, &limit).await?;
-    let asked: Vec<api::Operation> = body::json(&body, Unknown::Refused)?;
+    let asked: Vec<api::Operation> = body::json(&call, &body, Unknown::Refused)?;
     if asked.len() > MAX_TXN_OPERATIONS {
         let text = format!("Transaction contains too many operations ({} > {MAX_TXN_OPERATIONS})", asked.len());
         return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));

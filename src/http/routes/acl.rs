@@ -42,6 +42,7 @@ pub static ROUTES: &[Route] = &[
             &[
                 POLICY,
                 text("role", "Only those with the role of this id."),
+                text("servicename", "Only those with the identity of this service."),
                 text("authmethod", "Only tokens of a login. There are none."),
             ],
         ],

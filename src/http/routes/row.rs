@@ -22,7 +22,8 @@ pub struct Route {
     pub path: &'static str,
     /// What the endpoint does, in one sentence.
     pub docs: &'static str,
-    /// The parameters, besides [`COMMON`](super::super::parameters::COMMON). All others are ignored, as in Consul.
+    /// The parameters, besides [`COMMON`](super::super::parameters::COMMON). All others are ignored, as in Consul,
+    /// except that those which select a target are refused.
     pub parameters: &'static [&'static [Parameter]],
     pub body: Content,
     /// The rights that a client needs, all of them. If there are none, everybody may ask.
