@@ -84,6 +84,11 @@ impl HttpFlags {
         if (cx.var)("CONSUL_HTTP_AUTH").is_some() {
             bail!("CONSUL_HTTP_AUTH asks for basic authentication, which is not supported yet: unset it");
         }
+        for name in ["CONSUL_NAMESPACE", "CONSUL_PARTITION"] {
+            if let Some(tenant) = (cx.var)(name).filter(|tenant| !matches!(&**tenant, "" | "default")) {
+                bail!("{name} selects {tenant:?}, but namespaces and partitions belong to Consul Enterprise: unset it");
+            }
+        }
         if let Some(text) = &self.http_addr {
             return text.parse().context("-http-addr");
         }
@@ -141,7 +146,23 @@ impl HttpFlags {
     /// As [`HttpFlags::address`] and [`HttpFlags::token`].
     pub async fn client(&self, cx: &Context) -> anyhow::Result<Http> {
         let (address, token) = (self.address(cx).await?, self.token(cx).await?);
-        Ok(Http::new(cx.world.clone(), address, token.as_deref())?)
+        Ok(Http::new(cx.world.clone(), address, token.as_deref())?.in_datacenter(self.datacenter.clone()))
+    }
+
+    /// Creates a client for a command about the agent itself, which no request can reach in another datacenter.
+    ///
+    /// # Errors
+    /// As [`HttpFlags::client`]. Also if `-datacenter` is not that of the agent.
+    pub async fn agent_client(&self, cx: &Context) -> anyhow::Result<Http> {
+        let http = self.client(cx).await?;
+        let Some(named) = self.datacenter.as_ref().filter(|named| !named.is_empty()) else { return Ok(http) };
+        match http.facts().await.map(|facts| facts.datacenter) {
+            Ok(own) if own.eq_ignore_ascii_case(named) => {}
+            Ok(own) => bail!("-datacenter: this agent is in {own}; set -http-addr to an agent of {named}"),
+            // The token may lack agent:read. This request needs no right, but a server.
+            Err(_) => drop(http.leader().await.context("-datacenter")?),
+        }
+        Ok(http)
     }
 
     /// The options for reads from these flags.

@@ -18,7 +18,7 @@ pub struct Info {
 }
 
 pub async fn run(cx: &mut Context, command: Info) -> anyhow::Result<ExitCode> {
-    let stats = command.http.client(cx).await?.stats().await?;
+    let stats = command.http.agent_client(cx).await?.stats().await?;
     for (section, figures) in stats {
         writeln!(cx.out, "{section}:")?;
         for (name, value) in figures {

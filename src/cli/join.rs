@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use anyhow::bail;
 use clap::Args;
 
 use super::context::Context;
@@ -27,7 +28,7 @@ pub struct Join {
 }
 
 pub async fn join(cx: &mut Context, join: Join) -> anyhow::Result<ExitCode> {
-    let client = join.http.client(cx).await?;
+    let client = join.http.agent_client(cx).await?;
     let mut joined = 0;
     for address in &join.addresses {
         match client.join(address, join.wan).await {
@@ -54,7 +55,7 @@ pub struct Leave {
 }
 
 pub async fn leave(cx: &mut Context, leave: Leave) -> anyhow::Result<ExitCode> {
-    leave.http.client(cx).await?.leave().await?;
+    leave.http.agent_client(cx).await?.leave().await?;
     writeln!(cx.out, "Graceful leave complete")?;
     Ok(ExitCode::SUCCESS)
 }
@@ -80,6 +81,9 @@ pub struct ForceLeave {
 }
 
 pub async fn force_leave(cx: &mut Context, command: ForceLeave) -> anyhow::Result<ExitCode> {
-    command.http.client(cx).await?.force_leave(&command.node, command.prune).await?;
+    if command.wan {
+        bail!("-wan: other datacenters are not supported yet; leave it out to remove a node of this one");
+    }
+    command.http.agent_client(cx).await?.force_leave(&command.node, command.prune).await?;
     Ok(ExitCode::SUCCESS)
 }

@@ -57,6 +57,9 @@ pub async fn run(cx: &mut Context, keyring: Keyring) -> anyhow::Result<ExitCode>
     if asked != 1 {
         bail!("say one thing to do: -list, -list-primary, -install=KEY, -use=KEY or -remove=KEY");
     }
+    if keyring.local_only && !lists.contains(&true) {
+        bail!("-local-only is only for -list and -list-primary: a change of the keys affects all agents");
+    }
     let client = keyring.http.client(cx).await?;
     for (key, method, saying) in changes {
         if let Some(key) = key {

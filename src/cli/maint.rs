@@ -47,7 +47,7 @@ pub async fn run(cx: &mut Context, maint: Maint) -> anyhow::Result<ExitCode> {
     if maint.service.is_some() && !maint.enable && !maint.disable {
         bail!("-service goes with -enable or -disable");
     }
-    let client = maint.http.client(cx).await?;
+    let client = maint.http.agent_client(cx).await?;
     if !maint.enable && !maint.disable {
         for (service, node, reason) in client.maintained().await? {
             match service {

@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use anyhow::bail;
 use clap::Args;
 use regex::Regex;
 
@@ -42,7 +43,10 @@ pub struct Members {
 const NONE_FOUND: u8 = 2;
 
 pub async fn run(cx: &mut Context, command: Members) -> anyhow::Result<ExitCode> {
-    let client = command.http.client(cx).await?;
+    if !matches!(command.segment.as_deref(), None | Some("" | "_all")) {
+        bail!("-segment: there are no network segments; leave it out to list all members");
+    }
+    let client = command.http.agent_client(cx).await?;
     let mut members = client.members(command.wan, command.filter.as_deref()).await?;
     members.retain(|member| command.status.as_ref().is_none_or(|wanted| wanted.is_match(status(member))));
     // Servers come first.

@@ -29,7 +29,7 @@ pub struct Monitor {
 }
 
 pub async fn run(cx: &mut Context, monitor: Monitor) -> anyhow::Result<ExitCode> {
-    let mut log = monitor.http.client(cx).await?.log(&monitor.log_level, monitor.log_json).await?;
+    let mut log = monitor.http.agent_client(cx).await?.log(&monitor.log_level, monitor.log_json).await?;
     while let Some(lines) = log.next().await? {
         cx.out.write_all(&lines)?;
         cx.out.flush()?;

@@ -21,7 +21,7 @@ pub struct Reload {
 }
 
 pub async fn run(cx: &mut Context, reload: Reload) -> anyhow::Result<ExitCode> {
-    reload.http.client(cx).await?.reload().await?;
+    reload.http.agent_client(cx).await?.reload().await?;
     writeln!(cx.out, "Configuration reload triggered")?;
     Ok(ExitCode::SUCCESS)
 }

@@ -108,7 +108,7 @@ fn pair(text: &str) -> Result<(String, String), &'static str> {
 pub async fn run(cx: &mut Context, services: Services) -> anyhow::Result<ExitCode> {
     match services {
         Services::List(list) => {
-            let client = list.http.client(cx).await?;
+            let client = list.http.agent_client(cx).await?;
             let (services, checks) = (client.own_services().await?, client.own_checks().await?);
             let checks: Vec<AgentCheck> = checks.into_values().collect();
             let head = ["Service", "ID", "Address", "Health", "Changes"].map(String::from).to_vec();
@@ -116,7 +116,7 @@ pub async fn run(cx: &mut Context, services: Services) -> anyhow::Result<ExitCod
             write!(cx.out, "{}", columns(&std::iter::once(head).chain(rows).collect::<Vec<_>>()))?;
         }
         Services::Register(register) => {
-            let client = register.http.client(cx).await?;
+            let client = register.http.agent_client(cx).await?;
             let definitions = match (&register.name, register.files.as_slice()) {
                 (Some(name), []) => vec![register.definition(name)?],
                 (None, []) => bail!("name a file, or give at least -name"),
@@ -129,7 +129,7 @@ pub async fn run(cx: &mut Context, services: Services) -> anyhow::Result<ExitCod
             }
         }
         Services::Deregister(deregister) => {
-            let client = deregister.http.client(cx).await?;
+            let client = deregister.http.agent_client(cx).await?;
             let ids = match (deregister.id, deregister.files.as_slice()) {
                 (Some(id), []) => vec![id],
                 (None, []) => bail!("name a file, or give -id"),

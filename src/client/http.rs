@@ -18,6 +18,7 @@ use hyper_util::rt::TokioIo;
 use tokio::sync::Mutex;
 
 use super::address::Address;
+use super::path;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::tls;
@@ -28,6 +29,8 @@ pub struct Http {
     world: World,
     address: Address,
     token: Option<HeaderValue>,
+    /// The datacenter of requests that name none. `None` is the agent's own.
+    datacenter: Option<String>,
     /// Locked during a request, so other users of this client wait.
     connection: Mutex<Option<Connection>>,
 }
@@ -135,7 +138,12 @@ impl Http {
             value.set_sensitive(true);
             Ok(value)
         });
-        Ok(Http { world, address, token: token.transpose()?, connection: Mutex::new(None) })
+        Ok(Http { world, address, token: token.transpose()?, datacenter: None, connection: Mutex::new(None) })
+    }
+
+    /// Makes every request go to this datacenter, unless it names one itself.
+    pub(crate) fn in_datacenter(self, datacenter: Option<String>) -> Http {
+        Http { datacenter, ..self }
     }
 
     /// The address of the agent.
@@ -146,7 +154,7 @@ impl Http {
     /// A client of the same agent with its own connection. Use it for requests that wait for long.
     pub fn another(&self) -> Http {
         let (world, address, token) = (self.world.clone(), self.address.clone(), self.token.clone());
-        Http { world, address, token, connection: Mutex::new(None) }
+        Http { world, address, token, datacenter: self.datacenter.clone(), connection: Mutex::new(None) }
     }
 
     /// The world that this client uses.
@@ -261,8 +269,10 @@ impl Http {
     }
 
     fn message(&self, request: &Request) -> Result<hyper::Request<Full<Bytes>>> {
-        let uri: Uri = request
-            .path
+        let targeted = self.datacenter.as_ref().and_then(|datacenter| path::with_datacenter(&request.path, datacenter));
+        let uri: Uri = targeted
+            .as_ref()
+            .unwrap_or(&request.path)
             .parse()
             .map_err(|_| Error::Request(format!("the path is too long: {} bytes", request.path.len())))?;
         let mut builder =

@@ -43,3 +43,10 @@ impl From<Path> for String {
         path.text
     }
 }
+
+/// Adds a datacenter to an encoded path. `None` if its query names one already.
+pub(super) fn with_datacenter(path: &str, datacenter: &str) -> Option<String> {
+    let query = path.split_once('?').map(|(_, query)| query);
+    let named = query.is_some_and(|query| query.split('&').any(|part| part.starts_with("dc=")));
+    (!named).then(|| Path { text: path.into(), queried: query.is_some() }.with("dc", Some(datacenter)).into())
+}
