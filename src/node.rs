@@ -267,7 +267,8 @@ fn defined(config: &Config, certificates: Certificates) -> Defined {
 fn access_control(config: &Config) -> AccessControl {
     let acl = &config.acl;
     let mut access = match acl.enabled {
-        true => AccessControl::new(acl.default_policy, acl.key_lists, &config.datacenter),
+        true => AccessControl::new(acl.default_policy, acl.key_lists, &config.datacenter)
+            .secondary_to(config.other_primary.clone()),
         false => AccessControl::off(),
     };
     access.async_cache = acl.async_cache;

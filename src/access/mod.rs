@@ -103,6 +103,8 @@ pub struct AccessControl {
     pub(crate) async_cache: bool,
     everything: Rights,
     datacenter: String,
+    /// The primary datacenter, if it is another one. Only there may the first token be created.
+    pub(crate) primary: Option<String>,
     /// A cache of rights for one index of tokens, policies and roles.
     kept: Mutex<(u64, BTreeMap<Uuid, Rights>)>,
     /// The index up to which the stored policies have been checked.
@@ -119,6 +121,7 @@ impl AccessControl {
             async_cache: false,
             everything: Rights::everything(),
             datacenter: datacenter.into(),
+            primary: None,
             kept: Mutex::default(),
             checked: AtomicU64::new(0),
         }
@@ -127,6 +130,11 @@ impl AccessControl {
     /// Access control that is off: everybody has all rights.
     pub fn off() -> AccessControl {
         AccessControl { enabled: false, ..AccessControl::new(Access::Write, false, "") }
+    }
+
+    /// The same in a secondary datacenter, if there is a primary one.
+    pub(crate) fn secondary_to(self, primary: Option<String>) -> AccessControl {
+        AccessControl { primary, ..self }
     }
 
     pub fn is_on(&self) -> bool {

@@ -39,6 +39,17 @@ const PURPOSES: [(&str, Purpose); 6] = [
     ("acl.tokens.replication", Purpose::Replication),
 ];
 
+/// The primary datacenter, if it is not ours.
+pub(super) fn other_primary(read: &Read, ours: &str, warnings: &mut Vec<String>) -> Option<String> {
+    let named = |key| read.text(key).filter(|name| !name.is_empty()).map(str::to_ascii_lowercase);
+    let primary = named("primary_datacenter").or_else(|| named("acl_datacenter")).filter(|name| name != ours)?;
+    warnings.push(format!(
+        "the primary datacenter is {primary}, but other datacenters are not supported yet: its tokens do not count here, \
+         and only acl.tokens.initial_management creates a first one"
+    ));
+    Some(primary)
+}
+
 pub(super) fn read(read: &Read) -> Result<Acl> {
     let secret = |key| read.text(key).filter(|text| !text.is_empty()).map(|text| Secret(text.into()));
     let allow = |text: &str| match text {

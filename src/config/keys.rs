@@ -350,7 +350,7 @@ static TABLE: &[Key] = &[
     key("ports.server", Number, Used),
     key("ports.sidecar_max_port", Number, Idle(NO_MESH)),
     key("ports.sidecar_min_port", Number, Idle(NO_MESH)),
-    key("primary_datacenter", Text, Idle(NO_WAN)),
+    key("primary_datacenter", Text, Used),
     key("primary_gateways", Texts, Idle(NO_MESH)),
     key("primary_gateways_interval", Duration, Idle(NO_MESH)),
     key("protocol", Number, Idle("there is one protocol between nodes")),

@@ -35,6 +35,8 @@ pub struct Config {
     pub node_meta: BTreeMap<String, String>,
     /// Has lower case letters, digits, `-` and `_`. The default is `dc1`.
     pub datacenter: String,
+    /// The primary datacenter, if it is not this one.
+    pub(crate) other_primary: Option<String>,
     /// The directory for all data. `None` only with [`Config::dev`].
     pub data_dir: Option<PathBuf>,
     /// Whether this node is a server. Otherwise it is a client agent, which asks servers.

@@ -62,6 +62,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
             .parsed("node_id", |text| Uuid::parse_str(text).map_err(|_| format!("\"{text}\" is not a UUID")))?,
         node_meta: read.labels("node_meta"),
         datacenter: datacenter(&read)?,
+        other_primary: acl::other_primary(&read, &datacenter(&read)?, &mut warnings),
         audit: audit::read(&read, data_dir.as_deref())?,
         data_dir,
         server,

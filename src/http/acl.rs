@@ -40,6 +40,13 @@ pub(super) const HIDDEN: &str = "<hidden>";
 /// `PUT /v1/acl/bootstrap`
 pub async fn bootstrap(call: Call, body: Body) -> Outcome {
     is_on(&call)?;
+    // The operator expects the tokens of the primary here, and so will never take the first one.
+    if let Some(primary) = &call.edge.access.primary {
+        return Err(Failure::internal(format!(
+            "Only the primary datacenter {primary} can bootstrap access control, and its tokens are not replicated yet: \
+             set acl.tokens.initial_management on these servers, or set primary_datacenter to their own datacenter"
+        )));
+    }
     let bytes = read_bytes(&call, body).await?;
     let asked = if bytes.is_empty() { api::Bootstrap::default() } else { body::json(&call, &bytes, Unknown::Refused)? };
     let world = &call.edge.world;

@@ -64,8 +64,8 @@ mod snapshot;
 mod status;
 mod stream;
 mod summary;
-mod token_cache;
 mod target;
+mod token_cache;
 mod traffic;
 
 #[cfg(test)]
