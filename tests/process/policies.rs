@@ -1,0 +1,182 @@
+//! Policies, tokens and secrets count as they were written, or are refused.
+
+use serde_json::{Value, json};
+
+use crate::support::{Agent, Response, free_port, request, wait_until};
+
+const ROOT: &str = "ABCDEF00-0000-4000-8000-000000000001";
+const ACL: &str = r#"-hcl=acl { enabled = true default_policy = "deny" }"#;
+
+fn start(more: &[&str]) -> Agent {
+    let root = format!("-hcl=acl {{ tokens {{ initial_management = {ROOT:?} }} }}");
+    let agent = Agent::start(&[&["-dev", "-node=n1", ACL, &root], more].concat());
+    wait_until("the first token", || get(&agent, ROOT, "acl/token/self").status == 200);
+    agent
+}
+
+fn send(agent: &Agent, token: &str, method: &str, path: &str, body: &Value) -> Response {
+    let body = if body.is_null() { String::new() } else { body.to_string() };
+    request(agent.http, method, &format!("/v1/{path}"), &[("X-Consul-Token", token)], body.as_bytes()).unwrap()
+}
+
+fn get(agent: &Agent, token: &str, path: &str) -> Response {
+    send(agent, token, "GET", path, &Value::Null)
+}
+
+#[track_caller]
+fn put(agent: &Agent, path: &str, body: &Value) -> Value {
+    let response = send(agent, ROOT, "PUT", path, body);
+    assert_eq!(response.status, 200, "{path}: {}", response.text());
+    response.json()
+}
+
+#[track_caller]
+fn assert_refused(response: &Response, why: &str) {
+    assert!(response.status >= 400 && response.text().contains(why), "{} {}", response.status, response.text());
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap()
+}
+
+/// The secret of a new token with a new policy.
+fn token(agent: &Agent, name: &str, rules: &str) -> String {
+    put(agent, "acl/policy", &json!({"Name": name, "Rules": rules}));
+    text(&put(agent, "acl/token", &json!({"Policies": [{"Name": name}]}))["SecretID"]).into()
+}
+
+#[test]
+fn no_deny_rule_is_dropped() {
+    let agent = start(&[]);
+    for (name, rules) in [
+        ("repeated", r#"{"key_prefix":{"secret/":{"policy":"deny"}},"key_prefix":{"":{"policy":"write"}}}"#),
+        ("case", r#"Key_Prefix "secret/" { policy = "deny" } key_prefix "" { policy = "write" }"#),
+        ("list", r#"key_prefix "secret/" { policy = "deny" } key_prefix = [{ "" = { policy = "write" } }]"#),
+    ] {
+        let token = token(&agent, name, rules);
+        let statuses = ["kv/a", "kv/secret/a"].map(|path| send(&agent, &token, "PUT", path, &json!(1)).status);
+        assert_eq!(statuses, [200, 403], "{rules}");
+        let warns = |line: &str| line.contains("rewrite this policy") && line.contains(&format!("policy={name}"));
+        wait_until("a warning", || agent.log().replace('"', "").lines().any(warns));
+    }
+    for (rules, why) in [
+        (r#"/* key "a" { policy = "deny" }"#, "*/, is missing"),
+        (r#"key_prefx "a" { policy = "deny" }"#, r#"meant "key_prefix""#),
+        (r#"Key "a" { policy = "read" }"#, "lower case"),
+    ] {
+        assert_refused(&send(&agent, ROOT, "PUT", "acl/policy", &json!({"Name": "wrong", "Rules": rules})), why);
+    }
+}
+
+#[test]
+fn a_token_that_is_not_ascii_does_not_get_the_default_rights() {
+    let (gossip, dir) = (free_port(), tempfile::tempdir().unwrap());
+    let default = format!("-hcl=acl {{ tokens {{ default = {ROOT:?} }} }}");
+    let server = start(&[&default, &format!("-serf-lan-port={gossip}"), &format!("-server-port={}", free_port())]);
+    let (join, data) = (format!("-retry-join=127.0.0.1:{gossip}"), format!("-data-dir={}", dir.path().display()));
+    let client = Agent::start(&["-node=n2", "-bind=127.0.0.1", "-retry-interval=1s", &join, &data, ACL, &default]);
+    for agent in [&server, &client] {
+        for path in ["/v1/acl/tokens", "/v1/agent/self"] {
+            assert_eq!(agent.get(path).status, 200);
+            for header in
+                [("X-Consul-Token", "\u{feff}a"), ("Authorization", "Bearer “a”"), ("Authorization", "Bearer\u{a0}a")]
+            {
+                assert_refused(&request(agent.http, "GET", path, &[header], b"").unwrap(), "ACL not found");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_secret_works_as_it_was_written() {
+    let agent = Agent::start(&["-dev", ACL]);
+    let body = json!({"BootstrapSecret": ROOT});
+    wait_until("the bootstrap", || send(&agent, "", "PUT", "acl/bootstrap", &body).status == 200);
+    for secret in ["ABCDEF00-0000-4000-8000-000000000002", "abcdef00000040008000000000000003"] {
+        put(&agent, "acl/token", &json!({"SecretID": secret}));
+        assert_eq!(get(&agent, secret, "acl/token/self").json()["SecretID"], secret);
+    }
+}
+
+#[test]
+fn only_another_token_deletes_a_token() {
+    let agent = start(&[]);
+    let path = format!("acl/token/{}", text(&get(&agent, ROOT, "acl/token/self").json()["AccessorID"]));
+    assert_refused(&send(&agent, ROOT, "DELETE", &path, &Value::Null), "cannot delete itself");
+    let other = token(&agent, "other", r#"acl = "write""#);
+    assert_eq!(send(&agent, &other, "DELETE", &path, &Value::Null).status, 200);
+}
+
+#[test]
+fn an_expiration_is_applied_or_refused() {
+    let agent = start(&[]);
+    let at = |time: &str| json!({"ExpirationTime": time});
+    assert_refused(&send(&agent, ROOT, "PUT", "acl/token", &at("2200-268-01T00:00:00Z")), "ExpirationTime");
+    let token = put(&agent, "acl/token", &at("2200-01-01T01:00:00+01:00"));
+    assert_eq!(token["ExpirationTime"], "2200-01-01T00:00:00.000Z");
+    let path = format!("acl/token/{}", text(&token["AccessorID"]));
+    put(&agent, &path, &token);
+    assert_refused(&send(&agent, ROOT, "PUT", &path, &at("2100-01-01T00:00:00Z")), "cannot change");
+}
+
+#[test]
+fn a_hidden_secret_cannot_be_written_back() {
+    let agent = start(&[]);
+    let query = json!({"Name": "q", "Token": ROOT, "Service": {"Service": "consul"}});
+    let path = format!("query/{}", text(&send(&agent, ROOT, "POST", "query", &query).json()["ID"]));
+    let editor = token(&agent, "editor", r#"query "q" { policy = "write" }"#);
+    let read = get(&agent, &editor, &path).json();
+    assert_refused(&send(&agent, &editor, "PUT", &path, &read[0]), "<hidden>");
+    assert_eq!(get(&agent, ROOT, &path).json()[0]["Token"], ROOT);
+    assert_refused(&send(&agent, ROOT, "PUT", "agent/token/default", &json!({"Token": "<hidden>"})), "<hidden>");
+}
+
+#[test]
+fn summaries_show_only_what_a_token_may_read_and_list() {
+    let agent = start(&["-hcl=acl { enable_key_list_policy = true }"]);
+    put(&agent, "catalog/register", &json!({"Node": "db", "Address": "127.0.0.1"}));
+    let session = put(&agent, "session/create", &json!({"Name": "backup", "Node": "db", "NodeChecks": []}));
+    for key in ["denied/a", "listed/a", "read/a"] {
+        put(&agent, &format!("kv/{key}?acquire={}", text(&session["ID"])), &json!(1));
+    }
+    let rules = r#"key_prefix "listed/" { policy = "list" } key_prefix "read/" { policy = "read" }"#;
+    let keys = token(&agent, "keys", rules);
+    let both = token(&agent, "both", &format!(r#"{rules} session "db" {{ policy = "read" }}"#));
+
+    let session = &get(&agent, &both, "summary/sessions").json()["Rows"][0];
+    assert_eq!((&session["Locks"], &session["Holds"]), (&json!(["listed/a"]), &json!(1)));
+    assert_eq!(get(&agent, &both, "summary/locks").json()["Rows"][0]["Holder"], *session);
+    assert_eq!(get(&agent, &keys, "summary/locks").json()["Rows"][0].get("Holder"), Some(&Value::Null));
+    for (path, field, count) in [
+        ("summary", "Keys", 1),
+        ("summary", "Locks", 1),
+        ("summary/sessions", "Total", 0),
+        ("summary/locks", "Total", 1),
+        ("summary/locks?contains=backup", "Total", 0),
+        ("summary/locks?prefix=read/a", "Total", 1),
+        ("summary/keys?prefix=listed/", "Total", 1),
+    ] {
+        assert_eq!(get(&agent, &keys, path).json()[field], count, "{path}");
+    }
+    for path in ["summary/keys", "summary/keys?prefix=read/", "watch?prefix=read/"] {
+        assert_refused(&get(&agent, &keys, path), "key:list");
+    }
+}
+
+#[test]
+fn tokens_are_selected_by_their_service() {
+    let agent = start(&[]);
+    let create = |name| put(&agent, "acl/token", &json!({"ServiceIdentities": [{"ServiceName": name}]}));
+    let [web, _] = ["web", "db"].map(create);
+    assert_eq!(get(&agent, ROOT, "acl/tokens?servicename=web").json(), json!([web]));
+    assert_eq!(get(&agent, ROOT, "acl/tokens?authmethod=web").json(), json!([]));
+}
+
+#[test]
+fn only_the_primary_datacenter_bootstraps() {
+    for setting in [r#"-hcl=primary_datacenter = "dc2""#, r#"-hcl=acl_datacenter = "dc2""#] {
+        assert_refused(&Agent::start(&["-dev", ACL, setting]).put("/v1/acl/bootstrap", ""), "primary datacenter dc2");
+    }
+    let primary = Agent::start(&["-dev", ACL, r#"-hcl=primary_datacenter = "DC1""#]);
+    wait_until("the bootstrap", || primary.put("/v1/acl/bootstrap", "").status == 200);
+}
