@@ -34,7 +34,16 @@ pub(crate) fn is_json(text: &str) -> bool {
 
 /// Reads a whole text, with every value of a repeated key.
 pub(crate) fn document(text: &str) -> Result<Node> {
+    check_encoding(text)?;
     Reader::new(text, false).document()
+}
+
+/// Names a byte order mark, which no editor shows.
+pub(crate) fn check_encoding(text: &str) -> Result<()> {
+    if text.starts_with('\u{feff}') {
+        return Err("the text begins with a byte order mark: save it as UTF-8 without one".into());
+    }
+    Ok(())
 }
 
 /// Reads a text that an earlier release has accepted, in which comments may lack their end. Also returns an object with

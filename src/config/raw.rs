@@ -65,6 +65,7 @@ impl Layer {
     /// [`Layer::parse`], with a warning for each value that a later one in the same text replaces.
     pub(super) fn read(source: &str, text: &str, format: Format, warnings: &mut Vec<String>) -> Result<Layer> {
         let wrong = |why: String| Error::Operator(format!("{source}: {why}"));
+        hcl::check_encoding(text).map_err(wrong)?;
         let document = match format {
             // An empty file is valid in both formats.
             _ if text.trim().is_empty() => Node::Object(Vec::new()),

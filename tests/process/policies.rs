@@ -63,6 +63,7 @@ fn no_deny_rule_is_dropped() {
         (r#"/* key "a" { policy = "deny" }"#, "*/, is missing"),
         (r#"key_prefx "a" { policy = "deny" }"#, r#"meant "key_prefix""#),
         (r#"Key "a" { policy = "read" }"#, "lower case"),
+        ("\u{feff}{}", "byte order mark"),
     ] {
         assert_refused(&send(&agent, ROOT, "PUT", "acl/policy", &json!({"Name": "wrong", "Rules": rules})), why);
     }
