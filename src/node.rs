@@ -271,7 +271,7 @@ fn access_control(config: &Config) -> AccessControl {
             .secondary_to(config.other_primary.clone()),
         false => AccessControl::off(),
     };
-    access.async_cache = acl.async_cache;
+    access.async_cache = config.async_token_cache;
     access
 }
 

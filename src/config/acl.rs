@@ -15,8 +15,6 @@ pub struct Acl {
     pub default_policy: Access,
     /// What a client agent does if no server can tell the rights of a token.
     pub down_policy: DownPolicy,
-    /// Whether a client agent uses expired rights while it refreshes them.
-    pub async_cache: bool,
     /// Whether listing keys needs the right `list`.
     pub key_lists: bool,
     /// Whether the agent stores tokens that it gets while it runs.
@@ -69,7 +67,6 @@ pub(super) fn read(read: &Read) -> Result<Acl> {
         enabled: read.flag("acl.enabled", old),
         default_policy: read.parsed("acl.default_policy", allow)?.unwrap_or(Access::Write),
         down_policy: read.parsed("acl.down_policy", down)?.unwrap_or(DownPolicy::Extend),
-        async_cache: read.text("acl.down_policy") == Some("async-cache"),
         key_lists: read.flag("acl.enable_key_list_policy", false),
         persist: read.flag("acl.enable_token_persistence", false),
         token_ttl: read.duration("acl.token_ttl", Duration::from_secs(30))?,

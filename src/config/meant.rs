@@ -35,6 +35,8 @@ pub struct Config {
     pub node_meta: BTreeMap<String, String>,
     /// Has lower case letters, digits, `-` and `_`. The default is `dc1`.
     pub datacenter: String,
+    /// Whether a client agent uses expired rights while it refreshes them.
+    pub(crate) async_token_cache: bool,
     /// The primary datacenter, if it is not this one.
     pub(crate) other_primary: Option<String>,
     /// The directory for all data. `None` only with [`Config::dev`].

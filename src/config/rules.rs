@@ -52,6 +52,10 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
     if !server {
         warnings.extend(super::server_only::warnings(&read));
     }
+    if read.text("acl.default_policy") == Some("") {
+        let place = read.place("acl.default_policy");
+        warnings.push(format!("{place}: is empty, so everything is allowed: write \"deny\" or \"allow\""));
+    }
     let client_addr = read.addrs("client_addr")?;
     let ports = ports(&read, &mut warnings)?;
     let data_dir = data_dir(&read, dev)?;
@@ -62,6 +66,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
             .parsed("node_id", |text| Uuid::parse_str(text).map_err(|_| format!("\"{text}\" is not a UUID")))?,
         node_meta: read.labels("node_meta"),
         datacenter: datacenter(&read)?,
+        async_token_cache: read.text("acl.down_policy") == Some("async-cache"),
         other_primary: acl::other_primary(&read, &datacenter(&read)?, &mut warnings),
         audit: audit::read(&read, data_dir.as_deref())?,
         data_dir,

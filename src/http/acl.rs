@@ -47,6 +47,8 @@ pub async fn bootstrap(call: Call, body: Body) -> Outcome {
              set acl.tokens.initial_management on these servers, or set primary_datacenter to their own datacenter"
         )));
     }
+    // A configured management token must come first.
+    call.edge.wait_for_acl().await?;
     let bytes = read_bytes(&call, body).await?;
     let asked = if bytes.is_empty() { api::Bootstrap::default() } else { body::json(&call, &bytes, Unknown::Refused)? };
     let world = &call.edge.world;
