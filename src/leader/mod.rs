@@ -202,6 +202,7 @@ async fn changed(members: &mut Option<watch::Receiver<Members>>) {
 /// Replicates the leader's bounds of the history, because they apply to all servers. The first leader also stores the
 /// settings of autopilot. After that, only operators change them.
 async fn keep_settings(Inner { raft, settings, .. }: &Inner, term: u64) -> Result<()> {
+    raft.initialize_version(term).await?;
     let state = &raft.view().state;
     if state.kv().history().bounds() != settings.history {
         raft.propose_in(term, Command::KeepHistory(settings.history)).await?;
@@ -212,12 +213,12 @@ async fn keep_settings(Inner { raft, settings, .. }: &Inner, term: u64) -> Resul
     Ok(())
 }
 
-/// Stores the version of a new cluster, which decides how strict access control is. Then creates the first tokens and
-/// policies, if access control is on.
+/// Creates the first tokens and policies, if access control is on.
 async fn found_access(inner: &Inner, term: u64) -> Result<()> {
-    inner.raft.initialize_version(term).await?;
     match &inner.settings.founded {
         Some(founded) if founded.is_missing(&inner.raft.view().state) => {
+            // Tokens without a version would make a new cluster look like one of an earlier release.
+            inner.raft.initialize_version(term).await?;
             inner.raft.propose_in(term, Command::Acl(Box::new(founded.clone()))).await.map(drop)
         }
         _ => Ok(()),

@@ -32,12 +32,17 @@ impl Raft {
         if needed <= BASE_VERSION || require(&self.view().state, needed).is_ok() {
             return Ok(());
         }
-        // This server may lag. Boxed, so that the future of every write stays small.
-        let view = Box::pin(self.linearizable()).await?;
-        require(&view.state, needed).map_err(|error| match needed <= self.inner.links.cluster.first_version() {
-            true => Error::Retry("No cluster leader has set up this new cluster yet".into()),
-            false => error,
-        })
+        let deadline = self.inner.world.clock.now() + limits::LEADER_WAIT;
+        loop {
+            // This server may lag. Boxed, so that the future of every write stays small.
+            let outcome = require(&Box::pin(self.linearizable()).await?.state, needed);
+            // The first leader of a new cluster is about to store its version.
+            let soon = needed <= self.inner.links.cluster.first_version() && self.inner.world.clock.now() < deadline;
+            if outcome.is_ok() || !soon {
+                return outcome;
+            }
+            self.inner.world.sleep(limits::FORWARD_RETRY).await;
+        }
     }
 
     /// The newest cluster version that a server supports.

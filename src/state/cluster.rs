@@ -40,15 +40,12 @@ pub enum ClusterChange {
 pub(super) struct ClusterSettings {
     pub version: u8,
     pub enforce_agent_tokens: bool,
-    /// Rows with a lower index may have been written before [`SETTINGS_VERSION`].
-    pub upgraded_at: u64,
 }
 
 impl ClusterSettings {
     pub fn fields(&self, hash: &mut RowHash) {
         hash.number(self.version.into());
         hash.number(self.enforce_agent_tokens.into());
-        hash.number(self.upgraded_at);
     }
 }
 
@@ -72,11 +69,6 @@ impl State {
     pub(crate) fn enforces_agent_tokens(&self) -> bool {
         // A new cluster stores its settings before its first token.
         self.cluster.map_or(self.acl.tokens.len() == 0, |cluster| cluster.enforce_agent_tokens)
-    }
-
-    /// The revision from which on no row was written by a server of [`BASE_VERSION`]. `None` while there may be one.
-    pub(crate) fn upgraded_at(&self) -> Option<u64> {
-        self.cluster.map(|cluster| cluster.upgraded_at)
     }
 
     pub(super) fn change_cluster(&mut self, change: ClusterChange, step: &mut Step<'_>) -> Result<bool> {
@@ -104,21 +96,15 @@ impl State {
 
     /// Takes no revision, because no answer to a client changes.
     pub(super) fn upgrade(&mut self, version: u8, new: bool) {
-        let upgraded_at = if new { 0 } else { self.revision + 1 };
-        let cluster = self.cluster.get_or_insert(ClusterSettings { version, enforce_agent_tokens: new, upgraded_at });
+        let cluster = self.cluster.get_or_insert(ClusterSettings { version, enforce_agent_tokens: new });
         cluster.version = cluster.version.max(version);
     }
 
     /// The tokens of a backup have replaced those of the cluster. Its agents may have none, so the backup also decides
     /// whether they need one. The version belongs to the servers, and stays.
-    pub(super) fn restore_settings(&mut self, backup: &State, revision: u64) {
-        let Some(cluster) = &mut self.cluster else { return };
-        if backup.acl.tokens.len() > 0 {
+    pub(super) fn restore_settings(&mut self, backup: &State) {
+        if let Some(cluster) = self.cluster.as_mut().filter(|_| backup.acl.tokens.len() > 0) {
             cluster.enforce_agent_tokens = backup.enforces_agent_tokens();
-            cluster.upgraded_at = backup.upgraded_at().unwrap_or(revision);
-        }
-        if cluster.upgraded_at > 0 {
-            cluster.upgraded_at = revision + 1;
         }
     }
 }

@@ -283,7 +283,7 @@ impl State {
         let bootstrapped = self.bootstrapped() > 0 || backup.bootstrapped() > 0;
         self.acl = acl.0.renewed(revision, acl.1, step.time);
         self.autopilot = self.autopilot.restored(&backup.autopilot, revision);
-        self.restore_settings(backup, revision);
+        self.restore_settings(backup);
         self.indexes = Indexes::all(revision);
         if !bootstrapped {
             self.indexes.raise(Subject::Bootstrap, 0);

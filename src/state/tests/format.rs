@@ -141,6 +141,11 @@ fn the_header_keeps_its_format_and_its_former_one_is_read() {
     };
     let sixth = "069576b5e4020304050600000000000000000809fb2c010a00fe00000000000000000700000000000000";
     assert_eq!(codec::open::<Header>(&bytes(sixth)).unwrap(), header);
+    let cluster = Some(cluster::ClusterSettings { version: 8, enforce_agent_tokens: true });
+    let eighth = Header { cluster, ..header.clone() };
+    let (before, after) = (codec::seal(&header).unwrap(), codec::seal(&eighth).unwrap());
+    assert_eq!((after[0], after[5..].strip_prefix(&before[5..])), (8, Some(&[1, 8, 1][..])));
+    assert_eq!(codec::open::<Header>(&after).unwrap(), eighth);
     // Each new subject makes the header longer.
     let with_fewer_subjects = [
         "075e051cdb020304050608000001000200030004000500060007000809fb2c010a00fe00000000000000000700000000000000",
