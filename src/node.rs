@@ -152,6 +152,7 @@ pub async fn start_with(mut world: World, mut config: Config, open_checkpoint: O
     let bound = server::bind(&world, &config, cluster).await?;
     let identity = own(&config, id, bound.port());
     let gossip = gossip(&world, &config, &identity, (bound.cluster.identity(), keyring)).await?;
+    gossip.iter().for_each(|gossip| bound.set_gossip_port(gossip.address().port()));
     let nodes = gossip.as_ref().map(|gossip| Nodes { members: gossip.follow(), dismissals: gossip.dismissals() });
     let data = (&*dir, wal, copied);
     let server = Box::pin(bound.start(&world, &config, &identity, nodes, data, open_checkpoint)).await?;
@@ -241,7 +242,7 @@ async fn gossip(
         from: join.from.clone(),
         coordinates: config.coordinates,
     };
-    Gossip::start(world, identity, known_as, keyring, settings).await.map(Some)
+    Gossip::start_with(world, identity, known_as, keyring, settings, config.gossip_lan).await.map(Some)
 }
 
 /// Checks the services, checks and watches of a configuration.

@@ -15,6 +15,7 @@ pub mod local;
 mod place;
 pub mod probe;
 mod refusals;
+mod resync;
 mod run;
 mod servers;
 mod taken;
@@ -176,7 +177,7 @@ impl Agent {
         });
         let mut tasks = vec![
             world.spawn(tell::tell(inner.clone())),
-            world.spawn(tell::look(inner.clone())),
+            world.spawn(resync::run(inner.clone(), gossip.as_ref().map(Gossip::cluster_changes))),
             world.spawn(run::run(inner.clone())),
             world.spawn(run::reap(inner.clone())),
             world.spawn(files_follow(inner.clone())),

@@ -100,6 +100,7 @@ pub struct Config {
     pub pid_file: Option<PathBuf>,
     /// How this node finds others.
     pub join: Join,
+    pub(crate) gossip_lan: super::GossipLan,
     /// How the traffic between agents is encrypted.
     pub encrypt: Encrypt,
     /// Whether the node refuses to start if strangers could use it.

@@ -16,6 +16,7 @@ mod audit;
 mod certificates;
 mod dns;
 mod files;
+mod gossip;
 pub mod keys;
 mod meant;
 mod merge;
@@ -39,6 +40,7 @@ pub use audit::AuditLog;
 pub use certificates::{Certificates, Tls};
 pub(crate) use dns::DnsCache;
 pub use dns::{Dns, RecursorStrategy, Soa};
+pub(crate) use gossip::GossipLan;
 pub use meant::{
     Addresses, Autopilot, CheckRules, Checkpoints, Config, Encrypt, HttpRules, Join, Limits, LogLevel, Performance,
     Ports, Rates, Secret, Ui,

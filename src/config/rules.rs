@@ -115,6 +115,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
             reconnect: read.duration("reconnect_timeout", limits::RECONNECT)?,
             from: networks(&read, "serf_lan_allowed_cidrs")?,
         },
+        gossip_lan: super::gossip::read(&read)?,
         encrypt: Encrypt {
             key: read.parsed("encrypt", cluster_key)?,
             accepts_plain: !read.flag("encrypt_verify_incoming", true),

@@ -57,7 +57,8 @@ impl foca::Identity for Card {
     }
 }
 
-/// The bytes of a card. Their length comes first, so that later versions can add fields at the end.
+/// The bytes of a card. Their length comes first, so that later versions can add fields at the end. An older node
+/// passes a card on without them, so they must not count when cards are compared.
 #[derive(Clone, Serialize, Deserialize)]
 struct Packed(Vec<u8>);
 

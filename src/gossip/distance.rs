@@ -88,7 +88,7 @@ impl Inner {
         };
         let asked = self.world.clock.now();
         let run_id = swim::run_id(&self.core().swim, other)?;
-        self.say(&Word { answers: false, number, at, run_id: self.run_id }, other, run_id).await;
+        self.say(&Word { answers: false, number, at, run_id: self.run_id() }, other, run_id).await;
         let (answered, at) = self.world.timeout(limits::ROUND_TRIP_WAIT, answer).await?.ok()?;
         Some((answered.since(asked), at))
     }
@@ -105,7 +105,7 @@ impl Inner {
             }
         } else if self.settings.coordinates {
             let at = self.place().vivaldi.own();
-            self.say(&Word { answers: true, number, at, run_id: self.run_id }, from, run_id).await;
+            self.say(&Word { answers: true, number, at, run_id: self.run_id() }, from, run_id).await;
         }
     }
 

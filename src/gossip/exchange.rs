@@ -1,8 +1,10 @@
 //! Two nodes exchange everything that they know, over a connection. Nodes join this way, and learn what lost datagrams
 //! contained.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -10,105 +12,178 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::card::Card;
+use super::card::{Card, Gone};
+use super::conflict::Standing;
+use super::join::{LOCATE, locate_response};
 use super::ring::Ring;
-use super::swim::Known;
+use super::swim::{self, Known};
 use super::{Inner, Member, events};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::rpc::{self, Client, Peer, Receiver, Sender};
+use crate::rpc::{self, Client, Peer, Receiver, RpcError, Sender};
 
-/// The kinds of calls: exchange everything, or only the keys.
+/// The kinds of calls: exchange everything, exchange only the keys, or probe.
 const EXCHANGE: u8 = 1;
 const KEYS: u8 = 2;
+pub(super) const PROBE: u8 = 3;
 
 /// Everything that a node knows.
 #[derive(Debug, Serialize, Deserialize)]
-struct Knowledge {
+pub(super) struct Knowledge {
     /// The card of the sender.
-    own: Card,
+    pub(super) own: Card,
     /// The id of its cluster, if it belongs to one.
-    cluster: Option<Uuid>,
-    members: Vec<Known>,
+    pub(super) cluster: Option<Uuid>,
+    /// Older versions believe all of it, so the only failed member here is the receiver. Empty if the sender only wants
+    /// to read.
+    pub(super) members: Vec<Known>,
     events: Vec<Vec<u8>>,
     /// The keys, if nodes may send them.
     keys: Option<Ring>,
+    /// The members that have failed or left, and how long ago. Older versions end the message before this field.
+    #[serde(skip_deserializing)]
+    departed: Vec<(Known, Duration)>,
 }
 
-fn write(knowledge: &impl Serialize) -> Bytes {
+impl Knowledge {
+    fn decode(bytes: &[u8]) -> Result<Knowledge> {
+        let (knowledge, rest) = postcard::take_from_bytes::<Knowledge>(bytes).map_err(unreadable)?;
+        Ok(Knowledge { departed: if rest.is_empty() { Vec::new() } else { read(rest)? }, ..knowledge })
+    }
+}
+
+pub(super) fn write(knowledge: &impl Serialize) -> Bytes {
     postcard::to_allocvec(knowledge).expect("numbers and texts can be written").into()
 }
 
 /// Ignores fields that later versions add at the end.
-fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
-    let read = postcard::take_from_bytes::<T>(bytes);
-    read.map(|(knowledge, _)| knowledge).map_err(|error| Error::Request(format!("cannot read its gossip: {error}")))
+pub(super) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
+    postcard::take_from_bytes::<T>(bytes).map(|(message, _)| message).map_err(unreadable)
+}
+
+fn unreadable(error: postcard::Error) -> Error {
+    Error::Request(format!("cannot read its gossip: {error}"))
 }
 
 impl Inner {
-    fn knowledge(&self) -> Knowledge {
+    /// What this node tells another one.
+    fn knowledge(&self, is_receiver: impl Fn(&Card) -> bool) -> Knowledge {
         let core = self.core();
+        let mut members = swim::state(&core.swim);
+        members.retain(|member| swim::lives(member) || member.id().gone != Gone::No || is_receiver(member.id()));
         Knowledge {
             own: core.swim.identity().clone(),
             cluster: self.identity.cluster(),
-            members: super::swim::state(&core.swim),
+            members,
             events: self.heard.written(),
             keys: self.keyring.told(),
+            departed: core.departed(self.world.clock.now()),
+        }
+    }
+
+    fn check_datacenter(&self, peer: &Card) -> Result<()> {
+        let datacenter = self.core().swim.identity().datacenter.clone();
+        if peer.datacenter != datacenter {
+            return Err(Error::Operator(format!(
+                "{} is of datacenter {}, and this node of {datacenter}",
+                peer.name, peer.datacenter
+            )));
+        }
+        Ok(())
+    }
+
+    /// A client agent belongs to the first cluster that it meets. Servers learn the id when they join their cluster.
+    fn adopt(&self, cluster: Option<Uuid>) {
+        if let Some(cluster) = cluster.filter(|_| !self.server) {
+            let _ = self.identity.cluster.set(cluster);
+        }
+    }
+
+    /// The handshake has compared the clusters, but that of this node may have changed since.
+    fn check_cluster(&self, cluster: Option<Uuid>) -> Result<()> {
+        match cluster.zip(self.identity.cluster()) {
+            Some((theirs, ours)) if theirs != ours => {
+                Err(Error::Operator(format!("the two nodes belong to different clusters: {theirs} and {ours}")))
+            }
+            _ => Ok(()),
         }
     }
 
     /// Takes over what another node knows.
-    async fn learn(&self, Knowledge { own, cluster, members, events, keys }: Knowledge) -> Result<()> {
-        let datacenter = self.core().swim.identity().datacenter.clone();
-        if own.datacenter != datacenter {
-            return Err(Error::Operator(format!(
-                "{} is of datacenter {}, and this node of {datacenter}",
-                own.name, own.datacenter
-            )));
+    async fn learn(&self, Knowledge { own: peer, cluster, members, events, keys, departed }: Knowledge) -> Result<()> {
+        self.check_datacenter(&peer)?;
+        if members.is_empty() || peer.run_id == self.run_id() {
+            return Ok(());
         }
-        if let Some(cluster) = cluster
-            && !self.server
-        {
-            // Servers learn the id when they join their cluster.
-            let _ = self.identity.cluster.set(cluster);
-        }
+        self.adopt(cluster);
+        self.check_cluster(cluster)?;
+        self.admit(&peer).await?;
         if let Some(keys) = keys {
             self.keyring.hear(&keys).await?;
         }
         for event in events.iter().take(limits::EVENTS).filter_map(|event| events::read(event)) {
             self.heard.hear(event);
         }
-        self.act(|swim, wishes| {
-            // Others may remember a newer card of this node, if its clock was set back or its data was lost.
-            let ours =
-                members.iter().map(Known::id).filter(|card| card.id == own_id(swim)).map(|card| card.issue).max();
-            if let Some(issue) = ours.filter(|issue| *issue > swim.identity().issue) {
-                let card = Card { issue: issue + 1, ..swim.identity().clone() };
-                swim.change_identity(card, &mut *wishes)?;
+        let aged: BTreeSet<Uuid> = departed.iter().map(|(member, _)| member.id().id).collect();
+        let others = members.into_iter().filter(|member| !aged.contains(&member.id().id));
+        let mut updates: Vec<_> = others.map(|member| (member, Duration::ZERO)).chain(departed).collect();
+        updates.retain(|(member, _)| member.id().datacenter == peer.datacenter);
+        self.update(|core, now, wishes| {
+            self.check_cluster(cluster)?;
+            match core.standing {
+                Standing::Withdrawn => return Err(withdrawn()),
+                Standing::Joining => core.standing = Standing::Joined(self.world.clock.wall().0),
+                Standing::Joined(_) | Standing::Unstated => {}
             }
-            let room = limits::GOSSIP_MEMBERS.saturating_sub(swim.iter_membership_state().len());
-            let ours = swim.identity().datacenter.clone();
-            let members = members.into_iter().filter(|known| known.id().datacenter == ours);
-            swim.apply_many(members.take(room), true, wishes)
+            let room = limits::GOSSIP_MEMBERS.saturating_sub(core.swim.iter_membership_state().len());
+            for (member, age) in updates.into_iter().take(room) {
+                if member.id().id == self.identity.node && !core.is_twin(&member) {
+                    core.outbid(member.id(), wishes);
+                }
+                let screened = core.screen(member, age, now, wishes);
+                let applied = core.swim.apply_many(screened.into_iter(), true, &mut *wishes);
+                applied.map_err(|error| Error::Request(error.to_string()))?;
+            }
+            let ours = cluster.is_some() && cluster == self.identity.cluster();
+            if ours && peer.server_port.is_some() && core.held(peer.id).is_some_and(swim::lives) {
+                core.servers.verified.insert(peer.id);
+            }
+            Ok(())
         })
         .await
-        .map_err(|error| Error::Request(error.to_string()))
+    }
+
+    /// Reads what the node at an address knows, as a node of `cluster`. Neither node learns anything by it.
+    pub(super) async fn peek(&self, at: SocketAddr, cluster: Option<Uuid>) -> Result<Knowledge, RpcError> {
+        let own = self.core().swim.identity().clone();
+        let (members, events, departed) = Default::default();
+        let request = Knowledge { own, cluster: None, members, events, keys: None, departed };
+        let client = Client::new(&self.world, &self.identity.in_cluster(cluster), at, None);
+        let response = client.call(EXCHANGE, write(&request), limits::EXCHANGE_WAIT).await?;
+        Knowledge::decode(&response).map_err(RpcError::Answered)
     }
 
     /// Exchanges everything with the node at an address.
     ///
     /// # Errors
-    /// Nobody answers there, or the node does not belong to this datacenter.
-    pub(super) async fn exchange(&self, with: SocketAddr) -> Result<()> {
-        // The connection is not kept, because a node talks to too many others.
-        let client = Client::new(&self.world, &self.identity, with, None);
+    /// Nobody answers there, the node belongs to another datacenter or cluster, or a member has the id of this node.
+    pub(super) async fn exchange(&self, with: SocketAddr) -> Result<(), RpcError> {
+        // A newcomer reads before it shows its card. So it displaces no host with its id, and enters only one cluster.
+        if !matches!(self.core().standing, Standing::Joined(_)) || !(self.server || self.identity.cluster().is_some()) {
+            let known = self.peek(with, self.identity.cluster()).await?;
+            self.adopt(known.cluster);
+            self.check_id(&known.members).await.map_err(RpcError::Answered)?;
+        }
         // If the other node thinks that this one has failed, this node learns so in the first exchange. It issues a new
         // card, and sends it in a second exchange.
         for _ in 0..2 {
-            let before = self.core().swim.identity().clone();
-            let answer = client.call(EXCHANGE, write(&self.knowledge()), limits::EXCHANGE_WAIT).await?;
-            self.learn(read(&answer)?).await?;
-            if *self.core().swim.identity() == before {
+            let request = self.knowledge(|card| card.address == with);
+            // The connection is not kept, because a node talks to too many others.
+            let client = Client::new(&self.world, &self.identity.in_cluster(request.cluster), with, None);
+            let response = client.call(EXCHANGE, write(&request), limits::EXCHANGE_WAIT).await?;
+            let response = Knowledge::decode(&response).map_err(RpcError::Answered)?;
+            self.learn(response).await.map_err(RpcError::Answered)?;
+            if *self.core().swim.identity() == request.own {
                 break;
             }
         }
@@ -128,8 +203,8 @@ impl Inner {
 /// The error if nodes may not send keys.
 pub(super) const OPEN: &str = "there are no keys, or some agents may still communicate without them (encrypt_verify_incoming, encrypt_verify_outgoing)";
 
-fn own_id(swim: &super::swim::Swim) -> Uuid {
-    swim.identity().id
+fn withdrawn() -> Error {
+    Error::Operator("node id conflict: this node takes no part, because another host has its id".into())
 }
 
 /// Answers the calls of other nodes.
@@ -144,10 +219,15 @@ impl rpc::Service for Service {
             return Err(Error::Request("this node does not gossip with your network (serf_lan_allowed_cidrs)".into()));
         }
         match kind {
+            EXCHANGE if inner.core().standing == Standing::Withdrawn => Err(withdrawn()),
             EXCHANGE => {
-                inner.learn(read(&body)?).await?;
-                Ok(write(&inner.knowledge()))
+                let request = Knowledge::decode(&body)?;
+                let from = request.own.id;
+                inner.learn(request).await?;
+                Ok(write(&inner.knowledge(|card| card.id == from)))
             }
+            PROBE => Ok(write(&inner.answer_probe(read(&body)?).await)),
+            LOCATE => locate_response(Some(inner.core().swim.identity().address.port())),
             KEYS => {
                 inner.keyring.hear(&read(&body)?).await?;
                 Ok(write(&inner.keyring.told().ok_or_else(|| Error::Request(OPEN.into()))?))
@@ -157,4 +237,25 @@ impl rpc::Service for Service {
     }
 
     async fn stream(&self, _: Peer, _: u8, _: Receiver, _: Sender) {}
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::gossip::tests::card;
+
+    /// The message of versions without `departed`.
+    type Older = (Card, Option<Uuid>, Vec<Known>, Vec<Vec<u8>>, Option<Ring>);
+
+    #[test]
+    fn older_and_later_versions_read_each_others_exchanges() {
+        let (members, departed) = (vec![Known::alive(card(1))], vec![(Known::down(card(2)), Duration::from_secs(7))]);
+        let sent = Knowledge { own: card(1), cluster: None, members, events: vec![vec![1]], keys: None, departed };
+        let older: Older = read(&write(&sent)).unwrap();
+        assert_eq!((&older.2, &older.3), (&sent.members, &sent.events));
+        let from_older = Knowledge::decode(&write(&older)).unwrap();
+        assert_eq!((&from_older.members, from_older.departed.len()), (&sent.members, 0));
+        let from_later = Knowledge::decode(&write(&(&sent, "one more field"))).unwrap();
+        assert_eq!((from_later.members, from_later.departed), (sent.members, sent.departed));
+    }
 }

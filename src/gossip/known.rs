@@ -27,6 +27,11 @@ pub(super) async fn keep(inner: Arc<Inner>) {
         let (own, known) = (inner.id(), members.borrow_and_update().clone());
         let mut others: Vec<&Member> =
             known.iter().filter(|member| member.id != own && member.life == Life::Alive).collect();
+        if !others.is_empty() && others.iter().all(|member| member.server_port.is_none()) {
+            // The servers may come back after this node has restarted.
+            let failed = known.iter().filter(|member| member.server_port.is_some() && member.life == Life::Failed);
+            others.extend(failed.take(limits::JOINED_AT_ONCE / 2));
+        }
         others.sort_by_key(|member| (member.server_port.is_none(), member.id));
         let lines: Vec<String> =
             others.iter().take(limits::JOINED_AT_ONCE).map(|member| member.address.to_string() + "\n").collect();

@@ -5,21 +5,29 @@
 //! Connections exchange everything at once ([`exchange`]). If the datacenter has a key, a node without it cannot take
 //! part ([`keyring`], [`seal`]). Nodes measure the round-trip times between them ([`distance`]).
 //!
+//! Each node decides for itself which members have failed ([`detector`], [`probe`]), and which host keeps an id that
+//! two have ([`conflict`]). A node without a server looks for one ([`join`], [`successor`]).
+//!
 //! This module decides nothing for the cluster. The leader compares the catalog with the members, and servers find each
 //! other among them.
 //!
 //! Start with [`Gossip`].
 
 mod card;
+mod conflict;
+mod detector;
 mod distance;
 mod events;
 mod exchange;
+mod join;
 mod keyring;
 mod known;
 mod operate;
+mod probe;
 mod ring;
 mod run;
 mod seal;
+mod successor;
 mod swim;
 #[cfg(test)]
 mod tests;
@@ -36,6 +44,7 @@ use ipnet::IpNet;
 use tokio::sync::watch;
 use uuid::Uuid;
 
+use crate::config::GossipLan;
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
 use crate::identity::Identity;
@@ -45,11 +54,15 @@ use crate::sync::{Mutex, MutexGuard, Notify, PoisonError};
 use crate::world::{Instant, Socket, Task, World};
 
 use card::{Card, Gone};
+use conflict::Standing;
+use detector::Detector;
 use distance::Place;
 pub use events::{Event, Heard, Recent};
+pub(crate) use join::{LOCATE, locate_response};
 pub use keyring::Keyring;
 pub use operate::{Held, KeyStep};
 use seal::Seal;
+use successor::Servers;
 use swim::{Swim, Wishes};
 
 /// A node of the datacenter.
@@ -131,6 +144,18 @@ pub struct Gossip {
 pub struct Dismissals(Weak<Inner>);
 
 impl Dismissals {
+    /// Whether this node has found a failed member silent at or after `since`. If not, it probes the member again.
+    pub(crate) fn confirm_failure(&self, id: Uuid, since: Instant) -> bool {
+        let Some(inner) = self.0.upgrade() else { return false };
+        let confirmed = inner.core().confirm_failure(id, since, inner.world.clock.now());
+        inner.suspected.notify_one();
+        confirmed
+    }
+
+    pub(crate) fn reconnect_timeout(&self) -> Option<Duration> {
+        self.0.upgrade().map(|inner| inner.settings.reconnect)
+    }
+
     /// Marks the node with this id as left, if it has failed.
     pub async fn dismiss(&self, id: Uuid) {
         let Some(inner) = self.0.upgrade() else { return };
@@ -144,11 +169,12 @@ impl Dismissals {
 struct Inner {
     world: World,
     identity: rpc::Identity,
+    /// The same with the guard of the port for servers.
+    rpc_identity: rpc::Identity,
     /// Whether this node is a server.
     server: bool,
     keyring: Keyring,
     seal: Mutex<Seal>,
-    run_id: u64,
     settings: Settings,
     socket: Arc<dyn Socket>,
     core: Mutex<Core>,
@@ -156,7 +182,10 @@ struct Inner {
     place: Mutex<Place>,
     /// Wakes the task of the timers, because there is an earlier one.
     planned: Notify,
+    /// Wakes the task of the probes.
+    suspected: Notify,
     members: watch::Sender<Members>,
+    cluster_changes: watch::Sender<()>,
     gave_up: watch::Sender<Option<Error>>,
 }
 
@@ -165,6 +194,32 @@ struct Core {
     swim: Swim,
     timers: BTreeMap<(Instant, u64), Timer<Card>>,
     count: u64,
+    timing: GossipLan,
+    reconnect: Duration,
+    detector: Detector,
+    standing: Standing,
+    /// The host to which this node has left its id.
+    withdrawn_for: Option<Card>,
+    /// The last conflict of ids in the log.
+    reported: Option<(Uuid, Instant)>,
+    servers: Servers,
+}
+
+impl Core {
+    fn new(swim: Swim, timing: GossipLan, reconnect: Duration) -> Core {
+        Core {
+            swim,
+            timers: BTreeMap::new(),
+            count: 0,
+            timing,
+            reconnect,
+            detector: Detector::default(),
+            standing: Standing::Joining,
+            withdrawn_for: None,
+            reported: None,
+            servers: Servers::default(),
+        }
+    }
 }
 
 impl Gossip {
@@ -180,7 +235,19 @@ impl Gossip {
         keyring: Keyring,
         settings: Settings,
     ) -> Result<Gossip> {
-        let handle = Arc::new(OnceLock::new());
+        Gossip::start_with(world, own, identity, keyring, settings, GossipLan::default()).await
+    }
+
+    /// [`Gossip::start`] with the timing of `gossip_lan`.
+    pub(crate) async fn start_with(
+        world: &World,
+        own: &Identity,
+        identity: &rpc::Identity,
+        keyring: Keyring,
+        settings: Settings,
+        timing: GossipLan,
+    ) -> Result<Gossip> {
+        let (handle, rpc_identity) = (Arc::new(OnceLock::new()), identity.clone());
         let identity = rpc::Identity { guard: keyring.guard(), ..identity.clone() };
         let (server, socket) = listen(world, settings.listen, &identity, &handle).await?;
         let run_id = world.entropy.u64();
@@ -197,29 +264,32 @@ impl Gossip {
             run_id,
         };
         let heard = Heard::default();
-        let swim = swim::new(card, settings.reconnect, world.entropy.u64(), heard.clone());
+        let swim = swim::new(card, &timing, world.entropy.u64(), heard.clone());
         let members = watch::Sender::new(Arc::new(swim::members(&swim)));
         let inner = Arc::new(Inner {
             world: world.clone(),
             identity,
+            rpc_identity,
             server: own.server,
             keyring,
             seal: Mutex::new(Seal::new(&*world.entropy)),
-            run_id,
+            core: Mutex::new(Core::new(swim, timing, settings.reconnect)),
             settings,
             socket,
-            core: Mutex::new(Core { swim, timers: BTreeMap::new(), count: 0 }),
             heard,
             place: Mutex::new(Place::new(world.entropy.u64())),
             planned: Notify::new(),
+            suspected: Notify::new(),
             members,
+            cluster_changes: watch::Sender::new(()),
             gave_up: watch::Sender::new(None),
         });
         let _ = handle.set(Arc::downgrade(&inner));
         let mut tasks = vec![
             world.spawn(run::receive(inner.clone())),
             world.spawn(run::keep_time(inner.clone())),
-            world.spawn(run::find(inner.clone())),
+            world.spawn(probe::run(inner.clone())),
+            world.spawn(join::run(inner.clone())),
             world.spawn(run::mend(inner.clone())),
             world.spawn(known::keep(inner.clone())),
         ];
@@ -237,6 +307,11 @@ impl Gossip {
     /// The members, and every change of them.
     pub fn follow(&self) -> watch::Receiver<Members> {
         self.inner.members.subscribe()
+    }
+
+    /// Changes when this client agent follows another cluster.
+    pub(crate) fn cluster_changes(&self) -> watch::Receiver<()> {
+        self.inner.cluster_changes.subscribe()
     }
 
     /// The address for gossip. If the configured port was 0, it has the real port.
@@ -376,7 +451,22 @@ impl Inner {
 
     /// Decrypts a datagram. `None` if it was not encrypted with one of our keys, or if it is a repeat.
     fn opened(&self, datagram: &[u8]) -> Option<Vec<u8>> {
-        self.seal().open(&self.keyring.keys(), self.run_id, datagram)
+        let run_id = self.run_id();
+        self.seal().open(&self.keyring.keys(), run_id, datagram)
+    }
+
+    fn run_id(&self) -> u64 {
+        self.core().swim.identity().run_id
+    }
+
+    /// Begins a new run without members. Their datagrams are for the old run, and no longer count.
+    fn forget_members(&self, core: &mut Core, wishes: &mut Wishes) {
+        let old = core.swim.identity().clone();
+        let card = Card { issue: old.issue + 1, run_id: self.world.entropy.u64(), ..old };
+        core.swim = swim::new(card, &core.timing, self.world.entropy.u64(), self.heard.clone());
+        core.detector = Detector::default();
+        core.timers.clear();
+        wishes.news = true;
     }
 
     fn place(&self) -> MutexGuard<'_, Place> {
@@ -388,9 +478,15 @@ impl Inner {
         &self,
         act: impl FnOnce(&mut Swim, &mut Wishes) -> std::result::Result<T, foca::Error>,
     ) -> std::result::Result<T, foca::Error> {
+        self.update(|core, _, wishes| act(&mut core.swim, wishes)).await
+    }
+
+    /// The same with the whole state, and the time.
+    async fn update<T>(&self, update: impl FnOnce(&mut Core, Instant, &mut Wishes) -> T) -> T {
         let (done, datagrams) = {
             let (mut wishes, now, mut core) = (Wishes::default(), self.world.clock.now(), self.core());
-            let done = act(&mut core.swim, &mut wishes);
+            let done = update(&mut core, now, &mut wishes);
+            wishes.missed.into_iter().for_each(|member| core.missed_ping(member, now));
             let next = core.timers.first_key_value().map(|((at, _), _)| *at);
             for (after, timer) in wishes.timers {
                 core.count += 1;
@@ -402,6 +498,12 @@ impl Inner {
             }
             if wishes.news {
                 let members = swim::members(&core.swim);
+                core.note_changes(now);
+                core.servers.note(&members, self.identity.node);
+                let config = swim::config(&core.timing, core.swim.num_members() + 1);
+                if let Err(error) = core.swim.set_config(config) {
+                    tracing::debug!(%error, "cannot adapt gossip to the size of the cluster");
+                }
                 self.members.send_if_modified(|known| {
                     let news = **known != members;
                     if news {
@@ -410,6 +512,9 @@ impl Inner {
                     }
                     news
                 });
+            }
+            if std::mem::take(&mut core.detector.changed) {
+                self.suspected.notify_one();
             }
             (done, wishes.datagrams)
         };
@@ -443,9 +548,11 @@ impl Inner {
         from.is_empty() || from.iter().any(|network| network.contains(&address.to_canonical()))
     }
 
-    /// Whether this address is this node's own.
+    /// Whether this address is this node's own, for gossip or for servers.
     fn is_own(&self, address: SocketAddr) -> bool {
-        self.core().swim.identity().address == address
+        let core = self.core();
+        let own = core.swim.identity();
+        own.address == address || (own.address.ip(), own.server_port) == (address.ip(), Some(address.port()))
     }
 
     fn id(&self) -> Uuid {

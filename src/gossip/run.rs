@@ -1,15 +1,12 @@
-//! The background tasks of gossip: datagrams, timers, and joining.
+//! The background tasks of gossip: datagrams, timers, and regular exchanges.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use uuid::Uuid;
 
 use super::{Inner, Life, Member, distance};
-use crate::error::Error;
 use crate::limits;
 
 /// Receives datagrams and passes them to the protocol.
@@ -31,7 +28,8 @@ pub(super) async fn receive(inner: Arc<Inner>) {
                 };
                 if let Some((&distance::MARK, word)) = datagram.split_first() {
                     inner.hear_distance(word, from).await;
-                } else if let Err(error) = inner.act(|swim, wishes| swim.handle_data(&datagram, wishes)).await {
+                } else if let Err(error) = inner.update(|core, now, wishes| core.receive(&datagram, now, wishes)).await
+                {
                     tracing::trace!(%from, %error, "ignored an invalid datagram");
                 }
             }
@@ -69,49 +67,6 @@ pub(super) async fn keep_time(inner: Arc<Inner>) {
     }
 }
 
-/// Tries to join other nodes until one of the configured addresses answers. The nodes that this node knew before its restart
-/// are not enough, because after a power failure all of them may still be looking for the others.
-pub(super) async fn find(inner: Arc<Inner>) {
-    let settings = &inner.settings;
-    let mut known = super::known::load(&inner).await;
-    let (mut rounds, mut alone) = (0, true);
-    loop {
-        let (joined, mut failed) = inner.join(&settings.join).await;
-        if joined > 0 {
-            return tracing::info!(nodes = joined, "joined other nodes");
-        }
-        if !known.is_empty() {
-            let (joined, lost) = inner.join(&known).await;
-            failed.extend(lost);
-            if joined > 0 {
-                tracing::info!(nodes = joined, "joined nodes that this node knew before its restart");
-                alone = false;
-                known.clear();
-            }
-        }
-        if settings.join.is_empty() && known.is_empty() {
-            return;
-        }
-        if failed.is_empty() {
-            // All addresses belong to this node, until a name resolves to another one.
-            inner.world.sleep(settings.interval).await;
-            continue;
-        }
-        rounds += 1;
-        let failed = failed.join("; ");
-        // A restarted node does not give up if it found nodes that it knew before.
-        if settings.most > 0 && rounds > settings.most && !settings.join.is_empty() && alone {
-            inner.gave_up.send_replace(Some(Error::Operator(format!(
-                "no node to join has answered in {rounds} rounds (retry_max, retry_interval): {failed}. Look whether they run, and \
-                 whether their gossip port (serf_lan) is reached from here by TCP and UDP"
-            ))));
-            return;
-        }
-        tracing::warn!(%failed, again = ?settings.interval, "no node to join has answered yet");
-        inner.world.sleep(settings.interval).await;
-    }
-}
-
 /// Exchanges everything with a random member from time to time, alive or failed. So nodes learn what lost datagrams
 /// contained, and two halves of a cluster find each other again after a partition.
 /// This begins soon after the start, because datagrams take long to name all nodes when many start together.
@@ -125,10 +80,8 @@ pub(super) async fn mend(inner: Arc<Inner>) {
         for life in [Life::Alive, Life::Failed] {
             let others: Vec<&Member> = members.iter().filter(|one| one.life == life && one.id != own).collect();
             let chosen = others.get(inner.world.entropy.below(others.len() as u64) as usize);
-            if let Some(member) = chosen
-                && let Err(error) = inner.exchange(member.address).await
-            {
-                tracing::debug!(node = %member.name, %error, "cannot exchange the members with a node");
+            if let Some(member) = chosen {
+                inner.reconnect(&[member.address]).await;
             }
         }
     }
@@ -149,31 +102,5 @@ pub(super) fn tell(before: &[Member], now: &[Member]) {
             }
             _ => {}
         }
-    }
-}
-
-impl Inner {
-    /// Joins the nodes at these addresses, except this node itself. Returns the number of those that answered, and the
-    /// errors of the others.
-    pub(super) async fn join(&self, addresses: &[String]) -> (usize, Vec<String>) {
-        let mut failed = Vec::new();
-        let mut found: BTreeSet<SocketAddr> = BTreeSet::new();
-        for text in addresses {
-            match self.world.addresses(text, self.settings.port).await {
-                Ok(addresses) => found.extend(addresses),
-                Err(error) => failed.push(format!("{text}: {error}")),
-            }
-        }
-        found.retain(|address| !self.is_own(*address));
-        let found: Vec<SocketAddr> = found.into_iter().take(limits::JOINED_AT_ONCE).collect();
-        let exchanged = join_all(found.iter().map(|address| self.exchange(*address))).await;
-        let mut joined = 0;
-        for (address, exchanged) in found.iter().zip(exchanged) {
-            match exchanged {
-                Ok(()) => joined += 1,
-                Err(error) => failed.push(format!("{address}: {error}")),
-            }
-        }
-        (joined, failed)
     }
 }

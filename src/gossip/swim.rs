@@ -8,14 +8,16 @@ use std::net::SocketAddr;
 use std::num::{NonZeroU8, NonZeroUsize};
 use std::time::Duration;
 
-use foca::{Config, Foca, Notification, PeriodicParams, PostcardCodec, Runtime, State, Timer};
+use foca::{Config, Foca, Header, Message, Notification, PeriodicParams, PostcardCodec, Runtime, State, Timer};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
 use super::card::{Card, Gone};
 use super::events::Heard;
+use super::exchange::write;
 use super::seal::SEALED;
 use super::{Life, Member};
+use crate::config::GossipLan;
 use crate::limits;
 
 /// A member with its card and its state.
@@ -24,28 +26,29 @@ pub type Known = foca::Member<Card>;
 pub type Swim = Foca<Card, PostcardCodec, StdRng, Heard>;
 
 /// The state of a node that does not know any others.
-pub fn new(card: Card, reconnect: Duration, seed: u64, heard: Heard) -> Swim {
-    Foca::with_custom_broadcast(card, config(reconnect), StdRng::seed_from_u64(seed), PostcardCodec, heard)
+pub fn new(card: Card, timing: &GossipLan, seed: u64, heard: Heard) -> Swim {
+    Foca::with_custom_broadcast(card, config(timing, 1), StdRng::seed_from_u64(seed), PostcardCodec, heard)
 }
 
-fn config(reconnect: Duration) -> Config {
+/// The settings of foca among so many members.
+pub fn config(timing: &GossipLan, members: usize) -> Config {
     let often = |frequency, members| {
         Some(PeriodicParams { frequency, num_members: NonZeroUsize::new(members).unwrap_or(NonZeroUsize::MIN) })
     };
     Config {
-        probe_period: limits::PROBE_PERIOD,
-        probe_rtt: limits::ALIVE_ANSWER,
+        probe_period: timing.probe_interval,
+        probe_rtt: timing.probe_timeout,
         num_indirect_probes: NonZeroUsize::new(3).unwrap_or(NonZeroUsize::MIN),
-        // Enough for thousands of nodes to receive every change almost certainly.
-        max_transmissions: NonZeroU8::new(15).unwrap_or(NonZeroU8::MIN),
-        suspect_to_down_after: limits::SUSPICION,
-        remove_down_after: Some(reconnect),
+        max_transmissions: NonZeroU8::new(timing.transmissions(members)).unwrap_or(NonZeroU8::MIN),
+        // `detector` fails and removes members.
+        suspect_to_down_after: Duration::ZERO,
+        remove_down_after: None,
         max_packet_size: NonZeroUsize::new(limits::GOSSIP_DATAGRAM - SEALED).unwrap_or(NonZeroUsize::MIN),
         notify_down_members: true,
         // Nodes exchange everything over connections instead: see `exchange`.
         periodic_announce: None,
         periodic_announce_to_down_members: often(limits::CALL_BACK, 3),
-        periodic_gossip: often(limits::GOSSIP_PERIOD, 3),
+        periodic_gossip: often(timing.gossip_interval, timing.gossip_nodes as usize),
     }
 }
 
@@ -56,6 +59,8 @@ pub struct Wishes {
     pub datagrams: Vec<(SocketAddr, u64, Vec<u8>)>,
     /// The timers to set.
     pub timers: Vec<(Duration, Timer<Card>)>,
+    /// The members that have missed a ping.
+    pub missed: Vec<Known>,
     /// Whether a member has changed.
     pub news: bool,
 }
@@ -70,8 +75,52 @@ impl Runtime<Card> for Wishes {
     }
 
     fn submit_after(&mut self, event: Timer<Card>, after: Duration) {
-        self.timers.push((after, event));
+        match event {
+            Timer::ChangeSuspectToDown { member_id, incarnation, .. } => {
+                self.missed.push(Known::new(member_id, incarnation, State::Suspect));
+            }
+            event => self.timers.push((after, event)),
+        }
     }
+}
+
+/// A datagram in foca's format. foca has no hook to drop an update, so a datagram is decoded and encoded again.
+pub struct Datagram<'a> {
+    pub header: Header<Card>,
+    pub updates: Vec<Known>,
+    pub events: &'a [u8],
+}
+
+impl Datagram<'_> {
+    pub fn decode(bytes: &[u8]) -> Option<Datagram<'_>> {
+        let (header, mut rest) = postcard::take_from_bytes::<Header<Card>>(bytes).ok()?;
+        let mut updates = Vec::new();
+        if header.message != Message::Broadcast && !rest.is_empty() {
+            let count;
+            (count, rest) = rest.split_first_chunk()?;
+            for _ in 0..u16::from_be_bytes(*count) {
+                let update;
+                (update, rest) = postcard::take_from_bytes(rest).ok()?;
+                updates.push(update);
+            }
+        }
+        Some(Datagram { header, updates, events: rest })
+    }
+
+    pub fn encode(&self) -> Vec<u8> {
+        let mut bytes = Vec::from(write(&self.header));
+        if self.header.message != Message::Broadcast && !(self.updates.is_empty() && self.events.is_empty()) {
+            bytes.extend((self.updates.len() as u16).to_be_bytes());
+        }
+        self.updates.iter().for_each(|update| bytes.extend_from_slice(&write(update)));
+        bytes.extend_from_slice(self.events);
+        bytes
+    }
+}
+
+/// Whether a member has neither failed nor left.
+pub fn lives(member: &Known) -> bool {
+    member.state() != State::Down && member.id().gone == Gone::No
 }
 
 /// All members, this node included, sorted by name. A rebuilt host has a new id, and the newest node of a name is the last one.

@@ -9,6 +9,20 @@ use crate::world::{MemoryDisk, real};
 
 const NAMES: [&str; 3] = ["one", "two", "three"];
 
+pub(super) fn card(number: u8) -> Card {
+    Card {
+        id: Uuid::from_u128(number.into()),
+        issue: 1,
+        address: ([127, 0, 0, number], 8301).into(),
+        server_port: None,
+        gone: Gone::No,
+        name: format!("n{number}"),
+        datacenter: "dc1".into(),
+        version: "1.0.0".into(),
+        run_id: number.into(),
+    }
+}
+
 fn settings(join: Vec<String>, known: Option<PathBuf>) -> Settings {
     Settings {
         listen: "127.0.0.1:0".parse().unwrap(),
@@ -193,6 +207,38 @@ fn datagrams_that_are_no_gossip_change_nothing() {
         let two = start(&world, 1, &[&one]).await;
         knows(&one, &[("one", Life::Alive), ("two", Life::Alive)]).await;
         drop(two);
+    })
+    .unwrap();
+}
+
+/// Starts the server with a cluster id.
+async fn start_server(world: &World, listen: SocketAddr, (id, cluster): (u128, u128)) -> Gossip {
+    let (id, settings) = (Uuid::from_u128(id), Settings { listen, ..settings(Vec::new(), None) });
+    let (name, datacenter, advertise) = (NAMES[0].into(), "dc1".into(), settings.advertise);
+    let own = Identity { id, name, datacenter, server: true, advertise, server_port: 8300, version: "1.0.0" };
+    let identity = rpc::Identity::new(id).in_cluster(Some(Uuid::from_u128(cluster)));
+    let keyring = Keyring::open(world, vec![rpc::Guard::default()], &Encrypt::default(), None).await.unwrap();
+    Gossip::start(world, &own, &identity, keyring, settings).await.unwrap()
+}
+
+#[test]
+fn a_client_follows_a_recovered_cluster_although_the_old_one_answers_and_never_goes_back() {
+    const OLD: u128 = 7 << 64;
+    real::block_on(|world: World| async move {
+        let any = "127.0.0.1:0".parse().unwrap();
+        let (lost, survivor) = (start_server(&world, any, (8, OLD)).await, start_server(&world, any, (9, OLD)).await);
+        let (client, at) = (start(&world, 1, &[]).await, survivor.address());
+        assert_eq!(client.join(&[lost.address().to_string(), at.to_string()]).await.unwrap(), 2);
+        survivor.shutdown().await;
+        while world.net.bind(at).await.is_err() {
+            world.sleep(Duration::from_millis(10)).await;
+        }
+        let survivor = start_server(&world, at, (9, OLD + 1)).await;
+        for gossip in [&survivor, &client] {
+            knows(gossip, &[("one", Life::Alive), ("two", Life::Alive)]).await;
+        }
+        assert!(client.join(&[lost.address().to_string()]).await.is_err());
+        assert_eq!(client.inner.rpc_identity.cluster(), Some(Uuid::from_u128(OLD + 1)));
     })
     .unwrap();
 }

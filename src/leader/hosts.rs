@@ -1,11 +1,12 @@
 //! Registers the hosts without a server. The catalog follows the members: an alive host has a node with a passing
 //! check. A failed host keeps its services, but its check is critical. A host that has left is removed with everything
-//! on it.
+//! on it, and so is a failed one after `reconnect_timeout`.
 //!
 //! [`Hosts`] is a value that gets the facts and returns the commands to propose.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use uuid::Uuid;
 
@@ -25,14 +26,23 @@ pub(super) struct Hosts {
     unknown: BTreeMap<String, Instant>,
     /// The members and the catalog's index at the last look. If both are the same, there is nothing to do.
     seen: Option<(Members, u64)>,
+    /// The hosts that have failed according to this leader.
+    failed: BTreeSet<Uuid>,
+    /// `reconnect_timeout`, if the node gossips.
+    reconnect: Option<Duration>,
 }
 
 impl Hosts {
-    /// The commands that make the catalog equal to the members. `registrar.rs` registers the servers.
+    pub(super) fn new(reconnect: Option<Duration>) -> Hosts {
+        Hosts { reconnect, ..Hosts::default() }
+    }
+
+    /// The commands that make the catalog equal to the members. `registrar.rs` registers the servers. A failure
+    /// ends sessions, so it only counts once it is `confirmed`.
     pub(super) fn reconcile(
         &mut self,
         own: &Identity,
-        members: &Members,
+        (members, confirmed): (&Members, impl Fn(Uuid) -> bool),
         (catalog, index): (&Catalog, u64),
         now: Instant,
     ) -> Vec<Command> {
@@ -41,11 +51,18 @@ impl Hosts {
             return Vec::new();
         }
         self.seen = Some((members.clone(), index));
-        let mut commands: Vec<Command> = members
-            .iter()
-            .filter(|one| one.server_port.is_none())
-            .filter_map(|one| follow(own, one, catalog))
-            .collect();
+        let mut commands = Vec::new();
+        for host in members.iter().filter(|one| one.server_port.is_none()) {
+            let (command, failed) = (follow(own, host, catalog), host.life == Life::Failed);
+            self.failed.remove(&host.id);
+            if failed && command.is_some() && !confirmed(host.id) {
+                self.seen = None;
+                continue;
+            }
+            self.failed.extend(failed.then_some(host.id));
+            commands.extend(command);
+        }
+        self.failed.retain(|id| catalog.node_by_id(*id).is_some());
         let by_id: BTreeMap<Uuid, &Member> = members.iter().map(|member| (member.id, member)).collect();
         let with_agent = |name: &str| {
             // Servers are left out, because raft's membership knows more about them.
@@ -58,7 +75,8 @@ impl Hosts {
             let since = *self.unknown.entry(node.name.clone()).or_insert(now);
             // A leader that has just started does not know all members yet.
             let silent = now.since(since);
-            if silent >= limits::RECONNECT {
+            let reaped = node.id.is_some_and(|id| self.failed.contains(&id));
+            if reaped || silent >= self.reconnect.unwrap_or(limits::RECONNECT).max(limits::UNKNOWN_NODE_GRACE) {
                 commands.push(gone(node));
             } else if silent >= limits::UNKNOWN_NODE_GRACE {
                 commands.extend(register(node.clone(), false, catalog));
@@ -99,8 +117,6 @@ fn register(node: Node, lives: bool, catalog: &Catalog) -> Option<Command> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
     use crate::state::catalog::{Service, Status};
     use crate::state::{Entry, LogTime, State};
@@ -125,9 +141,8 @@ mod tests {
         count
     }
 
-    #[test]
-    fn the_catalog_follows_the_members() {
-        let own = Identity {
+    fn identity() -> Identity {
+        Identity {
             id: Uuid::from_u128(1),
             name: "one".into(),
             datacenter: "dc1".into(),
@@ -135,12 +150,35 @@ mod tests {
             advertise: "10.0.0.1".parse().unwrap(),
             server_port: 8300,
             version: "1.0.0",
+        }
+    }
+
+    #[test]
+    fn a_failure_counts_once_it_is_confirmed_and_a_reaped_host_goes() {
+        let (mut hosts, mut state) = (Hosts::default(), State::default());
+        let mut look = |members: &Members, confirmed: bool| {
+            let catalog = (state.catalog(), state.revision());
+            let commands = hosts.reconcile(&identity(), (members, |_| confirmed), catalog, Instant(0));
+            apply(&mut state, commands);
+            state.catalog().check("c", SERF_HEALTH).map(|row| row.check.status)
         };
+        let [alive, failed] = [Life::Alive, Life::Failed].map(|life| Arc::new(vec![member(2, "c", life)]));
+        assert_eq!(look(&alive, false), Some(Status::Passing));
+        assert_eq!(look(&failed, false), Some(Status::Passing));
+        assert_eq!(look(&Members::default(), false), Some(Status::Passing), "reaped while this server was cut off");
+        assert_eq!(look(&failed, false), Some(Status::Passing));
+        assert_eq!(look(&failed, true), Some(Status::Critical));
+        assert_eq!(look(&Members::default(), true), None);
+    }
+
+    #[test]
+    fn the_catalog_follows_the_members() {
+        let own = identity();
         let (mut hosts, mut state) = (Hosts::default(), State::default());
         let mut look = |state: &mut State, members: Vec<Member>, secs: u64| {
             let now = Instant(0) + Duration::from_secs(secs);
             let index = state.revision();
-            let commands = hosts.reconcile(&own, &Arc::new(members), (state.catalog(), index), now);
+            let commands = hosts.reconcile(&own, (&Arc::new(members), |_| true), (state.catalog(), index), now);
             apply(state, commands)
         };
         let status = |state: &State| state.catalog().check("c", SERF_HEALTH).map(|row| row.check.status);

@@ -165,7 +165,7 @@ async fn upkeep(inner: Arc<Inner>) {
             raft.leads_no_more_in(None).await;
             continue;
         };
-        let mut registrar = Registrar::default();
+        let mut registrar = Registrar::new(inner.dismissals.clone(), world.clock.now());
         let mut members = inner.members.clone();
         while raft.leads_in() == Some(term) {
             // This comes first, because clients may send the first token as soon as there is a leader.

@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use super::hosts::Hosts;
 use super::versions::Versions;
-use crate::gossip::Members;
+use crate::gossip::{Dismissals, Members};
 use crate::identity::Identity;
 use crate::limits;
 use crate::raft::{Raft, Server};
@@ -25,7 +25,7 @@ use crate::world::{Instant, World};
 pub(super) const SERVICE: &str = "consul";
 
 /// What a leader remembers of the servers.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Registrar {
     /// The servers that do not answer, and since when.
     silent: BTreeMap<Uuid, Instant>,
@@ -34,9 +34,17 @@ pub(super) struct Registrar {
     refused: BTreeMap<Uuid, (Registration, u64)>,
     versions: Versions,
     hosts: Hosts,
+    gossip: Option<Dismissals>,
+    /// When this server began to lead.
+    elected: Instant,
 }
 
 impl Registrar {
+    pub(super) fn new(gossip: Option<Dismissals>, elected: Instant) -> Registrar {
+        let hosts = Hosts::new(gossip.as_ref().and_then(Dismissals::reconnect_timeout));
+        Registrar { hosts, gossip, elected, ..Registrar::default() }
+    }
+
     /// The commands that make the catalog equal to the list of servers and their health. A silent server counts as
     /// alive for [`limits::SILENCE`], because a critical check ends sessions.
     fn reconcile(
@@ -158,7 +166,9 @@ impl Registrar {
         let catalog = (view.state.catalog(), index(&view.state));
         let mut commands = self.reconcile(own, &servers, &alive, catalog, now);
         if let Some(members) = members {
-            let hosts = self.hosts.reconcile(own, &members, catalog, now);
+            // This server may have been cut off before its election, and then all hosts seemed to fail.
+            let confirmed = |id| self.gossip.as_ref().is_none_or(|gossip| gossip.confirm_failure(id, self.elected));
+            let hosts = self.hosts.reconcile(own, (&members, confirmed), catalog, now);
             commands.extend(hosts.into_iter().filter(|command| !self.was_refused(command)));
         }
         for command in commands {

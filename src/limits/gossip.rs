@@ -14,8 +14,37 @@ pub const RESOLVE_WAIT: Duration = Duration::from_secs(2);
 pub const PROBE_PERIOD: Duration = Duration::from_secs(1);
 /// How long a node waits for the answer before other nodes probe for it. Far above a round trip in a datacenter.
 pub const ALIVE_ANSWER: Duration = Duration::from_millis(400);
-/// How long a suspected node has to answer before it counts as failed. So a machine must not pause for longer.
+/// How long a suspected node has to answer before it counts as failed, among up to ten nodes. So a machine must not
+/// pause for longer.
 pub const SUSPICION: Duration = Duration::from_secs(4);
+/// The same in probe intervals: the default of `gossip_lan.suspicion_mult`.
+pub(crate) const SUSPICION_MULT: u32 = (SUSPICION.as_millis() / PROBE_PERIOD.as_millis()) as u32;
+/// Largest `gossip_lan.suspicion_mult`: hours of suspicion.
+pub(crate) const SUSPICION_MULT_MAX: u32 = 10_000;
+/// Shortest interval in `gossip_lan`. Timers are not finer.
+pub(crate) const GOSSIP_TIME_MIN: Duration = Duration::from_millis(1);
+/// To how many members a node sends news at a time. Consul's default (`gossip_lan.gossip_nodes`).
+pub(crate) const GOSSIP_FANOUT: u32 = 3;
+/// Largest `gossip_lan.gossip_nodes`.
+pub(crate) const GOSSIP_FANOUT_MAX: u32 = 1_000;
+/// How often a node sends each piece of news. Enough for thousands of nodes to receive it almost certainly.
+pub(crate) const GOSSIP_TRANSMISSIONS: u8 = 15;
+/// Largest `gossip_lan.retransmit_mult`. foca counts transmissions in a byte, also among [`GOSSIP_MEMBERS`].
+pub(crate) const RETRANSMIT_MULT_MAX: u32 = 50;
+/// Least time that a probe over TCP gets, with its handshakes.
+pub(crate) const TCP_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Probes over TCP that a node makes at once. A rack that loses its power takes one round.
+pub(crate) const TCP_PROBES: usize = 128;
+/// How long a member has to answer when its id appears at another address. Below [`EXCHANGE_WAIT`], which includes it.
+pub(crate) const ID_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Pause between log lines about two hosts with one id.
+pub(crate) const CONFLICT_LOG_PAUSE: Duration = Duration::from_secs(30);
+/// Longest time between two attempts of a node without a server to reach members that it remembers.
+pub(crate) const SEARCH_PERIOD: Duration = Duration::from_secs(3);
+/// The most recent servers, which each of these attempts includes. Few clusters have more voters.
+pub(crate) const SEARCHED_SERVERS: usize = 5;
+/// Records of members that have failed or left, also of removed ones. The oldest is dropped first.
+pub(crate) const GOSSIP_DEPARTURES: usize = 2 * GOSSIP_MEMBERS;
 /// How often a node sends news, while it has any.
 pub const GOSSIP_PERIOD: Duration = Duration::from_millis(200);
 /// How often a node contacts failed nodes, in case only the network had failed.

@@ -66,6 +66,11 @@ impl Bound {
         self.rpc.as_ref().map_or(0, |rpc| rpc.addr.port())
     }
 
+    /// Lets nodes join that only know the port for servers.
+    pub(super) fn set_gossip_port(&self, port: u16) {
+        let _ = self.service.gossip_port.set(port);
+    }
+
     /// Starts raft.
     pub(super) async fn start(
         self,

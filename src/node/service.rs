@@ -10,6 +10,7 @@ use crate::access::AccessControl;
 use crate::carry::{self, Streams};
 use crate::dns;
 use crate::error::{Error, Result};
+use crate::gossip;
 use crate::http::{Carried, remote_rights};
 use crate::raft;
 use crate::rpc::{self, Peer, Receiver, Sender};
@@ -23,12 +24,13 @@ pub(super) struct Service {
     pub(super) raft: raft::Service,
     edges: Arc<OnceLock<(Store, Arc<AccessControl>, Carried)>>,
     pub(super) streams: Streams,
+    pub(super) gossip_port: Arc<OnceLock<u16>>,
 }
 
 impl Service {
     pub(super) fn new(world: &World) -> Service {
         let (raft, streams) = (raft::Service::default(), Streams::default());
-        Service { world: world.clone(), raft, edges: Arc::default(), streams }
+        Service { world: world.clone(), raft, edges: Arc::default(), streams, gossip_port: Arc::default() }
     }
 
     /// Begins to answer client agents.
@@ -44,6 +46,9 @@ impl rpc::Service for Service {
     }
 
     async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
+        if kind == gossip::LOCATE {
+            return gossip::locate_response(self.gossip_port.get().copied());
+        }
         if ![dns::CALL, remote_rights::CALL, remote_rights::RESOLVE_TOKEN].contains(&kind) {
             return match peer.server {
                 true => self.raft.call(peer, kind, body).await,

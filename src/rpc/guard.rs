@@ -63,7 +63,14 @@ pub struct Own {
 
 /// Guards the connections of a node. The rules can change while it runs. Clones share them.
 #[derive(Clone, Default)]
-pub struct Guard(Arc<Inner>);
+pub struct Guard(Arc<Inner>, pub(super) Arc<Mutex<Followed>>);
+
+/// The cluster that has replaced the first one of a client agent, and the number of such changes.
+#[derive(Default)]
+pub(super) struct Followed {
+    pub(super) cluster: Option<uuid::Uuid>,
+    pub(super) changes: u64,
+}
 
 #[derive(Default)]
 struct Inner {
@@ -126,9 +133,9 @@ impl Guard {
     }
 
     /// Rises when this node shows another certificate. Then older connections are replaced, because their key will soon
-    /// be removed.
+    /// be removed. It also rises when this node follows another cluster.
     pub fn shown(&self) -> u64 {
-        self.0.made.borrow().as_ref().map_or(0, |made| made.shown)
+        self.0.made.borrow().as_ref().map_or(0, |made| made.shown) + hold(&self.1).changes
     }
 
     /// Does the server's side of the TLS handshake, if there is one. The caller limits the time.

@@ -72,7 +72,8 @@ pub use stream::{Receiver, Sender};
 pub struct Identity {
     /// The node's id, which is stored with its data.
     pub node: Uuid,
-    /// The cluster's id. It is set once, when the node founds or joins a cluster.
+    /// The cluster's id. It is set once, when the node founds or joins a cluster. A client agent can follow another
+    /// cluster later, so read [`Identity::cluster()`].
     pub cluster: Arc<OnceLock<Uuid>>,
     /// Decides who may connect.
     pub guard: Guard,
@@ -86,7 +87,20 @@ impl Identity {
 
     /// The cluster's id, if the node has one. The nil id means none, also in messages.
     pub fn cluster(&self) -> Option<Uuid> {
-        self.cluster.get().copied().filter(|id| !id.is_nil())
+        hold(&self.guard.1).cluster.or(self.cluster.get().copied()).filter(|id| !id.is_nil())
+    }
+
+    /// Changes the cluster of a client agent whose servers were replaced, for all identities with this guard.
+    pub(crate) fn follow(&self, cluster: Uuid) {
+        let mut followed = hold(&self.guard.1);
+        (followed.cluster, followed.changes) = (Some(cluster), followed.changes + 1);
+    }
+
+    /// The same node with a fixed cluster id.
+    pub(crate) fn in_cluster(&self, cluster: Option<Uuid>) -> Identity {
+        let mut guard = self.guard.clone();
+        guard.1 = Arc::default();
+        Identity { node: self.node, cluster: Arc::new(cluster.unwrap_or_default().into()), guard }
     }
 }
 

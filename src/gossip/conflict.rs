@@ -1,0 +1,177 @@
+//! Two hosts with one node id, as after a disk was cloned. The host that joined first keeps the id.
+//!
+//! A known id at a new address is either a host that has moved or a second host. Only a probe of the old address can
+//! tell. The other members keep the old card while it answers. The two hosts compare their [`Claim`]s, and the second
+//! one withdraws: it forgets all members. Without a known server it cannot change the catalog.
+
+use foca::Identity as _;
+use serde::{Deserialize, Serialize};
+
+use super::card::Card;
+use super::probe::{Outcome, ProbeRequest};
+use super::swim::{Known, Wishes};
+use super::{Core, Inner};
+use crate::error::{Error, Result};
+use crate::limits;
+
+/// The claim of a process to its node id.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Claim {
+    pub(super) card: Card,
+    pub(super) standing: Standing,
+}
+
+/// How good a claim is, the best first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) enum Standing {
+    /// A member since this wall time. Clocks only matter if both hosts have managed to join.
+    Joined(u64),
+    /// A member of an older version, which does not say since when, and never withdraws.
+    Unstated,
+    Joining,
+    /// It has left its id to another host.
+    Withdrawn,
+}
+
+impl Claim {
+    fn beats(&self, other: &Claim) -> bool {
+        let rank = |Claim { card, standing }: &Claim| (*standing, card.issue, card.run_id);
+        rank(self) < rank(other)
+    }
+}
+
+fn conflict(first: &Card, second: &Card) -> Error {
+    Error::Operator(format!(
+        "node id conflict: {} at {} and {} at {} both have the id {}. The first keeps it, and the second cannot join: \
+         give it another node_id, or remove the file node-id from its data directory",
+        first.name, first.address, second.name, second.address, first.id
+    ))
+}
+
+impl Core {
+    pub(super) fn claim(&self) -> Claim {
+        Claim { card: self.swim.identity().clone(), standing: self.standing }
+    }
+
+    /// Others may remember a newer card of this node, if its clock was set back or its data was lost.
+    pub(super) fn outbid(&mut self, other: &Card, wishes: &mut Wishes) {
+        if other.win_addr_conflict(self.swim.identity()) {
+            self.reissue(other.issue, wishes);
+        }
+    }
+
+    fn reissue(&mut self, above: u64, wishes: &mut Wishes) {
+        let own = self.swim.identity().clone();
+        let card = Card { issue: own.issue.max(above) + 1, ..own };
+        if let Err(error) = self.swim.change_identity(card, wishes) {
+            tracing::debug!(%error, "cannot announce a new card");
+        }
+    }
+}
+
+impl Inner {
+    pub(super) async fn answer_probe(&self, ProbeRequest { sender, challenger }: ProbeRequest) -> Claim {
+        let own = self.core().claim();
+        if sender.card.id == own.card.id && sender.card.run_id != own.card.run_id {
+            self.settle(&own, &sender).await;
+        }
+        if let Some(twin) = challenger.filter(|twin| twin.id == own.card.id) {
+            self.update(|core, _, _| core.check_twin(twin)).await;
+        }
+        own
+    }
+
+    /// Refuses a peer whose id belongs to another live host.
+    pub(super) async fn admit(&self, peer: &Card) -> Result<()> {
+        let contested = self.update(|core, _, _| {
+            let incumbent = core.incumbent(peer)?.clone();
+            Some((incumbent, core.challenge(Known::alive(peer.clone()))))
+        });
+        match contested.await {
+            Some((incumbent, open)) if !open || self.probe_incumbent(&incumbent, peer).await => {
+                Err(conflict(&incumbent, peer))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Before this node joins some members: fails if one of them has its id.
+    pub(super) async fn check_id(&self, members: &[Known]) -> Result<()> {
+        let twin = members.iter().find(|member| self.core().is_twin(member)).map(Known::id);
+        if let Some(twin) = twin {
+            self.probe_twin(twin).await;
+        }
+        let Some(first) = self.core().withdrawn_for.clone() else { return Ok(()) };
+        // One missed probe does not free the id, nor does a peer that has just started and knows nobody.
+        let request = ProbeRequest { sender: self.core().claim(), challenger: None };
+        if twin.is_some() || self.claim_of(&first, &request).await.is_some() {
+            return Err(conflict(twin.unwrap_or(&first), &request.sender.card));
+        }
+        let mut core = self.core();
+        if core.withdrawn_for.take().is_some() {
+            core.standing = Standing::Joining;
+        }
+        Ok(())
+    }
+
+    /// Decides a challenge. Returns whether the incumbent keeps its id.
+    pub(super) async fn probe_incumbent(&self, incumbent: &Card, challenger: &Card) -> bool {
+        let request = ProbeRequest { sender: self.core().claim(), challenger: Some(challenger.clone()) };
+        let holds = self.claim_of(incumbent, &request).await.is_some();
+        if holds {
+            self.report(incumbent, challenger);
+        }
+        self.update(|core, _, wishes| core.decide(challenger, holds, wishes)).await;
+        holds
+    }
+
+    /// Finds out whether a card with the id of this node belongs to another host, or to an earlier run.
+    pub(super) async fn probe_twin(&self, twin: &Card) {
+        let request = ProbeRequest { sender: self.core().claim(), challenger: None };
+        match self.claim_of(twin, &request).await {
+            Some(other) => self.settle(&request.sender, &other).await,
+            None => self.update(|core, _, wishes| core.outbid(twin, wishes)).await,
+        }
+    }
+
+    /// The claim of the process that uses the id and the address of a card, if there is one.
+    async fn claim_of(&self, card: &Card, request: &ProbeRequest) -> Option<Claim> {
+        let claim = match self.probe(card, request, limits::ID_PROBE_TIMEOUT).await {
+            Outcome::Answered(Some(claim)) => claim,
+            Outcome::Answered(None) => {
+                let known = self.peek(card.address, self.identity.cluster()).await;
+                Claim { card: known.map_or_else(|_| card.clone(), |known| known.own), standing: Standing::Unstated }
+            }
+            Outcome::Foreign(_) | Outcome::Silent => return None,
+        };
+        // A host that has moved can still answer at its old address.
+        (claim.card.address == card.address && claim.standing != Standing::Withdrawn).then_some(claim)
+    }
+
+    /// Both hosts call this with the same two claims.
+    async fn settle(&self, own: &Claim, other: &Claim) {
+        let first = own.beats(other);
+        match first {
+            true => self.report(&own.card, &other.card),
+            false => self.report(&other.card, &own.card),
+        }
+        self.update(|core, _, wishes| {
+            if first && matches!(other.standing, Standing::Joined(_)) {
+                // Some members have the other card.
+                core.reissue(other.card.issue, wishes);
+            } else if !first && core.standing != Standing::Withdrawn {
+                self.forget_members(core, wishes);
+                (core.standing, core.withdrawn_for) = (Standing::Withdrawn, Some(other.card.clone()));
+            }
+        })
+        .await;
+    }
+
+    fn report(&self, first: &Card, second: &Card) {
+        let (now, mut core) = (self.world.clock.now(), self.core());
+        if core.reported.is_none_or(|(id, at)| id != first.id || now.since(at) >= limits::CONFLICT_LOG_PAUSE) {
+            core.reported = Some((first.id, now));
+            tracing::error!("{}", conflict(first, second));
+        }
+    }
+}

@@ -1,0 +1,393 @@
+//! Decides which members have failed. No other node can decide this for us.
+//!
+//! In foca, `Down` is final, and any peer can say it. So every update passes [`Core::screen`] first, which turns `Down`
+//! into a suspicion. foca's own timer for suspects is replaced, too. A suspect fails here when it has not refuted
+//! within the suspicion timeout, and then does not answer a probe over TCP.
+//!
+//! This file does no I/O. [`Core::due`] returns the probes to make, and `probe.rs` makes them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use foca::{Header, Identity as _, Message, State, Timer};
+use uuid::Uuid;
+
+use super::Core;
+use super::card::{Card, Gone};
+use super::swim::{self, Known, Wishes};
+use crate::limits;
+use crate::world::Instant;
+
+/// What this node knows about the health of members, beyond foca's states.
+#[derive(Default)]
+pub(super) struct Detector {
+    suspects: BTreeMap<Uuid, Suspicion>,
+    /// The members that have failed or left. A record outlasts its member, so that no peer can bring the member back.
+    departures: BTreeMap<Uuid, Departure>,
+    /// Cards with the id of a live member and another address. The member has moved, or two hosts have one id.
+    challengers: BTreeMap<Uuid, Challenger>,
+    /// The same for the id of this node.
+    twin: Option<Card>,
+    /// The ids with a running probe.
+    probing: BTreeSet<Uuid>,
+    /// When a member last answered a ping.
+    acked: Option<Instant>,
+    /// Whether [`Core::due`] may have something new to do.
+    pub(super) changed: bool,
+}
+
+struct Suspicion {
+    member: Known,
+    since: Instant,
+    /// Whether to probe at once, and not only after the timeout.
+    urgent: bool,
+    /// For how long a peer has listed it as failed.
+    age: Duration,
+}
+
+struct Departure {
+    card: Card,
+    noted: Instant,
+    /// Its age when it was noted. The clock of this machine may be younger than that.
+    age: Duration,
+    /// The start of the last probe that it did not answer.
+    probed: Option<Instant>,
+}
+
+impl Departure {
+    fn age(&self, now: Instant) -> Duration {
+        self.age.saturating_add(now.since(self.noted))
+    }
+}
+
+struct Challenger {
+    member: Known,
+    rejected: bool,
+}
+
+/// A probe over TCP.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Probe {
+    /// Of a member that has missed a ping. Silence changes nothing.
+    Fallback(Known),
+    /// Of a suspect whose time is over. Silence fails it.
+    Final(Known),
+    /// Of a member whose id appears at another address. Silence gives the id to the challenger.
+    Incumbent { incumbent: Card, challenger: Known },
+    /// Of another address with the id of this node.
+    Twin(Card),
+}
+
+impl Probe {
+    pub(super) fn id(&self) -> Uuid {
+        match self {
+            Probe::Fallback(member) | Probe::Final(member) => member.id().id,
+            Probe::Incumbent { incumbent: card, .. } | Probe::Twin(card) => card.id,
+        }
+    }
+}
+
+/// Whether a suspicion still stands, given what foca has for its id.
+fn stands(suspect: &Known, held: Option<&Known>) -> bool {
+    held.is_none_or(|held| match held.state() {
+        State::Alive => false,
+        State::Suspect => held.id() == suspect.id() && held.incarnation() == suspect.incarnation(),
+        State::Down => !held.id().win_addr_conflict(suspect.id()),
+    })
+}
+
+impl Core {
+    pub(super) fn held(&self, id: Uuid) -> Option<&Known> {
+        self.swim.iter_membership_state().find(|known| known.id().id == id)
+    }
+
+    /// Passes a datagram to foca, with its updates screened. Ignores an invalid one.
+    pub(super) fn receive(&mut self, datagram: &[u8], now: Instant, wishes: &mut Wishes) -> Result<(), foca::Error> {
+        let mut datagram = swim::Datagram::decode(datagram).ok_or(foca::Error::MalformedPacket)?;
+        let Header { src, src_incarnation, dst, message } = &datagram.header;
+        // A datagram names no cluster. But a peer only knows this run if an exchange has let this node in.
+        if dst.run_id != self.swim.identity().run_id {
+            return Ok(());
+        }
+        if matches!(message, Message::Ack(_)) {
+            self.detector.acked = Some(now);
+        }
+        let sender = Known::new(src.clone(), *src_incarnation, State::Alive);
+        let Some(sender) = self.screen(sender, Duration::ZERO, now, wishes) else { return Ok(()) };
+        // foca would discard the updates for an earlier card of this node, but screening has effects.
+        if dst != self.swim.identity() && *message != Message::Announce {
+            return self.swim.apply_many([sender].into_iter(), true, wishes);
+        }
+        let updates = std::mem::take(&mut datagram.updates).into_iter();
+        datagram.updates = updates.filter_map(|update| self.screen(update, Duration::ZERO, now, wishes)).collect();
+        self.swim.handle_data(&datagram.encode(), wishes)
+    }
+
+    /// What foca may see of a peer's update. `age` says for how long the peer has listed the member as down.
+    pub(super) fn screen(&mut self, update: Known, age: Duration, now: Instant, wishes: &mut Wishes) -> Option<Known> {
+        let (card, own) = (update.id(), self.swim.identity());
+        if card == own {
+            return Some(update);
+        }
+        if card.id == own.id {
+            // foca would declare the other card down, which may belong to a live host.
+            if self.is_twin(&update) {
+                self.check_twin(card.clone());
+            }
+            return None;
+        }
+        let held = self.held(card.id).cloned();
+        if held.as_ref().is_some_and(|held| held.id().win_addr_conflict(card)) {
+            // foca ignores an outdated card, and tells its sender to issue a new one.
+            return Some(update);
+        }
+        let accused = update.state() == State::Down && card.gone == Gone::No;
+        let suspect = Known::new(card.clone(), update.incarnation(), State::Suspect);
+        if self.incumbent(card).is_some() {
+            self.challenge(if accused { suspect } else { update });
+            return None;
+        }
+        match held {
+            Some(held) if held.state() != State::Down => {
+                if !accused && update.state() != State::Suspect {
+                    return Some(update);
+                }
+                let refuted = held.id() == card && held.incarnation() > update.incarnation();
+                if !refuted && (accused || held != suspect) {
+                    self.suspect(suspect.clone(), Duration::ZERO, false, now);
+                }
+                Some(suspect)
+            }
+            Some(held) if held.id() == card => {
+                if update.state() == State::Alive && card.gone == Gone::No {
+                    match update.incarnation() > held.incarnation() {
+                        // Only the member itself raises its incarnation, so this is a late refutation.
+                        true => self.revive(update.clone(), wishes),
+                        false => self.suspect(held, Duration::ZERO, false, now),
+                    }
+                }
+                Some(update)
+            }
+            _ => self.screen_new(update, age, now, wishes),
+        }
+    }
+
+    /// Screens a card that this node does not have, with an id that no live member has.
+    fn screen_new(&mut self, update: Known, age: Duration, now: Instant, wishes: &mut Wishes) -> Option<Known> {
+        let card = update.id();
+        let reaped = self.detector.departures.get(&card.id).is_some_and(|old| !card.win_addr_conflict(&old.card));
+        match update.state() {
+            State::Alive => {}
+            _ if reaped || age >= self.reconnect => return None,
+            State::Suspect => self.suspect(update.clone(), age, false, now),
+            // It is listed neither as alive nor as failed until this node has probed it.
+            State::Down if card.gone == Gone::No => {
+                self.suspect(update, age, false, now);
+                return None;
+            }
+            State::Down => {
+                self.depart(card, age, now);
+                wishes.news = true;
+            }
+        }
+        Some(update)
+    }
+
+    fn suspect(&mut self, member: Known, age: Duration, urgent: bool, now: Instant) {
+        let suspects = &mut self.detector.suspects;
+        let member = Known::new(member.id().clone(), member.incarnation(), State::Suspect);
+        let full = suspects.len() >= limits::GOSSIP_MEMBERS;
+        match suspects.get_mut(&member.id().id) {
+            Some(open) if open.member == member => open.urgent |= urgent,
+            None if full => {}
+            _ => drop(suspects.insert(member.id().id, Suspicion { member, since: now, urgent, age })),
+        }
+        self.detector.changed = true;
+    }
+
+    /// A member has answered neither a ping of this node nor those of its helpers.
+    pub(super) fn missed_ping(&mut self, member: Known, now: Instant) {
+        if stands(&member, self.held(member.id().id)) {
+            self.suspect(member, Duration::ZERO, true, now);
+        }
+    }
+
+    /// A suspect has answered over TCP.
+    pub(super) fn acquit(&mut self, member: &Known) {
+        self.detector.suspects.remove(&member.id().id);
+    }
+
+    /// A suspect has not answered the final probe, which began at `probed`.
+    pub(super) fn convict(&mut self, member: &Known, probed: Instant, now: Instant, wishes: &mut Wishes) {
+        let card = member.id();
+        let moving = self.detector.challengers.get(&card.id).is_some_and(|challenger| !challenger.rejected);
+        let open = self.detector.suspects.get(&card.id).filter(|open| open.member == *member);
+        let Some(&Suspicion { since, age, .. }) = open.filter(|_| !moving && stands(member, self.held(card.id))) else {
+            return;
+        };
+        self.detector.suspects.remove(&card.id);
+        // Older versions believe a `Down`. So a node that may itself be cut off keeps its verdict to itself.
+        let connected = self.detector.acked.is_some_and(|acked| acked > since);
+        let spread = connected && self.held(card.id).is_some();
+        self.depart(card, age, now).probed = Some(probed);
+        self.apply(Known::new(card.clone(), member.incarnation(), State::Down), spread, wishes);
+    }
+
+    /// Whether this node has found a member silent at or after `since`. If not, it probes the member again.
+    pub(super) fn confirm_failure(&mut self, id: Uuid, since: Instant, now: Instant) -> bool {
+        let Some(held) = self.held(id).cloned() else { return true };
+        if held.state() != State::Down {
+            return false;
+        }
+        let confirmed = self.detector.departures.get(&id).is_some_and(|departure| departure.probed >= Some(since));
+        if !confirmed && !self.detector.suspects.contains_key(&id) {
+            self.suspect(held, Duration::ZERO, true, now);
+        }
+        confirmed
+    }
+
+    fn revive(&mut self, member: Known, wishes: &mut Wishes) {
+        self.remove(member.id().clone(), wishes);
+        self.apply(member, true, wishes);
+    }
+
+    fn apply(&mut self, member: Known, spread: bool, wishes: &mut Wishes) {
+        wishes.news = true;
+        if let Err(error) = self.swim.apply_many([member].into_iter(), spread, wishes) {
+            tracing::debug!(%error, "cannot change a member");
+        }
+    }
+
+    fn remove(&mut self, card: Card, wishes: &mut Wishes) {
+        // foca does not report a removal.
+        wishes.news = true;
+        self.detector.suspects.remove(&card.id);
+        if let Err(error) = self.swim.handle_timer(Timer::RemoveDown(card), wishes) {
+            tracing::debug!(%error, "cannot remove a member");
+        }
+    }
+
+    /// The record of a card that is down. An existing record keeps its age.
+    fn depart(&mut self, card: &Card, age: Duration, now: Instant) -> &mut Departure {
+        let departures = &mut self.detector.departures;
+        if departures.len() >= limits::GOSSIP_DEPARTURES && !departures.contains_key(&card.id) {
+            let oldest = departures.iter().max_by_key(|(_, departure)| departure.age(now)).map(|(id, _)| *id);
+            oldest.and_then(|id| departures.remove(&id));
+        }
+        let new = || Departure { card: card.clone(), noted: now, age, probed: None };
+        let departure = departures.entry(card.id).or_insert_with(new);
+        if departure.card != *card {
+            *departure = new();
+        }
+        departure
+    }
+
+    /// Brings the records up to date after members have changed.
+    pub(super) fn note_changes(&mut self, now: Instant) {
+        for member in self.swim.iter_members() {
+            self.detector.departures.remove(&member.id().id);
+        }
+        for (member, _) in self.departed(now) {
+            self.depart(member.id(), Duration::ZERO, now);
+            self.detector.changed = true;
+        }
+    }
+
+    /// The members that have failed or left, and how long ago.
+    pub(super) fn departed(&self, now: Instant) -> Vec<(Known, Duration)> {
+        let age = |id| self.detector.departures.get(&id).map_or(Duration::ZERO, |departure| departure.age(now));
+        let down = self.swim.iter_membership_state().filter(|member| member.state() == State::Down);
+        down.map(|member| (member.clone(), age(member.id().id))).collect()
+    }
+
+    /// The live member that has the id of this card at another address.
+    pub(super) fn incumbent(&self, card: &Card) -> Option<&Card> {
+        self.held(card.id).filter(|held| swim::lives(held) && held.id().address != card.address).map(Known::id)
+    }
+
+    /// Holds a card back until its incumbent has been probed. Returns false if the incumbent has answered already.
+    pub(super) fn challenge(&mut self, member: Known) -> bool {
+        let id = member.id().id;
+        if let Some(known) = self.detector.challengers.get(&id).filter(|known| known.member.id() == member.id()) {
+            return !known.rejected;
+        }
+        self.detector.challengers.insert(id, Challenger { member, rejected: false });
+        self.detector.changed = true;
+        true
+    }
+
+    /// Ends a challenge. If the incumbent does not hold its id, the challenger replaces it without a failure between.
+    pub(super) fn decide(&mut self, card: &Card, holds: bool, wishes: &mut Wishes) {
+        let challengers = &mut self.detector.challengers;
+        let Some(open) = challengers.get_mut(&card.id).filter(|open| open.member.id() == card) else { return };
+        if holds {
+            open.rejected = true;
+        } else if let Some(Challenger { member, .. }) = challengers.remove(&card.id) {
+            self.apply(member, true, wishes);
+        }
+    }
+
+    /// Whether this is a live member with the id of this node at another address.
+    pub(super) fn is_twin(&self, member: &Known) -> bool {
+        let own = self.swim.identity();
+        member.id().id == own.id && member.id().address != own.address && swim::lives(member)
+    }
+
+    pub(super) fn check_twin(&mut self, card: Card) {
+        (self.detector.twin, self.detector.changed) = (Some(card), true);
+    }
+
+    pub(super) fn suspicion_timeout(&self) -> Duration {
+        self.timing.suspicion_timeout(self.swim.num_members() + 1)
+    }
+
+    /// Removes the members whose `reconnect_timeout` is over. Returns the probes to begin, and the time until the next
+    /// call. [`Core::probed`] must follow for each probe.
+    pub(super) fn due(&mut self, now: Instant, wishes: &mut Wishes) -> (Vec<Probe>, Option<Duration>) {
+        let mut waits = Vec::new();
+        for (member, age) in self.departed(now) {
+            match self.reconnect.saturating_sub(age) {
+                Duration::ZERO => self.remove(member.id().clone(), wishes),
+                left => waits.push(left),
+            }
+        }
+        let mut probes: Vec<Probe> = self.detector.twin.iter().cloned().map(Probe::Twin).collect();
+        for (id, open) in std::mem::take(&mut self.detector.challengers) {
+            match self.incumbent(open.member.id()).cloned() {
+                Some(incumbent) => {
+                    let challenger = open.member.clone();
+                    probes.extend((!open.rejected).then_some(Probe::Incumbent { incumbent, challenger }));
+                    self.detector.challengers.insert(id, open);
+                }
+                None if open.rejected => {}
+                None => self.apply(open.member, true, wishes),
+            }
+        }
+        let timeout = self.suspicion_timeout();
+        let held: BTreeMap<Uuid, &Known> = self.swim.iter_membership_state().map(|one| (one.id().id, one)).collect();
+        let Detector { suspects, probing, twin, .. } = &mut self.detector;
+        suspects.retain(|id, open| stands(&open.member, held.get(id).copied()));
+        for open in suspects.values() {
+            match timeout.saturating_sub(now.since(open.since)) {
+                Duration::ZERO => probes.push(Probe::Final(open.member.clone())),
+                _ if open.urgent => probes.push(Probe::Fallback(open.member.clone())),
+                left => waits.push(left),
+            }
+        }
+        // Hosts that died long ago must not delay the probes of those that still get requests.
+        probes.sort_by_key(|probe| !held.get(&probe.id()).is_some_and(|held| swim::lives(held)));
+        probes.retain(|probe| probing.len() < limits::TCP_PROBES && probing.insert(probe.id()));
+        for probe in &probes {
+            twin.take_if(|twin| twin.id == probe.id());
+            suspects.entry(probe.id()).and_modify(|open| open.urgent = false);
+        }
+        (probes, waits.into_iter().min())
+    }
+
+    pub(super) fn probed(&mut self, id: Uuid) {
+        self.detector.probing.remove(&id);
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,109 @@
+//! Probes over TCP. They reach a member when datagrams do not, and they show which process has an address.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use foca::State;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::Inner;
+use super::card::Card;
+use super::conflict::{Claim, Standing};
+use super::detector::Probe;
+use super::exchange::{PROBE, read, write};
+use super::swim::Known;
+use crate::limits;
+use crate::rpc::{Client, Refusal, RpcError};
+
+/// The response is the [`Claim`] of the receiver.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct ProbeRequest {
+    pub(super) sender: Claim,
+    /// A card with the id of the receiver and another address.
+    pub(super) challenger: Option<Card>,
+}
+
+pub(super) enum Outcome {
+    /// A node with this id runs there. Older versions do not send their claim.
+    Answered(Option<Claim>),
+    /// The address belongs to another cluster.
+    Foreign(Uuid),
+    Silent,
+}
+
+/// Makes the probes that the detector asks for.
+pub(super) async fn run(inner: Arc<Inner>) {
+    let mut running = FuturesUnordered::new();
+    loop {
+        let (probes, wait) = inner.update(|core, now, wishes| core.due(now, wishes)).await;
+        running.extend(probes.into_iter().map(|probe| Box::pin(inner.run_probe(probe))));
+        tokio::select! {
+            biased;
+            Some(id) = running.next() => inner.core().probed(id),
+            _ = inner.world.timeout(wait.unwrap_or(limits::EXCHANGE_PERIOD), inner.suspected.notified()) => {}
+        }
+    }
+}
+
+impl Inner {
+    async fn run_probe(&self, probe: Probe) -> Uuid {
+        match &probe {
+            Probe::Fallback(member) => self.probe_suspect(member, false).await,
+            Probe::Final(member) => self.probe_suspect(member, true).await,
+            Probe::Incumbent { incumbent, challenger } => _ = self.probe_incumbent(incumbent, challenger.id()).await,
+            Probe::Twin(card) => self.probe_twin(card).await,
+        }
+        probe.id()
+    }
+
+    async fn probe_suspect(&self, member: &Known, is_final: bool) {
+        let (card, began) = (member.id(), self.world.clock.now());
+        let (timeout, sender) = {
+            let core = self.core();
+            let timeout = if is_final { core.timing.probe_interval } else { core.suspicion_timeout() };
+            (timeout.max(limits::TCP_PROBE_TIMEOUT), core.claim())
+        };
+        let foreign = match self.probe(card, &ProbeRequest { sender, challenger: None }, timeout).await {
+            Outcome::Answered(Some(Claim { standing: Standing::Withdrawn, .. })) | Outcome::Silent => None,
+            Outcome::Foreign(cluster) => Some(cluster),
+            Outcome::Answered(claim) => {
+                let current = {
+                    let mut core = self.core();
+                    core.acquit(member);
+                    let held = core.held(card.id).filter(|held| held.state() != State::Down);
+                    held.zip(claim).is_some_and(|(held, claim)| *held.id() == claim.card)
+                };
+                // It may have restarted, or it needs a new card to count as alive again.
+                if !current {
+                    self.reconnect(&[card.address]).await;
+                }
+                return;
+            }
+        };
+        // If this process has stood still, the answer may be waiting unread. Then the probe is repeated.
+        if is_final && self.world.clock.now().since(began) < timeout + timeout / 2 {
+            self.update(|core, now, wishes| core.convict(member, began, now, wishes)).await;
+        }
+        if let Some(cluster) = foreign
+            && self.follow_cluster(card.address, cluster, false).await
+        {
+            self.reconnect(&[card.address]).await;
+        }
+    }
+
+    pub(super) async fn probe(&self, card: &Card, request: &ProbeRequest, timeout: Duration) -> Outcome {
+        let client = Client::new(&self.world, &self.identity, card.address, Some(card.id));
+        match client.call(PROBE, write(request), timeout).await {
+            Ok(response) => Outcome::Answered(read(&response).ok()),
+            // The handshake has checked the id. So even the error of a version without this call is a sign of life.
+            Err(RpcError::Answered(_) | RpcError::Refused { reason: Refusal::TooManyConnections, .. }) => {
+                Outcome::Answered(None)
+            }
+            Err(RpcError::Refused { reason: Refusal::WrongCluster { server, .. }, .. }) => Outcome::Foreign(server),
+            Err(_) => Outcome::Silent,
+        }
+    }
+}

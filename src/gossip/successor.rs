@@ -1,0 +1,106 @@
+//! When a client agent changes its cluster id: after its servers were rebuilt, or recovered from a lost majority.
+//!
+//! The agent first forgets all members and takes a new `run_id`. So it carries no member from one cluster to the other,
+//! and the old members reach it neither by TCP nor by UDP. A server never changes its cluster here.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::net::SocketAddr;
+
+use futures_util::future::join_all;
+use uuid::Uuid;
+
+use super::conflict::Standing;
+use super::swim::{self, Known};
+use super::{Inner, Life, Member};
+use crate::{limits, rpc};
+
+/// What a node remembers of the other servers.
+#[derive(Default)]
+pub(super) struct Servers {
+    /// Their gossip addresses and names, the most recently alive first. `reconnect_timeout` does not remove them.
+    recent: VecDeque<(SocketAddr, String)>,
+    /// The live ones that have shown the cluster id of this node. A new server can be a member and then found another
+    /// cluster.
+    pub(super) verified: BTreeSet<Uuid>,
+    /// Clusters that were seen while a server of this one answered.
+    neighbours: VecDeque<Uuid>,
+}
+
+impl Servers {
+    pub(super) fn note(&mut self, members: &[Member], own: Uuid) {
+        let servers: Vec<&Member> = members.iter().filter(|one| one.server_port.is_some() && one.id != own).collect();
+        self.verified.retain(|id| servers.iter().any(|server| server.id == *id && server.life == Life::Alive));
+        self.recent.retain(|(at, _)| !servers.iter().any(|one| one.address == *at && one.life != Life::Failed));
+        for server in servers.iter().filter(|server| server.life == Life::Alive) {
+            self.recent.push_front((server.address, server.name.clone()));
+        }
+        self.recent.truncate(limits::JOINED_AT_ONCE);
+    }
+
+    pub(super) fn addresses(&self) -> Vec<SocketAddr> {
+        self.recent.iter().map(|(address, _)| *address).collect()
+    }
+}
+
+impl Inner {
+    /// The node at an address has refused this one, because it belongs to `cluster`. Changes to that cluster if it has
+    /// replaced ours, and returns whether this node belongs to it now. `configured` says that the operator has named
+    /// the address.
+    pub(super) async fn follow_cluster(&self, at: SocketAddr, cluster: Uuid, configured: bool) -> bool {
+        let Some(old) = self.identity.cluster().filter(|_| !self.server) else { return false };
+        if old == cluster || rpc::supersedes(old, cluster) {
+            return old == cluster;
+        }
+        if !rpc::supersedes(cluster, old) && !self.is_rebuilt(old, at, cluster, configured).await {
+            return false;
+        }
+        self.update(|core, _, wishes| {
+            if self.identity.cluster() == Some(old) {
+                tracing::warn!(%old, new = %cluster, %at, "the servers have a new cluster id: this agent follows them");
+                self.forget_members(core, wishes);
+                core.standing = core.standing.max(Standing::Joining);
+                self.identity.follow(cluster);
+                self.rpc_identity.follow(cluster);
+                self.cluster_changes.send_replace(());
+            }
+            self.identity.cluster() == Some(cluster)
+        })
+        .await
+    }
+
+    /// Whether no server of `old` is left, and the servers of `new` have taken their place.
+    async fn is_rebuilt(&self, old: Uuid, at: SocketAddr, new: Uuid, configured: bool) -> bool {
+        let (ours, served, neighbour) = {
+            let servers = &self.core().servers;
+            (servers.addresses(), !servers.verified.is_empty(), servers.neighbours.contains(&new))
+        };
+        if served && neighbour {
+            return false;
+        }
+        if self.any_serves(&ours, old).await {
+            let neighbours = &mut self.core().servers.neighbours;
+            neighbours.retain(|known| *known != new);
+            neighbours.push_front(new);
+            neighbours.truncate(limits::JOINED_AT_ONCE);
+            return false;
+        }
+        if served {
+            return false;
+        }
+        let Ok(known) = self.peek(at, Some(new)).await else { return false };
+        let live = known.members.iter().filter(|member| swim::lives(member)).map(Known::id);
+        let theirs: Vec<_> = live.filter(|card| card.server_port.is_some()).take(limits::JOINED_AT_ONCE).collect();
+        // A remembered address alone proves nothing, because any cluster may have got it since.
+        let namesake = theirs.iter().any(|card| self.core().servers.recent.iter().any(|(_, name)| *name == card.name));
+        let addresses: Vec<SocketAddr> = theirs.iter().map(|card| card.address).collect();
+        (namesake || (configured && !neighbour))
+            && self.any_serves(&addresses, new).await
+            && self.core().servers.verified.is_empty()
+    }
+
+    /// Whether a server of this cluster answers at one of the addresses.
+    async fn any_serves(&self, addresses: &[SocketAddr], cluster: Uuid) -> bool {
+        let responses = join_all(addresses.iter().map(|address| self.peek(*address, Some(cluster)))).await;
+        responses.iter().flatten().any(|known| known.cluster == Some(cluster) && known.own.server_port.is_some())
+    }
+}
