@@ -9,6 +9,7 @@ mod closed;
 mod cluster;
 mod failover;
 mod forgotten;
+mod gossip;
 mod hosts;
 mod life;
 mod recovery;

@@ -5,6 +5,7 @@
 
 #[path = "../support/cluster.rs"]
 mod cluster;
+mod gossip;
 #[path = "../locks/holder.rs"]
 mod holder;
 mod partition;
