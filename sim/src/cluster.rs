@@ -248,6 +248,15 @@ impl Cluster {
             (Switch::Off, _) => self.drop_process(hosts, place, Duration::MAX, Kind::Power),
             (Switch::Pause, _) => self.nodes[place].machine.gate.set_paused(true),
             (Switch::Resume, _) => self.nodes[place].machine.gate.set_paused(false),
+            (Switch::Isolate, _) => {
+                let fault = Fault::alone(place, self.nodes.len());
+                fault.cuts.iter().for_each(|(from, to)| self.cut(hosts, *from, *to));
+            }
+            (Switch::Reconnect, _) => {
+                self.end(hosts, now, &Fault::alone(place, self.nodes.len()));
+                // The engines do not repeat what was lost, so the connections would have gaps.
+                self.wires.reset(machine);
+            }
         }
     }
 

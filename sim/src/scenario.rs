@@ -477,6 +477,21 @@ pub const SCENARIOS: &[Scenario] = &[
         drawn: false,
     },
     Scenario {
+        name: "isolated-host",
+        about: "in calm, one of five client agents is cut off for 8 to 15 s, while the others have sessions without a TTL",
+        nodes: Some(1),
+        faults: &[],
+        only: &["registers", "members"],
+        shape: |scene| {
+            scene.gossip(5);
+            let registers = scene.the::<Registers>();
+            (registers.clients, registers.padding) = (1, 0);
+            scene.spare = 0;
+        },
+        aim: AS_DRAWN,
+        drawn: false,
+    },
+    Scenario {
         name: "lost-answers",
         about: "many clients write through client agents, whose connections to the servers break before the answers come",
         nodes: Some(3),

@@ -140,7 +140,9 @@ impl Workload for Crowd {
         let dead = hold(&self.seen).running.keys().nth(chosen).copied();
         let began = trace::now();
         hold(&self.seen).dead = dead;
-        calm.until(HEARD, || self.agree(all - 1, self.nodes as usize - 1)).await?;
+        // A suspect has more time among more than ten nodes.
+        let longer = limits::SUSPICION.mul_f64(((all as f64).log10() - 1.0).max(0.0));
+        calm.until(HEARD + longer, || self.agree(all - 1, self.nodes as usize - 1)).await?;
         hold(&self.seen).heard = Some(trace::now() - began);
         self.registered(calm, all - 1, 1).await?;
 

@@ -2,7 +2,8 @@
 //!
 //! In the storm a client looks at the lists, of which little is certain while nodes come and go. In calm everybody must agree (N1). Then
 //! a node dies or leaves, with a service on it, and everybody must hear of it: the service is not handed out any more (N2, N3). In the end
-//! the node is back, and all is as it was. Another client agent stands still while the node returns (N4, S6).
+//! the node is back, and all is as it was. Another client agent stands still while the node returns (N4, S6). At last a client agent
+//! is cut off until it takes the others for dead. No fault touches those, so none of them may fail or lose a session (N5).
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -41,6 +42,8 @@ const RETURN: Duration = Duration::from_millis(500);
 const TTL: Duration = Duration::from_secs(1);
 /// A check proves nothing if the requests around the pause take longer: its TTL may then end while the agent runs.
 const PROMPT: Duration = Duration::from_millis(400);
+/// How long a client agent is cut off, in milliseconds: from its first verdicts until it has failed everybody.
+const ISOLATION: (u64, u64) = (8_000, 15_000);
 /// The service of the node that dies.
 const SERVICE: &str = "mortal";
 
@@ -58,6 +61,7 @@ struct Counts {
     deaths: u64,
     leaves: u64,
     pauses: u64,
+    isolations: u64,
 }
 
 /// A node, as another one lists it.
@@ -97,8 +101,7 @@ impl Workload for Members {
     }
 
     fn about(&self) -> About {
-        let what =
-            "look at the lists of members; in calm a node dies or leaves, and comes back while another one pauses";
+        let what = "look at the lists of members; in calm a node dies or leaves, and comes back while another one pauses; then one is cut off";
         About { name: "members", letter: "m", what, checkers: &[] }
     }
 
@@ -173,16 +176,25 @@ impl Workload for Members {
             _ => judge.switch(judge.odd, Switch::On),
         }
         judge.wait(Fate::Lives, true, AGREE).await?;
-        judge.put(judge.odd, &format!("/v1/agent/service/deregister/{SERVICE}"), String::new()).await.map(drop)
+        judge.put(judge.odd, &format!("/v1/agent/service/deregister/{SERVICE}"), String::new()).await?;
+        if let [isolated, bystanders @ ..] = &agents[..]
+            && !bystanders.is_empty()
+        {
+            hold(&self.counts).isolations += 1;
+            judge.odd = *isolated;
+            judge.isolate(bystanders, servers[0]).await?;
+        }
+        Ok(())
     }
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
-        let Counts { looks, deaths, leaves, pauses } = &*hold(&self.counts);
+        let Counts { looks, deaths, leaves, pauses, isolations } = &*hold(&self.counts);
         vec![
             ("looks at members", *looks),
             ("deaths in calm", *deaths),
             ("leaves in calm", *leaves),
             ("pauses in calm", *pauses),
+            ("isolations in calm", *isolations),
         ]
     }
 }
@@ -275,6 +287,55 @@ impl Judge {
             }
         }
         self.put(paused, "/v1/agent/check/deregister/pulse", String::new()).await.map(drop)
+    }
+
+    /// The odd node is cut off for a while. The other client agents keep their sessions, which have no TTL (N5).
+    async fn isolate(&mut self, bystanders: &[usize], server: usize) -> Result<(), String> {
+        // Suspicions from the earlier faults run out.
+        self.client.world.sleep(2 * limits::SUSPICION).await;
+        self.wait(Fate::Lives, false, AGREE).await?;
+        let mut sessions = Vec::new();
+        for host in bystanders {
+            let name = self.nodes[*host].0.clone();
+            let session = self.put(server, "/v1/session/create", json!({"Node": name}).to_string()).await?;
+            sessions.push((name, session["ID"].as_str().unwrap_or_default().to_string()));
+        }
+        let lasts = ISOLATION.0 + self.client.world.entropy.below(ISOLATION.1 - ISOLATION.0);
+        self.switch(self.odd, Switch::Isolate);
+        let during = self.watch_bystanders(Duration::from_millis(lasts)).await;
+        self.switch(self.odd, Switch::Reconnect);
+        during?;
+        self.watch_bystanders(MISSED).await?;
+        self.wait(Fate::Lives, false, AGREE - MISSED).await?;
+        for (name, id) in sessions {
+            if self.ask::<Value>(server, &format!("/v1/session/info/{id}")).await?[0].is_null() {
+                return Err(format!(
+                    "N5: {name} has lost its session, and only {} was cut off",
+                    self.nodes[self.odd].0
+                ));
+            }
+            self.put(server, &format!("/v1/session/destroy/{id}"), String::new()).await?;
+        }
+        Ok(())
+    }
+
+    /// For this long, all nodes but the odd one must list each other as alive.
+    async fn watch_bystanders(&mut self, time: Duration) -> Result<(), String> {
+        let others: Vec<usize> = (0..self.nodes.len()).filter(|node| *node != self.odd).collect();
+        let began = self.client.world.clock.now();
+        for &node in others.iter().cycle() {
+            if self.client.world.clock.now().since(began) >= time {
+                break;
+            }
+            let listed: Vec<Listed> = self.ask(node, "/v1/agent/members").await?;
+            let lives = |name: &str| listed.iter().any(|one| one.name == name && one.status == ALIVE);
+            if let Some(missed) = others.iter().map(|other| &self.nodes[*other].0).find(|name| !lives(name)) {
+                let (witness, odd) = (&self.nodes[node].0, &self.nodes[self.odd].0);
+                return Err(format!("N5: {witness} does not list {missed} as alive, and only {odd} was cut off"));
+            }
+            self.client.world.sleep(AGAIN).await;
+        }
+        Ok(())
     }
 
     /// Waits until all other nodes say so of the odd one, and of its service if it has one.

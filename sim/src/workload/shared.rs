@@ -170,6 +170,10 @@ pub enum Switch {
     Pause,
     /// The process goes on.
     Resume,
+    /// All messages between the node and the other nodes are lost.
+    Isolate,
+    /// They arrive again.
+    Reconnect,
 }
 
 impl Switch {
@@ -180,6 +184,8 @@ impl Switch {
             Switch::On => "is switched on",
             Switch::Pause => "is paused",
             Switch::Resume => "goes on",
+            Switch::Isolate => "is cut off",
+            Switch::Reconnect => "is connected again",
         }
     }
 }
