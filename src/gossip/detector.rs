@@ -28,6 +28,8 @@ pub(super) struct Detector {
     challengers: BTreeMap<Uuid, Challenger>,
     /// The same for the id of this node.
     twin: Option<Card>,
+    /// An unknown node that looks for an earlier run of this one.
+    caller: Option<Card>,
     /// The ids with a running probe.
     probing: BTreeSet<Uuid>,
     /// When a member last answered a ping.
@@ -76,13 +78,15 @@ pub(super) enum Probe {
     Incumbent { incumbent: Card, challenger: Known },
     /// Of another address with the id of this node.
     Twin(Card),
+    /// An exchange with a node that looks for this one.
+    Caller(Card),
 }
 
 impl Probe {
     pub(super) fn id(&self) -> Uuid {
         match self {
             Probe::Fallback(member) | Probe::Final(member) => member.id().id,
-            Probe::Incumbent { incumbent: card, .. } | Probe::Twin(card) => card.id,
+            Probe::Incumbent { incumbent: card, .. } | Probe::Twin(card) | Probe::Caller(card) => card.id,
         }
     }
 }
@@ -107,6 +111,9 @@ impl Core {
         let Header { src, src_incarnation, dst, message } = &datagram.header;
         // A datagram names no cluster. But a peer only knows this run if an exchange has let this node in.
         if dst.run_id != self.swim.identity().run_id {
+            if *message == Message::Announce && dst.id == self.swim.identity().id && self.held(src.id).is_none() {
+                (self.detector.caller, self.detector.changed) = (Some(src.clone()), true);
+            }
             return Ok(());
         }
         if matches!(message, Message::Ack(_)) {
@@ -352,6 +359,7 @@ impl Core {
             }
         }
         let mut probes: Vec<Probe> = self.detector.twin.iter().cloned().map(Probe::Twin).collect();
+        probes.extend(self.detector.caller.take().map(Probe::Caller));
         for (id, open) in std::mem::take(&mut self.detector.challengers) {
             match self.incumbent(open.member.id()).cloned() {
                 Some(incumbent) => {

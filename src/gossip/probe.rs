@@ -55,6 +55,7 @@ impl Inner {
             Probe::Final(member) => self.probe_suspect(member, true).await,
             Probe::Incumbent { incumbent, challenger } => _ = self.probe_incumbent(incumbent, challenger.id()).await,
             Probe::Twin(card) => self.probe_twin(card).await,
+            Probe::Caller(card) => self.reconnect(&[card.address]).await,
         }
         probe.id()
     }

@@ -40,7 +40,7 @@ fn probe(core: &mut Core, answered: bool, secs: u64) -> usize {
             Probe::Fallback(member) | Probe::Final(member) if answered => core.acquit(member),
             Probe::Final(member) => core.convict(member, at(secs), at(secs), wishes),
             Probe::Incumbent { challenger, .. } => core.decide(challenger.id(), answered, wishes),
-            Probe::Fallback(_) | Probe::Twin(_) => {}
+            Probe::Fallback(_) | Probe::Twin(_) | Probe::Caller(_) => {}
         }
         core.probed(probe.id());
     }
