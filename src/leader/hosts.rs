@@ -14,7 +14,7 @@ use super::registrar::{SERVICE, health};
 use crate::gossip::{Life, Member, Members};
 use crate::identity::Identity;
 use crate::limits;
-use crate::state::catalog::Node;
+use crate::state::catalog::{Node, NodeRow};
 use crate::state::session::SERF_HEALTH;
 use crate::state::{Catalog, Command, Registration};
 use crate::world::Instant;
@@ -88,7 +88,11 @@ impl Hosts {
 
 fn follow(own: &Identity, member: &Member, catalog: &Catalog) -> Option<Command> {
     let known = catalog.node(&member.name).map(|row| &row.node).filter(|node| node.id == Some(member.id));
+    let external = |row: &Arc<NodeRow>| catalog.check(&row.node.name, SERF_HEALTH).is_none();
+    let mut replaced = [catalog.node(&member.name), catalog.node_by_id(member.id)].into_iter().flatten();
     match member.life {
+        // Joining needs no token. Only the agent's own sync, which needs one, takes over a node without an agent.
+        Life::Alive if known.is_none() && replaced.any(external) => None,
         Life::Alive => {
             let version = Some(member.version.as_str());
             let node = Node::with_agent(member.id, &member.name, &own.datacenter, member.address.ip(), version);
@@ -169,6 +173,18 @@ mod tests {
         assert_eq!(look(&failed, false), Some(Status::Passing));
         assert_eq!(look(&failed, true), Some(Status::Critical));
         assert_eq!(look(&Members::default(), true), None);
+    }
+
+    #[test]
+    fn a_member_neither_takes_nor_removes_an_external_node() {
+        for (name, id) in [("C", None), ("other", Some(Uuid::from_u128(2)))] {
+            let mut state = State::default();
+            let node = Node { id, name: name.into(), address: "10.0.0.9".into(), ..Node::default() };
+            apply(&mut state, vec![Command::Register(Registration { node, ..Registration::default() }.into())]);
+            for life in [Life::Alive, Life::Failed, Life::Left] {
+                assert_eq!(follow(&identity(), &member(2, "c", life), state.catalog()), None);
+            }
+        }
     }
 
     #[test]

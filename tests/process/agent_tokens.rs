@@ -136,13 +136,13 @@ fn denied(agent: &Agent, token: &str, path: &str, body: Value) {
 fn an_agent_syncs_only_what_its_tokens_allow() {
     let site = Site::start();
     let (web, node) = (site.token(&["service:web:write"]), site.token(&["node:c1:write", "service_prefix::read"]));
-    let external = json!({"Node": "c1", "Address": "127.0.0.9", "Service": {"Service": "external"}});
-    allowed(&site.server, ROOT, CATALOG, external);
     let services = json!([{"name": "db"}, {"name": "web", "token": web, "check": {"ttl": "1h"}}]);
     let client = site.client("c1", json!({"acl": acl(json!({})), "node_meta": {"rack": "7"}, "services": services}));
     let has_meta = || get(&site.server, ROOT, "/v1/catalog/nodes?node-meta=rack:7").json() != json!([]);
 
     wait_until("the service with a token", || site.has("web"));
+    let external = json!({"Node": "c1", "SkipNodeUpdate": true, "Service": {"Service": "external"}});
+    allowed(&site.server, ROOT, CATALOG, external);
     assert!(!site.has("db") && !site.has("on-server"));
     for (name, agent) in [("c1", &client), ("s1", &site.server)] {
         site.audited("s1", json!({"agent": name, "path": CATALOG, "accessor": "anonymous", "status": 403}));
@@ -158,6 +158,26 @@ fn an_agent_syncs_only_what_its_tokens_allow() {
     allowed(&client, ROOT, "/v1/agent/token/agent", json!({"Token": node}));
     wait_until("the agent to own its node", || has_meta() && !site.has("external"));
     assert!([ROOT, &web, &node].iter().all(|secret| !(client.log() + &site.server.log()).contains(secret)));
+}
+
+#[test]
+fn an_agent_takes_over_an_external_node_only_with_a_token() {
+    let site = Site::start();
+    allowed(
+        &site.server,
+        ROOT,
+        CATALOG,
+        json!({"Node": "c1", "Address": "127.0.0.9", "Service": {"Service": "external"}}),
+    );
+    let address = || get(&site.server, ROOT, "/v1/catalog/node/c1").json()["Node"]["Address"].clone();
+    let mut client = site.client("c1", json!({"acl": acl(json!({}))}));
+    wait_until("its sync to be denied", || client.log().contains("acl.tokens.agent"));
+    client.signal("INT");
+    client.wait();
+    assert!(site.has("external") && address() == "127.0.0.9");
+
+    let _client = site.client("c1", json!({"acl": acl(json!({"tokens": {"agent": ROOT}}))}));
+    wait_until("the agent to own the node", || site.check("c1", "serfHealth").is_object() && !site.has("external"));
 }
 
 #[test]
