@@ -170,7 +170,7 @@ fn an_agent_takes_over_an_external_node_only_with_a_token() {
         json!({"Node": "c1", "Address": "127.0.0.9", "Service": {"Service": "external"}}),
     );
     let address = || get(&site.server, ROOT, "/v1/catalog/node/c1").json()["Node"]["Address"].clone();
-    let mut client = site.client("c1", json!({"acl": acl(json!({}))}));
+    let mut client = site.add("c1", json!({"acl": acl(json!({}))}));
     wait_until("its sync to be denied", || client.log().contains("acl.tokens.agent"));
     client.signal("INT");
     client.wait();
