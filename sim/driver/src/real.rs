@@ -44,11 +44,11 @@ pub fn main(arguments: &[String]) -> io::Result<bool> {
     Err(command.arg(programs.join(REAL.package)).args(arguments).env("QUORATE", product).exec())
 }
 
-/// Checks a history with Porcupine: see `sim/judge/main.go`.
+/// Checks a history with Porcupine: see `jepsen/judge/main.go`.
 fn judge(file: &str) -> io::Result<bool> {
     let file = std::path::absolute(file)?;
     let mut judge = Command::new("go");
-    judge.args(["run", "."]).arg(file).current_dir(engines::workspace().join("judge"));
+    judge.args(["run", "."]).arg(file).current_dir(engines::workspace().with_file_name("jepsen").join("judge"));
     let status = judge.status().map_err(|error| io::Error::other(format!("cannot run `go` ({error}): install Go")))?;
     Ok(status.success())
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Shows what happens to the writes of a lock's holder that stood still, in quorate, etcd and Consul.
 
-    sim/compare.py quorate etcd consul      names or paths of programs; one is enough
+    jepsen/compare.py quorate etcd consul   names or paths of programs; one is enough
 
 Needs Linux and Python, and nothing else. Three servers of each program run on this machine, one program after the
 other, with their default settings. Clients take a lock, read two numbers, and write them back incremented. One client

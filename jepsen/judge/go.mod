@@ -1,4 +1,4 @@
-module quorate/sim/judge
+module quorate/jepsen/judge
 
 go 1.21
 
