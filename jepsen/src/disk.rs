@@ -20,8 +20,8 @@ use fuser::{
     WriteFlags,
 };
 use quorate::world::{Disk as _, File as _, OpenMode, Sleep};
-use quorate_sim::engine::Time;
 use quorate_sim::world::disk::{Inode, Mounted, OpenFile, SimDisk, moved};
+use quorate_sim::world::primitives::Time;
 
 /// How many requests are served at a time. A sync that does not return must not hold up the others.
 const THREADS: usize = 16;

@@ -24,14 +24,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate::world::{Abort, BoxTask, Sleep};
-use quorate_sim::cluster::Hosts;
-use quorate_sim::engine::{Engine, Primitives, Time};
 use quorate_sim::nemesis::Kind;
-use quorate_sim::scenario::{JEPSEN, Scenario};
+use quorate_sim::run::cluster::Hosts;
+use quorate_sim::run::engine::Engine;
+use quorate_sim::run::stage::Stage;
+use quorate_sim::scene::scenario::{JEPSEN, Scenario};
 use quorate_sim::scene::{Options, Scene};
-use quorate_sim::stage::Stage;
 use quorate_sim::trace;
-use quorate_sim::wires::Wires;
+use quorate_sim::world::primitives::{Primitives, Time};
+use quorate_sim::world::wires::Wires;
 use rustix::mount::{MountFlags, mount};
 use tokio::signal::unix::{SignalKind, signal};
 

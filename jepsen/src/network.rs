@@ -16,8 +16,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use quorate_sim::engine::Time;
-use quorate_sim::wires::Wires;
+use quorate_sim::world::primitives::Time;
+use quorate_sim::world::wires::Wires;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 /// The length of the longest packet.

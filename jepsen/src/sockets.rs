@@ -7,8 +7,8 @@ use std::task::{Context, Poll, ready};
 
 use async_trait::async_trait;
 use quorate::world::{BoxListener, BoxStream, Interface, Network, Socket};
-use quorate_sim::engine::Time;
-use quorate_sim::wires::Wires;
+use quorate_sim::world::primitives::Time;
+use quorate_sim::world::wires::Wires;
 use tokio::io::ReadBuf;
 use tokio::net::{TcpSocket, UdpSocket};
 

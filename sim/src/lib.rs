@@ -1,38 +1,39 @@
 //! The simulator: whole clusters of the real server in virtual time, with clients and faults, and a verdict.
 //!
-//! Everything in this library is the same for every engine: the machines' parts ([`world`]), the faults ([`nemesis`]), the
-//! clients ([`workload`]), what they saw ([`history`]). An engine gives time, tasks and sockets: [`engine`]. What this
-//! crate never does: change the product. It reaches a server through `quorate::world` and HTTP alone.
+//! Everything in this library is the same for every engine. An engine gives time, tasks and sockets: [`run::engine`]. What
+//! this crate never does: change the product. It reaches a server through `quorate::world` and HTTP alone.
 //!
-//! Start with [`run::run`], then [`cluster`].
+//! A module uses only those above it in this table. `layers.rs` tests that.
+//!
+//! | module | what it is |
+//! |---|---|
+//! | [`rng`] | the random streams of a seed |
+//! | [`nemesis`] | the plan of faults |
+//! | [`trace`] | every event of a run, and their hash |
+//! | [`world`] | simulated machines, and the network between them |
+//! | [`node`] | the real server or client agent on such a machine |
+//! | [`record`] | what clients and the observer write down |
+//! | [`check`] | the checkers, which judge these records |
+//! | [`workload`] | the clients |
+//! | [`scene`] | what a seed draws, and the scenarios |
+//! | [`run`] | one run, from the scene to the verdict |
+//! | [`cli`] | the commands, and their reports |
+//!
+//! Start with [`run::run`], then [`run::cluster`].
 
 #[cfg(not(tokio_unstable))]
 compile_error!("build this with `cargo sim`: only tokio_unstable lets the engine seed tokio's own randomness");
 
 pub mod check;
 pub mod cli;
-pub mod cluster;
-pub mod engine;
-pub mod export;
-pub mod history;
-pub mod meta;
-pub mod minimize;
-mod moments;
+#[cfg(test)]
+mod layers;
 pub mod nemesis;
 pub mod node;
-pub mod observer;
-pub mod page;
-pub mod player;
-pub mod probe;
+pub mod record;
 pub mod rng;
 pub mod run;
-pub mod scenario;
 pub mod scene;
-mod servers;
-pub mod stage;
-pub mod sweep;
-pub mod text;
 pub mod trace;
-pub mod wires;
 pub mod workload;
 pub mod world;

@@ -21,8 +21,8 @@ use quorate::world::World;
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 
-use crate::engine::{Primitives, Time};
 use crate::event;
+use crate::world::primitives::{Primitives, Time};
 use crate::world::{Machine, hold};
 
 /// Where nodes keep everything.
@@ -40,6 +40,9 @@ const KEY: &str = "YSBzaW11bGF0ZWQga2V5IQ==";
 
 /// The secret of the first token, if there is access control.
 const MANAGEMENT: &str = "10000000-0000-4000-8000-000000000001";
+
+/// How soon a supervisor starts a process again that ended by itself.
+pub const RESPAWN: Duration = Duration::from_millis(1000);
 
 /// How all nodes of a run are set up.
 #[derive(Debug, Clone, PartialEq, Eq)]

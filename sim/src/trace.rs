@@ -164,7 +164,7 @@ impl Subscriber for ToTrace {
     fn event(&self, log: &Event<'_>) {
         let mut fields = Fields(String::new());
         log.record(&mut fields);
-        crate::moments::logged(&fields.0);
+        crate::nemesis::moments::logged(&fields.0, &host());
         event(log.metadata().level().as_str(), format_args!("{}{}", log.metadata().target(), fields.0));
     }
 }

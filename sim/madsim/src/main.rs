@@ -18,14 +18,15 @@ use madsim::runtime::{Handle, Runtime};
 use madsim::task::NodeId;
 use madsim::time::TimeHandle;
 use quorate::world::{Abort, BoxTask};
-use quorate_sim::cluster::Hosts;
-use quorate_sim::engine::{Engine, Primitives, Time};
 use quorate_sim::node;
+use quorate_sim::run::cluster::Hosts;
+use quorate_sim::run::engine::Engine;
+use quorate_sim::run::stage::Stage;
 use quorate_sim::scene::Scene;
-use quorate_sim::stage::Stage;
 use quorate_sim::trace;
-use quorate_sim::wires::Wires;
 use quorate_sim::world::Machine;
+use quorate_sim::world::primitives::{Primitives, Time};
+use quorate_sim::world::wires::Wires;
 use tokio::runtime::RngSeed;
 
 use crate::net::MadsimNet;
@@ -169,6 +170,6 @@ impl Hosts for MadsimHosts {
 mod tests {
     #[test]
     fn datagrams_pass_between_hosts() {
-        quorate_sim::probe::datagrams_pass::<super::Madsim>();
+        quorate_sim::run::probe::datagrams_pass::<super::Madsim>();
     }
 }

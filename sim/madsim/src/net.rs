@@ -7,8 +7,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use madsim::net::{TcpListener, TcpStream};
 use quorate::world::{BoxListener, BoxStream, Interface, Listener, Network, Socket};
-use quorate_sim::engine::Time;
-use quorate_sim::wires::Wires;
+use quorate_sim::world::primitives::Time;
+use quorate_sim::world::wires::Wires;
 
 /// The network as one host sees it.
 #[derive(Clone)]

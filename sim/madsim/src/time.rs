@@ -12,7 +12,8 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use quorate::world::Sleep;
-use quorate_sim::engine::{Engine, Time};
+use quorate_sim::run::engine::Engine;
+use quorate_sim::world::primitives::Time;
 
 use crate::Madsim;
 

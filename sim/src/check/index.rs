@@ -9,7 +9,7 @@
 
 use super::realtime::{Past, Shown};
 use super::verdict::Verdict;
-use crate::history::{History, Operation};
+use crate::record::history::{History, Operation};
 
 /// Checks the reads of one key, given in the order of their starts.
 pub fn check_key(operations: &[&Operation]) -> Verdict {

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::register::{Condition, Content, Step};
 use super::verdict::Verdict;
 use super::versions::Versions;
-use crate::history::{Operation, Outcome};
+use crate::record::history::{Operation, Outcome};
 
 /// Steps for one key that a search may take unless told otherwise: about a second and 100 MB at worst.
 pub const BUDGET: u64 = 1_000_000;

@@ -11,8 +11,8 @@
 use std::time::Duration;
 
 use super::verdict::Verdict;
-use crate::workload::locks::{Book, Claim, Glimpse, Grant};
-use crate::workload::restores::Restores;
+use crate::record::book::{Book, Claim, Glimpse, Grant};
+use crate::record::restores::Restores;
 
 /// By how much log time may run fast: ρ, in parts of a million.
 const FAST: u32 = 10_000;
@@ -54,7 +54,7 @@ fn falling(book: &Book) -> Option<(Claim, Claim)> {
     pairs(book).find(|(one, other)| other.fence <= one.fence && !same(one, other))
 }
 
-type Write = crate::workload::locks::FencedWrite;
+type Write = crate::record::book::FencedWrite;
 
 fn stale_write(book: &Book, restores: &Restores) -> Option<(Write, Write)> {
     let mut writes = book.writes.clone();
@@ -100,8 +100,8 @@ fn overtaker<'a>(book: &'a Book, late: &Grant) -> Option<&'a Grant> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::player::Player;
-    use crate::workload::locks::{Destroyed, FencedWrite};
+    use crate::record::book::{Destroyed, FencedWrite};
+    use crate::record::player::Player;
 
     fn claim(number: u32, fence: u64, from: u64, until: u64) -> Claim {
         let (from, until) = (Duration::from_millis(from), Duration::from_millis(until));

@@ -1,4 +1,4 @@
-//! The checkers: each judges what one run showed, from the outside, against one promise. Start at [`run`].
+//! The checkers: each judges what one run showed, from the outside, against one promise. Start at [`history`].
 //!
 //! A checker never reports what a correct store could have shown, so every violation is a bug: of the store, or of the
 //! simulator. None looks into the servers; the clients' answers and the servers' own figures are all there is.
@@ -20,13 +20,10 @@ mod versions;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
 
-pub use raft::NodeView;
 pub use verdict::{Verdict, Violation};
 
-use crate::history::History;
-use crate::workload::{Evidence, Workload};
+use crate::record::history::History;
 
 /// A name, and the promises that it is about.
 pub type Checker = (&'static str, &'static str);
@@ -60,14 +57,6 @@ pub struct Check {
 pub struct Report {
     /// In a fixed order: the same run gives the same report.
     pub checks: Vec<Check>,
-}
-
-/// Has every checker judge a run.
-pub fn run(workloads: &[Arc<dyn Workload>], seen: &Evidence, views: &[NodeView]) -> Report {
-    let mut report = Report::default();
-    workloads.iter().for_each(|workload| workload.check(seen, &mut report));
-    report.add("raft", None, raft::check(views));
-    report
 }
 
 /// Judges what was done to registers. `budget` bounds the search on each of them, in steps: [`linear::BUDGET`] unless the

@@ -1,7 +1,7 @@
 //! Real-time order in O(n log n): the greatest number known before a moment, and the least known after it, each with the
 //! operation that showed it.
 
-use crate::history::Operation;
+use crate::record::history::Operation;
 
 /// A number that an operation shows, at the moment at which it counts.
 #[derive(Debug, Clone, Copy)]

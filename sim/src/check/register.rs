@@ -4,7 +4,7 @@
 //! its own beside [`revision_order`](super::revision_order).
 
 use super::versions::Versions;
-use crate::history::{Call, Operation, Outcome};
+use crate::record::history::{Call, Operation, Outcome};
 
 /// What the key holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use super::realtime::{Future, Past, Shown};
 use super::verdict::Verdict;
 use super::versions::{Version, Versions};
-use crate::history::{Call, Found, Operation, Outcome};
+use crate::record::history::{Call, Found, Operation, Outcome};
 
 /// Checks the operations of one key, given in the order of their starts.
 pub fn check(operations: &[&Operation]) -> Verdict {

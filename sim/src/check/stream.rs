@@ -10,9 +10,9 @@
 use std::collections::BTreeMap;
 
 use super::verdict::Verdict;
-use crate::history::{Found, History, Operation};
-use crate::workload::readers::{Change, Row, Tape};
-use crate::workload::registers::Kind;
+use crate::record::history::{Found, History, Operation};
+use crate::record::register::Kind;
+use crate::record::tape::{Change, Row, Tape};
 
 /// Judges all tapes of a run.
 pub fn check(tapes: &[Tape], history: &History) -> Verdict {
@@ -112,8 +112,8 @@ fn untold(tape: &Tape, read: &Operation, found: &Found) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::{Call, Outcome};
-    use crate::player::Player;
+    use crate::record::history::{Call, Outcome};
+    use crate::record::player::Player;
 
     fn row(value: u64, modify_index: u64) -> Option<Row> {
         Some(Row { value: value.to_string(), create_index: 5, modify_index, lock: (0, None) })

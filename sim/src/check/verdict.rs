@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::history::Operation;
+use crate::record::history::Operation;
 
 /// Operations shown with a violation. More would not be read; what is left out is counted.
 const SHOWN: usize = 40;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::history::{Found, Operation};
+use crate::record::history::{Found, Operation};
 
 /// A put whose revision is known, because a read found it.
 #[derive(Debug, Clone, Copy)]

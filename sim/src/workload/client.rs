@@ -11,7 +11,7 @@ use quorate::world::World;
 
 use super::Shared;
 use super::http::{Http, Reply};
-use crate::player::Player;
+use crate::record::player::Player;
 use crate::rng::Rng;
 use crate::world::Machine;
 

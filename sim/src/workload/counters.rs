@@ -17,10 +17,12 @@ use quorate::api::session::Created;
 use quorate::world::Instant;
 
 use super::http::Reply;
-use super::locks::{self, Book, Grant};
-use super::{About, Client, Evidence, Workload};
+use super::locks;
+use super::{About, Client, Workload};
 use crate::check::{self, Report};
 use crate::event;
+use crate::record::book::{Book, Grant};
+use crate::record::evidence::Evidence;
 use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;

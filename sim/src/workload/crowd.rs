@@ -22,7 +22,7 @@ use super::http::Reply;
 use super::{About, Calm, Client, Workload};
 use crate::event;
 use crate::node::GOSSIP;
-use crate::player::Player;
+use crate::record::player::Player;
 use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;

@@ -4,8 +4,6 @@
 //! 1 % fast or slow. While it believes, it writes fenced by its lock and looks who holds it; after it has stopped it tries once
 //! more, which nobody may see. What it believed and when, in true time, is for `check::locks`.
 
-mod book;
-
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -17,13 +15,14 @@ use hyper::Method;
 use quorate::world::Instant;
 use serde_json::{Value, json};
 
-pub use self::book::{Book, Claim, Destroyed, FencedWrite, Glimpse, Grant};
 use super::http::Reply;
-use super::{About, Calm, Client, Evidence, Workload};
+use super::{About, Calm, Client, Workload};
 use crate::check::{self, Checker, Report};
 use crate::event;
-use crate::page::{Ink, Mark, Row};
-use crate::player::Player;
+use crate::record::book::{Book, Claim, Destroyed, FencedWrite, Glimpse, Grant};
+use crate::record::evidence::Evidence;
+use crate::record::player::Player;
+use crate::record::timeline::{Ink, Mark, Row};
 use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;

@@ -9,6 +9,7 @@
 pub mod client;
 pub mod counters;
 pub mod crowd;
+pub mod errands;
 pub mod http;
 pub mod lists;
 pub mod locks;
@@ -17,7 +18,6 @@ pub mod operator;
 pub mod queries;
 pub mod readers;
 pub mod registers;
-pub mod restores;
 pub mod rights;
 pub mod services;
 pub mod shared;
@@ -31,11 +31,12 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 pub use client::{Calm, Client};
-pub use shared::{Evidence, Phase, Recorder, Shared, Switch};
+pub use shared::{Phase, Shared, Switch};
 
 use crate::check::{Checker, Report};
 use crate::node::Setup;
-use crate::page::Row;
+use crate::record::evidence::Evidence;
+use crate::record::timeline::Row;
 
 /// Draws a workload for a seed.
 pub type Drawn = fn(u64) -> Arc<dyn Workload>;
@@ -129,7 +130,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::player;
+    use crate::record::player;
 
     #[test]
     fn every_workload_and_its_clients_have_names_of_their_own() {

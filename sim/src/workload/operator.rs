@@ -7,9 +7,9 @@
 //!
 //! Start with [`run`].
 
-use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+mod restores;
+
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::Method;
@@ -21,60 +21,15 @@ use super::http::{Http, Reply};
 use super::{Client, Phase, Shared};
 use crate::nemesis::{Fault, Kind};
 use crate::node::Node;
-use crate::player::Player;
+use crate::record::player::Player;
 use crate::rng::Rng;
-use crate::world::hold;
 
 /// Between two attempts.
 const PAUSE: Duration = Duration::from_millis(300);
 /// How long one call may take: longer than a server takes to say "unknown".
-pub(super) const PATIENCE: Duration = Duration::from_secs(20);
+const PATIENCE: Duration = Duration::from_secs(20);
 /// Attempts to find the cluster able to lose a machine, before the errand is dropped.
 const ATTEMPTS: u32 = 10;
-
-/// What the run and the operator tell each other.
-#[derive(Debug, Default)]
-pub struct Errands {
-    asked: Mutex<VecDeque<Fault>>,
-    done: Mutex<Vec<Fault>>,
-    /// What became of the disk that was damaged last: whether its data were lost.
-    damage: Mutex<Option<bool>>,
-    busy: AtomicBool,
-}
-
-impl Errands {
-    /// Takes on what only the cluster can do to itself; false if that is not this fault.
-    pub fn ask(&self, fault: &Fault) -> bool {
-        let ours = fault.kind.is_errand();
-        if ours {
-            hold(&self.asked).push_back(fault.clone());
-        }
-        ours
-    }
-
-    /// What has come to pass since this was asked last: the machines in it may go now.
-    pub fn take_done(&self) -> Vec<Fault> {
-        std::mem::take(&mut *hold(&self.done))
-    }
-
-    /// A damaged disk's server has started again, or has refused to and was given an empty disk.
-    pub fn damage_is_over(&self, lost: bool) {
-        *hold(&self.damage) = Some(lost);
-    }
-
-    /// Whether an errand is under way.
-    pub fn busy(&self) -> bool {
-        self.busy.load(Ordering::Relaxed)
-    }
-
-    fn next(&self) -> Option<Fault> {
-        hold(&self.asked).pop_front()
-    }
-
-    fn done(&self, fault: Fault) {
-        hold(&self.done).push(fault);
-    }
-}
 
 /// Runs errands until the run is over. What was begun in the storm is finished in calm.
 pub async fn run(client: Client, nodes: Vec<Arc<Node>>) {
@@ -86,22 +41,22 @@ pub async fn run(client: Client, nodes: Vec<Arc<Node>>) {
         let errand = operator.shared.errands.next().filter(|_| storm);
         match errand {
             Some(fault) => {
-                operator.shared.errands.busy.store(true, Ordering::Relaxed);
+                operator.shared.errands.set_busy(true);
                 operator.carry_out(fault).await;
-                operator.shared.errands.busy.store(false, Ordering::Relaxed);
+                operator.shared.errands.set_busy(false);
             }
             None => operator.world.sleep(PAUSE).await,
         }
     }
 }
 
-pub(super) struct Operator {
-    pub player: Player,
-    pub world: World,
-    pub shared: Arc<Shared>,
+struct Operator {
+    player: Player,
+    world: World,
+    shared: Arc<Shared>,
     nodes: Vec<Arc<Node>>,
-    pub http: Http,
-    pub rng: Rng,
+    http: Http,
+    rng: Rng,
 }
 
 impl Operator {
@@ -143,7 +98,7 @@ impl Operator {
     /// Waits until it is known what became of a damaged disk; whether its data were lost.
     async fn damaged(&self) -> bool {
         loop {
-            if let Some(lost) = hold(&self.shared.errands.damage).take() {
+            if let Some(lost) = self.shared.errands.take_damage() {
                 return lost;
             }
             self.pause().await;

@@ -16,11 +16,13 @@ use quorate::client::stream::{Event, WatchOptions};
 use quorate::world::{Instant, World};
 
 use super::registers::Clerk;
-use super::{About, Calm, Client, Evidence, Shared, Workload};
+use super::{About, Calm, Client, Shared, Workload};
 use crate::check::{self, Checker, Report};
 use crate::event;
-use crate::history::Outcome;
-use crate::player::Player;
+use crate::record::evidence::Evidence;
+use crate::record::history::Outcome;
+use crate::record::player::Player;
+use crate::record::tape::{Change, Row, Tape};
 use crate::rng::Rng;
 use crate::world::hold;
 
@@ -114,56 +116,6 @@ impl Workload for Readers {
         let Tapes { tapes, gone, .. } = &*hold(&self.tapes);
         let records: usize = tapes.iter().map(|tape| tape.records.len()).sum();
         vec![("records of event streams", records as u64), ("readers who came too late", *gone)]
-    }
-}
-
-/// What a reader was told without a hole.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Tape {
-    /// Who.
-    pub client: Player,
-    /// What the keys begin with.
-    pub prefix: String,
-    /// Every change after this index is here…
-    pub begin: u64,
-    /// …up to this one.
-    pub end: u64,
-    /// The changes of each revision, in the order in which they came.
-    pub records: Vec<(u64, Vec<Change>)>,
-}
-
-/// A change of a key, as the stream told it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Change {
-    /// The key.
-    pub key: String,
-    /// What was there before.
-    pub before: Option<Row>,
-    /// What is there since.
-    pub after: Option<Row>,
-}
-
-/// A row of the store, as the stream told it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Row {
-    /// Without the padding.
-    pub value: String,
-    /// The revision that created it.
-    pub create_index: u64,
-    /// The revision that changed it last.
-    pub modify_index: u64,
-    /// Acquisitions, and who holds it.
-    pub lock: (u64, Option<String>),
-}
-
-impl From<Pair> for Row {
-    fn from(pair: Pair) -> Self {
-        Row {
-            value: String::from_utf8_lossy(&pair.value).trim_end().to_owned(),
-            create_index: pair.create_index,
-            modify_index: pair.modify_index,
-            lock: (pair.lock_index, pair.session),
-        }
     }
 }
 

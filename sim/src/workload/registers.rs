@@ -13,15 +13,17 @@ use async_trait::async_trait;
 use hyper::Method;
 use uuid::Uuid;
 
-pub use self::kind::{Ask, Kind, Put, entries};
+pub use self::kind::{Ask, Put, entries};
 use super::http::Reply;
-use super::{About, Calm, Client, Evidence, Workload};
+use super::{About, Calm, Client, Workload};
 use crate::check::{self, Checker, Report};
-use crate::cluster::RESPAWN;
 use crate::event;
-use crate::history::{Call, Operation, Outcome};
-use crate::page::{Ink, Mark, Row};
-use crate::player::Player;
+use crate::node::RESPAWN;
+use crate::record::evidence::Evidence;
+use crate::record::history::{Call, Operation, Outcome};
+use crate::record::player::Player;
+use crate::record::register::{Kind, LIST};
+use crate::record::timeline::{Ink, Mark, Row};
 use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;
@@ -36,8 +38,7 @@ const TREES: u64 = 8;
 const PASTS: u64 = 50;
 /// Of a thousand reads of pairs, so many are transactions, which answer only what is there.
 const TRANSACTIONS: u64 = 300;
-/// Under which name a list of keys is in the history: no register has it.
-pub const LIST: &str = "list";
+
 /// How often a read in calm is sent: a server that was told to stop in the storm may do so only now.
 const AUDIT_ATTEMPTS: u32 = 4;
 /// How often a write with a request id is sent before the client gives up.

@@ -26,11 +26,12 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::http::Reply;
-use super::registers::{Kind, entries};
+use super::registers::entries;
 use super::{About, Calm, Client, Workload};
 use crate::event;
-use crate::history::Outcome;
 use crate::node::Setup;
+use crate::record::history::Outcome;
+use crate::record::register::Kind;
 use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;

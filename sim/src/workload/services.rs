@@ -26,7 +26,7 @@ use super::http::{Http, Reply};
 use super::{About, Calm, Client, Shared, Workload};
 use crate::event;
 use crate::node::Setup;
-use crate::player::Player;
+use crate::record::player::Player;
 use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;

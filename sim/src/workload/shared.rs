@@ -10,12 +10,10 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::sync::Notify;
 
-use super::operator::Errands;
-use super::restores::Restores;
-use crate::history::{Call, History, OperationId, Outcome};
-use crate::observer::Observations;
-use crate::player::Player;
-use crate::run::Alarm;
+use super::errands::Errands;
+use crate::record::evidence::{Alarm, Evidence, Recorder};
+use crate::record::restores::Restores;
+use crate::record::views::Observations;
 use crate::trace;
 use crate::world::hold;
 
@@ -239,52 +237,4 @@ impl Machines {
 
 fn is_since(moments: &Mutex<Moments>, machine: IpAddr, moment: Duration) -> bool {
     hold(moments).get(&machine).is_some_and(|last| last.is_none_or(|last| last >= moment))
-}
-
-/// What a run has shown, for those who judge it and those who draw it.
-#[derive(Debug, Default)]
-pub struct Evidence {
-    /// What was done to registers, with times.
-    pub recorder: Recorder,
-    /// Restores of backups.
-    pub restores: Restores,
-}
-
-/// The history while it is written: it numbers the events of all clients.
-#[derive(Debug, Default)]
-pub struct Recorder {
-    history: History,
-    /// Virtual time of each event, by its number: the first is 1.
-    times: Vec<Duration>,
-}
-
-impl Recorder {
-    /// A client is about to send an operation.
-    pub fn begin(&mut self, client: Player, key: &str, call: Call) -> OperationId {
-        self.times.push(trace::now());
-        self.history.invoke(self.times.len() as u64, client, key, call)
-    }
-
-    /// The client knows what came of it. Of an unknown outcome nothing is written: it may come true at any later time.
-    pub fn end(&mut self, id: OperationId, outcome: Outcome) {
-        self.times.push(trace::now());
-        if outcome != Outcome::Unknown {
-            self.history.complete(self.times.len() as u64, id, outcome);
-        }
-    }
-
-    /// Names values that a restore brought back.
-    fn rename(&mut self, restores: &Restores) {
-        self.history.rename(|register, found| restores.rename(register, found));
-    }
-
-    /// What was written.
-    pub fn history(&self) -> &History {
-        &self.history
-    }
-
-    /// Virtual time of an event of the history.
-    pub fn time_of(&self, event: u64) -> Duration {
-        self.times.get(event.saturating_sub(1) as usize).copied().unwrap_or_default()
-    }
 }

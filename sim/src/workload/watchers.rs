@@ -11,11 +11,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use super::registers::{Clerk, Kind};
+use super::registers::Clerk;
 use super::{About, Calm, Client, Workload};
 use crate::event;
-use crate::history::{Found, Outcome};
-use crate::player::Player;
+use crate::record::history::{Found, Outcome};
+use crate::record::player::Player;
+use crate::record::register::Kind;
 use crate::rng::Rng;
 use crate::world::hold;
 

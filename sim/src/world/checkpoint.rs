@@ -15,10 +15,11 @@ use quorate::storage::CheckpointStore;
 use quorate::storage::checkpoint::{CheckpointRow, Rows};
 
 use super::hold;
-use crate::engine::Time;
-use crate::moments;
+use super::primitives::Time;
 use crate::nemesis::Kind;
+use crate::nemesis::moments;
 use crate::rng::Rng;
+use crate::trace;
 
 /// What a machine keeps of its checkpoint. It outlives the stores that are opened on it.
 pub struct Platter(Mutex<Kept>);
@@ -133,7 +134,7 @@ impl SimCheckpoint {
         // Nothing of `next` is kept until the last step: that is the unsynced part.
         self.rest(40).await?;
         let failed = self.sync(next)?;
-        moments::reached(Kind::Checkpointed);
+        moments::reached(Kind::Checkpointed, trace::host());
         // The process may end after the sync and before the caller hears of it.
         self.rest(5).await?;
         if failed { Err(Error::Operator("the disk failed".into())) } else { Ok(()) }
@@ -173,7 +174,7 @@ impl CheckpointStore for SimCheckpoint {
 
     async fn install(&self, meta: Vec<u8>, rows: Box<dyn Rows>) -> Result<()> {
         let _turn = self.turn.lock().await;
-        moments::reached(Kind::Installing);
+        moments::reached(Kind::Installing, trace::host());
         self.replace(Checkpoint::default(), meta, rows.as_ref()).await
     }
 }

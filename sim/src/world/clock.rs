@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate::world::{Clock, Instant, Sleep, WallTime};
 
-use crate::engine::Time;
+use super::primitives::Time;
 
 /// When runs begin, by a wall clock that is right: 2023-11-14.
 const EPOCH_MILLIS: u64 = 1_700_000_000_000;

@@ -22,7 +22,7 @@ use quorate::world::{Disk, File, Lock, OpenMode, WallTime};
 
 use super::hold;
 use super::pages::{Pages, SECTOR};
-use crate::engine::Time;
+use super::primitives::Time;
 use crate::rng::Rng;
 
 /// A machine's disk. Clones share it.

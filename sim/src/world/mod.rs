@@ -3,14 +3,16 @@
 //! A [`Machine`] outlives the processes on it: its disk, its checkpoint, its clock's rate. Each start of a process gets a
 //! new [`World`] from [`Machine::boot`]. What is left to the engine is a handful of primitives: [`Engine`].
 //!
-//! [`Engine`]: crate::engine::Primitives
+//! [`Engine`]: crate::world::primitives::Primitives
 
 pub mod checkpoint;
 pub mod clock;
 pub mod disk;
 pub mod entropy;
 mod pages;
+pub mod primitives;
 pub mod spawn;
+pub mod wires;
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,8 +23,8 @@ use self::checkpoint::Platter;
 use self::clock::{Drift, SimClock};
 use self::disk::SimDisk;
 use self::entropy::SimEntropy;
+use self::primitives::Primitives;
 use self::spawn::{Gate, SimSpawn};
-use crate::engine::Primitives;
 use crate::rng::Rng;
 
 /// One machine.

@@ -15,7 +15,7 @@ use std::time::Duration;
 use quorate::world::{Abort, BoxTask, Sleep, Spawn};
 
 use super::hold;
-use crate::engine::Time;
+use super::primitives::Time;
 use crate::rng::Rng;
 use crate::trace;
 

@@ -13,14 +13,15 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use quorate::world::{Abort, BoxTask, Sleep};
-use quorate_sim::cluster::Hosts;
-use quorate_sim::engine::{Engine, Primitives, Time};
 use quorate_sim::node;
+use quorate_sim::run::cluster::Hosts;
+use quorate_sim::run::engine::Engine;
+use quorate_sim::run::stage::Stage;
 use quorate_sim::scene::Scene;
-use quorate_sim::stage::Stage;
 use quorate_sim::trace;
-use quorate_sim::wires::Wires;
 use quorate_sim::world::Machine;
+use quorate_sim::world::primitives::{Primitives, Time};
+use quorate_sim::world::wires::Wires;
 
 use crate::net::TurmoilNet;
 
@@ -179,6 +180,6 @@ impl Hosts for TurmoilHosts<'_> {
 mod tests {
     #[test]
     fn datagrams_pass_between_hosts() {
-        quorate_sim::probe::datagrams_pass::<super::Turmoil>();
+        quorate_sim::run::probe::datagrams_pass::<super::Turmoil>();
     }
 }

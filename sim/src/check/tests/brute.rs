@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::history::{Call, Operation, Outcome};
+use crate::record::history::{Call, Operation, Outcome};
 
 /// Which part of the answers is judged.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -7,8 +7,8 @@ mod literature;
 mod nodes;
 mod store;
 
-use crate::history::{Call, Found, History, Operation, Outcome};
-use crate::player::Player;
+use crate::record::history::{Call, Found, History, Operation, Outcome};
+use crate::record::player::Player;
 
 /// An operation on one key between two positions; no answer came if `end` is 0.
 fn op(start: u64, end: u64, call: Call, outcome: Outcome) -> Operation {

@@ -1,7 +1,7 @@
 //! [`raft`](crate::check::raft): one planted fault for each of its rules.
 
-use crate::check::NodeView;
 use crate::check::raft::check;
+use crate::record::views::NodeView;
 
 fn view(node: &str, time: u64) -> NodeView {
     NodeView {

@@ -2,8 +2,8 @@
 
 use proptest::prelude::*;
 
-use crate::history::{Call, Found, History, Operation, OperationId, Outcome};
-use crate::player::Player;
+use crate::record::history::{Call, Found, History, Operation, OperationId, Outcome};
+use crate::record::player::Player;
 
 /// One request of a plan.
 #[derive(Debug, Clone)]

@@ -17,19 +17,9 @@ use quorate::state::State;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::history::{Found, Outcome};
+use crate::record::history::{Found, Outcome};
+use crate::record::register::Kind;
 use crate::workload::http::Reply;
-
-/// What a register is made of.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
-    /// A key.
-    Key,
-    /// Two keys.
-    Pair,
-    /// A node and a service.
-    Machine,
-}
 
 /// A request in the making.
 #[derive(Debug, Clone)]
@@ -58,15 +48,6 @@ pub struct Put {
 }
 
 impl Kind {
-    /// What the register with this name is made of.
-    pub fn of(name: &str) -> Kind {
-        match name.as_bytes().first() {
-            Some(b'p') => Kind::Pair,
-            Some(b'm') => Kind::Machine,
-            _ => Kind::Key,
-        }
-    }
-
     /// Whether its writes may have conditions.
     pub fn compares(self) -> bool {
         self != Kind::Machine

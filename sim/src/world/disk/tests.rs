@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
 use super::*;
-use crate::engine::StandingStill;
+use crate::world::primitives::StandingStill;
 
 /// Others are let go first, but nothing takes time.
 fn done<F: Future>(future: F) -> F::Output {

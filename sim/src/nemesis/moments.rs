@@ -6,8 +6,7 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use crate::nemesis::Kind;
-use crate::trace;
+use super::Kind;
 
 /// The moments that only the log of a server shows.
 const LOGGED: [(&str, Kind); 1] = [("the first step of a change of the voters", Kind::Joint)];
@@ -16,14 +15,14 @@ thread_local! {
     static REACHED: RefCell<Vec<(Kind, Arc<str>)>> = const { RefCell::new(Vec::new()) };
 }
 
-/// The host that runs now has reached the moment for which this kind of fault waits.
-pub fn reached(kind: Kind) {
-    REACHED.with_borrow_mut(|reached| reached.push((kind, trace::host())));
+/// A host has reached the moment for which this kind of fault waits.
+pub fn reached(kind: Kind, host: Arc<str>) {
+    REACHED.with_borrow_mut(|reached| reached.push((kind, host)));
 }
 
-/// The host that runs now has written this line to its log.
-pub fn logged(line: &str) {
-    LOGGED.iter().filter(|(words, _)| line.contains(words)).for_each(|(_, kind)| reached(*kind));
+/// A host has written this line to its log.
+pub fn logged(line: &str, host: &Arc<str>) {
+    LOGGED.iter().filter(|(words, _)| line.contains(words)).for_each(|(_, kind)| reached(*kind, host.clone()));
 }
 
 /// The moments since the last call, with the names of their hosts.

@@ -3,6 +3,8 @@
 //! Everything that differs between two runs is in a [`Scene`], so it can be printed, set by hand, and cut down. Who plays in
 //! it is its [cast](Scene::cast). Start with [`Scene::draw`].
 
+pub mod scenario;
+
 use std::any::{Any, type_name};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,11 +14,11 @@ use quorate::limits;
 
 use clap::ValueEnum;
 
+use self::scenario::Scenario;
 use crate::nemesis::{Draw, Kind, Size};
 use crate::node::Setup;
-use crate::player::{OBSERVER, OPERATOR, Player};
+use crate::record::player::{OBSERVER, OPERATOR, Player};
 use crate::rng::Rng;
-use crate::scenario::Scenario;
 use crate::workload::members::Members;
 use crate::workload::registers::Registers;
 use crate::workload::{WORKLOADS, Workload};
@@ -269,5 +271,19 @@ impl Scene {
         let all = clients.chain([(OPERATOR, 0), (OBSERVER, 0)]);
         let cast = all.zip(1..).map(|((role, nth), number)| Player { number, role, nth });
         cast.filter(|player| !self.without.contains(&player.to_string())).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_two_players_have_the_same_name() {
+        for seed in 1..=100 {
+            let cast = Scene::draw(seed, &Options::of_everything()).cast();
+            let names: BTreeSet<String> = cast.iter().map(Player::to_string).collect();
+            assert_eq!(names.len(), cast.len(), "{names:?}");
+        }
     }
 }

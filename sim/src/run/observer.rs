@@ -13,9 +13,9 @@ use hyper::Method;
 use quorate::world::{Instant, World};
 use serde::Deserialize;
 
-use crate::check::NodeView;
 use crate::event;
 use crate::node::Node;
+use crate::record::views::NodeView;
 use crate::trace;
 use crate::workload::http::{Http, Reply};
 use crate::workload::{Calm, Client, Phase, Shared, Workload};
@@ -43,17 +43,6 @@ const TASKS_FOR_LINK: usize = 3;
 const TASKS_FOR_NAMES: usize = 2;
 /// How long servers may take to let go of what clients left behind.
 const LET_GO: Duration = Duration::from_secs(10);
-
-/// What has been seen.
-#[derive(Debug, Default)]
-pub struct Observations {
-    /// What the servers said, in the order of time.
-    pub views: Vec<NodeView>,
-    /// How long it took to come together once nothing went wrong any more.
-    pub together_after: Option<Duration>,
-    /// What did not come to pass in calm.
-    pub violation: Option<String>,
-}
 
 /// Looks until calm has brought all servers together, or should have; then audits what the run left behind.
 pub async fn observe(client: Client, nodes: Vec<Arc<Node>>, workloads: Vec<Arc<dyn Workload>>) {
@@ -126,7 +115,7 @@ async fn audit(client: &Client, nodes: &[Arc<Node>], workloads: &[Arc<dyn Worklo
     for workload in workloads {
         workload.audit(&calm).await?;
     }
-    crate::servers::audit(&calm, &servers).await
+    super::servers::audit(&calm, &servers).await
 }
 
 /// Once all clients have hung up, nodes have nothing left but what they always have: no connection, no wait, no task.

@@ -11,17 +11,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::event;
-use crate::moments;
+use crate::nemesis::moments;
 use crate::nemesis::{Fault, Host, Kind, Nemesis, Planned, Step};
-use crate::node::{Exit, Node};
-use crate::stage::Site;
-use crate::wires::{Which, Wires};
+use crate::node::{Exit, Node, RESPAWN};
+use crate::record::player::Player;
 use crate::workload::{Shared, Switch};
 use crate::world::disk::{Damage, DiskFaults};
+use crate::world::wires::{Which, Wires};
 use crate::world::{Image, Machine, hold};
-
-/// How soon a supervisor starts a process again that ended by itself.
-pub const RESPAWN: Duration = Duration::from_millis(1000);
 
 /// How long a server is away whose data are put back.
 const BACK: Duration = Duration::from_millis(200);
@@ -42,6 +39,15 @@ pub trait Hosts {
     fn heal(&mut self, from: IpAddr, to: IpAddr);
     /// Longest latency of a message.
     fn set_latency(&mut self, most: Duration);
+}
+
+/// A host of clients.
+#[derive(Clone)]
+pub struct Site {
+    /// Its address.
+    pub ip: IpAddr,
+    /// The clients there, each on a machine of its own as far as clocks and pauses go.
+    pub players: Vec<(Arc<Machine>, Player)>,
 }
 
 /// Something that went wrong, or a process that ended.

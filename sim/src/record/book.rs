@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::player::Player;
+use super::player::Player;
 
 /// What clients did with locks, and believed.
 #[derive(Debug, Default)]

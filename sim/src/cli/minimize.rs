@@ -6,11 +6,11 @@
 
 use std::time::Duration;
 
-use crate::engine::Engine;
-use crate::player::Player;
+use super::text;
+use crate::record::player::Player;
+use crate::run::engine::Engine;
 use crate::run::{self, Report};
 use crate::scene::{Options, Scene};
-use crate::text;
 
 /// Runs at most: enough for a plan of a hundred faults.
 const RUNS: u32 = 400;

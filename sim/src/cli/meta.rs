@@ -9,8 +9,8 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-use crate::engine::Engine;
 use crate::run;
+use crate::run::engine::Engine;
 use crate::scene::Options;
 use crate::trace::Sink;
 use crate::world::hold;

@@ -1,13 +1,7 @@
 //! Backups and restores, by the operator (R4, G1.8, L17): a backup is a read of every register, and a restore a write of all of
-//! them, so the checkers of registers judge both.
-//!
-//! No value is written to a register twice, so that a value names its write. A restored value gets a name of its own
-//! ([`Restores::rename`]), which the revision tells: all that a restore brings in has the revision of the restore.
-//!
-//! What a restore ends, sessions and locks, ends at some moment between its request and its answer. Whoever complains of such
-//! an end asks [`Restores::since`] first.
+//! them, so the checkers of registers judge both. What they must know of it is in [`Restores`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,102 +10,18 @@ use quorate::archive::{self, Archive, Origin};
 use quorate::state::Subject;
 use uuid::Uuid;
 
-use super::Phase;
-use super::http::Reply;
-use super::operator::{Operator, PATIENCE};
-use super::registers::Kind;
+use super::{Operator, PATIENCE};
 use crate::event;
-use crate::history::{Call, Found, OperationId, Outcome};
+use crate::record::history::{Call, OperationId, Outcome};
+use crate::record::register::Kind;
+use crate::record::restores::{Attempt, Content, Restores};
 use crate::trace;
+use crate::workload::Phase;
+use crate::workload::http::Reply;
 use crate::world::hold;
 
 /// How long a restore whose answer was lost may come true in calm.
 const LATE: Duration = Duration::from_secs(15);
-
-/// Names of restored values stand above all others.
-const STEP: u64 = 1_000_000_000_000;
-
-/// What a backup holds of each register.
-pub type Content = BTreeMap<String, Option<Found>>;
-
-/// One request to restore a backup.
-#[derive(Debug)]
-pub struct Attempt {
-    /// When it was sent.
-    pub sent: Duration,
-    /// When it was known what came of it; `None` while it may come true at any time.
-    pub ended: Option<Duration>,
-    /// Its revision, if it came true.
-    pub revision: Option<u64>,
-    /// What it makes of the registers.
-    pub content: Content,
-    /// The writes that stand for it in the history.
-    pub writes: Vec<OperationId>,
-}
-
-/// All restores of a run.
-#[derive(Debug, Default)]
-pub struct Restores {
-    attempts: Vec<Attempt>,
-    /// Backups that were taken.
-    pub backups: usize,
-}
-
-impl Restores {
-    /// One is sent; its number.
-    pub fn begin(&mut self, attempt: Attempt) -> usize {
-        self.attempts.push(attempt);
-        self.attempts.len() - 1
-    }
-
-    /// It is known what came of one.
-    pub fn end(&mut self, number: usize, now: Duration, revision: Option<u64>) -> &Attempt {
-        let attempt = &mut self.attempts[number];
-        (attempt.ended, attempt.revision) = (Some(now), revision);
-        attempt
-    }
-
-    /// How many came true.
-    pub fn count(&self) -> usize {
-        self.attempts.iter().filter(|attempt| attempt.revision.is_some()).count()
-    }
-
-    /// Whether anything that was so at a moment may have been replaced since.
-    pub fn since(&self, moment: Duration) -> bool {
-        self.attempts.iter().any(|attempt| attempt.ended.is_none_or(|ended| ended > moment))
-    }
-
-    /// How many restores have ended; `None` while one may come true at any time.
-    pub fn generation(&self) -> Option<usize> {
-        self.attempts.iter().all(|attempt| attempt.ended.is_some()).then_some(self.attempts.len())
-    }
-
-    /// Whether rows of this revision came out of a backup, for all that is known.
-    pub fn may_be(&self, revision: u64) -> bool {
-        self.attempts.iter().any(|attempt| match attempt.revision {
-            Some(own) => own == revision,
-            None => attempt.ended.is_none(),
-        })
-    }
-
-    /// The name of what the attempt with this number writes.
-    pub fn name(number: usize, value: u64) -> u64 {
-        value + STEP * (number as u64 + 1)
-    }
-
-    /// The name of a value that was found in a register.
-    pub fn rename(&self, register: &str, found: &Found) -> u64 {
-        let restored = self.attempts.iter().position(|attempt| attempt.revision == Some(found.modify_index));
-        let unknown = || {
-            self.attempts.iter().position(|attempt| {
-                let row = attempt.content.get(register).and_then(Option::as_ref);
-                let comes = row.is_some_and(|row| row.value == found.value && row.modify_index < found.modify_index);
-                attempt.ended.is_none() && comes
-            })
-        };
-        restored.or_else(unknown).map_or(found.value, |number| Restores::name(number, found.value))
-    }
-}
 
 /// A backup that the operator has.
 struct Backup {
@@ -198,7 +108,7 @@ impl Operator {
         let mut restores = hold(&self.shared.restores);
         let attempt = Attempt { sent: trace::now(), ended: None, revision: None, content, writes: Vec::new() };
         let number = restores.begin(attempt);
-        let attempt = &mut restores.attempts[number];
+        let attempt = restores.attempt(number);
         for (name, found) in &attempt.content {
             let call = match found {
                 Some(found) => Call::Put { value: Restores::name(number, found.value), cas: None },
@@ -257,45 +167,4 @@ fn foreign_copy(archive: &Archive) -> Option<Bytes> {
     let mut bytes = Vec::new();
     archive::write(&archive.state, &origin, &mut bytes).ok()?;
     Some(bytes.into())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn found(value: u64, modify_index: u64) -> Found {
-        Found { value, modify_index, create_index: modify_index }
-    }
-
-    fn attempt(ended: Option<u64>, revision: Option<u64>) -> Attempt {
-        let content = BTreeMap::from([("k0".to_owned(), Some(found(7, 5)))]);
-        let (sent, ended) = (Duration::from_secs(1), ended.map(Duration::from_secs));
-        Attempt { sent, ended, revision, content, writes: Vec::new() }
-    }
-
-    #[test]
-    fn a_value_is_named_by_the_restore_that_brought_it_back() {
-        let mut restores = Restores::default();
-        restores.begin(attempt(Some(2), None));
-        restores.begin(attempt(Some(4), Some(9)));
-        assert_eq!(restores.rename("k0", &found(7, 5)), 7, "as it was first written");
-        assert_eq!(restores.rename("k0", &found(7, 9)), Restores::name(1, 7));
-        assert_eq!(restores.rename("k0", &found(7, 11)), 7, "by nobody: a contradiction, for the checkers");
-        restores.begin(attempt(None, None));
-        assert_eq!(restores.rename("k0", &found(7, 11)), Restores::name(2, 7));
-        assert_eq!(restores.rename("k0", &found(8, 11)), 8);
-        assert_eq!(restores.rename("k1", &found(7, 11)), 7);
-    }
-
-    #[test]
-    fn what_may_have_been_replaced_is_excused_and_nothing_else() {
-        let mut restores = Restores::default();
-        assert!(!restores.since(Duration::ZERO) && restores.generation() == Some(0));
-        restores.begin(attempt(Some(2), Some(9)));
-        assert!(restores.since(Duration::from_millis(1_500)) && !restores.since(Duration::from_secs(2)));
-        assert_eq!((restores.generation(), restores.may_be(9), restores.may_be(10)), (Some(1), true, false));
-        restores.begin(attempt(None, None));
-        assert!(restores.since(Duration::from_secs(100)) && restores.may_be(10));
-        assert_eq!((restores.generation(), restores.count()), (None, 1));
-    }
 }

@@ -45,20 +45,3 @@ impl Player {
         Player { number, role: "c", nth: number }
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use super::*;
-    use crate::scene::{Options, Scene};
-
-    #[test]
-    fn no_two_players_have_the_same_name() {
-        for seed in 1..=100 {
-            let cast = Scene::draw(seed, &Options::of_everything()).cast();
-            let names: BTreeSet<String> = cast.iter().map(Player::to_string).collect();
-            assert_eq!(names.len(), cast.len(), "{names:?}");
-        }
-    }
-}

@@ -7,9 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use crate::check::NodeView;
-use crate::run::{Alarm, Report};
-use crate::text;
+use super::text;
+use crate::record::evidence::Alarm;
+use crate::record::timeline::{Ink, Mark, Row};
+use crate::record::views::NodeView;
+use crate::run::Report;
 
 /// Width of a virtual second, in pixels.
 const SECOND: f64 = 48.0;
@@ -34,39 +36,6 @@ svg text { font: 11px system-ui, sans-serif; fill: var(--ink); } svg .soft { fil
 .key span { display: inline-block; margin-right: 14px; } .key i { display: inline-block; width: 12px; height: 12px;
       margin-right: 5px; vertical-align: -2px; border-radius: 2px; }
 ";
-
-/// A row of the timeline, below those of servers and faults.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Row {
-    /// What stands before it.
-    pub name: String,
-    /// What is in it.
-    pub marks: Vec<Mark>,
-}
-
-/// Something that a client did or believed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Mark {
-    /// Since when.
-    pub from: Duration,
-    /// Until when.
-    pub until: Duration,
-    /// What kind of thing it is.
-    pub ink: Ink,
-    /// What a pointer over it shows.
-    pub title: String,
-    /// Whether it proves a violation.
-    pub is_proof: bool,
-}
-
-/// A kind of mark. The page says what each colour means that is in it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Ink {
-    /// What it means.
-    pub name: &'static str,
-    /// A colour of CSS.
-    pub color: &'static str,
-}
 
 const LEADER: Ink = Ink { name: "leader", color: "#0b5cad" };
 const FOLLOWER: Ink = Ink { name: "follower", color: "#9cc3ea" };
@@ -264,8 +233,8 @@ fn escaped(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::Happening;
     use crate::run;
+    use crate::run::cluster::Happening;
     use crate::scene::{Options, Scene};
 
     fn report() -> Report {

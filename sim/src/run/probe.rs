@@ -11,7 +11,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use quorate::world::{Socket, World};
 
-use crate::engine::Engine;
+use super::engine::Engine;
 use crate::run;
 use crate::scene::{Options, Scene};
 use crate::workload::{About, Calm, Client, Workload};

@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use crate::player::Player;
+use super::player::Player;
 
 /// What a client asks about one key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -18,9 +18,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::history::{Call, Operation, Outcome};
-use crate::workload::Recorder;
-use crate::workload::registers::LIST;
+use crate::record::evidence::Recorder;
+use crate::record::history::{Call, Operation, Outcome};
+use crate::record::register::LIST;
 
 /// The events of all registers, for a file of this name.
 pub fn history(recorder: &Recorder, file: &Path) -> String {
@@ -150,8 +150,8 @@ fn edn_value(value: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Found;
-    use crate::player::Player;
+    use crate::record::history::Found;
+    use crate::record::player::Player;
 
     #[test]
     fn a_history_has_a_line_for_each_event_in_order() {

@@ -1,12 +1,9 @@
 //! What an engine is: it runs a scene's hosts, and gives their machines time, sockets and tasks.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use quorate::world::{Abort, BoxTask, Network, Sleep};
-
+use super::stage::Stage;
 use crate::scene::{Options, Scene};
-use crate::stage::Stage;
 
 /// What runs hosts, in virtual time or on this machine. Each run has a thread of its own.
 pub trait Engine: 'static {
@@ -30,38 +27,4 @@ pub trait Engine: 'static {
 
     /// Time since the run began, as exactly as the code that asks can know it.
     fn now() -> Duration;
-}
-
-/// The primitives of one host, valid for one start of its process.
-#[derive(Clone)]
-pub struct Primitives {
-    /// Virtual time.
-    pub time: Arc<dyn Time>,
-    /// Simulated TCP.
-    pub net: Arc<dyn Network>,
-    /// Runs a task on this host; its crash drops it.
-    pub spawn: fn(BoxTask) -> Box<dyn Abort>,
-}
-
-/// True virtual time, the same for all hosts.
-pub trait Time: Send + Sync {
-    /// Since the run began.
-    fn elapsed(&self) -> Duration;
-    /// Sleeps this long.
-    fn sleep(&self, duration: Duration) -> Sleep;
-}
-
-/// Time for tests: none passes, and no sleep takes any.
-#[cfg(test)]
-pub(crate) struct StandingStill;
-
-#[cfg(test)]
-impl Time for StandingStill {
-    fn elapsed(&self) -> Duration {
-        Duration::ZERO
-    }
-
-    fn sleep(&self, _: Duration) -> Sleep {
-        Box::pin(std::future::ready(()))
-    }
 }

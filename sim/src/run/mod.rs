@@ -5,18 +5,26 @@
 //!
 //! Start with [`run`].
 
+pub mod cluster;
+pub mod engine;
+mod observer;
+pub mod probe;
+mod servers;
+pub mod stage;
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::check::{self, NodeView};
-use crate::cluster::Happening;
-use crate::engine::Engine;
+use self::cluster::Happening;
+use self::engine::Engine;
+use self::stage::Stage;
+use crate::check;
 use crate::nemesis::Kind;
+use crate::record::evidence::{Alarm, Evidence};
+use crate::record::views::NodeView;
 use crate::scene::{Options, Scene};
-use crate::stage::Stage;
 use crate::trace;
-use crate::workload::Evidence;
 use crate::world::hold;
 
 /// Stack of a run's thread, in bytes: the futures of a whole server are polled on it.
@@ -64,17 +72,6 @@ impl Report {
     pub fn counts(&self) -> impl Iterator<Item = (&'static str, u64)> {
         self.scene.workloads.iter().flat_map(|workload| workload.counts())
     }
-}
-
-/// Something that must not be.
-#[derive(Debug, Clone)]
-pub struct Alarm {
-    /// Who found it.
-    pub checker: &'static str,
-    /// What it is.
-    pub text: String,
-    /// When it was seen, if that was at some time.
-    pub at: Option<Duration>,
 }
 
 /// What happened in a run, with times.
@@ -152,7 +149,9 @@ pub fn play<E: Engine>(
 fn report(stage: Stage, trace: (u64, u64)) -> Report {
     let seen = stage.shared.evidence();
     let observations = std::mem::take(&mut *hold(&stage.shared.observations));
-    let checks = check::run(&stage.scene.workloads, &seen, &observations.views);
+    let mut checks = check::Report::default();
+    stage.scene.workloads.iter().for_each(|workload| workload.check(&seen, &mut checks));
+    checks.add("raft", None, check::raft::check(&observations.views));
     let mut alarms = Vec::new();
     let now = Some(stage.ended);
     alarms.extend(stage.violation.map(|text| Alarm { checker: "process", text, at: now }));

@@ -6,11 +6,11 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::engine::Engine;
+use super::text::{self, Stopwatch, Took};
 use crate::nemesis::Kind;
+use crate::run::engine::Engine;
 use crate::run::{self, Report};
 use crate::scene::Options;
-use crate::text::{self, Stopwatch, Took};
 use crate::world::hold;
 
 /// Sums over many runs.

@@ -15,9 +15,9 @@ use quorate::limits::MAX_DATAGRAM;
 use quorate::world::{Sleep, Socket};
 
 use super::Wires;
-use crate::engine::Time;
 use crate::rng::Rng;
 use crate::world::hold;
+use crate::world::primitives::Time;
 
 /// Datagrams that a socket holds. More are lost.
 const QUEUE: usize = 256;
@@ -265,7 +265,7 @@ mod tests {
     use std::task::Wake;
 
     use super::*;
-    use crate::wires::Which;
+    use crate::world::wires::Which;
 
     const ONE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 1));
     const OTHER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 2));

@@ -6,6 +6,8 @@
 //!
 //! Start with [`Kind`], then [`Draw`].
 
+pub(crate) mod moments;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;

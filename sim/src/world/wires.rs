@@ -15,9 +15,9 @@ use quorate::world::{BoxStream, Sleep, Stream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use self::datagrams::Post;
-use crate::engine::Time;
+use super::hold;
+use super::primitives::Time;
 use crate::rng::Rng;
-use crate::world::hold;
 
 /// What a slow reader takes at a time, in bytes.
 const SIP: usize = 400;
@@ -267,7 +267,7 @@ mod tests {
     use tokio::io::DuplexStream;
 
     use super::*;
-    use crate::engine::StandingStill;
+    use crate::world::primitives::StandingStill;
 
     const HOST: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 1));
     const SERVER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 2));

@@ -1,5 +1,12 @@
 //! The command line: which runs, and what to do with them.
 
+mod export;
+mod meta;
+mod minimize;
+mod page;
+mod sweep;
+mod text;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, BufWriter};
@@ -9,18 +16,13 @@ use std::time::Duration;
 
 use clap::{Parser, ValueEnum};
 
+use self::text::Stopwatch;
 use crate::check;
-use crate::engine::Engine;
-use crate::export;
-use crate::meta;
-use crate::minimize;
 use crate::nemesis::Kind;
-use crate::page;
 use crate::run;
-use crate::scenario::{SCENARIOS, Scenario};
+use crate::run::engine::Engine;
+use crate::scene::scenario::{SCENARIOS, Scenario};
 use crate::scene::{Options, Scene};
-use crate::sweep;
-use crate::text::{self, Stopwatch};
 use crate::trace;
 use crate::workload::{About, WORKLOADS};
 

@@ -11,15 +11,15 @@ use std::time::Duration;
 
 use quorate::world::World;
 
-use crate::cluster::{Cluster, Hosts};
+use super::cluster::{Cluster, Hosts, Site};
+use super::observer;
 use crate::node::Node;
-use crate::observer;
-use crate::player::{OBSERVER, OPERATOR, Player};
+use crate::record::player::{OBSERVER, OPERATOR, Player};
 use crate::rng::Rng;
 use crate::scene::Scene;
-use crate::wires::Wires;
 use crate::workload::registers::Registers;
 use crate::workload::{Client, Phase, Shared, operator};
+use crate::world::wires::Wires;
 use crate::world::{Machine, hold};
 
 /// How long calm may last before the run is ended: the observer should have ended it long before.
@@ -48,15 +48,6 @@ pub struct Stage {
     /// When the network repeats what it lost, once it is quiet; and whether it has.
     goodbyes: Option<Duration>,
     repeated: bool,
-}
-
-/// A host of clients.
-#[derive(Clone)]
-pub struct Site {
-    /// Its address.
-    pub ip: IpAddr,
-    /// The clients there, each on a machine of its own as far as clocks and pauses go.
-    pub players: Vec<(Arc<Machine>, Player)>,
 }
 
 /// What a client does.
