@@ -6,7 +6,7 @@
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Waker};
@@ -308,17 +308,21 @@ impl Node {
 
 /// The process of a node, from its start. When the real one would exit, this leaves word of it and stays, for the run
 /// to end it as an operating system would: at once, with all its tasks and sockets.
-pub async fn process(node: Arc<Node>, engine: Primitives) {
-    if !node.enlisted() {
-        return std::future::pending().await;
-    }
-    let machine = node.machine.clone();
-    let world = machine.boot(engine.clone());
-    event!("start", "{}", machine.name);
-    let life = world.clone().enter(life(node.clone(), world, engine.time.clone()));
-    let exit = machine.gate.guard(engine.time, life).await.unwrap_or_else(Exit::Failed);
-    node.ended(exit);
-    std::future::pending().await
+///
+/// The future is boxed here, because otherwise each engine would compile it again, with all that it awaits.
+pub fn process(node: Arc<Node>, engine: Primitives) -> Pin<Box<dyn Future<Output = ()>>> {
+    Box::pin(async move {
+        if !node.enlisted() {
+            return std::future::pending().await;
+        }
+        let machine = node.machine.clone();
+        let world = machine.boot(engine.clone());
+        event!("start", "{}", machine.name);
+        let life = world.clone().enter(life(node.clone(), world, engine.time.clone()));
+        let exit = machine.gate.guard(engine.time, life).await.unwrap_or_else(Exit::Failed);
+        node.ended(exit);
+        std::future::pending().await
+    })
 }
 
 /// What the command line does with a node that runs.

@@ -10,7 +10,7 @@ use hyper::Method;
 use quorate::world::World;
 
 use super::Shared;
-use super::http::{Http, Reply};
+use super::http::{Http, Sending};
 use crate::record::player::Player;
 use crate::rng::Rng;
 use crate::world::Machine;
@@ -64,8 +64,14 @@ impl Client {
     }
 
     /// Sends a request and waits for its answer, at most for `patience`.
-    pub async fn send(&mut self, method: Method, path: &str, body: impl Into<Bytes>, patience: Duration) -> Reply {
-        self.http.send(method, path, None, body, patience).await
+    pub fn send<'a>(
+        &'a mut self,
+        method: Method,
+        path: &'a str,
+        body: impl Into<Bytes>,
+        patience: Duration,
+    ) -> Sending<'a> {
+        self.http.send(method, path, None, body, patience)
     }
 }
 

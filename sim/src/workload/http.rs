@@ -1,6 +1,7 @@
 //! A client's connection: HTTP/1.1 over a world's network, one request at a time.
 
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,6 +19,9 @@ pub struct Http {
     pub token: String,
     open: Option<SendRequest<Full<Bytes>>>,
 }
+
+/// A request that is sent when it is awaited.
+pub type Sending<'a> = Pin<Box<dyn Future<Output = Reply> + Send + 'a>>;
 
 /// What came of a request.
 #[derive(Debug)]
@@ -58,12 +62,35 @@ impl Http {
     }
 
     /// Sends a request and waits for its answer, at most for `patience`. A request that is given up is hung up on.
-    pub async fn send(
+    pub fn send<'a>(
+        &'a mut self,
+        method: Method,
+        path: &'a str,
+        id: Option<&'a str>,
+        body: impl Into<Bytes>,
+        patience: Duration,
+    ) -> Sending<'a> {
+        self.send_boxed(method, path, id, body.into(), patience)
+    }
+
+    /// Not generic, and boxed: otherwise each workload would have its own copies of hyper's client.
+    fn send_boxed<'a>(
+        &'a mut self,
+        method: Method,
+        path: &'a str,
+        id: Option<&'a str>,
+        body: Bytes,
+        patience: Duration,
+    ) -> Sending<'a> {
+        Box::pin(self.request(method, path, id, body, patience))
+    }
+
+    async fn request(
         &mut self,
         method: Method,
         path: &str,
         id: Option<&str>,
-        body: impl Into<Bytes>,
+        body: Bytes,
         patience: Duration,
     ) -> Reply {
         let world = self.world.clone();
@@ -74,7 +101,7 @@ impl Http {
         if !self.token.is_empty() {
             request = request.header("X-Consul-Token", &self.token);
         }
-        let request = request.body(Full::new(body.into())).expect("the parts are well-formed");
+        let request = request.body(Full::new(body)).expect("the parts are well-formed");
         let mut sent = false;
         let answered = world.timeout(patience, self.exchange(request, &mut sent)).await.flatten();
         match answered {
