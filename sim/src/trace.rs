@@ -140,7 +140,9 @@ impl Subscriber for ToTrace {
             return false;
         }
         let detailed = DETAILED.load(Ordering::Relaxed);
-        match metadata.target().split("::").next().unwrap_or_default() {
+        // The product's crates are `quorate` and `quorate_…`.
+        let name = metadata.target().split("::").next().unwrap_or_default();
+        match if name.starts_with("quorate_") { "quorate" } else { name } {
             "quorate" => *metadata.level() <= if detailed { Level::TRACE } else { Level::INFO },
             "openraft" => *metadata.level() <= if detailed { Level::DEBUG } else { Level::ERROR },
             "turmoil" => detailed,
