@@ -249,7 +249,8 @@ mod tests {
             let mut poll =
                 || tasks.retain_mut(|task| task.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
             // Each gives others one turn.
-            (poll(), poll());
+            poll();
+            poll();
             100 - tasks.len()
         };
         let before = poll();
