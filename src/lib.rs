@@ -1,44 +1,37 @@
 //! quorate: a strongly consistent store for configuration, service discovery, locks and leader election.
 //!
-//! This file only lists the modules. ARCHITECTURE.md says what each of them does, and how a write and a read pass
-//! through them. Start there, then with [`node`].
+//! To embed a server or an agent in a program, start with [`node`]. A program that only talks to a cluster needs just
+//! the crate `quorate-client`, which is here as [`client`]. ARCHITECTURE.md describes the other modules.
 
-pub mod access;
+#[doc(hidden)]
 pub mod agent;
-pub mod api;
-pub mod archive;
-pub mod carry;
 pub mod cli;
-pub mod client;
-pub mod codec;
+mod compat;
 pub mod config;
-pub mod coordinate;
+#[doc(hidden)]
 pub mod dns;
-pub mod error;
-pub mod exec;
-pub mod filter;
-pub mod gossip;
-pub mod hcl;
+mod forward;
+#[doc(hidden)]
 pub mod http;
-pub mod identity;
-pub mod leader;
+#[doc(hidden)]
 pub mod limits;
-pub mod meter;
 pub mod node;
-pub mod queries;
-pub mod raft;
-pub mod registration;
-pub mod rights;
-pub mod rpc;
-pub mod seats;
-pub mod secret;
-pub mod shown;
-pub mod state;
-pub mod storage;
-pub mod store;
-pub mod sync;
+#[doc(hidden)]
 pub mod telemetry;
-pub mod tls;
-pub mod ui;
-pub mod watches;
-pub mod world;
+
+pub use quorate_api::api;
+pub use quorate_base::error;
+pub use quorate_client as client;
+pub use quorate_world::world;
+
+use quorate_state::{acl, convert, prepared_query};
+
+#[doc(hidden)]
+pub use {
+    compat::*,
+    quorate_api::{filter, hcl},
+    quorate_base::{codec, coordinate, identity, meter, seats, secret, sync},
+    quorate_cluster::{gossip, leader, raft, rpc, storage, store},
+    quorate_state::{archive, state},
+    quorate_world::tls,
+};

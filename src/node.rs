@@ -20,30 +20,31 @@ use futures_util::future::BoxFuture;
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
-use crate::access::{self, AccessControl, Tokens};
+use crate::acl::Access;
+use crate::acl::AccessControl;
+use crate::agent::exec::{self, Exec};
+use crate::agent::tokens::Tokens;
+use crate::agent::watches::{self, Watches};
 use crate::agent::{Agent, Defined};
-use crate::carry::{Carrier, Data};
 use crate::client::address::Address;
 use crate::config::Config;
 use crate::dns;
 use crate::error::{Error, Result};
-use crate::exec::{self, Exec};
+use crate::forward::{Carrier, Data};
 use crate::gossip::{self, Gossip, Keyring};
+use crate::http::ui::Ui;
 use crate::http::{self, HttpConfig, Served};
 use crate::identity::{Identity, VERSION};
 use crate::leader::Nodes;
 use crate::limits;
 use crate::meter::Meter;
 use crate::raft::{Cluster, Member};
-use crate::rights::Access;
 use crate::rpc;
 use crate::state::catalog;
 use crate::storage::checkpoint::{CheckpointStore, FjallCheckpoint, MemoryCheckpoint};
 use crate::store::Store;
 use crate::telemetry::audit::Audit;
 use crate::tls::Certificates;
-use crate::ui::Ui;
-use crate::watches::{self, Watches};
 use crate::world::{Lock, MemoryDisk, World};
 
 use protection::Protection;
@@ -175,7 +176,8 @@ async fn edges(
     node.meta.extend(config.node_meta.clone());
     let files = config.data_dir.as_ref().map(|dir| dir.join("agent"));
     let defined = defined(config, protection.for_checks(config).await?);
-    let file = config.data_dir.as_ref().filter(|_| config.acl.persist).map(|dir| dir.join(access::TOKENS));
+    let file =
+        config.data_dir.as_ref().filter(|_| config.acl.persist).map(|dir| dir.join(crate::agent::tokens::TOKENS));
     let tokens = Tokens::open(world, config.acl.tokens.clone(), file).await?;
     let (servers, api) = anti_entropy::connect(config, &data);
     let agent =

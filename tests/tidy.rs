@@ -1,129 +1,36 @@
 //! Checks the rules of this repository that a program can check: imports between modules, file headers, and file
 //! lengths.
 //!
-//! ARCHITECTURE.md explains the modules. Add a new module to `LAYERS`, with the modules that it may import.
+//! ARCHITECTURE.md explains the modules. Add a new module to `LAYERS`.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
-/// The modules of `src/` that each module may import, besides [`GROUND`].
+/// The modules of each crate. A module may import those before it, and what its crate's `lib.rs` imports.
 const LAYERS: &[(&str, &[&str])] = &[
-    ("codec", &[]),
-    ("coordinate", &[]),
-    ("limits", &[]),
-    ("error", &[]),
-    ("sync", &[]),
-    ("meter", &[]),
-    ("seats", &[]),
-    ("secret", &[]),
-    ("api", &[]),
-    ("hcl", &[]),
-    ("rights", &["hcl"]),
-    ("filter", &["api"]),
-    ("state", &[]),
-    ("access", &["api", "rights", "state", "storage", "world"]),
-    ("archive", &["state"]),
-    ("world", &[]),
-    ("storage", &["world"]),
-    ("rpc", &["tls", "world"]),
-    ("gossip", &["config", "rpc", "storage", "tls", "world"]),
-    ("raft", &["gossip", "state", "storage", "rpc", "world"]),
-    ("config", &["access", "api", "hcl", "rights", "world"]),
-    ("telemetry", &["world", "config"]),
-    ("identity", &[]),
-    ("leader", &["raft", "gossip", "state", "api", "world"]),
-    ("store", &["leader", "raft", "gossip", "state", "archive", "api", "world"]),
-    ("carry", &["store", "gossip", "rpc", "world"]),
-    ("registration", &["state", "api"]),
-    ("shown", &["state", "api"]),
-    ("queries", &["state", "api"]),
-    ("tls", &["world"]),
-    ("ui", &["world"]),
-    (
-        "agent",
-        &[
-            "access",
-            "carry",
-            "store",
-            "gossip",
-            "storage",
-            "registration",
-            "shown",
-            "tls",
-            "state",
-            "config",
-            "api",
-            "world",
-        ],
-    ),
-    (
-        "http",
-        &[
-            "access",
-            "rights",
-            "agent",
-            "carry",
-            "store",
-            "storage",
-            "gossip",
-            "archive",
-            "registration",
-            "shown",
-            "queries",
-            "state",
-            "filter",
-            "api",
-            "telemetry",
-            "tls",
-            "ui",
-            "world",
-        ],
-    ),
-    ("dns", &["access", "rights", "carry", "store", "queries", "state", "config", "world"]),
-    ("client", &["api", "tls", "world"]),
-    ("watches", &["agent", "client", "state", "api", "world"]),
-    ("exec", &["access", "agent", "client", "api", "world"]),
-    (
-        "node",
-        &[
-            "access",
-            "rights",
-            "agent",
-            "carry",
-            "store",
-            "leader",
-            "http",
-            "dns",
-            "state",
-            "raft",
-            "gossip",
-            "rpc",
-            "storage",
-            "watches",
-            "exec",
-            "client",
-            "world",
-            "config",
-            "telemetry",
-            "tls",
-            "ui",
-        ],
-    ),
-    ("cli", &["node", "watches", "client", "archive", "config", "api", "telemetry", "tls", "world"]),
-    ("main", &["cli"]),
+    ("crates/base", &["limits", "error", "sync", "secret", "identity", "meter", "seats", "codec", "coordinate"]),
+    ("crates/world", &["limits", "world", "tls"]),
+    ("crates/api", &["limits", "api", "filter", "hcl"]),
+    ("crates/state", &["limits", "state", "archive", "convert", "prepared_query", "acl"]),
+    ("crates/cluster", &["limits", "storage", "rpc", "gossip", "raft", "leader", "store"]),
+    (".", &["limits", "config", "telemetry", "forward", "agent", "dns", "http", "node", "cli", "compat", "main"]),
 ];
 
-/// Every module may import these.
-const GROUND: &[&str] = &["codec", "coordinate", "limits", "error", "identity", "meter", "seats", "secret", "sync"];
+/// The modules of `src/compat.rs`, which are for other programs.
+const MOVED: &[&str] = &["access", "carry", "exec", "queries", "registration", "rights", "shown", "ui", "watches"];
+
+/// The folders with the sources of the product.
+const PRODUCT: [&str; 2] = ["src", "crates"];
 
 /// The largest number of lines in a file. A reader must be able to understand a file as a whole.
 const MAX_LINES: usize = 800;
 
 /// fjall opens files and starts threads itself, so the code around it may do so, too.
-const OPENS_FILES: &[&str] = &["src/storage/checkpoint/fjall.rs"];
+const OPENS_FILES: &[&str] = &["crates/cluster/src/storage/checkpoint/fjall.rs"];
 
 /// Files that may contain the forbidden words.
 const OUTSIDE_WORDS: &[&str] = &["tests/tidy.rs"];
@@ -152,10 +59,13 @@ fn files(dir: &str, ending: &str) -> Vec<(String, String)> {
     found.iter().map(|path| (name(path), fs::read_to_string(path).unwrap())).collect()
 }
 
-/// The module of a file: `http` for `src/http/kv.rs`. `None` for `src/lib.rs`, which only lists the modules.
+fn product_files() -> Vec<(String, String)> {
+    PRODUCT.iter().flat_map(|dir| files(dir, ".rs")).collect()
+}
+
+/// The module of a file: `http` for `src/http/v1/kv.rs`. `None` for `lib.rs`, which only lists the modules.
 fn module(file: &str) -> Option<&str> {
-    let inside = file.strip_prefix("src/")?;
-    let first = inside.split('/').next()?;
+    let first = file.split_once("src/")?.1.split('/').next()?;
     let name = first.strip_suffix(".rs").unwrap_or(first);
     (name != "lib").then_some(name)
 }
@@ -181,19 +91,16 @@ fn imports(text: &str, own_modules: &[&str]) -> Vec<String> {
 
 #[test]
 fn imports_point_one_way() {
-    let layers: BTreeMap<&str, &[&str]> = LAYERS.iter().copied().collect();
-    let names: Vec<&str> = layers.keys().copied().collect();
     let mut wrong = Vec::new();
-    for (file, text) in files("src", ".rs") {
-        let Some(module) = module(&file) else { continue };
-        let Some(allowed) = layers.get(module) else {
-            wrong.push(format!("{file}: module `{module}` is not in LAYERS"));
-            continue;
-        };
-        for import in imports(&text, &names) {
-            if import != module && !GROUND.contains(&import.as_str()) && !allowed.contains(&import.as_str()) {
-                wrong.push(format!("{file}: `{module}` must not import `{import}`"));
-            }
+    for (folder, layers) in LAYERS {
+        for (file, text) in files(&format!("{folder}/src"), ".rs") {
+            let Some(module) = module(&file) else { continue };
+            let Some(level) = layers.iter().position(|name| *name == module) else {
+                wrong.push(format!("{file}: module `{module}` is not in LAYERS"));
+                continue;
+            };
+            let above = [&layers[level + 1..], if *folder == "." { MOVED } else { &[] }].concat();
+            wrong.extend(imports(&text, &above).iter().map(|name| format!("{file}: must not import `{name}`")));
         }
     }
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
@@ -204,10 +111,13 @@ fn only_the_real_world_touches_the_operating_system() {
     let forbidden =
         ["std::fs", "std::thread::spawn", "std::process::Command", "tokio::net", "tokio::fs", "SystemTime::now"];
     let mut wrong = Vec::new();
-    for (file, text) in files("src", ".rs") {
+    for (file, text) in product_files() {
         // Tests may use real files, but the product may not.
         let product = text.split("#[cfg(test)]").next().unwrap_or("");
-        if file.starts_with("src/world/real/") || file.contains("/tests") || OPENS_FILES.contains(&file.as_str()) {
+        if file.starts_with("crates/world/src/world/real/")
+            || file.contains("/tests")
+            || OPENS_FILES.contains(&file.as_str())
+        {
             continue;
         }
         for (number, line) in product.lines().enumerate() {
@@ -223,7 +133,7 @@ fn only_the_real_world_touches_the_operating_system() {
 #[test]
 fn every_file_says_what_it_is_and_stays_short() {
     let mut wrong = Vec::new();
-    for dir in ["src", "tests", "benches", "sim"] {
+    for dir in ["src", "crates", "tests", "benches", "sim", "jepsen"] {
         for (file, text) in files(dir, ".rs") {
             if !text.starts_with("//!") {
                 wrong.push(format!("{file}: does not begin with what it is (//!)"));
@@ -239,12 +149,36 @@ fn every_file_says_what_it_is_and_stays_short() {
 
 #[test]
 fn the_binary_codec_is_named_in_one_file() {
-    let named: Vec<String> = files("src", ".rs")
+    let named: Vec<String> = product_files()
         .into_iter()
         .filter(|(_, text)| text.lines().any(|line| line.split("//").next().unwrap_or("").contains("bincode::")))
         .map(|(file, _)| file)
         .collect();
-    assert_eq!(named, ["src/codec.rs"]);
+    assert_eq!(named, ["crates/base/src/codec.rs"]);
+}
+
+/// The libraries that cargo builds for these kinds of dependencies, each with its features.
+fn libraries(arguments: &[&str]) -> BTreeSet<String> {
+    let mut tree = Command::new(env!("CARGO"));
+    tree.args(["tree", "--offline", "--locked", "--prefix", "none", "--format", "{p} {f}"]).args(arguments);
+    let output = tree.output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap().lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+}
+
+#[test]
+fn the_tests_build_no_library_of_the_program_again() {
+    let (program, tests) = (libraries(&["--edges", "no-dev"]), libraries(&[]));
+    let again: Vec<&String> = program.difference(&tests).collect();
+    assert!(again.is_empty(), "the tests turn on more features of these; turn them on in Cargo.toml: {again:#?}");
+}
+
+#[test]
+fn the_client_needs_no_library_of_the_server() {
+    let libraries = libraries(&["--package", "quorate-client", "--edges", "no-dev"]);
+    let needs = |name: &str| libraries.iter().any(|line| line.split(' ').next() == Some(name));
+    assert!(needs("hyper"));
+    assert_eq!(["openraft", "fjall", "clap", "foca", "axum"].map(needs), [false; 5]);
 }
 
 #[test]
@@ -253,7 +187,7 @@ fn the_repository_speaks_of_quorate_alone() {
     let forbidden = [["/wo", "rk/"].concat(), ["index.cra", "tes.io"].concat(), ["/ro", "ot/"].concat()];
     let mut wrong = Vec::new();
     for ending in [".rs", ".md", ".toml", ".sh", "run", "long"] {
-        for dir in ["src", "tests", "benches", "sim", "docs", ".ci", ".cargo"] {
+        for dir in ["src", "crates", "tests", "benches", "sim", "jepsen", "docs", ".ci", ".cargo"] {
             wrong.extend(mentions(files(dir, ending), &forbidden));
         }
     }

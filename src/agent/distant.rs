@@ -17,13 +17,14 @@ use super::servers::{NodeView, Servers, SyncError};
 use crate::api::coordinate::Place;
 use crate::api::decode::{self, Unknown};
 use crate::api::register::{NewCheck, NewNode, NewService};
-use crate::carry::{AGENT, Carrier, Content, ELSEWHERE, ITSELF};
+use crate::convert::{to_api, to_state};
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
+use crate::forward::{AGENT, Carrier, Content, ELSEWHERE, ITSELF};
+use crate::limits;
 use crate::secret::Secret;
 use crate::state::{Catalog, Command, Entry, LogTime, Registration, Reply, State};
 use crate::store::Store;
-use crate::{limits, registration, shown};
 
 /// The catalog of the servers.
 pub struct Distant {
@@ -109,8 +110,8 @@ impl Distant {
     /// Makes a catalog from the answers, which has only this node.
     fn catalog(&self, OnNode { node, services }: OnNode, checks: Vec<NewCheck>) -> Result<Catalog> {
         let Some(node) = node else { return Ok(Catalog::default()) };
-        let node = registration::node(node, &self.datacenter).map_err(Error::Bug)?;
-        let all = services.into_iter().map(|service| registration::service(service).map(Some));
+        let node = to_state::node(node, &self.datacenter).map_err(Error::Bug)?;
+        let all = services.into_iter().map(|service| to_state::service(service).map(Some));
         let mut state = State::default();
         let mut register = |service, checks| {
             let registration = Registration { node: node.clone(), skip_node: false, service, checks };
@@ -122,7 +123,7 @@ impl Distant {
             register(service.map_err(Error::Bug)?, Vec::new());
         }
         // Registered one by one, so that one refused check does not hide the others.
-        checks.into_iter().for_each(|check| register(None, vec![registration::check(check)]));
+        checks.into_iter().for_each(|check| register(None, vec![to_state::check(check)]));
         Ok(state.catalog().clone())
     }
 }
@@ -141,11 +142,11 @@ fn request(command: Command) -> Option<(&'static str, serde_json::Value)> {
     match command {
         Command::Register(registration) => {
             let Registration { node, skip_node, service, checks } = *registration;
-            let checks: Vec<_> = checks.iter().map(|check| shown::check_on(&node.name, check)).collect();
+            let checks: Vec<_> = checks.iter().map(|check| to_api::check_on(&node.name, check)).collect();
             let body = json!({
                 "ID": node.id.map(|id| id.to_string()), "Node": node.name, "Address": node.address, "Datacenter": node.datacenter,
                 "TaggedAddresses": node.tagged_addresses, "NodeMeta": node.meta, "SkipNodeUpdate": skip_node,
-                "Service": service.map(|service| shown::instance(&service)), "Checks": checks,
+                "Service": service.map(|service| to_api::instance(&service)), "Checks": checks,
             });
             Some(("/v1/catalog/register", body))
         }
@@ -252,7 +253,7 @@ mod tests {
         for (_, command) in super::super::tell::commands(&local, &node, items) {
             let (_, body) = request(command).unwrap();
             let read: register::Registration = decode::read(body.to_string().as_bytes(), Unknown::Refused).unwrap();
-            let command = Command::Register(Box::new(registration::registration(read, "dc1").unwrap()));
+            let command = Command::Register(Box::new(to_state::registration(read, "dc1").unwrap()));
             state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
         }
         let catalog = state.catalog();

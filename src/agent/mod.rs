@@ -9,6 +9,7 @@
 mod cluster;
 mod distant;
 mod events;
+pub(crate) mod exec;
 mod files;
 mod judge;
 pub mod local;
@@ -20,6 +21,8 @@ mod run;
 mod servers;
 mod taken;
 mod tell;
+pub(crate) mod tokens;
+pub(crate) mod watches;
 mod work;
 
 #[cfg(test)]
@@ -32,7 +35,8 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use tokio::sync::{Mutex as AsyncMutex, watch};
 
-use crate::access::{Named, Tokens};
+use crate::acl::Named;
+use crate::agent::tokens::Tokens;
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::config::CheckRules;
 use crate::error::{Error, Result};

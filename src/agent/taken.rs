@@ -6,8 +6,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use super::work::Work;
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::duration::GoDuration;
+use crate::convert::{to_api, to_state};
 use crate::state::catalog::{Check, Service, ServiceAddress, Status};
-use crate::{registration, shown};
 
 /// The largest weight that a DNS record can have.
 const MAX_WEIGHT: u32 = u16::MAX as u32;
@@ -17,7 +17,7 @@ pub fn service(definition: &ServiceDefinition) -> Result<Service, String> {
     if definition.name.is_empty() {
         return Err("a service needs a Name".into());
     }
-    let mut service = registration::service(definition.into())?;
+    let mut service = to_state::service(definition.into())?;
     if service.weights.passing > MAX_WEIGHT || service.weights.warning > MAX_WEIGHT {
         return Err(format!("Weights are numbers from 0 to {MAX_WEIGHT}"));
     }
@@ -66,7 +66,7 @@ fn complete(tagged: &mut BTreeMap<String, ServiceAddress>, address: &str, port: 
 pub fn check(definition: &CheckDefinition, work: &Work, service: Option<&Service>) -> Result<Check, String> {
     let status = match definition.status.as_str() {
         "" => Status::Critical,
-        other => shown::status_named(other)
+        other => to_api::status_named(other)
             .ok_or_else(|| format!("Status must be passing, warning or critical, not {other:?}"))?,
     };
     let shown = |time: GoDuration| if time.0 == 0 { String::new() } else { time.to_string() };

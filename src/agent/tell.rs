@@ -11,9 +11,9 @@ use super::Inner;
 use super::cluster::Seen;
 use super::local::{Credential, Item, Local};
 use super::servers::{NodeView, SyncError};
+use crate::convert::to_api;
 use crate::error::Error;
 use crate::limits;
-use crate::shown;
 use crate::state::catalog::{Check, Node};
 use crate::state::session::SERF_HEALTH;
 use crate::state::{Catalog, Command, Registration};
@@ -259,7 +259,7 @@ fn log(command: &Command) {
             Some(service) => tracing::info!(service = service.id, "synced a service"),
             None => {
                 for check in &registration.checks {
-                    tracing::info!(check = check.id, status = shown::status(check.status), "synced a check");
+                    tracing::info!(check = check.id, status = to_api::status(check.status), "synced a check");
                 }
             }
         },

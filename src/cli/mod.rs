@@ -14,6 +14,10 @@ mod completion;
 mod context;
 mod event;
 mod exec;
+#[cfg(test)]
+#[path = "../../crates/client/src/tests/fake/mod.rs"]
+#[expect(dead_code, reason = "only the tests of the client use all of it")]
+mod fake;
 mod http_flags;
 mod info;
 mod join;

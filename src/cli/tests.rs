@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 
 use super::context::Context;
 use super::run;
-use crate::client::tests::{Fake, Fault, block_on};
+use crate::cli::fake::{Fake, Fault, block_on};
 use crate::world::{OpenMode, World};
 
 #[derive(Clone, Default)]

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use super::rules::Read;
-use crate::access::{DownPolicy, Named, Purpose};
+use crate::acl::Access;
+use crate::acl::DownPolicy;
+use crate::acl::{Named, Purpose};
 use crate::error::Result;
-use crate::rights::Access;
 use crate::secret::Secret;
 
 #[derive(Debug, Clone, PartialEq, Eq)]

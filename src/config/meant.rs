@@ -19,6 +19,7 @@ use super::certificates::Tls;
 use super::dns::Dns;
 use crate::api::definition::{CheckDefinition, ServiceDefinition, WatchDefinition};
 use crate::error::{Error, Result};
+use crate::gossip::{Encrypt, GossipLan};
 use crate::limits;
 use crate::world::Interface;
 
@@ -100,7 +101,7 @@ pub struct Config {
     pub pid_file: Option<PathBuf>,
     /// How this node finds others.
     pub join: Join,
-    pub(crate) gossip_lan: super::GossipLan,
+    pub(crate) gossip_lan: GossipLan,
     /// How the traffic between agents is encrypted.
     pub encrypt: Encrypt,
     /// Whether the node refuses to start if strangers could use it.
@@ -284,35 +285,6 @@ pub struct Join {
     pub reconnect: Duration,
     /// Accept gossip only from these networks. Empty for all.
     pub from: Vec<IpNet>,
-}
-
-/// The encryption of the traffic between agents.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Encrypt {
-    /// `encrypt`: the key that all agents of the datacenter share.
-    pub key: Option<Secret>,
-    /// The opposite of `encrypt_verify_incoming`: whether to accept unencrypted traffic.
-    pub accepts_plain: bool,
-    /// The opposite of `encrypt_verify_outgoing`: whether to send unencrypted traffic.
-    pub connects_plain: bool,
-    /// Whether to store the keys in the data directory.
-    pub keyring_file: bool,
-}
-
-impl Default for Encrypt {
-    fn default() -> Self {
-        Encrypt { key: None, accepts_plain: false, connects_plain: false, keyring_file: true }
-    }
-}
-
-/// Bytes that must not appear in a log.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Secret(pub Vec<u8>);
-
-impl std::fmt::Debug for Secret {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("(secret)")
-    }
 }
 
 /// A log level. Higher ones are logged too.

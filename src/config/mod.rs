@@ -34,16 +34,16 @@ use serde_json::{Value, json};
 
 use crate::api::definition::ServiceDefinition;
 use crate::error::Result;
+pub use crate::gossip::{Encrypt, Secret};
 use crate::world::World;
 pub use acl::Acl;
 pub use audit::AuditLog;
 pub use certificates::{Certificates, Tls};
 pub(crate) use dns::DnsCache;
 pub use dns::{Dns, RecursorStrategy, Soa};
-pub(crate) use gossip::GossipLan;
 pub use meant::{
-    Addresses, Autopilot, CheckRules, Checkpoints, Config, Encrypt, HttpRules, Join, Limits, LogLevel, Performance,
-    Ports, Rates, Secret, Ui,
+    Addresses, Autopilot, CheckRules, Checkpoints, Config, HttpRules, Join, Limits, LogLevel, Performance, Ports,
+    Rates, Ui,
 };
 use merge::Merged;
 use raw::{Format, Layer};

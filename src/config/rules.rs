@@ -16,8 +16,8 @@ use uuid::Uuid;
 
 use super::keys::Kind;
 use super::meant::{
-    Addresses, Autopilot, CheckRules, Checkpoints, Config, Encrypt, History, HttpRules, Join, Limits, LogLevel,
-    Performance, Ports, Rates, Secret, Ui,
+    Addresses, Autopilot, CheckRules, Checkpoints, Config, History, HttpRules, Join, Limits, LogLevel, Performance,
+    Ports, Rates, Ui,
 };
 use super::merge::{Merged, Setting};
 use super::{acl, address, audit, certificates, dns};
@@ -25,6 +25,7 @@ use crate::api::decode::{self, Unknown};
 use crate::api::definition::{ServiceDefinition, WatchDefinition};
 use crate::api::duration::GoDuration;
 use crate::error::{Error, Result};
+use crate::gossip::{Encrypt, Secret};
 use crate::limits;
 use crate::world::Network;
 

@@ -17,9 +17,9 @@ use super::names::{self, Asked};
 use super::question::Question;
 use super::settings::Settings;
 use super::wire::{Answer, Data, Found, Name, Record, encode};
+use crate::acl::{Access, Resource, Rights};
 use crate::limits;
-use crate::queries::{self, near};
-use crate::rights::{Access, Resource, Rights};
+use crate::prepared_query::{self, near};
 use crate::state::catalog::{Node, ServiceRow, Status};
 use crate::state::{Catalog, State};
 
@@ -191,11 +191,11 @@ impl<'a> Search<'a> {
     fn query(&mut self, name: &Name, zone: &Name, kind: Rtype, query: &str) -> Option<Answer> {
         let (state, settings) = (self.facts.state, self.facts.settings);
         // Resolvers can change the case of letters, and templates use parts of the name.
-        let query = queries::resolve(state, &query.to_ascii_lowercase()).ok().flatten()?;
-        let ttl = queries::ttl(&query.dns).ok().flatten();
+        let query = prepared_query::resolve(state, &query.to_ascii_lowercase()).ok().flatten()?;
+        let ttl = prepared_query::ttl(&query.dns).ok().flatten();
         let ttl = ttl.unwrap_or_else(|| settings.dns.service_ttl(&query.service.service));
         self.local |= query.service.near == near::CLIENT;
-        let found = queries::find(state.catalog(), &query.service, self.asking, &mut self.luck);
+        let found = prepared_query::find(state.catalog(), &query.service, self.asking, &mut self.luck);
         // The query has already decided which checks count.
         let facts = self.facts;
         let own = (!query.token.is_empty()).then(|| (facts.rights_of)(&query.token));

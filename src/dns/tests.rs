@@ -30,10 +30,10 @@ use super::names;
 use super::question::{Question, Way};
 use super::settings::Settings;
 use super::wire::{Name, Record};
+use crate::acl::Rights;
 use crate::config::{Config, Flags};
 use crate::coordinate::Coordinate;
-use crate::queries;
-use crate::rights::Rights;
+use crate::prepared_query;
 use crate::state::catalog::{Check, Node, Service, ServiceAddress, Status, Weights};
 use crate::state::{Command, Entry, LogTime, Registration, Reply, State};
 use crate::world::real;
@@ -141,7 +141,7 @@ impl goldenscript::Runner for Runner {
                 self.apply(on(node, None, vec![Check { id, status, service_id, ..Check::default() }]))
             }
             "query" => {
-                let query = queries::checked(serde_json::from_str(&next("what")?)?)?;
+                let query = prepared_query::checked(serde_json::from_str(&next("what")?)?)?;
                 let id = uuid::Uuid::from_u128(1 + self.state.queries().iter().count() as u128);
                 self.apply(Command::QuerySet { id, new: true, query: query.into() })
             }
@@ -263,7 +263,7 @@ fn many(count: usize) -> Runner {
         runner.apply(on(name, Some(service), Vec::new())).unwrap();
     }
     let query = serde_json::from_str(r#"{"Name": "mine", "Service": {"Service": "web", "Near": "_ip"}}"#).unwrap();
-    let query = queries::checked(query).unwrap().into();
+    let query = prepared_query::checked(query).unwrap().into();
     runner.apply(Command::QuerySet { id: uuid::Uuid::from_u128(1), new: true, query }).unwrap();
     runner
 }

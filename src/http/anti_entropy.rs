@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 use twox_hash::XxHash3_128;
 
 use super::Call;
-use super::reply::Failure;
-use crate::rights::{Access, Bearer, Denied, Resource, Rights, Rules};
+use super::server::reply::Failure;
+use crate::acl::{Access, Bearer, Denied, Resource, Rights, Rules};
 use crate::state::{Command, State};
 use crate::sync::{Mutex, PoisonError};
 use crate::world::Instant;
-use crate::{access, carry, limits};
+use crate::{acl, forward, limits};
 
 /// The start of the current interval, and the hashes of the warnings in it.
 #[derive(Default)]
@@ -33,7 +33,7 @@ impl Call {
     /// Whether an agent sent this request for itself.
     pub(super) fn is_sync(&self) -> bool {
         // A request with a peer came from a client, whatever its headers say.
-        self.peer.is_none() && self.head.headers.contains_key(carry::ITSELF)
+        self.peer.is_none() && self.head.headers.contains_key(forward::ITSELF)
     }
 
     /// Whether this is a sync whose token does not count.
@@ -77,14 +77,14 @@ impl Call {
         // If this server's state allows it all, nothing has to be left out. The write is authorized again anyway.
         let allowed = |state: &State| {
             let rights = self.edge.access.rights(state, &self.token);
-            rights.is_ok_and(|rights| access::permit(state, &rights, &command).is_ok())
+            rights.is_ok_and(|rights| acl::permit(state, &rights, &command).is_ok())
         };
         if self.edge.store().here(allowed) {
             return Ok(Some(command));
         }
         self.judge(true, |state, sight| {
             let narrow = |rights: &Rights| narrowed(state, rights, self.asked(), &command);
-            self.warn_if_exempt(state, |rights| narrow(rights).map_or(Ok(()), |it| access::permit(state, rights, &it)));
+            self.warn_if_exempt(state, |rights| narrow(rights).map_or(Ok(()), |it| acl::permit(state, rights, &it)));
             Ok(narrow(sight.rights()))
         })
         .await

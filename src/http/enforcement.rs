@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use super::{Edge, Served, remote_rights};
-use crate::carry::{Carrier, Data};
 use crate::error::{Error, Result};
+use crate::forward::{Carrier, Data};
 use crate::limits;
 use crate::storage::small;
 use crate::world::World;

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, StatusCode, Uri};
 
+use super::middleware::target;
 use super::parameters::{COMMON, Parameter};
-use super::reply::Failure;
-use super::target;
+use super::server::reply::Failure;
 use crate::api::duration::GoDuration;
 use crate::filter::{Filter, Selected};
 use crate::limits;

@@ -3,74 +3,31 @@
 //! It holds none of the cluster's data. No input of a client may make it panic, and it checks the bound of every size,
 //! wait and count before it allocates memory.
 //!
-//! Start with [`routes`], the table of all endpoints. A request passes these files:
+//! Start with [`routes`], the table of all endpoints. A request passes these parts:
 //!
-//! 1. [`server`] accepts the connection. [`rules`] and [`rates`] refuse what the operator has forbidden.
-//! 2. [`router`] finds the row of the table. [`gate`] checks what the row declares.
-//! 3. [`extract`] reads the path and the parameters, [`body`] reads the value.
-//! 4. The handler does the work. Each family of endpoints has a file: `kv`, `session`, `catalog`, …
-//! 5. [`sight`] decides what the client may see and do. [`reply`] writes the answer.
+//! 1. `server` accepts the connection. It also reads bodies and writes answers.
+//! 2. `router` finds the row of the table. `middleware` refuses what the operator has forbidden, and checks what the row
+//!    declares.
+//! 3. The handler does the work. Each family of endpoints has a file in `v1`. `extract` reads the path and the
+//!    parameters, and `sight` decides what the client may see and do.
 //!
-//! All other paths belong to the web page ([`page`]).
+//! All other paths belong to the web page (`ui`).
 
-mod acl;
-mod activity;
-mod agent;
 mod anti_entropy;
-mod authority;
-mod autopilot;
-mod body;
-mod browser;
-mod catalog;
-mod cluster;
-mod coordinate;
 mod enforcement;
-mod event;
 mod extract;
-mod forwarded;
-mod gate;
-mod health;
-mod held;
-mod host;
-mod keyring;
-mod kv;
-mod listing;
-mod local;
-mod local_rights;
-mod lock;
-mod members;
-mod metrics;
-mod monitor;
-mod near;
-mod noted;
-mod offload;
-mod openapi;
-mod operator;
-mod page;
+mod middleware;
 pub mod parameters;
-mod patience;
-mod query;
-mod rates;
 pub mod remote_rights;
-mod rendered;
-mod reply;
 mod router;
 pub mod routes;
-mod rules;
 mod server;
-mod session;
 mod sight;
-mod snapshot;
-mod status;
-mod stream;
-mod summary;
-mod target;
-mod token_cache;
-mod traffic;
-
 #[cfg(test)]
 mod testing;
-mod txn;
+mod token_cache;
+pub(crate) mod ui;
+mod v1;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -85,11 +42,12 @@ use http::{HeaderMap, HeaderValue};
 use ipnet::IpNet;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::access::{AccessControl, DownPolicy, Tokens};
+use crate::acl::{AccessControl, DownPolicy};
 use crate::agent::Agent;
+use crate::agent::tokens::Tokens;
 use crate::api::json::{self, Style};
-use crate::carry::{self, AnswerCache, Data, SharedQueries};
 use crate::error::Error;
+use crate::forward::{self, AnswerCache, Data, SharedQueries};
 use crate::gossip::Gossip;
 use crate::identity::Identity;
 use crate::limits;
@@ -99,18 +57,21 @@ use crate::store::{Answer, Consistency, Found, ReadOptions, Scope, Store};
 use crate::telemetry::audit::Audit;
 use crate::telemetry::log::Logs;
 use crate::tls::Acceptor;
-use crate::ui::Ui;
 use crate::world::World;
 
-use activity::Activity;
 use extract::Query;
-pub use rates::Rates;
-use rendered::{Question, Rendered};
-use reply::{Encoded, Failure, Response};
+use middleware::rates;
+pub use middleware::rates::Rates;
+use middleware::traffic::Traffic;
 use routes::Route;
+use server::rendered::{self, Question, Rendered};
+use server::reply::{self, Encoded, Failure, Response};
 pub use server::{Carried, Server, serve};
+use server::{held, offload};
 use sight::Sight;
-use traffic::Traffic;
+use ui::Ui;
+use v1::activity::Activity;
+use v1::{monitor, snapshot, stream};
 
 /// The configuration of the HTTP API.
 #[derive(Debug, Clone)]
@@ -366,7 +327,7 @@ impl Call {
 
     /// The name of the agent that the client asked: this node, or the client agent that sent the request here.
     fn asked(&self) -> &str {
-        let carried = self.head.headers.get(carry::AGENT).and_then(|name| name.to_str().ok());
+        let carried = self.head.headers.get(forward::AGENT).and_then(|name| name.to_str().ok());
         carried.unwrap_or(&self.edge.identity.name)
     }
 
@@ -374,7 +335,7 @@ impl Call {
     fn client(&self) -> Option<IpAddr> {
         match self.peer {
             Some(peer) => Some(peer.to_canonical()),
-            None => self.head.headers.get(carry::CLIENT)?.to_str().ok()?.parse().ok(),
+            None => self.head.headers.get(forward::CLIENT)?.to_str().ok()?.parse().ok(),
         }
     }
 

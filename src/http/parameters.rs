@@ -1,4 +1,4 @@
-//! The query parameters that routes declare. The gate reads them ([`gate`](super::gate)), and the OpenAPI document
+//! The query parameters that routes declare. The gate reads them ([`gate`](super::middleware::gate)), and the OpenAPI document
 //! shows them.
 //!
 //! A handler may read only the parameters that its route declares. In debug builds [`Query`](super::extract::Query)

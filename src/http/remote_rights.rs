@@ -4,11 +4,11 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{Edge, sight};
-use crate::carry::Carrier;
+use crate::acl::Rights;
 use crate::codec::{self, Stored};
 use crate::error::{Error, Result};
+use crate::forward::Carrier;
 use crate::limits;
-use crate::rights::Rights;
 use crate::secret::Secret;
 use crate::state::State;
 use crate::store::ReadOptions;

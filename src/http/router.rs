@@ -12,13 +12,14 @@ use http::header::{ALLOW, LOCATION};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 
-use super::gate::{self, Admitted};
-use super::reply::{self, Response};
+use super::middleware::gate::{self, Admitted};
+use super::middleware::{browser, rules};
 use super::routes::{self, Content, Route};
+use super::server::reply::{self, Response};
 use super::server::{Answers, Client};
+use super::ui;
 use super::{Call, Edge};
-use super::{browser, page, rules};
-use crate::carry::{AGENT, ITSELF};
+use crate::forward::{AGENT, ITSELF};
 
 /// The table of routes, prepared for lookups. It uses the radix tree of axum without axum's router, which clones
 /// itself, boxes its futures and decodes path parameters for each request. docs/performance.md has the cost.
@@ -89,7 +90,7 @@ impl Router {
     /// Answers a path outside of the table: with the web page, or with 404.
     async fn other(&self, head: Parts) -> Response {
         let page = match &self.edge.config.ui {
-            Some(ui) => page::get(ui, &head).await,
+            Some(ui) => ui::handler::get(ui, &head).await,
             None => None,
         };
         page.unwrap_or_else(|| self.unknown(&head))

@@ -15,7 +15,8 @@ use std::future::Future;
 
 use futures_util::TryFutureExt;
 
-use super::{Outcome, reply};
+use super::Outcome;
+use super::server::reply;
 
 pub(super) use row::Answering;
 pub use row::{Access, By, Content, Right, Route};

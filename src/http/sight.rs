@@ -12,14 +12,15 @@ use std::time::Duration;
 
 use http::Method;
 
-use super::reply::Failure;
 use super::routes::{By, Right};
+use super::server::reply::Failure;
 use super::{Call, Edge, extract, remote_rights};
-use crate::access::{self, Purpose, UnknownToken};
-use crate::carry::{Carrier, Data};
+use crate::acl::Purpose;
+use crate::acl::{self, UnknownToken};
+use crate::acl::{Access, Bearer, Denied, Resource, Rights, Rules};
 use crate::error::Error;
+use crate::forward::{Carrier, Data};
 use crate::limits;
-use crate::rights::{Access, Bearer, Denied, Resource, Rights, Rules};
 use crate::secret::Secret;
 use crate::state::acl::ANONYMOUS;
 use crate::state::catalog::{CheckRow, ServiceRow};
@@ -254,7 +255,7 @@ impl Call {
         let newest = newest || writes_catalog(command);
         let request = extract::request_id(&self.head.headers, self.edge.store().entries())?;
         let permitted = |state: &State, sight: &Sight| {
-            access::permit(state, &sight.rights, command)?;
+            acl::permit(state, &sight.rights, command)?;
             Ok(state.index_of(Subject::Revoked))
         };
         let rights = match self.edge.access.is_on() {
@@ -282,7 +283,7 @@ impl Call {
         &self,
         parts: &[crate::state::txn::Operation],
     ) -> Result<Vec<crate::state::txn::Failure>, Failure> {
-        let refused = |state: &State, sight: &Sight| Ok(access::refused_parts(state, &sight.rights, parts));
+        let refused = |state: &State, sight: &Sight| Ok(acl::refused_parts(state, &sight.rights, parts));
         match self.edge.access.is_on() {
             false => Ok(Vec::new()),
             true if parts.iter().all(Operation::only_reads) => {

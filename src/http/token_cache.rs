@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::reply::Failure;
-use crate::access::{DownPolicy, UnknownToken};
+use super::server::reply::Failure;
+use crate::acl::{Access, Bearer, Rights, Rules};
+use crate::acl::{DownPolicy, UnknownToken};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::rights::{Access, Bearer, Rights, Rules};
 use crate::sync::{Mutex, MutexGuard, PoisonError};
 use crate::world::{Instant, World};
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use crate::agent::{Distant, Loopback, Servers, WithoutAcl};
-use crate::carry::Data;
 use crate::config::Config;
+use crate::forward::Data;
 use crate::http::Carried;
 
 /// The agent's way to the servers. If requests are authorized or audited, the agent of a server uses the HTTP API like

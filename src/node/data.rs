@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
 use super::protection::KEYRING;
-use crate::access::{RESET, TOKENS};
+use crate::agent::tokens::{RESET, TOKENS};
 use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::raft;

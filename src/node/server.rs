@@ -8,7 +8,7 @@ use tokio::sync::watch;
 
 use super::service::Service;
 use super::{OpenCheckpoint, data};
-use crate::access::{self, AccessControl};
+use crate::acl::{self, AccessControl};
 use crate::config::Config;
 use crate::error::Result;
 use crate::gossip::Members;
@@ -149,7 +149,10 @@ fn leading(config: &Config, world: &World) -> leader::Settings {
             min_quorum: autopilot.min_quorum,
             server_stabilization_time: autopilot.server_stabilization_time,
         },
-        founded: config.acl.enabled.then(|| access::founded(config.acl.initial_management.clone(), world)),
+        founded: config.acl.enabled.then(|| {
+            let management = config.acl.initial_management.clone().map(|secret| (world.entropy.uuid(), secret));
+            acl::founded(management, world.clock.wall().0)
+        }),
     }
 }
 

@@ -6,10 +6,10 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::{Either, ready};
 
-use crate::access::AccessControl;
-use crate::carry::{self, Streams};
+use crate::acl::AccessControl;
 use crate::dns;
 use crate::error::{Error, Result};
+use crate::forward::{self, Streams};
 use crate::gossip;
 use crate::http::{Carried, remote_rights};
 use crate::raft;
@@ -65,7 +65,7 @@ impl rpc::Service for Service {
     }
 
     async fn stream(&self, peer: Peer, kind: u8, incoming: Receiver, outgoing: Sender) {
-        if kind != carry::STREAM {
+        if kind != forward::STREAM {
             // Only servers take part in raft.
             if peer.server {
                 self.raft.stream(peer, kind, incoming, outgoing).await;
@@ -76,7 +76,7 @@ impl rpc::Service for Service {
         // write was applied.
         let edges = self.edges.clone();
         let answer = move |request| {
-            let probed = edges.get().and_then(|(store, ..)| carry::probe_response(store, &request));
+            let probed = edges.get().and_then(|(store, ..)| forward::probe_response(store, &request));
             match probed {
                 Some(response) => Either::Left(ready(response)),
                 None => Either::Right(edges.get().map(|(_, _, http)| http.clone()).unwrap_or_default().answer(request)),

@@ -175,9 +175,10 @@ where
     }
 }
 
-/// Converts `quorate::raft::log` to `agent.raft.log`, which is the form of Consul's module names.
+/// Converts `quorate_cluster::raft::log` to `agent.raft.log`, which is the form of Consul's module names.
 fn module(target: &str) -> String {
-    let path = target.strip_prefix(concat!(env!("CARGO_PKG_NAME"), "::")).unwrap_or(target).replace("::", ".");
+    let own = target.strip_prefix(env!("CARGO_PKG_NAME")).and_then(|rest| Some(rest.split_once("::")?.1));
+    let path = own.unwrap_or(target).replace("::", ".");
     let path = path.strip_prefix("cli.").unwrap_or(&path);
     if path.starts_with("agent") { path.to_owned() } else { format!("agent.{path}") }
 }
@@ -292,7 +293,7 @@ pub(super) mod tests {
     fn text_lines_have_consuls_form() {
         let lines = written(Level::INFO, false, |_| {
             tracing::info!(target: "quorate::agent::leader", term = 3, peer = "10.0.0.1:8300", why = "a b", "elected");
-            tracing::warn!(target: "quorate::raft", "slow\ndisk");
+            tracing::warn!(target: "quorate_cluster::raft", "slow\ndisk");
         });
         let first = "2006-01-02T15:04:05.007Z [INFO]  agent.leader: elected: term=3 peer=10.0.0.1:8300 why=\"a b\"\n";
         assert_eq!(lines, first.to_owned() + "2006-01-02T15:04:05.007Z [WARN]  agent.raft: slow\\ndisk\n");

@@ -6,7 +6,7 @@
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 /// Tokio's randomness can be seeded, and madsim simulates.
 const FLAGS: [&str; 4] = ["--cfg", "tokio_unstable", "--cfg", "madsim"];
@@ -98,7 +98,7 @@ pub fn command(program: impl AsRef<OsStr>) -> Command {
 pub fn build(workspace: &Path, target: &Path, aim: Aim<'_>, engines: &[&Engine]) -> io::Result<PathBuf> {
     let mut build = command(cargo());
     // With `--workspace` the libraries have the same features for every engine, so all engines share one build of them.
-    build.args(["build", "--quiet", "--release", "--locked", "--workspace"]);
+    build.args(["build", "--release", "--locked", "--workspace"]);
     build.args(engines.iter().flat_map(|engine| ["--bin", engine.package]));
     build.arg("--manifest-path").arg(workspace.join("Cargo.toml"));
     build.env("CARGO_TARGET_DIR", target);
@@ -131,19 +131,13 @@ pub fn build(workspace: &Path, target: &Path, aim: Aim<'_>, engines: &[&Engine])
 /// If it does not build.
 pub fn product(sources: &Path, target: &Path) -> io::Result<PathBuf> {
     let mut build = command(cargo());
-    build.args(["build", "--quiet", "--locked", "--package", "quorate", "--bin", "quorate"]);
+    build.args(["build", "--locked", "--bin", "quorate"]);
     build.arg("--manifest-path").arg(sources.join("Cargo.toml")).env("CARGO_TARGET_DIR", target);
     finish(build)?;
     Ok(target.join("debug/quorate"))
 }
 
-/// Runs a build. What a linker complains of goes on for pages: the beginning is enough.
+/// Runs a build. Cargo shows its progress and its errors.
 fn finish(mut build: Command) -> io::Result<()> {
-    let output = build.stderr(Stdio::piped()).spawn()?.wait_with_output()?;
-    if output.status.success() {
-        return Ok(());
-    }
-    let text = String::from_utf8_lossy(&output.stderr);
-    let lines: Vec<String> = text.lines().take(40).map(|line| line.chars().take(300).collect()).collect();
-    Err(io::Error::other(format!("it does not build:\n{}", lines.join("\n"))))
+    if build.status()?.success() { Ok(()) } else { Err(io::Error::other("it does not build")) }
 }

@@ -28,7 +28,7 @@ pub fn main(sources: &Sources, bugs: &[&Bug]) -> io::Result<bool> {
     // All arguments but the name of the test. Cargo refuses a second `--lib`.
     let targets: BTreeSet<&[String]> = bugs.iter().filter_map(|bug| Some(bug.arguments.split_last()?.1)).collect();
     let mut build = within(&copy, engines::cargo());
-    build.args(["test", "--quiet", "--locked", "--no-run"]).args(targets.into_iter().flatten());
+    build.args(["test", "--locked", "--no-run"]).args(targets.into_iter().flatten());
     if !build.status()?.success() {
         return Err(io::Error::other("the tests do not build"));
     }

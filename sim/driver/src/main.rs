@@ -1,6 +1,6 @@
 //! `cargo sim`: builds the engines and runs them, as they are or with a known bug planted.
 //!
-//! What an engine understands is in its own command line (`sim/src/cli.rs`); here are only the verbs that need more than
+//! What an engine understands is in its own command line (`sim/src/cli/mod.rs`); here are only the verbs that need more than
 //! one engine, or another build of it.
 
 #![expect(clippy::disallowed_methods, reason = "a tool of the developer's, outside of every world")]

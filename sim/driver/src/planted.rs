@@ -25,8 +25,10 @@ const SECONDS: u64 = 120;
 pub const NO_BUG: &str = "(none)";
 /// The variable of the environment that `planted/switch.rs` reads: the name of a bug.
 pub const SWITCH: &str = "SIM_PLANTED";
-/// How the copy gets the switch.
-const MODULE: &str = "#[path = \"../sim/planted/switch.rs\"]\npub mod planted;\n";
+/// How the copy gets the switch. It is a module of the lowest crate, and `crate::planted` in all others.
+const MODULE: &str = "#[path = \"../../../sim/planted/switch.rs\"]\npub mod planted;\n";
+const IMPORT: &str = "pub use quorate_base::planted;\n";
+const CRATES: [&str; 6] = ["crates/world", "crates/api", "crates/client", "crates/state", "crates/cluster", "."];
 
 /// One bug.
 pub struct Bug {
@@ -234,7 +236,8 @@ fn plant(bugs: &[Bug]) -> io::Result<Sources> {
         let text = format!("{} known bugs cannot be planted any more:{}", refused.len(), refused.concat());
         return Err(io::Error::other(text));
     }
-    sources.append("src/lib.rs", MODULE)?;
+    sources.append("crates/base/src/lib.rs", MODULE)?;
+    CRATES.iter().try_for_each(|folder| sources.append(&format!("{folder}/src/lib.rs"), IMPORT))?;
     Ok(sources)
 }
 
@@ -282,7 +285,7 @@ mod tests {
 
     #[test]
     fn a_bug_without_its_own_switch_is_named_and_refused() {
-        let [old, new] = ["pub mod world;", "pub mod worlds;"];
+        let [old, new] = ["pub mod node;", "pub mod nodes;"];
         let plant = |code: &str| {
             let patch = format!(
                 "What: -\nAfter: -\n\ndiff --git a/src/lib.rs b/src/lib.rs\n+++ b/src/lib.rs\n@@ -1 +1 @@\n-{old}\n+{new}{code}\n"

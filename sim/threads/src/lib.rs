@@ -27,7 +27,7 @@ mod state {
     pub use quorate::state::{Key, Subject, Touched};
 }
 
-#[path = "../../../src/store/watch.rs"]
+#[path = "../../../crates/cluster/src/store/watch.rs"]
 mod watch;
 
 pub mod wal;

@@ -13,11 +13,11 @@ use self::tail::Tail;
 
 pub use quorate::storage::wal::{Done, Durable, EntryKind, LogEntry, Position, Vote};
 
-#[path = "../../../src/storage/wal/record.rs"]
+#[path = "../../../crates/cluster/src/storage/wal/record.rs"]
 pub mod record;
-#[path = "../../../src/storage/wal/shared.rs"]
+#[path = "../../../crates/cluster/src/storage/wal/shared.rs"]
 pub mod shared;
-#[path = "../../../src/storage/wal/tail.rs"]
+#[path = "../../../crates/cluster/src/storage/wal/tail.rs"]
 pub mod tail;
 
 fn entry(index: u64) -> Record {

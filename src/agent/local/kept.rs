@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Item, Kept, Local, Source};
 use crate::agent::work::Work;
-use crate::shown;
+use crate::convert::to_api;
 
 impl Local {
     /// Notes that a definition has changed and must be stored.
@@ -45,7 +45,7 @@ impl Local {
                 let own = self.checks.get(id).filter(|own| own.source == Source::Program)?;
                 let mut definition = own.definition.clone();
                 if let Work::Report { .. } = own.work {
-                    definition.status = shown::status(own.check.status).into();
+                    definition.status = to_api::status(own.check.status).into();
                 }
                 Some(Kept::Check(Box::new(definition)))
             }

@@ -1,7 +1,8 @@
 //! Chooses the token with which an item is synced, as Consul does.
 
 use super::{Item, Local, OwnCheck, Source};
-use crate::access::{Purpose, Tokens};
+use crate::acl::Purpose;
+use crate::agent::tokens::Tokens;
 use crate::secret::Secret;
 
 /// The token of a registration, and the token of the agent that counts if it has none.

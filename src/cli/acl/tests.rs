@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use goldenscript::Runner;
 
+use crate::cli::fake::scripted::Scripted;
 use crate::cli::tests::Terminal;
-use crate::client::stream::tests::Scripted;
 use crate::world::{MemoryDisk, World};
 
 struct Script {

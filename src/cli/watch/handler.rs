@@ -112,8 +112,8 @@ impl Handler {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::stream::tests::Scripted;
-    use crate::client::tests::block_on;
+    use crate::cli::fake::block_on;
+    use crate::cli::fake::scripted::Scripted;
 
     #[test]
     fn a_result_is_posted_with_its_index() {

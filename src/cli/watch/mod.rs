@@ -1,7 +1,7 @@
 //! `quorate watch`: prints data, or runs a handler each time the data changes. The type `events` is an addition to
 //! Consul.
 //!
-//! [`watches`](crate::watches) turns the flags into a query. [`poll`] and [`events`] read the results, and [`handler`]
+//! [`watches`](crate::agent::watches) turns the flags into a query. [`poll`] and [`events`] read the results, and [`handler`]
 //! receives them.
 
 mod events;
@@ -18,7 +18,7 @@ use clap::{ArgAction, Args};
 use super::argv::go_bool;
 use super::context::Context;
 use super::http_flags::HttpFlags;
-use crate::watches::plan::{FLAG, Kind, Plan, Target};
+use crate::agent::watches::plan::{FLAG, Kind, Plan, Target};
 use handler::{Handler, Post, Script};
 
 /// Prints data, or runs a command each time the data changes

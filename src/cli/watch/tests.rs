@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
+use crate::cli::fake::scripted::{Act, Scripted, bookmark, changes, head, record};
 use crate::cli::tests::Terminal;
-use crate::client::stream::tests::{Act, Scripted, bookmark, changes, head, record};
 
 /// The handler's answer after success.
 const OK: (u16, &str, &str) = (200, "", "");

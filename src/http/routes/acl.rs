@@ -2,9 +2,9 @@
 
 use http::Method;
 
-use super::super::acl;
 use super::super::parameters::{FRESH, Parameter, WAIT, flag, text};
 use super::{By, Content, Right, Route, answer};
+use crate::http::v1::acl;
 
 use super::Access::{Read, Write};
 use super::Content::{Json, Nothing};

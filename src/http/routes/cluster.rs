@@ -6,12 +6,12 @@ use super::super::parameters::{
     BELOW, CACHED, FAILING, FILTER, FRESH, NEAR, NODE_META, PART, Parameter, SEGMENT, SESSION, TAG, UNDER, WAIT,
     duration, flag, number, text,
 };
-use super::super::{
+use super::{By, Route, answer};
+use crate::gossip::KeyStep;
+use crate::http::v1::{
     autopilot, catalog, cluster, coordinate, health, keyring, kv, lock, operator, query, session, snapshot, status,
     stream, summary, txn,
 };
-use super::{By, Route, answer};
-use crate::gossip::KeyStep;
 
 use super::Access::{Read, Write};
 use super::Content::{Bytes, Json, Nothing};

@@ -3,8 +3,8 @@
 use http::Method;
 
 use super::super::parameters::{FILTER, FORMAT, FRESH, MAINTENANCE, NOTE, WAIT, flag, number, text};
-use super::super::{activity, agent, authority, event, host, local, members, metrics, monitor, openapi};
 use super::{By, Route, answer};
+use crate::http::v1::{activity, agent, authority, event, host, local, members, metrics, monitor, openapi};
 
 use super::Access::{Read, Write};
 use super::Content::{Bytes, Json, Nothing};

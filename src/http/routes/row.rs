@@ -8,8 +8,8 @@ use http::Method;
 
 use super::super::Call;
 use super::super::parameters::Parameter;
-use super::super::reply::Response;
-pub use crate::rights::Access;
+pub use crate::acl::Access;
+use crate::http::server::reply::Response;
 
 /// The future of a handler's answer.
 pub(in crate::http) type Answering = Pin<Box<dyn Future<Output = Response> + Send>>;

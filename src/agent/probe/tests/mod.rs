@@ -4,6 +4,8 @@ mod command;
 mod docker;
 mod h2;
 mod http;
+#[path = "../../../../crates/world/src/tls/testing.rs"]
+mod issued;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -13,9 +15,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
 use crate::limits;
-use crate::tls::testing::Issued;
 use crate::world::BoxStream;
 use crate::world::real::block_on;
+use issued::Issued;
 
 /// Long enough for a busy machine. A test waits this long only when it fails.
 const PATIENCE: Duration = Duration::from_secs(60);

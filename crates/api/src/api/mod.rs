@@ -1,0 +1,34 @@
+//! The JSON bodies of the HTTP API, its durations, and a few texts that clients compare.
+//!
+//! Server and clients use the same definitions. Nothing here uses the network or the state.
+//!
+//! Start with [`kv`]. [`json`] writes bodies, and [`decode`] reads them.
+
+pub mod acl;
+pub mod agent;
+pub mod authority;
+pub mod autopilot;
+pub mod catalog;
+pub mod cluster;
+pub mod coordinate;
+pub mod decode;
+pub mod definition;
+pub mod duration;
+pub mod event;
+pub mod exec;
+pub mod host;
+pub mod json;
+pub mod kv;
+pub mod lock;
+pub mod metrics;
+pub mod operator;
+pub mod query;
+pub mod register;
+pub mod session;
+pub mod summary;
+pub mod time;
+pub mod txn;
+
+/// Consul's clients try again if the text of a 500 is this one. It means that there is no leader, or that it cannot be
+/// reached.
+pub const NO_LEADER: &str = "No cluster leader";

@@ -1,0 +1,310 @@
+//! The binary encoding of everything that is stored or sent between nodes. No other file names the codec library.
+//!
+//! [`seal`] and [`open`] use one version byte, a CRC-32C of the rest, and bincode. Damaged bytes cause an error, never
+//! a panic, and never an allocation above [`MAX_SEALED`].
+//!
+//! **Later versions can read everything.** An enum gains variants only at its end. A struct gains fields only at its
+//! end, with `#[serde(default)]`. Then every stored type that contains the struct gets the next version, and its
+//! [`Stored::GROWN`] says how many fields the struct had before. For any other change, the type implements
+//! [`Stored::upgrade`].
+//!
+//! **Earlier versions can read what uses nothing new.** [`seal`] writes the oldest version that holds the whole value,
+//! from [`Stored::OLDEST`] on. So the bytes depend on the value alone, and a node can send them to an older one. A type
+//! that changes takes the next cluster version (`state::STATE_FORMAT`) as its version. The first byte then says which
+//! nodes can read a value.
+
+mod downgrade;
+mod grown;
+
+use bincode::enc::write::SizeWriter;
+use bincode::error::EncodeError;
+use serde::{Serialize, de::DeserializeOwned};
+
+use crate::limits;
+use grown::Older;
+
+pub use grown::Grown;
+
+/// The largest encoded value in bytes, and the most that bincode may allocate while it decodes one.
+pub const MAX_SEALED: usize = limits::MAX_ENTRY + 64 * limits::KIB;
+
+/// The version byte and the checksum.
+const HEAD: usize = 5;
+
+/// A type that is stored or sent to other nodes.
+pub trait Stored: Serialize + DeserializeOwned {
+    /// Its name in errors, such as `log entry`.
+    const NAME: &'static str;
+    /// The newest version that this program knows.
+    const VERSION: u8;
+    /// The oldest version that this program writes: that of the oldest release that may run beside it. Since then, the
+    /// type has changed only as [`Stored::GROWN`] says. The defaults of the new fields must be `None`, zero or empty.
+    const OLDEST: u8 = Self::VERSION;
+    /// The structs in it that had fewer fields in older versions.
+    const GROWN: &'static [Grown] = &[];
+
+    /// Decodes the body of an older version. Its checksum has been checked.
+    fn upgrade(version: u8, body: &[u8]) -> Result<Self, CodecError> {
+        decode_grown(version, body)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum CodecError {
+    #[error(
+        "{name} has format version {found}; this quorate reads up to version {known}: start the version that wrote it"
+    )]
+    Version {
+        /// The name of the type.
+        name: &'static str,
+        /// The version in the bytes.
+        found: u8,
+        /// The newest version that this program can read.
+        known: u8,
+    },
+    /// The bytes were changed after they were written.
+    #[error("{0} is corrupt: its checksum does not match")]
+    Checksum(&'static str),
+    /// The bytes are not an encoded value, or contain an impossible one.
+    #[error("{0} is corrupt: {1}")]
+    Decode(&'static str, String),
+    /// The checksum is right, but the bytes do not contain exactly one value of this type.
+    #[error("{0} says what this quorate does not know ({1}): start the version that wrote it")]
+    Unknown(&'static str, String),
+    #[error("{0} is too large: {1} bytes, the limit is {MAX_SEALED}")]
+    TooLarge(&'static str, usize),
+}
+
+fn config() -> impl bincode::config::Config {
+    bincode::config::standard().with_limit::<MAX_SEALED>()
+}
+
+/// Encodes a value with its version and checksum.
+///
+/// # Errors
+/// [`CodecError::TooLarge`]. [`CodecError::Decode`] if the type cannot be encoded, which is a bug.
+pub fn seal<T: Stored>(value: &T) -> Result<Vec<u8>, CodecError> {
+    // A constant, so that no code is generated for types that have not changed.
+    if const { T::OLDEST < T::VERSION } {
+        for version in T::OLDEST..T::VERSION {
+            let older = Older { version, grown: T::GROWN };
+            if let Ok(bytes) = encode(T::NAME, version, &downgrade::to(older, value)) {
+                return Ok(bytes);
+            }
+        }
+    }
+    encode(T::NAME, T::VERSION, value)
+}
+
+/// The version in the bytes of [`seal`].
+pub fn version(encoded: &[u8]) -> u8 {
+    encoded.first().copied().unwrap_or_default()
+}
+
+/// Whether a value is `None`, zero or empty in all its parts.
+fn is_empty<T: Serialize + ?Sized>(value: &T) -> bool {
+    bincode::serde::encode_to_vec(value, config()).is_ok_and(|bytes| bytes.iter().all(|byte| *byte == 0))
+}
+
+fn encode(name: &'static str, version: u8, value: &impl Serialize) -> Result<Vec<u8>, CodecError> {
+    let failed = |error: EncodeError| CodecError::Decode(name, error.to_string());
+    // A vector that grows would take up to twice the memory, and the log keeps its newest entries in memory.
+    let mut counted = SizeWriter::default();
+    bincode::serde::encode_into_writer(value, &mut counted, config()).map_err(failed)?;
+    let size = HEAD + counted.bytes_written;
+    if size > MAX_SEALED {
+        return Err(CodecError::TooLarge(name, size));
+    }
+    let mut bytes = Vec::with_capacity(size);
+    bytes.extend_from_slice(&[version, 0, 0, 0, 0]);
+    bincode::serde::encode_into_std_write(value, &mut bytes, config()).map_err(failed)?;
+    let sum = checksum(version, &bytes[HEAD..]);
+    bytes[1..HEAD].copy_from_slice(&sum.to_le_bytes());
+    Ok(bytes)
+}
+
+/// Decodes the bytes of [`seal`], from this version or an older one.
+///
+/// # Errors
+/// [`CodecError`] if the bytes are not exactly one value of this type.
+pub fn open<T: Stored>(bytes: &[u8]) -> Result<T, CodecError> {
+    if bytes.len() > MAX_SEALED {
+        return Err(CodecError::TooLarge(T::NAME, bytes.len()));
+    }
+    let Some((head, body)) = bytes.split_first_chunk::<HEAD>() else {
+        return Err(CodecError::Decode(T::NAME, format!("{} bytes are too few", bytes.len())));
+    };
+    let [version, s0, s1, s2, s3] = *head;
+    if checksum(version, body) != u32::from_le_bytes([s0, s1, s2, s3]) {
+        return Err(CodecError::Checksum(T::NAME));
+    }
+    match version {
+        0 => Err(CodecError::Decode(T::NAME, "it has no version".into())),
+        _ if version > T::VERSION => Err(CodecError::Version { name: T::NAME, found: version, known: T::VERSION }),
+        _ if version < T::VERSION => T::upgrade(version, body),
+        _ => {
+            let decoded = bincode::serde::decode_from_slice(body, config());
+            let (value, used) = decoded.map_err(|e| CodecError::Unknown(T::NAME, e.to_string()))?;
+            whole(T::NAME, body.len() - used).map(|()| value)
+        }
+    }
+}
+
+/// Decodes the body of an older version as another type. Use it in [`Stored::upgrade`].
+///
+/// # Errors
+/// [`CodecError::Unknown`], also if bytes are left over.
+pub fn decode_body<T: DeserializeOwned>(name: &'static str, body: &[u8]) -> Result<T, CodecError> {
+    decode(name, body, Older { version: 0, grown: &[] })
+}
+
+/// Decodes the body of an older version that differs only as [`Stored::GROWN`] says.
+pub fn decode_grown<T: Stored>(version: u8, body: &[u8]) -> Result<T, CodecError> {
+    decode(T::NAME, body, Older { version, grown: T::GROWN })
+}
+
+fn decode<T: DeserializeOwned>(name: &'static str, body: &[u8], older: Older) -> Result<T, CodecError> {
+    let decoded = bincode::serde::seed_decode_from_slice(older.of::<T>(), body, config());
+    let (value, used) = decoded.map_err(|e| CodecError::Unknown(name, e.to_string()))?;
+    whole(name, body.len() - used).map(|()| value)
+}
+
+fn whole(name: &'static str, left: usize) -> Result<(), CodecError> {
+    if left == 0 { Ok(()) } else { Err(CodecError::Unknown(name, format!("{left} bytes too many"))) }
+}
+
+fn checksum(version: u8, body: &[u8]) -> u32 {
+    crc32c::crc32c_append(crc32c::crc32c(&[version]), body)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde::Deserialize;
+
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Sample {
+        name: String,
+        value: bytes::Bytes,
+    }
+    impl Stored for Sample {
+        const NAME: &'static str = "sample";
+        const VERSION: u8 = 3;
+    }
+
+    fn sample() -> Sample {
+        Sample { name: "k".into(), value: bytes::Bytes::from_static(b"value") }
+    }
+
+    #[test]
+    fn what_is_sealed_opens() {
+        assert_eq!(open::<Sample>(&seal(&sample()).unwrap()), Ok(sample()));
+    }
+
+    #[test]
+    fn every_flipped_bit_and_every_cut_is_refused() {
+        let bytes = seal(&sample()).unwrap();
+        for bit in 0..bytes.len() * 8 {
+            let mut bad = bytes.clone();
+            bad[bit / 8] ^= 1 << (bit % 8);
+            assert!(open::<Sample>(&bad).is_err(), "bit {bit}");
+        }
+        for len in 0..bytes.len() {
+            assert!(open::<Sample>(&bytes[..len]).is_err(), "cut at {len}");
+        }
+    }
+
+    #[test]
+    fn a_newer_version_is_named() {
+        let mut bytes = seal(&sample()).unwrap();
+        bytes[0] = 9;
+        let sum = checksum(9, &bytes[HEAD..]);
+        bytes[1..HEAD].copy_from_slice(&sum.to_le_bytes());
+        assert_eq!(open::<Sample>(&bytes), Err(CodecError::Version { name: "sample", found: 9, known: 3 }));
+    }
+
+    #[test]
+    fn a_length_that_lies_allocates_nothing() {
+        // A string that claims to have 2^60 bytes. bincode must stop before it allocates them.
+        let mut bytes = vec![3, 0, 0, 0, 0, 253];
+        bytes.extend_from_slice(&(1u64 << 60).to_le_bytes());
+        let sum = checksum(3, &bytes[HEAD..]);
+        bytes[1..HEAD].copy_from_slice(&sum.to_le_bytes());
+        assert!(matches!(open::<Sample>(&bytes), Err(CodecError::Unknown("sample", _))));
+    }
+
+    /// The old form and the new form of a type.
+    mod then {
+        use super::*;
+        #[derive(Serialize, Deserialize)]
+        pub struct Part {
+            pub name: String,
+        }
+        #[derive(Serialize, Deserialize)]
+        pub enum Piece {
+            One(Part),
+            Two { part: Part, more: u8 },
+        }
+        #[derive(Serialize, Deserialize)]
+        pub struct Whole(pub Vec<Piece>, pub Option<Part>, pub std::collections::BTreeMap<u8, Part>);
+        impl Stored for Whole {
+            const NAME: &'static str = "whole";
+            const VERSION: u8 = 1;
+        }
+    }
+
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Part {
+        name: String,
+        #[serde(default)]
+        weight: u64,
+        #[serde(default)]
+        tags: Vec<String>,
+    }
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    enum Piece {
+        One(Part),
+        Two { part: Part, more: u8 },
+    }
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Whole(Vec<Piece>, Option<Part>, std::collections::BTreeMap<u8, Part>);
+    impl Stored for Whole {
+        const NAME: &'static str = "whole";
+        const VERSION: u8 = 3;
+        const OLDEST: u8 = 1;
+        // `weight` was added in version 2, `tags` in version 3.
+        const GROWN: &'static [Grown] =
+            &[Grown { name: "Part", until: 1, fields: 1 }, Grown { name: "Part", until: 2, fields: 2 }];
+    }
+
+    #[test]
+    fn a_struct_that_has_grown_is_read_wherever_it_stands() {
+        let then = |name: &str| then::Part { name: name.into() };
+        let pieces = vec![then::Piece::One(then("a")), then::Piece::Two { part: then("b"), more: 7 }];
+        let stored = seal(&then::Whole(pieces, Some(then("c")), [(1, then("d"))].into())).unwrap();
+        let now = |name: &str| Part { name: name.into(), weight: 0, tags: Vec::new() };
+        let pieces = vec![Piece::One(now("a")), Piece::Two { part: now("b"), more: 7 }];
+        let whole = Whole(pieces, Some(now("c")), [(1, now("d"))].into());
+        assert_eq!(open::<Whole>(&stored).unwrap(), whole);
+        assert_eq!(seal(&whole).unwrap(), stored, "the old program reads what uses nothing new");
+    }
+
+    #[test]
+    fn a_value_is_written_in_the_oldest_version_that_holds_all_of_it() {
+        let places: [fn(Part) -> Whole; 4] = [
+            |part| Whole(vec![Piece::One(part)], None, [].into()),
+            |part| Whole(vec![Piece::Two { part, more: 7 }], None, [].into()),
+            |part| Whole(vec![], Some(part), [].into()),
+            |part| Whole(vec![], None, [(1, part)].into()),
+        ];
+        for place in places {
+            for (weight, tags, oldest) in [(0, vec![], 1), (5, vec![], 2), (0, vec![String::new()], 3)] {
+                let whole = place(Part { name: "a".into(), weight, tags });
+                let bytes = seal(&whole).unwrap();
+                assert_eq!(version(&bytes), oldest, "{whole:?}");
+                assert_eq!(open::<then::Whole>(&bytes).is_ok(), oldest == 1);
+                assert_eq!(open::<Whole>(&bytes), Ok(whole));
+            }
+        }
+    }
+}

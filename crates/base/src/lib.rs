@@ -1,0 +1,13 @@
+//! What all crates of quorate use: errors, shared limits, the binary codec, and a few small types.
+//!
+//! Nothing here does I/O. An edit rebuilds every crate, so code that has one user belongs to that user.
+
+pub mod codec;
+pub mod coordinate;
+pub mod error;
+pub mod identity;
+pub mod limits;
+pub mod meter;
+pub mod seats;
+pub mod secret;
+pub mod sync;

@@ -1,0 +1,363 @@
+//! A connection to an agent. It sends one request after the other, and limits every wait and the size of every answer.
+//!
+//! An agent can close an idle connection. If a request cannot be sent for this reason, it is sent again on a new
+//! connection. This is safe, because the agent has not seen it. No other request is repeated.
+
+use std::error::Error as _;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use http_body_util::{BodyExt, Full};
+use hyper::body::{Body, Incoming};
+use hyper::client::conn::http1::{self, SendRequest};
+use hyper::header::{HOST, HeaderName, HeaderValue};
+use hyper::{HeaderMap, Method, StatusCode, Uri};
+use hyper_util::rt::TokioIo;
+use tokio::sync::Mutex;
+
+use super::address::Address;
+use super::path;
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::tls;
+use crate::world::{BoxStream, Instant, Task, World};
+
+/// A client of one agent.
+pub struct Http {
+    world: World,
+    address: Address,
+    token: Option<HeaderValue>,
+    /// The datacenter of requests that name none. `None` is the agent's own.
+    datacenter: Option<String>,
+    /// Locked during a request, so other users of this client wait.
+    connection: Mutex<Option<Connection>>,
+}
+
+struct Connection {
+    sender: SendRequest<Full<Bytes>>,
+    /// The task that reads and writes. Its result says why the connection has ended.
+    task: Task<hyper::Result<()>>,
+}
+
+impl Connection {
+    /// Why a request failed. After that, this connection cannot be used again.
+    async fn cause(&mut self, world: &World, error: hyper::Error) -> String {
+        // The connection can end before the request is sent, if the server refuses the client's certificate.
+        if (error.is_canceled() || error.is_closed())
+            && let Some(Ok(Err(earlier))) = world.timeout(limits::CLIENT_CAUSE, &mut self.task).await
+        {
+            return cause(&earlier);
+        }
+        cause(&error)
+    }
+}
+
+/// A request to the agent.
+#[derive(Debug, Clone)]
+pub struct Request {
+    /// GET, PUT, DELETE…
+    pub method: Method,
+    /// Percent-encoded, with its query: `/v1/kv/a%20b?raw`.
+    pub path: String,
+    /// Additional headers.
+    pub headers: HeaderMap,
+    /// Can be empty.
+    pub body: Bytes,
+    /// How long the agent can take to answer. For a blocking query, add its wait.
+    pub patience: Duration,
+}
+
+impl Request {
+    /// A request without a body and without a wait.
+    pub fn new(method: Method, path: String) -> Request {
+        Request { method, path, headers: HeaderMap::new(), body: Bytes::new(), patience: limits::CLIENT_PATIENCE }
+    }
+}
+
+/// The agent's answer, with any status.
+#[derive(Debug)]
+pub struct Reply {
+    /// The status.
+    pub status: StatusCode,
+    /// The headers.
+    pub headers: HeaderMap,
+    /// The body, at most [`limits::CLIENT_REPLY`].
+    pub body: Bytes,
+}
+
+impl Reply {
+    /// The value of a numeric header.
+    pub fn number(&self, name: &str) -> Option<u64> {
+        self.headers.get(name)?.to_str().ok()?.parse().ok()
+    }
+
+    /// The error for an unexpected answer.
+    pub fn error(&self, address: &Address) -> Error {
+        let text = String::from_utf8_lossy(&self.body);
+        let text = text.trim();
+        let text = text.char_indices().nth(MAX_ERROR_TEXT).map_or(text, |(cut, _)| &text[..cut]);
+        let message = match text {
+            "" => format!("{address} answered {}", self.status),
+            text => format!("{address} answered {}: {text}", self.status.as_u16()),
+        };
+        match self.status {
+            StatusCode::PAYLOAD_TOO_LARGE => Error::TooLarge(message),
+            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => Error::Retry(message),
+            // Consul answers 500 for a wrong number as well as for a lost leader. So the client cannot know whether
+            // something was done.
+            status if status.is_server_error() => Error::Unknown(message),
+            _ => Error::Request(message),
+        }
+    }
+}
+
+/// The beginning of an answer on a new connection.
+pub(super) enum Opened {
+    /// The headers, and a body that arrives in pieces.
+    Stream(HeaderMap, Incoming),
+    /// An answer with another status than 200.
+    Reply(Reply),
+}
+
+/// Longer error texts are cut, because a proxy can answer with a whole page.
+const MAX_ERROR_TEXT: usize = 1000;
+
+const TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
+
+impl Http {
+    /// Creates a client. It connects at its first request.
+    ///
+    /// # Errors
+    /// `Request` if the token contains bytes that a header cannot contain.
+    pub fn new(world: World, address: Address, token: Option<&str>) -> Result<Http> {
+        let token = token.map(|token| -> Result<HeaderValue> {
+            let mut value = HeaderValue::from_str(token)
+                .map_err(|_| Error::Request("the token contains invalid characters".into()))?;
+            value.set_sensitive(true);
+            Ok(value)
+        });
+        Ok(Http { world, address, token: token.transpose()?, datacenter: None, connection: Mutex::new(None) })
+    }
+
+    /// Makes every request go to this datacenter, unless it names one itself.
+    pub fn in_datacenter(self, datacenter: Option<String>) -> Http {
+        Http { datacenter, ..self }
+    }
+
+    /// The address of the agent.
+    pub fn address(&self) -> &Address {
+        &self.address
+    }
+
+    /// A client of the same agent with its own connection. Use it for requests that wait for long.
+    pub fn another(&self) -> Http {
+        let (world, address, token) = (self.world.clone(), self.address.clone(), self.token.clone());
+        Http { world, address, token, datacenter: self.datacenter.clone(), connection: Mutex::new(None) }
+    }
+
+    /// The world that this client uses.
+    pub fn world(&self) -> &World {
+        &self.world
+    }
+
+    pub(super) fn now(&self) -> Instant {
+        self.world.clock.now()
+    }
+
+    /// Sends a request and waits for the answer.
+    ///
+    /// # Errors
+    /// `Retry` if nothing was sent, or if the answer to a read was lost. `Unknown` if the answer to a write was lost.
+    /// `TooLarge` if the answer exceeds [`limits::CLIENT_REPLY`].
+    pub async fn send(&self, request: Request) -> Result<Reply> {
+        let mut connection = self.connection.lock().await;
+        // The place stays empty during the request. If the request fails or is dropped, the connection cannot be used
+        // again.
+        let reused = connection.take();
+        let (mut used, fresh) = match reused {
+            Some(open) if !open.sender.is_closed() => (open, false),
+            _ => (self.connect().await?, true),
+        };
+        let patience = request.patience;
+        let exchange = async {
+            match self.exchange(&mut used, &request).await {
+                Err(Failure::Unsent(_)) if !fresh => {
+                    used = self.connect().await.map_err(Failure::Known)?;
+                    self.exchange(&mut used, &request).await
+                }
+                outcome => outcome,
+            }
+        };
+        let outcome = self.world.timeout(patience, exchange).await;
+        let outcome = outcome.unwrap_or_else(|| Err(Failure::Lost(format!("no answer within {patience:?}"))));
+        match outcome {
+            Ok(reply) => {
+                *connection = Some(used);
+                Ok(reply)
+            }
+            Err(failure) => Err(self.explain(failure, &request.method)),
+        }
+    }
+
+    /// Sends a request on a new connection. If the status is 200, the caller reads the body.
+    ///
+    /// # Errors
+    /// As [`Http::send`].
+    pub(super) async fn open(&self, request: &Request) -> Result<Opened> {
+        let mut connection = self.connect().await?;
+        let opening = async {
+            let response = self.begin(&mut connection, request).await?;
+            let (head, body) = response.into_parts();
+            if head.status == StatusCode::OK {
+                return Ok(Opened::Stream(head.headers, body));
+            }
+            let body = self.body(body).await?;
+            Ok(Opened::Reply(Reply { status: head.status, headers: head.headers, body }))
+        };
+        let patience = request.patience;
+        let opened = self.world.timeout(patience, opening).await;
+        let opened = opened.unwrap_or_else(|| Err(Failure::Lost(format!("no answer within {patience:?}"))));
+        opened.map_err(|failure| self.explain(failure, &request.method))
+    }
+
+    async fn exchange(&self, connection: &mut Connection, request: &Request) -> std::result::Result<Reply, Failure> {
+        let (head, body) = self.begin(connection, request).await?.into_parts();
+        let body = self.body(body).await?;
+        Ok(Reply { status: head.status, headers: head.headers, body })
+    }
+
+    /// Sends a request and waits for the headers of the answer.
+    async fn begin(
+        &self,
+        connection: &mut Connection,
+        request: &Request,
+    ) -> std::result::Result<hyper::Response<Incoming>, Failure> {
+        if let Err(error) = connection.sender.ready().await {
+            return Err(Failure::Unsent(connection.cause(&self.world, error).await));
+        }
+        let message = self.message(request).map_err(Failure::Known)?;
+        let mut error = match connection.sender.try_send_request(message).await {
+            Ok(response) => return Ok(response),
+            Err(error) => error,
+        };
+        let unsent = error.take_message().is_some();
+        let why = connection.cause(&self.world, error.into_error()).await;
+        Err(if unsent { Failure::Unsent(why) } else { Failure::Lost(why) })
+    }
+
+    async fn body(&self, mut body: Incoming) -> std::result::Result<Bytes, Failure> {
+        let too_large = || {
+            let (address, most) = (&self.address, limits::CLIENT_REPLY / limits::MIB);
+            Failure::Known(Error::TooLarge(format!("the answer of {address} is larger than {most} MiB: ask for less")))
+        };
+        let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
+        if announced > limits::CLIENT_REPLY {
+            return Err(too_large());
+        }
+        let mut all = BytesMut::with_capacity(announced.min(limits::MIB));
+        while let Some(frame) = body.frame().await {
+            let frame = frame.map_err(|e| Failure::Lost(e.to_string()))?;
+            let data = frame.data_ref().map(Bytes::as_ref).unwrap_or_default();
+            if all.len() + data.len() > limits::CLIENT_REPLY {
+                return Err(too_large());
+            }
+            all.extend_from_slice(data);
+        }
+        Ok(all.freeze())
+    }
+
+    fn message(&self, request: &Request) -> Result<hyper::Request<Full<Bytes>>> {
+        let targeted = self.datacenter.as_ref().and_then(|datacenter| path::with_datacenter(&request.path, datacenter));
+        let uri: Uri = targeted
+            .as_ref()
+            .unwrap_or(&request.path)
+            .parse()
+            .map_err(|_| Error::Request(format!("the path is too long: {} bytes", request.path.len())))?;
+        let mut builder =
+            hyper::Request::builder().method(&request.method).uri(uri).header(HOST, self.address.to_string());
+        if let Some(token) = &self.token {
+            builder = builder.header(TOKEN, token);
+        }
+        if let Some(headers) = builder.headers_mut() {
+            headers.extend(request.headers.clone());
+        }
+        let message = builder.body(Full::new(request.body.clone()));
+        message.map_err(|e| Error::Request(format!("cannot be sent to {}: {e}", self.address)))
+    }
+
+    async fn connect(&self) -> Result<Connection> {
+        // A TLS handshake takes kilobytes, and callers hold this future inside theirs.
+        let stream = Box::pin(connect(&self.world, &self.address)).await?;
+        let (sender, driver) = http1::handshake(TokioIo::new(stream))
+            .await
+            .map_err(|e| Error::Retry(format!("cannot speak HTTP with {}: {e}", self.address)))?;
+        Ok(Connection { sender, task: self.world.spawn(driver) })
+    }
+
+    fn explain(&self, failure: Failure, method: &Method) -> Error {
+        let address = &self.address;
+        match failure {
+            Failure::Known(error) => error,
+            Failure::Unsent(why) => Error::Retry(format!("cannot reach {address}: {why}")),
+            Failure::Lost(why) if method.is_safe() => Error::Retry(format!("lost the answer of {address}: {why}")),
+            Failure::Lost(why) => Error::Unknown(format!(
+                "lost the answer of {address}: {why}; the write may or may not have been applied, read to find out"
+            )),
+        }
+    }
+}
+
+enum Failure {
+    /// Nothing was sent.
+    Unsent(String),
+    /// The request was sent, but there is no complete answer.
+    Lost(String),
+    /// Another error.
+    Known(Error),
+}
+
+/// The error of a connection. A server that needs another certificate may say so only after the first request.
+fn cause(error: &hyper::Error) -> String {
+    let mut cause = error.source();
+    while let Some(inner) = cause {
+        if let Some(io) = inner.downcast_ref::<io::Error>() {
+            return tls::explain(io);
+        }
+        cause = inner.source();
+    }
+    error.to_string()
+}
+
+/// Connects to an address. If a name has several IP addresses, it takes the first that answers.
+///
+/// # Errors
+/// `Retry` with the address and the cure. Nothing was sent.
+pub async fn connect(world: &World, address: &Address) -> Result<BoxStream> {
+    let attempt = async {
+        let ips = match address.host.parse::<IpAddr>() {
+            Ok(ip) => vec![ip],
+            Err(_) => world.net.resolve(&address.host).await?,
+        };
+        let mut outcome = Err(io::Error::new(io::ErrorKind::NotFound, "the name has no address"));
+        for ip in ips {
+            outcome = world.net.connect(SocketAddr::new(ip, address.port)).await;
+            if outcome.is_ok() {
+                break;
+            }
+        }
+        match &address.tls {
+            Some(client) => tls::connect(world, outcome?, &address.host, client, Some("http/1.1")).await,
+            None => outcome,
+        }
+    };
+    match world.timeout(limits::CLIENT_CONNECT, attempt).await {
+        Some(Ok(stream)) => Ok(stream),
+        Some(Err(e)) if e.kind() == io::ErrorKind::ConnectionRefused => Err(Error::Retry(format!(
+            "connection refused at {address}: is the agent running? Set -http-addr or CONSUL_HTTP_ADDR if it is elsewhere"
+        ))),
+        Some(Err(e)) => Err(Error::Retry(format!("cannot connect to {address}: {}", tls::explain(&e)))),
+        None => Err(Error::Retry(format!("cannot connect to {address} within {:?}", limits::CLIENT_CONNECT))),
+    }
+}

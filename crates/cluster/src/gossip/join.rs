@@ -1,0 +1,209 @@
+//! Joining: at the start, and whenever this node has no server.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::{self, join_all};
+
+use super::card::Gone;
+use super::exchange::{read, write};
+use super::{Inner, Life, known};
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::rpc::{self, Client, Refusal, RpcError};
+
+/// The call that asks for the gossip port of a node. Both of its ports answer it. It comes before the first exchange
+/// with a configured address, because the numbers of gossip's other calls are those of raft on the port for servers.
+pub const LOCATE: u8 = 96;
+
+/// The response to [`LOCATE`].
+pub fn locate_response(port: Option<u16>) -> Result<Bytes> {
+    let off = || Error::Retry("this server is starting, or does not gossip (ports.serf_lan)".into());
+    port.map(|port| write(&port)).ok_or_else(off)
+}
+
+pub(super) async fn run(inner: Arc<Inner>) {
+    let known: Vec<SocketAddr> = known::load(&inner).await.iter().filter_map(|line| line.parse().ok()).collect();
+    let configured = async {
+        match first_join(&inner, &known).await {
+            Ok(()) => retry_join(&inner).await,
+            Err(error) => drop(inner.gave_up.send_replace(Some(error))),
+        }
+    };
+    future::join(configured, search(&inner, &known)).await;
+}
+
+/// Tries to join other nodes until one of the configured addresses answers. The nodes that this node knew before its
+/// restart are not enough, because after a power failure all of them may still be looking for the others.
+async fn first_join(inner: &Inner, mut known: &[SocketAddr]) -> Result<()> {
+    let settings = &inner.settings;
+    let (mut rounds, mut alone) = (0, true);
+    loop {
+        let (joined, mut failed) = inner.join(&settings.join).await;
+        // If all servers have new addresses, their client agents can only learn it from them.
+        if joined == 0 || inner.server {
+            let (joined, lost) = inner.join_at(known, false).await;
+            failed.extend(lost);
+            if joined > 0 {
+                tracing::info!(nodes = joined, "joined nodes that this node knew before its restart");
+                (alone, known) = (false, &[]);
+            }
+        }
+        if joined > 0 {
+            tracing::info!(nodes = joined, "joined other nodes");
+        }
+        if joined > 0 || (settings.join.is_empty() && known.is_empty()) {
+            return Ok(());
+        }
+        if failed.is_empty() {
+            // All addresses belong to this node, until a name resolves to another one.
+            inner.world.sleep(settings.interval).await;
+            continue;
+        }
+        rounds += 1;
+        let failed = failed.join("; ");
+        // A restarted node does not give up if it found nodes that it knew before.
+        if settings.most > 0 && rounds > settings.most && !settings.join.is_empty() && alone {
+            return Err(Error::Operator(format!(
+                "no node to join has answered in {rounds} rounds (retry_max, retry_interval): {failed}. Look whether they run, and \
+                 whether their gossip port (serf_lan) is reached from here by TCP and UDP"
+            )));
+        }
+        tracing::warn!(%failed, again = ?settings.interval, "no node to join has answered yet");
+        inner.world.sleep(settings.interval).await;
+    }
+}
+
+/// Tries the configured addresses whenever this node has no server. `retry_max` only limits the first join.
+async fn retry_join(inner: &Inner) {
+    let settings = &inner.settings;
+    loop {
+        inner.world.sleep(limits::SEARCH_PERIOD).await;
+        while inner.lacks_server() {
+            let (_, failed) = inner.join(&settings.join).await;
+            if !inner.lacks_server() {
+                break;
+            }
+            if !inner.server && !failed.is_empty() {
+                tracing::warn!(failed = %failed.join("; "), again = ?settings.interval, "this agent has no server");
+            }
+            inner.world.sleep(settings.interval).await;
+        }
+    }
+}
+
+/// Tries a few remembered members at a time, whenever this node has no server.
+async fn search(inner: &Inner, known: &[SocketAddr]) {
+    let entropy = &inner.world.entropy;
+    let pick = |among: &[SocketAddr]| among.get(entropy.below(among.len() as u64) as usize).copied();
+    loop {
+        let jitter = Duration::from_nanos(entropy.below(limits::SEARCH_PERIOD.as_nanos() as u64 / 2));
+        inner.world.sleep(limits::SEARCH_PERIOD - jitter).await;
+        if !inner.lacks_server() {
+            continue;
+        }
+        let members = inner.members.borrow().clone();
+        let live: Vec<_> = members.iter().filter(|one| one.server().is_some()).map(|one| one.address).collect();
+        let failed = members.iter().filter(|one| one.life == Life::Failed).map(|one| one.address);
+        let unlisted = known.iter().copied().filter(|address| members.iter().all(|one| one.address != *address));
+        let (servers, others): (_, Vec<_>) = (inner.core().servers.addresses(), failed.chain(unlisted).collect());
+        let mut chosen: Vec<_> = [pick(&live), pick(&servers), pick(&others)].into_iter().flatten().collect();
+        if live.len() <= usize::from(inner.server) {
+            chosen.extend(servers.iter().take(limits::SEARCHED_SERVERS));
+        }
+        inner.reconnect(&chosen).await;
+    }
+}
+
+impl Inner {
+    /// Whether this node misses the other servers. The only server of a cluster misses nobody while it has a client.
+    fn lacks_server(&self) -> bool {
+        let core = self.core();
+        let only = self.server && core.servers.addresses().is_empty() && core.swim.num_members() > 0;
+        core.servers.verified.is_empty() && !only && core.swim.identity().gone == Gone::No
+    }
+
+    /// Joins the nodes at addresses that the operator has named, except this node itself. Returns the number of those
+    /// that answered, and the errors of the others.
+    pub(super) async fn join(&self, addresses: &[String]) -> (usize, Vec<String>) {
+        let (mut found, mut failed) = (Vec::new(), Vec::new());
+        for text in addresses {
+            match self.world.addresses(text, self.settings.port).await {
+                Ok(addresses) => found.extend(addresses),
+                Err(error) => failed.push(format!("{text}: {error}")),
+            }
+        }
+        let (joined, refused) = self.join_at(&found, true).await;
+        (joined, [failed, refused].concat())
+    }
+
+    /// Exchanges everything with the members at these gossip addresses.
+    pub(super) async fn reconnect(&self, addresses: &[SocketAddr]) {
+        for error in self.join_at(addresses, false).await.1 {
+            tracing::debug!(%error, "cannot exchange the members with a node");
+        }
+    }
+
+    async fn join_at(&self, addresses: &[SocketAddr], configured: bool) -> (usize, Vec<String>) {
+        let others: BTreeSet<_> = addresses.iter().copied().filter(|address| !self.is_own(*address)).collect();
+        let attempts = others.into_iter().take(limits::JOINED_AT_ONCE).map(|address| async move {
+            match if configured { self.locate(address).await } else { Ok(address) } {
+                Ok(address) => (address, self.exchange(address).await),
+                Err(error) => (address, Err(error)),
+            }
+        });
+        let (mut joined, mut failed) = (0, Vec::new());
+        // Refusals are handled after all attempts, because one of those may find a server of this node's cluster.
+        for (address, mut exchanged) in join_all(attempts).await {
+            if let Err(RpcError::Refused { reason: Refusal::WrongCluster { server, .. }, .. }) = exchanged
+                && self.follow_cluster(address, server, configured).await
+            {
+                exchanged = self.exchange(address).await;
+            }
+            match exchanged {
+                Ok(()) => joined += 1,
+                Err(error) => failed.push(format!("{address}: {error}")),
+            }
+        }
+        (joined, failed)
+    }
+
+    /// The gossip address of the node that has this address for gossip, or as its port for servers.
+    async fn locate(&self, address: SocketAddr) -> Result<SocketAddr, RpcError> {
+        let began = self.world.clock.now();
+        let mut response = self.call_locate(&self.identity, address).await;
+        // The port for servers can require certificates that gossip does not use.
+        if matches!(response, Err(RpcError::NotSent { .. } | RpcError::Refused { .. }))
+            && self.world.clock.now().since(began) < limits::RPC_CONNECT
+            && let second @ (Ok(_) | Err(RpcError::Answered(_))) = self.call_locate(&self.rpc_identity, address).await
+        {
+            response = second;
+        }
+        let error = match response {
+            Ok(port) => return Ok(SocketAddr::new(address.ip(), read(&port).map_err(RpcError::Answered)?)),
+            Err(RpcError::Answered(error)) => error,
+            Err(error) => return Err(error),
+        };
+        // An older version lacks the call. Its error shows which port this is, and a server may use a usual gossip port.
+        if error.to_string().contains("knows no exchange") {
+            return Ok(address);
+        }
+        for port in BTreeSet::from([self.settings.port, limits::GOSSIP_PORT]) {
+            let guess = SocketAddr::new(address.ip(), port);
+            if port != address.port()
+                && self.peek(guess, None).await.is_ok_and(|known| known.own.server_port == Some(address.port()))
+            {
+                return Ok(guess);
+            }
+        }
+        Err(RpcError::Answered(Error::Retry(format!("cannot find its gossip port (ports.serf_lan): {error}"))))
+    }
+
+    async fn call_locate(&self, identity: &rpc::Identity, address: SocketAddr) -> Result<Bytes, RpcError> {
+        let client = Client::new(&self.world, &identity.in_cluster(None), address, None);
+        client.call(LOCATE, Bytes::new(), limits::EXCHANGE_WAIT).await
+    }
+}

@@ -1,0 +1,166 @@
+//! The keys of this node. They are stored in its data directory, and protect its connections and datagrams.
+
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use tokio::sync::Mutex as AsyncMutex;
+
+use super::ring::Ring;
+use super::seal::Keys;
+use crate::codec;
+use crate::error::{Error, Result};
+use crate::gossip::Encrypt;
+use crate::rpc::Guard;
+use crate::storage::small;
+use crate::tls::Credential;
+use crate::world::World;
+
+/// The keys of this node. Cloning it returns another handle.
+#[derive(Clone)]
+pub struct Keyring(Arc<Inner>);
+
+struct Inner {
+    world: World,
+    /// The guards of all connections that use these keys. The last one is for gossip.
+    guards: Vec<Guard>,
+    accepts_plain: bool,
+    connects_plain: bool,
+    /// The file of the keys.
+    file: Option<PathBuf>,
+    ring: ArcSwap<Ring>,
+    keys: ArcSwap<Keys>,
+    /// Allows one change at a time.
+    changing: AsyncMutex<()>,
+}
+
+impl Keyring {
+    /// Loads the stored keys, adds the one of the configuration, and sets them in all guards. The last guard is for
+    /// gossip. As in Consul, a node keeps its stored keys when `encrypt` is no longer in the configuration.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] if the file cannot be read.
+    pub async fn open(world: &World, guards: Vec<Guard>, settings: &Encrypt, file: Option<PathBuf>) -> Result<Keyring> {
+        let file = file.filter(|_| settings.keyring_file);
+        let kept = match &file {
+            Some(file) => read(world, file).await?,
+            None => Ring::default(),
+        };
+        let mut ring = kept.clone();
+        if let Some(key) = &settings.key
+            && !ring.configure(&key.0)
+        {
+            tracing::warn!(
+                "the key in encrypt was removed from the keyring and is not used: set encrypt to the new key"
+            );
+        }
+        let Encrypt { accepts_plain, connects_plain, .. } = *settings;
+        let keyring = Keyring(Arc::new(Inner {
+            world: world.clone(),
+            guards,
+            accepts_plain,
+            connects_plain,
+            file,
+            ring: ArcSwap::default(),
+            keys: ArcSwap::default(),
+            changing: AsyncMutex::default(),
+        }));
+        if ring != kept {
+            keyring.0.keep(&ring).await?;
+        }
+        keyring.0.take(ring)?;
+        Ok(keyring)
+    }
+
+    /// The guard for gossip connections.
+    pub fn guard(&self) -> Guard {
+        self.0.guards.last().cloned().unwrap_or_default()
+    }
+
+    /// The current keys.
+    pub(super) fn ring(&self) -> Arc<Ring> {
+        self.0.ring.load_full()
+    }
+
+    /// The keys to send to another node. `None` while some nodes may communicate without encryption.
+    pub(super) fn told(&self) -> Option<Ring> {
+        let closed = !self.0.accepts_plain && !self.0.connects_plain;
+        Some(Ring::clone(&self.ring())).filter(|ring| closed && !ring.keys().is_empty())
+    }
+
+    /// Merges the keys of another node.
+    ///
+    /// # Errors
+    /// As for [`Keyring::change`].
+    pub(super) async fn hear(&self, other: &Ring) -> Result<()> {
+        match self.told() {
+            Some(_) => {
+                let join = |ring: &mut Ring| {
+                    ring.join(other);
+                    Ok(())
+                };
+                self.change(join).await
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// The current keys, for datagrams.
+    pub(super) fn keys(&self) -> Arc<Keys> {
+        self.0.keys.load_full()
+    }
+
+    /// Changes the keys and stores them.
+    ///
+    /// # Errors
+    /// The error of the change, or [`Error::Operator`] if the keys cannot be stored. Then nothing has changed.
+    pub(super) async fn change(&self, change: impl FnOnce(&mut Ring) -> Result<()>) -> Result<()> {
+        let _turn = self.0.changing.lock().await;
+        let mut ring = Ring::clone(&self.ring());
+        change(&mut ring)?;
+        if ring != *self.ring() {
+            self.0.keep(&ring).await?;
+            self.0.take(ring)?;
+        }
+        Ok(())
+    }
+}
+
+/// The stored keys.
+async fn read(world: &World, file: &Path) -> Result<Ring> {
+    let failed = |why: &dyn Display| {
+        let file = file.display();
+        Error::Operator(format!(
+            "cannot read the keys in {file}: {why}. Remove it to begin with the key that encrypt names"
+        ))
+    };
+    match small::read(world, file).await.map_err(|error| failed(&error))? {
+        Some(kept) => codec::open(&kept).map_err(|error| failed(&error)),
+        None => Ok(Ring::default()),
+    }
+}
+
+impl Inner {
+    /// Uses these keys from now on.
+    fn take(&self, ring: Ring) -> Result<()> {
+        let keys = ring.keys();
+        let shown: Vec<Credential> = keys.iter().map(|key| Credential::of_secret(key)).collect();
+        for guard in &self.guards {
+            guard.change(&self.world, |rules| {
+                rules.keys = shown.clone();
+                (rules.accepts_plain, rules.connects_plain) = (self.accepts_plain, self.connects_plain);
+            })?;
+        }
+        self.keys.store(Arc::new(Keys::new(&keys, self.accepts_plain, self.connects_plain)));
+        self.ring.store(Arc::new(ring));
+        Ok(())
+    }
+
+    async fn keep(&self, ring: &Ring) -> Result<()> {
+        let Some(file) = &self.file else { return Ok(()) };
+        let sealed = codec::seal(ring).map_err(|error| Error::Bug(error.to_string()))?;
+        let kept = small::replace(&self.world, file, |_| sealed).await;
+        kept.map_err(|error| Error::io(format!("cannot keep the keys in {}", file.display()), &error))
+    }
+}

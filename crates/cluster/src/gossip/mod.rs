@@ -1,0 +1,562 @@
+//! Gossip: every agent of a datacenter knows all others, and notices which of them fail. Nobody needs a list of
+//! servers.
+//!
+//! Each node describes itself with a [`Card`]. Datagrams check whether nodes are alive and spread changes ([`swim`]).
+//! Connections exchange everything at once ([`exchange`]). If the datacenter has a key, a node without it cannot take
+//! part ([`keyring`], [`seal`]). Nodes measure the round-trip times between them ([`distance`]).
+//!
+//! Each node decides for itself which members have failed ([`detector`], [`probe`]), and which host keeps an id that
+//! two have ([`conflict`]). A node without a server looks for one ([`join`], [`successor`]).
+//!
+//! This module decides nothing for the cluster. The leader compares the catalog with the members, and servers find each
+//! other among them.
+//!
+//! Start with [`Gossip`].
+
+mod card;
+mod conflict;
+mod detector;
+mod distance;
+mod events;
+mod exchange;
+mod join;
+mod keyring;
+mod known;
+mod operate;
+mod probe;
+mod ring;
+mod run;
+mod seal;
+mod settings;
+mod successor;
+mod swim;
+#[cfg(test)]
+mod tests;
+mod vivaldi;
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+
+use foca::{Identity as _, Timer};
+use ipnet::IpNet;
+use tokio::sync::watch;
+use uuid::Uuid;
+
+use crate::coordinate::Coordinate;
+use crate::error::{Error, Result};
+use crate::identity::Identity;
+use crate::limits;
+use crate::rpc;
+use crate::sync::{Mutex, MutexGuard, Notify, PoisonError};
+use crate::world::{Instant, Socket, Task, World};
+
+use card::{Card, Gone};
+use conflict::Standing;
+use detector::Detector;
+use distance::Place;
+pub use events::{Event, Heard, Recent};
+pub use join::{LOCATE, locate_response};
+pub use keyring::Keyring;
+pub use operate::{Held, KeyStep};
+use seal::Seal;
+pub use settings::{Encrypt, GossipLan, Secret};
+use successor::Servers;
+use swim::{Swim, Wishes};
+
+/// A node of the datacenter.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Member {
+    pub id: Uuid,
+    pub name: String,
+    /// Its address for gossip.
+    pub address: SocketAddr,
+    /// The port of its connections with other agents, if it is a server.
+    pub server_port: Option<u16>,
+    pub datacenter: String,
+    /// The version of quorate that it runs.
+    pub version: String,
+    /// Whether it is alive.
+    pub life: Life,
+}
+
+impl Member {
+    /// The address for connections with other agents, if this is a server and alive.
+    pub fn server(&self) -> Option<SocketAddr> {
+        self.server_port.filter(|_| self.life == Life::Alive).map(|port| SocketAddr::new(self.address.ip(), port))
+    }
+}
+
+/// The status of a member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Life {
+    /// Unknown, because neither gossip nor a leader can tell.
+    Unknown,
+    /// It answers.
+    Alive,
+    /// It has left on purpose, or an operator has removed it.
+    Left,
+    /// It does not answer.
+    Failed,
+}
+
+/// All members, this node included, sorted by name.
+pub type Members = Arc<Vec<Member>>;
+
+/// The settings of gossip.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// The address to listen on.
+    pub listen: SocketAddr,
+    /// The address where others reach this node.
+    pub advertise: IpAddr,
+    /// The nodes to join, as `host[:port]`.
+    pub join: Vec<String>,
+    /// The port of nodes to join that have none.
+    pub port: u16,
+    /// The pause between failed attempts to join.
+    pub interval: Duration,
+    /// The number of failed attempts after which the node gives up. 0 means never.
+    pub most: u32,
+    /// How long a failed node is remembered.
+    pub reconnect: Duration,
+    /// The file with the addresses of known members, which the node joins after a restart.
+    pub known: Option<PathBuf>,
+    /// Whether to keep this file when the node leaves.
+    pub rejoin: bool,
+    /// Accept gossip only from these networks. Empty for all.
+    pub from: Vec<IpNet>,
+    /// Whether to measure round-trip times.
+    pub coordinates: bool,
+}
+
+/// This node as a member. Cloning it returns another handle.
+#[derive(Clone)]
+pub struct Gossip {
+    inner: Arc<Inner>,
+    tasks: Arc<Vec<Task<()>>>,
+    server: Arc<rpc::Server>,
+}
+
+/// Lets the leader mark failed nodes as left. It does not keep gossip running.
+#[derive(Clone)]
+pub struct Dismissals(Weak<Inner>);
+
+impl Dismissals {
+    /// Whether this node has found a failed member silent at or after `since`. If not, it probes the member again.
+    pub(crate) fn confirm_failure(&self, id: Uuid, since: Instant) -> bool {
+        let Some(inner) = self.0.upgrade() else { return false };
+        let confirmed = inner.core().confirm_failure(id, since, inner.world.clock.now());
+        inner.suspected.notify_one();
+        confirmed
+    }
+
+    pub(crate) fn reconnect_timeout(&self) -> Option<Duration> {
+        self.0.upgrade().map(|inner| inner.settings.reconnect)
+    }
+
+    /// Marks the node with this id as left, if it has failed.
+    pub async fn dismiss(&self, id: Uuid) {
+        let Some(inner) = self.0.upgrade() else { return };
+        let failed = inner.members.borrow().iter().any(|member| member.id == id && member.life == Life::Failed);
+        if failed && let Err(error) = inner.dismiss(|card| card.id == id, Gone::Left).await {
+            tracing::debug!(%error, "cannot tell the other nodes that a node has left");
+        }
+    }
+}
+
+struct Inner {
+    world: World,
+    identity: rpc::Identity,
+    /// The same with the guard of the port for servers.
+    rpc_identity: rpc::Identity,
+    /// Whether this node is a server.
+    server: bool,
+    keyring: Keyring,
+    seal: Mutex<Seal>,
+    settings: Settings,
+    socket: Arc<dyn Socket>,
+    core: Mutex<Core>,
+    heard: Heard,
+    place: Mutex<Place>,
+    /// Wakes the task of the timers, because there is an earlier one.
+    planned: Notify,
+    /// Wakes the task of the probes.
+    suspected: Notify,
+    members: watch::Sender<Members>,
+    cluster_changes: watch::Sender<()>,
+    gave_up: watch::Sender<Option<Error>>,
+}
+
+/// The state of the protocol, and its timers.
+struct Core {
+    swim: Swim,
+    timers: BTreeMap<(Instant, u64), Timer<Card>>,
+    count: u64,
+    timing: GossipLan,
+    reconnect: Duration,
+    detector: Detector,
+    standing: Standing,
+    /// The host to which this node has left its id.
+    withdrawn_for: Option<Card>,
+    /// The last conflict of ids in the log.
+    reported: Option<(Uuid, Instant)>,
+    servers: Servers,
+}
+
+impl Core {
+    fn new(swim: Swim, timing: GossipLan, reconnect: Duration) -> Core {
+        Core {
+            swim,
+            timers: BTreeMap::new(),
+            count: 0,
+            timing,
+            reconnect,
+            detector: Detector::default(),
+            standing: Standing::Joining,
+            withdrawn_for: None,
+            reported: None,
+            servers: Servers::default(),
+        }
+    }
+}
+
+impl Gossip {
+    /// Starts to listen, and joins the others. `identity` is the one of the node's other connections. Gossip uses it
+    /// with its own guard.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] if the port cannot be used.
+    pub async fn start(
+        world: &World,
+        own: &Identity,
+        identity: &rpc::Identity,
+        keyring: Keyring,
+        settings: Settings,
+    ) -> Result<Gossip> {
+        Gossip::start_with(world, own, identity, keyring, settings, GossipLan::default()).await
+    }
+
+    /// [`Gossip::start`] with the timing of `gossip_lan`.
+    pub async fn start_with(
+        world: &World,
+        own: &Identity,
+        identity: &rpc::Identity,
+        keyring: Keyring,
+        settings: Settings,
+        timing: GossipLan,
+    ) -> Result<Gossip> {
+        let (handle, rpc_identity) = (Arc::new(OnceLock::new()), identity.clone());
+        let identity = rpc::Identity { guard: keyring.guard(), ..identity.clone() };
+        let (server, socket) = listen(world, settings.listen, &identity, &handle).await?;
+        let run_id = world.entropy.u64();
+        let card = Card {
+            id: own.id,
+            // Higher than before a restart, unless the clock was set back. Then the first exchange corrects it.
+            issue: world.clock.wall().0,
+            address: SocketAddr::new(settings.advertise, server.addr.port()),
+            server_port: own.server.then_some(own.server_port),
+            gone: Gone::No,
+            name: own.name.clone(),
+            datacenter: own.datacenter.clone(),
+            version: own.version.into(),
+            run_id,
+        };
+        let heard = Heard::default();
+        let swim = swim::new(card, &timing, world.entropy.u64(), heard.clone());
+        let members = watch::Sender::new(Arc::new(swim::members(&swim)));
+        let inner = Arc::new(Inner {
+            world: world.clone(),
+            identity,
+            rpc_identity,
+            server: own.server,
+            keyring,
+            seal: Mutex::new(Seal::new(&*world.entropy)),
+            core: Mutex::new(Core::new(swim, timing, settings.reconnect)),
+            settings,
+            socket,
+            heard,
+            place: Mutex::new(Place::new(world.entropy.u64())),
+            planned: Notify::new(),
+            suspected: Notify::new(),
+            members,
+            cluster_changes: watch::Sender::new(()),
+            gave_up: watch::Sender::new(None),
+        });
+        let _ = handle.set(Arc::downgrade(&inner));
+        let mut tasks = vec![
+            world.spawn(run::receive(inner.clone())),
+            world.spawn(run::keep_time(inner.clone())),
+            world.spawn(probe::run(inner.clone())),
+            world.spawn(join::run(inner.clone())),
+            world.spawn(run::mend(inner.clone())),
+            world.spawn(known::keep(inner.clone())),
+        ];
+        if inner.settings.coordinates {
+            tasks.push(world.spawn(distance::measure(inner.clone())));
+        }
+        Ok(Gossip { inner, tasks: Arc::new(tasks), server: Arc::new(server) })
+    }
+
+    /// All members, as this node knows them now.
+    pub fn members(&self) -> Members {
+        self.inner.members.borrow().clone()
+    }
+
+    /// The members, and every change of them.
+    pub fn follow(&self) -> watch::Receiver<Members> {
+        self.inner.members.subscribe()
+    }
+
+    /// Changes when this client agent follows another cluster.
+    pub fn cluster_changes(&self) -> watch::Receiver<()> {
+        self.inner.cluster_changes.subscribe()
+    }
+
+    /// The address for gossip. If the configured port was 0, it has the real port.
+    pub fn address(&self) -> SocketAddr {
+        self.inner.core().swim.identity().address
+    }
+
+    /// The events that this node has received.
+    pub fn events(&self) -> &Heard {
+        &self.inner.heard
+    }
+
+    /// The coordinate of this node. `None` before the first measurement.
+    pub fn coordinate(&self) -> Option<Coordinate> {
+        self.inner.place().known()
+    }
+
+    /// Joins the nodes at these addresses, and returns the number of those that answered.
+    ///
+    /// # Errors
+    /// None answered. The error has the reason for each address.
+    pub async fn join(&self, addresses: &[String]) -> Result<usize> {
+        let (joined, failed) = self.inner.join(addresses).await;
+        match joined {
+            // The only address was this node's own.
+            0 if failed.is_empty() => Ok(1),
+            0 => Err(Error::Retry(failed.join("; "))),
+            joined => Ok(joined),
+        }
+    }
+
+    /// Sends an event to all agents, this one included.
+    ///
+    /// # Errors
+    /// [`Error::TooLarge`] if it does not fit into a datagram.
+    pub async fn fire(&self, event: Event) -> Result<()> {
+        let written = events::write(&event).ok_or_else(|| {
+            Error::TooLarge(format!("an event has at most {} bytes with its name and its filters", limits::EVENT_BYTES))
+        })?;
+        let fired = self.inner.act(|swim, wishes| {
+            swim.add_broadcast(&written)?;
+            swim.gossip(wishes)
+        });
+        fired.await.map_err(|error| Error::Bug(error.to_string()))
+    }
+
+    /// Marks a failed node as left. With `forget`, it also disappears from all lists.
+    ///
+    /// # Errors
+    /// [`Error::Request`] if no node has this name.
+    pub async fn dismiss(&self, name: &str, forget: bool) -> Result<()> {
+        let gone = if forget { Gone::Forgotten } else { Gone::Left };
+        match self.inner.dismiss(|card| card.name == name, gone).await? {
+            true => Ok(()),
+            false => Err(Error::Request(format!("No node found with name '{name}'"))),
+        }
+    }
+
+    /// Lets the leader mark failed nodes as left.
+    pub fn dismissals(&self) -> Dismissals {
+        Dismissals(Arc::downgrade(&self.inner))
+    }
+
+    /// Tells the others that this node leaves.
+    pub async fn leave(&self) {
+        let left = self.inner.act(|swim, wishes| {
+            let card = swim.identity().clone();
+            swim.change_identity(Card { issue: card.issue + 1, gone: Gone::Left, ..card }, &mut *wishes)?;
+            swim.leave_cluster(wishes)
+        });
+        if let Err(error) = left.await {
+            tracing::debug!(%error, "cannot tell the other nodes that this node leaves");
+        }
+        for _ in 0..limits::LEAVE_REPEATS {
+            self.inner.world.sleep(limits::GOSSIP_PERIOD).await;
+            let _ = self.inner.act(|swim, wishes| swim.gossip(wishes)).await;
+        }
+        if !self.inner.settings.rejoin {
+            known::forget(&self.inner).await;
+        }
+    }
+
+    /// Waits until this node gives up joining (`retry_max`), and returns the reason.
+    pub async fn gave_up(&self) -> Error {
+        let mut gave_up = self.inner.gave_up.subscribe();
+        loop {
+            if let Some(error) = gave_up.borrow_and_update().clone() {
+                return error;
+            }
+            if gave_up.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        }
+    }
+
+    /// Stops. Without [`Gossip::leave`] before, the others will see this node as failed.
+    pub async fn shutdown(self) {
+        self.tasks.iter().for_each(Task::abort);
+        if let Some(server) = Arc::into_inner(self.server) {
+            server.shutdown().await;
+        }
+    }
+}
+
+/// Opens the TCP and the UDP socket on the same port. If the system chooses the port for TCP, another program may have
+/// it for UDP.
+async fn listen(
+    world: &World,
+    addr: SocketAddr,
+    identity: &rpc::Identity,
+    handle: &Arc<OnceLock<std::sync::Weak<Inner>>>,
+) -> Result<(rpc::Server, Arc<dyn Socket>)> {
+    let mut tries = if addr.port() == 0 { limits::DNS_PORT_TRIES } else { 1 };
+    loop {
+        let service = Arc::new(exchange::Service(handle.clone()));
+        let server = rpc::serve(world, addr, identity, service).await?;
+        tries -= 1;
+        match world.net.bind(SocketAddr::new(addr.ip(), server.addr.port())).await {
+            Ok(socket) => return Ok((server, socket)),
+            Err(_) if tries > 0 => server.shutdown().await,
+            Err(error) => {
+                return Err(Error::io(format!("cannot listen on {addr} for gossip (ports.serf_lan)"), &error));
+            }
+        }
+    }
+}
+
+impl Inner {
+    fn core(&self) -> MutexGuard<'_, Core> {
+        // The protocol tolerates lost messages, so it also tolerates a half-done change.
+        self.core.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn seal(&self) -> MutexGuard<'_, Seal> {
+        self.seal.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Decrypts a datagram. `None` if it was not encrypted with one of our keys, or if it is a repeat.
+    fn opened(&self, datagram: &[u8]) -> Option<Vec<u8>> {
+        let run_id = self.run_id();
+        self.seal().open(&self.keyring.keys(), run_id, datagram)
+    }
+
+    fn run_id(&self) -> u64 {
+        self.core().swim.identity().run_id
+    }
+
+    /// Begins a new run without members. Their datagrams are for the old run, and no longer count.
+    fn forget_members(&self, core: &mut Core, wishes: &mut Wishes) {
+        let old = core.swim.identity().clone();
+        let card = Card { issue: old.issue + 1, run_id: self.world.entropy.u64(), ..old };
+        core.swim = swim::new(card, &core.timing, self.world.entropy.u64(), self.heard.clone());
+        core.detector = Detector::default();
+        core.timers.clear();
+        wishes.news = true;
+    }
+
+    fn place(&self) -> MutexGuard<'_, Place> {
+        self.place.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Changes the state of the protocol, and executes what the protocol asks for.
+    async fn act<T>(
+        &self,
+        act: impl FnOnce(&mut Swim, &mut Wishes) -> std::result::Result<T, foca::Error>,
+    ) -> std::result::Result<T, foca::Error> {
+        self.update(|core, _, wishes| act(&mut core.swim, wishes)).await
+    }
+
+    /// The same with the whole state, and the time.
+    async fn update<T>(&self, update: impl FnOnce(&mut Core, Instant, &mut Wishes) -> T) -> T {
+        let (done, datagrams) = {
+            let (mut wishes, now, mut core) = (Wishes::default(), self.world.clock.now(), self.core());
+            let done = update(&mut core, now, &mut wishes);
+            wishes.missed.into_iter().for_each(|member| core.missed_ping(member, now));
+            let next = core.timers.first_key_value().map(|((at, _), _)| *at);
+            for (after, timer) in wishes.timers {
+                core.count += 1;
+                let place = (now + after, core.count);
+                core.timers.insert(place, timer);
+            }
+            if core.timers.first_key_value().map(|((at, _), _)| *at) != next {
+                self.planned.notify_one();
+            }
+            if wishes.news {
+                let members = swim::members(&core.swim);
+                core.note_changes(now);
+                core.servers.note(&members, self.identity.node);
+                let config = swim::config(&core.timing, core.swim.num_members() + 1);
+                if let Err(error) = core.swim.set_config(config) {
+                    tracing::debug!(%error, "cannot adapt gossip to the size of the cluster");
+                }
+                self.members.send_if_modified(|known| {
+                    let news = **known != members;
+                    if news {
+                        run::tell(known, &members);
+                        *known = Arc::new(members);
+                    }
+                    news
+                });
+            }
+            if std::mem::take(&mut core.detector.changed) {
+                self.suspected.notify_one();
+            }
+            (done, wishes.datagrams)
+        };
+        for (to, run_id, datagram) in datagrams {
+            let datagram = self.seal().close(&self.keyring.keys(), run_id, &datagram);
+            if let Err(error) = self.socket.send_to(&datagram, to).await {
+                tracing::trace!(%error, %to, "cannot send gossip");
+            }
+        }
+        done
+    }
+
+    /// Marks a node as left. Returns false if there is no such node.
+    async fn dismiss(&self, is: impl Fn(&Card) -> bool, gone: Gone) -> Result<bool> {
+        let known = |swim: &Swim| {
+            let mut all = swim.iter_membership_state().map(|known| known.id());
+            all.find(|card| is(card) && card.gone <= gone).cloned()
+        };
+        let Some(card) = known(&self.core().swim) else { return Ok(false) };
+        let card = Card { issue: card.issue + 1, gone, ..card };
+        let told = self.act(|swim, wishes| {
+            swim.apply_many([swim::Known::down(card)].into_iter(), true, &mut *wishes)?;
+            swim.gossip(wishes)
+        });
+        told.await.map(|()| true).map_err(|error| Error::Bug(error.to_string()))
+    }
+
+    /// Whether nodes at this address may take part.
+    fn hears(&self, address: IpAddr) -> bool {
+        let from = &self.settings.from;
+        from.is_empty() || from.iter().any(|network| network.contains(&address.to_canonical()))
+    }
+
+    /// Whether this address is this node's own, for gossip or for servers.
+    fn is_own(&self, address: SocketAddr) -> bool {
+        let core = self.core();
+        let own = core.swim.identity();
+        own.address == address || (own.address.ip(), own.server_port) == (address.ip(), Some(address.port()))
+    }
+
+    fn id(&self) -> Uuid {
+        self.core().swim.identity().addr()
+    }
+}

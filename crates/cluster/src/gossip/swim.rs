@@ -1,0 +1,167 @@
+//! The SWIM protocol, by foca.
+//!
+//! Each node checks one other node after the other. If there is no answer, it asks a few others to check too. These
+//! messages also carry the changes of members. foca has no sockets, clocks or randomness of its own, so it runs in any
+//! world. Its requests are collected in [`Wishes`] and executed by the caller.
+
+use std::net::SocketAddr;
+use std::num::{NonZeroU8, NonZeroUsize};
+use std::time::Duration;
+
+use foca::{Config, Foca, Header, Message, Notification, PeriodicParams, PostcardCodec, Runtime, State, Timer};
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+
+use super::card::{Card, Gone};
+use super::events::Heard;
+use super::exchange::write;
+use super::seal::SEALED;
+use super::{Life, Member};
+use crate::gossip::GossipLan;
+use crate::limits;
+
+/// A member with its card and its state.
+pub type Known = foca::Member<Card>;
+/// The state of the protocol.
+pub type Swim = Foca<Card, PostcardCodec, StdRng, Heard>;
+
+/// The state of a node that does not know any others.
+pub fn new(card: Card, timing: &GossipLan, seed: u64, heard: Heard) -> Swim {
+    Foca::with_custom_broadcast(card, config(timing, 1), StdRng::seed_from_u64(seed), PostcardCodec, heard)
+}
+
+/// The settings of foca among so many members.
+pub fn config(timing: &GossipLan, members: usize) -> Config {
+    let often = |frequency, members| {
+        Some(PeriodicParams { frequency, num_members: NonZeroUsize::new(members).unwrap_or(NonZeroUsize::MIN) })
+    };
+    Config {
+        probe_period: timing.probe_interval,
+        probe_rtt: timing.probe_timeout,
+        num_indirect_probes: NonZeroUsize::new(3).unwrap_or(NonZeroUsize::MIN),
+        max_transmissions: NonZeroU8::new(timing.transmissions(members)).unwrap_or(NonZeroU8::MIN),
+        // `detector` fails and removes members.
+        suspect_to_down_after: Duration::ZERO,
+        remove_down_after: None,
+        max_packet_size: NonZeroUsize::new(limits::GOSSIP_DATAGRAM - SEALED).unwrap_or(NonZeroUsize::MIN),
+        notify_down_members: true,
+        // Nodes exchange everything over connections instead: see `exchange`.
+        periodic_announce: None,
+        periodic_announce_to_down_members: often(limits::CALL_BACK, 3),
+        periodic_gossip: often(timing.gossip_interval, timing.gossip_nodes as usize),
+    }
+}
+
+/// What the protocol asks its caller to do.
+#[derive(Default)]
+pub struct Wishes {
+    /// The datagrams to send, each with the address and the `run_id` of the receiver.
+    pub datagrams: Vec<(SocketAddr, u64, Vec<u8>)>,
+    /// The timers to set.
+    pub timers: Vec<(Duration, Timer<Card>)>,
+    /// The members that have missed a ping.
+    pub missed: Vec<Known>,
+    /// Whether a member has changed.
+    pub news: bool,
+}
+
+impl Runtime<Card> for Wishes {
+    fn notify(&mut self, _: Notification<'_, Card>) {
+        self.news = true;
+    }
+
+    fn send_to(&mut self, to: Card, data: &[u8]) {
+        self.datagrams.push((to.address, to.run_id, data.to_vec()));
+    }
+
+    fn submit_after(&mut self, event: Timer<Card>, after: Duration) {
+        match event {
+            Timer::ChangeSuspectToDown { member_id, incarnation, .. } => {
+                self.missed.push(Known::new(member_id, incarnation, State::Suspect));
+            }
+            event => self.timers.push((after, event)),
+        }
+    }
+}
+
+/// A datagram in foca's format. foca has no hook to drop an update, so a datagram is decoded and encoded again.
+pub struct Datagram<'a> {
+    pub header: Header<Card>,
+    pub updates: Vec<Known>,
+    pub events: &'a [u8],
+}
+
+impl Datagram<'_> {
+    pub fn decode(bytes: &[u8]) -> Option<Datagram<'_>> {
+        let (header, mut rest) = postcard::take_from_bytes::<Header<Card>>(bytes).ok()?;
+        let mut updates = Vec::new();
+        if header.message != Message::Broadcast && !rest.is_empty() {
+            let count;
+            (count, rest) = rest.split_first_chunk()?;
+            for _ in 0..u16::from_be_bytes(*count) {
+                let update;
+                (update, rest) = postcard::take_from_bytes(rest).ok()?;
+                updates.push(update);
+            }
+        }
+        Some(Datagram { header, updates, events: rest })
+    }
+
+    pub fn encode(&self) -> Vec<u8> {
+        let mut bytes = Vec::from(write(&self.header));
+        if self.header.message != Message::Broadcast && !(self.updates.is_empty() && self.events.is_empty()) {
+            bytes.extend((self.updates.len() as u16).to_be_bytes());
+        }
+        self.updates.iter().for_each(|update| bytes.extend_from_slice(&write(update)));
+        bytes.extend_from_slice(self.events);
+        bytes
+    }
+}
+
+/// Whether a member has neither failed nor left.
+pub fn lives(member: &Known) -> bool {
+    member.state() != State::Down && member.id().gone == Gone::No
+}
+
+/// All members, this node included, sorted by name. A rebuilt host has a new id, and the newest node of a name is the last one.
+pub fn members(swim: &Swim) -> Vec<Member> {
+    let own = own(swim);
+    let mut all: Vec<&Known> = others(swim).chain([&own]).collect();
+    all.sort_unstable_by(|a, b| {
+        let (a, b) = (a.id(), b.id());
+        (&a.name, a.issue, a.id).cmp(&(&b.name, b.issue, b.id))
+    });
+    all.into_iter().filter_map(member).collect()
+}
+
+/// The `run_id` of the node that has this address now.
+pub fn run_id(swim: &Swim, address: SocketAddr) -> Option<u64> {
+    let there = others(swim).map(Known::id).filter(|card| card.address == address);
+    there.max_by_key(|card| card.issue).map(|card| card.run_id)
+}
+
+fn member(known: &Known) -> Option<Member> {
+    let Card { id, address, server_port, gone, name, datacenter, version, .. } = known.id().clone();
+    let life = match (known.state(), gone) {
+        (_, Gone::Forgotten) => return None,
+        (_, Gone::Left) => Life::Left,
+        (State::Alive | State::Suspect, Gone::No) => Life::Alive,
+        (State::Down, Gone::No) => Life::Failed,
+    };
+    Some(Member { id, name, address, server_port, datacenter, version, life })
+}
+
+/// Everything that this node knows, itself included, to send it to another node.
+pub fn state(swim: &Swim) -> Vec<Known> {
+    others(swim).cloned().chain([own(swim)]).collect()
+}
+
+fn own(swim: &Swim) -> Known {
+    Known::alive(swim.identity().clone())
+}
+
+/// The other members. The list can contain this node with an old card from before a restart.
+fn others(swim: &Swim) -> impl Iterator<Item = &Known> {
+    let own = swim.identity().id;
+    swim.iter_membership_state().filter(move |known| known.id().id != own)
+}

@@ -1,0 +1,244 @@
+//! Tests with a few nodes over real sockets. The simulator tests many nodes.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use super::*;
+use crate::gossip::{Encrypt, Secret};
+use crate::world::{MemoryDisk, real};
+
+const NAMES: [&str; 3] = ["one", "two", "three"];
+
+pub(super) fn card(number: u8) -> Card {
+    Card {
+        id: Uuid::from_u128(number.into()),
+        issue: 1,
+        address: ([127, 0, 0, number], 8301).into(),
+        server_port: None,
+        gone: Gone::No,
+        name: format!("n{number}"),
+        datacenter: "dc1".into(),
+        version: "1.0.0".into(),
+        run_id: number.into(),
+    }
+}
+
+fn settings(join: Vec<String>, known: Option<PathBuf>) -> Settings {
+    Settings {
+        listen: "127.0.0.1:0".parse().unwrap(),
+        advertise: "127.0.0.1".parse().unwrap(),
+        join,
+        port: 0,
+        interval: Duration::from_millis(100),
+        most: 0,
+        reconnect: limits::RECONNECT,
+        known,
+        rejoin: false,
+        from: Vec::new(),
+        coordinates: true,
+    }
+}
+
+async fn start_in(world: &World, number: usize, datacenter: &str, settings: Settings) -> Gossip {
+    start_with(world, number, datacenter, settings, None).await
+}
+
+async fn start_with(world: &World, number: usize, datacenter: &str, settings: Settings, key: Option<&str>) -> Gossip {
+    let id = Uuid::from_u128(number as u128 + 1);
+    let own = Identity {
+        id,
+        name: NAMES[number].into(),
+        datacenter: datacenter.into(),
+        server: number == 0,
+        advertise: settings.advertise,
+        server_port: 8300,
+        version: "1.0.0",
+    };
+    let identity = rpc::Identity::new(id);
+    let encrypt = Encrypt { key: key.map(|key| Secret(key.into())), ..Encrypt::default() };
+    let keyring = Keyring::open(world, vec![rpc::Guard::default()], &encrypt, None).await.unwrap();
+    Gossip::start(world, &own, &identity, keyring, settings).await.unwrap()
+}
+
+async fn start(world: &World, number: usize, join: &[&Gossip]) -> Gossip {
+    let join = join.iter().map(|gossip| gossip.address().to_string()).collect();
+    start_in(world, number, "dc1", settings(join, None)).await
+}
+
+/// Waits until a node knows exactly these members with these states.
+async fn knows(gossip: &Gossip, wanted: &[(&str, Life)]) {
+    let mut members = gossip.follow();
+    let as_wanted = |members: &Members| {
+        let mut all: Vec<(&str, Life)> = members.iter().map(|member| (&*member.name, member.life)).collect();
+        all.sort_by_key(|(name, _)| NAMES.iter().position(|known| known == name));
+        all == wanted
+    };
+    members.wait_for(as_wanted).await.unwrap();
+}
+
+#[test]
+fn whoever_joins_one_knows_all_and_is_known_by_all() {
+    real::block_on(|world: World| async move {
+        let one = start(&world, 0, &[]).await;
+        let two = start(&world, 1, &[&one]).await;
+        let three = start(&world, 2, &[&two]).await;
+        let all = NAMES.map(|name| (name, Life::Alive));
+        for gossip in [&one, &two, &three] {
+            knows(gossip, &all).await;
+        }
+        let servers: Vec<_> = three.members().iter().filter_map(Member::server).collect();
+        assert_eq!(servers, ["127.0.0.1:8300".parse().unwrap()]);
+
+        let text = String::new;
+        let (id, payload) = (Uuid::from_u128(9), b"now".to_vec());
+        let event = Event { id, time: 1, name: "deploy".into(), payload, node: text(), service: text(), tag: text() };
+        two.fire(event.clone()).await.unwrap();
+        for gossip in [&one, &two, &three] {
+            let mut heard = gossip.events().follow();
+            heard.wait_for(|recent| recent.events.iter().any(|heard| **heard == event)).await.unwrap();
+        }
+
+        two.leave().await;
+        two.shutdown().await;
+        for gossip in [&one, &three] {
+            knows(gossip, &[("one", Life::Alive), ("two", Life::Left), ("three", Life::Alive)]).await;
+        }
+        one.dismiss("two", true).await.unwrap();
+        knows(&three, &[("one", Life::Alive), ("three", Life::Alive)]).await;
+        assert!(one.dismiss("nobody", false).await.is_err());
+        // It comes back, although it was marked as left.
+        let two = start(&world, 1, &[&three]).await;
+        for gossip in [&one, &two, &three] {
+            knows(gossip, &all).await;
+        }
+    })
+    .unwrap();
+}
+
+#[test]
+fn a_node_finds_those_again_whom_it_knew() {
+    real::block_on(|mut world: World| async move {
+        world.disk = Arc::new(MemoryDisk::default());
+        let one = start(&world, 0, &[]).await;
+        let known = PathBuf::from("gossip");
+        let two = start_in(&world, 1, "dc1", settings(vec![one.address().to_string()], Some(known.clone()))).await;
+        knows(&two, &[("one", Life::Alive), ("two", Life::Alive)]).await;
+        while crate::storage::small::read(&world, &known).await.unwrap().is_none() {
+            world.sleep(Duration::from_millis(50)).await;
+        }
+        two.shutdown().await;
+        let two = start_in(&world, 1, "dc1", settings(Vec::new(), Some(known))).await;
+        let both = [("one", Life::Alive), ("two", Life::Alive)];
+        knows(&two, &both).await;
+        // It learns of its own old card, and still appears only once.
+        two.join(&[one.address().to_string()]).await.unwrap();
+        assert_eq!(two.members().len(), 2);
+        knows(&one, &both).await;
+    })
+    .unwrap();
+}
+
+/// Found by the simulator: after a power cut two agents found each other and no server, and looked no further.
+#[test]
+fn a_node_looks_for_whom_it_is_told_to_join_although_it_has_found_others() {
+    real::block_on(|mut world: World| async move {
+        world.disk = Arc::new(MemoryDisk::default());
+        let (one, three) = (start(&world, 0, &[]).await, start(&world, 2, &[]).await);
+        let known = PathBuf::from("gossip");
+        crate::storage::small::replace(&world, &known, |_| three.address().to_string().into()).await.unwrap();
+        let at = one.address();
+        one.shutdown().await;
+        let two = start_in(&world, 1, "dc1", settings(vec![at.to_string()], Some(known))).await;
+        knows(&two, &[("two", Life::Alive), ("three", Life::Alive)]).await;
+        let _one = start_in(&world, 0, "dc1", Settings { listen: at, ..settings(Vec::new(), None) }).await;
+        knows(&two, &NAMES.map(|name| (name, Life::Alive))).await;
+    })
+    .unwrap();
+}
+
+#[test]
+fn nodes_of_another_datacenter_stay_apart() {
+    real::block_on(|world: World| async move {
+        let one = start(&world, 0, &[]).await;
+        let two = start_in(&world, 1, "dc2", settings(Vec::new(), None)).await;
+        let refused = two.join(&[one.address().to_string()]).await.unwrap_err().to_string();
+        assert!(refused.contains("datacenter dc1") || refused.contains("datacenter dc2"), "{refused}");
+        assert_eq!((one.members().len(), two.members().len()), (1, 1));
+    })
+    .unwrap();
+}
+
+#[test]
+fn only_who_has_the_key_and_comes_from_an_allowed_network_takes_part() {
+    real::block_on(|world: World| async move {
+        let with = async |number, key, from: &str| {
+            let settings = Settings { from: vec![from.parse().unwrap()], ..settings(Vec::new(), None) };
+            start_with(&world, number, "dc1", settings, Some(key)).await
+        };
+        let one = with(0, "a", "127.0.0.0/8").await;
+        let at = [one.address().to_string()];
+        let stranger = with(1, "b", "127.0.0.0/8").await;
+        assert!(stranger.join(&at).await.unwrap_err().to_string().contains("encrypt"));
+        let open = start(&world, 1, &[]).await;
+        assert!(open.join(&at).await.is_err() && one.join(&[open.address().to_string()]).await.is_err());
+        let picky = with(1, "a", "10.0.0.0/8").await;
+        let refused = one.join(&[picky.address().to_string()]).await.unwrap_err().to_string();
+        assert!(refused.contains("serf_lan_allowed_cidrs"), "{refused}");
+        assert_eq!(one.members().len(), 1);
+        let two = with(2, "a", "127.0.0.0/8").await;
+        two.join(&at).await.unwrap();
+        knows(&one, &[("one", Life::Alive), ("three", Life::Alive)]).await;
+    })
+    .unwrap();
+}
+
+#[test]
+fn datagrams_that_are_no_gossip_change_nothing() {
+    real::block_on(|world: World| async move {
+        let one = start(&world, 0, &[]).await;
+        let stranger = world.net.bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
+        for len in [0, 1, 2, 30, limits::GOSSIP_DATAGRAM, limits::GOSSIP_DATAGRAM + 1] {
+            let mut datagram = vec![0; len];
+            for _ in 0..50 {
+                stranger.send_to(&datagram, one.address()).await.unwrap();
+                world.entropy.fill(&mut datagram);
+            }
+        }
+        let two = start(&world, 1, &[&one]).await;
+        knows(&one, &[("one", Life::Alive), ("two", Life::Alive)]).await;
+        drop(two);
+    })
+    .unwrap();
+}
+
+/// Starts the server with a cluster id.
+async fn start_server(world: &World, listen: SocketAddr, (id, cluster): (u128, u128)) -> Gossip {
+    let (id, settings) = (Uuid::from_u128(id), Settings { listen, ..settings(Vec::new(), None) });
+    let (name, datacenter, advertise) = (NAMES[0].into(), "dc1".into(), settings.advertise);
+    let own = Identity { id, name, datacenter, server: true, advertise, server_port: 8300, version: "1.0.0" };
+    let identity = rpc::Identity::new(id).in_cluster(Some(Uuid::from_u128(cluster)));
+    let keyring = Keyring::open(world, vec![rpc::Guard::default()], &Encrypt::default(), None).await.unwrap();
+    Gossip::start(world, &own, &identity, keyring, settings).await.unwrap()
+}
+
+#[test]
+fn a_client_follows_a_recovered_cluster_although_the_old_one_answers_and_never_goes_back() {
+    const OLD: u128 = 7 << 64;
+    real::block_on(|world: World| async move {
+        let any = "127.0.0.1:0".parse().unwrap();
+        let (lost, survivor) = (start_server(&world, any, (8, OLD)).await, start_server(&world, any, (9, OLD)).await);
+        let (client, at) = (start(&world, 1, &[]).await, survivor.address());
+        assert_eq!(client.join(&[lost.address().to_string(), at.to_string()]).await.unwrap(), 2);
+        survivor.shutdown().await;
+        while world.net.bind(at).await.is_err() {
+            world.sleep(Duration::from_millis(10)).await;
+        }
+        let survivor = start_server(&world, at, (9, OLD + 1)).await;
+        for gossip in [&survivor, &client] {
+            knows(gossip, &[("one", Life::Alive), ("two", Life::Alive)]).await;
+        }
+        assert!(client.join(&[lost.address().to_string()]).await.is_err());
+        assert_eq!(client.inner.rpc_identity.cluster(), Some(Uuid::from_u128(OLD + 1)));
+    })
+    .unwrap();
+}

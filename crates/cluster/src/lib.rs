@@ -1,0 +1,16 @@
+//! What makes servers a cluster: the log, calls between nodes, gossip, consensus, and the duties of the leader.
+//!
+//! This crate knows no protocol of clients. They all use [`store::Store`]; start there.
+
+pub mod gossip;
+pub mod leader;
+pub mod limits;
+pub mod raft;
+pub mod rpc;
+pub mod storage;
+pub mod store;
+
+use quorate_api::api;
+use quorate_base::{codec, coordinate, error, identity, meter, seats, sync};
+use quorate_state::{archive, state};
+use quorate_world::{tls, world};

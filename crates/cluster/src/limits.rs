@@ -1,0 +1,352 @@
+//! The limits of this crate, with their reasons. The limits of the crates below it are re-exported.
+
+use std::time::Duration;
+
+pub use quorate_state::limits::*;
+pub use quorate_world::limits::*;
+
+// --- Requests --------------------------------------------------------------------------------------------------------
+
+/// Pause after a failed accept. The usual reason is a lack of open files, which passes when connections end.
+pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// How long a list of members waits for the leader. Short, because people need this list most when there is no leader.
+pub const MEMBERS_WAIT: Duration = Duration::from_secs(1);
+
+// --- DNS -------------------------------------------------------------------------------------------------------------
+
+/// Attempts to find a free port if the system chooses it. The port must be free for both UDP and TCP.
+pub const DNS_PORT_TRIES: usize = 16;
+
+// --- Blocking queries ------------------------------------------------------------------------------------------------
+
+/// Blocking queries that wait on one node. Each takes a few kilobytes. The node refuses more with 503.
+pub const MAX_WAITS: usize = 100_000;
+/// Recent changes that the watch index remembers. With them, repeating a query of unchanged data costs one comparison.
+pub const WATCH_RECENT: usize = 16_384;
+
+// --- Leases (guarantees.md G1) ---------------------------------------------------------------------------------------
+
+/// How much the rate of a clock may differ from real time, in millionths. 1 % is far more than on a working machine.
+pub const CLOCK_RATE_PPM: u32 = 10_000;
+/// A lease is shorter by this than the clocks require, because times are rounded to milliseconds on their way.
+pub const LEASE_MARGIN: Duration = Duration::from_millis(10);
+/// Shortest TTL of a session. `session_ttl_min` changes it. A session must survive an election, which takes a second.
+pub const SESSION_TTL_MIN: Duration = Duration::from_secs(1);
+/// Pause before a leader again proposes the end of a session, if the last attempt was not committed.
+pub const EXPIRY_RETRY: Duration = Duration::from_millis(250);
+/// Ends of sessions that are proposed and not committed yet. After an election, very many can be due at once.
+pub const EXPIRIES_IN_FLIGHT: usize = 256;
+
+// --- The catalog -----------------------------------------------------------------------------------------------------
+
+/// After this time without contact to a server, its `serfHealth` becomes critical. Consul takes as long on a LAN.
+pub const SILENCE: Duration = Duration::from_secs(5);
+/// How often the leader compares the catalog with the servers of the cluster.
+pub const RECONCILE: Duration = Duration::from_millis(250);
+/// How often the leader of a cluster with older servers asks whether they have been upgraded.
+pub(crate) const UPGRADE_POLL: Duration = Duration::from_secs(1);
+/// How often the leader asks the servers for their versions.
+pub const VERSION_POLL: Duration = Duration::from_secs(10);
+/// How long a root certificate is valid. Consul's number.
+pub const ROOT_LIFE: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
+
+// --- Autopilot -------------------------------------------------------------------------------------------------------
+
+/// How often the leader checks the health of the servers.
+pub const HEALTH_POLL: Duration = Duration::from_millis(500);
+/// After a longer pause between two checks, the leader did not run itself. It forgets what it knew about other servers.
+pub const HEALTH_GAP: Duration = Duration::from_secs(3);
+/// A server stays healthy if one check within this time found it healthy. So a single late answer does not count.
+pub const HEALTH_DOUBT: Duration = Duration::from_millis(1_750);
+
+// --- Writes ----------------------------------------------------------------------------------------------------------
+
+/// Bytes of admitted commands that have no answer yet. `segment` is the size of a log segment. All of these commands
+/// must fit into one segment after the disk has become full, so this is half a segment.
+pub const fn admitted_bytes(segment: usize) -> usize {
+    segment / 2
+}
+/// Admitted commands that have no answer yet. Further commands wait for at most [`ADMISSION_WAIT`].
+pub const ADMITTED_COMMANDS: usize = 16_384;
+/// How long a write waits for admission before it is refused with 503.
+pub const ADMISSION_WAIT: Duration = Duration::from_secs(5);
+/// How long a write waits for its outcome before the answer is "unknown" (R3).
+pub const WRITE_WAIT: Duration = Duration::from_secs(10);
+/// How long a request waits for a leader before the answer is `No cluster leader`. Consul's `rpc_hold_timeout`.
+pub const LEADER_WAIT: Duration = Duration::from_secs(7);
+/// Pause before a new leader checks again whether it is ready.
+pub const LEADER_RETRY: Duration = Duration::from_millis(10);
+/// Linearizable reads that wait for the next read-index round. Further reads wait before they join.
+pub const READ_QUEUE: usize = 65_536;
+/// How long one read-index round may take.
+pub const READ_ROUND: Duration = Duration::from_secs(2);
+/// How long a linearizable read waits for its read-index round.
+pub const READ_WAIT: Duration = Duration::from_secs(10);
+
+// --- The state -------------------------------------------------------------------------------------------------------
+
+/// Pause before a failed step of a restore is repeated.
+pub const RESTORE_RETRY: Duration = Duration::from_millis(100);
+
+// --- The log ---------------------------------------------------------------------------------------------------------
+
+/// Size of a log segment on disk. `raft_logstore.wal.segment_size_mb` changes it. Half of Consul's default, because an
+/// empty log already has two segments, and two more are kept for reuse.
+pub const SEGMENT_BYTES: usize = 32 * MIB;
+/// Largest segment that is read. It limits how much memory a damaged file can make us allocate.
+pub const MAX_SEGMENT_BYTES: usize = 8 * SEGMENT_BYTES;
+/// Zeros that are written and synced at once while a segment is prepared. A batch in the meantime waits only for these.
+pub const PREPARE_STEP_BYTES: usize = 256 * KIB;
+/// Largest batch for one sync. A larger entry is a batch by itself.
+pub const BATCH_BYTES: usize = 4 * MIB;
+/// Segments that are kept for reuse after a purge. The others are removed.
+pub const SPARE_SEGMENTS: usize = 2;
+/// Pause before the next attempt to write to a full disk.
+pub const FULL_DISK_RETRY: Duration = Duration::from_millis(500);
+
+// --- The checkpoint --------------------------------------------------------------------------------------------------
+
+/// A checkpoint begins after this many bytes of log. This limits the log's memory and disk space, and a restart's time.
+pub const CHECKPOINT_LOG_BYTES: u64 = 32 * MIB as u64;
+/// A checkpoint begins this long after the last one if there were writes since. `raft_snapshot_interval` changes it.
+pub const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
+/// Bytes of log that are kept before the checkpoint, for followers that lag. `raft_trailing_logs` can reduce it.
+pub const KEEP_LOG_BYTES: u64 = 8 * MIB as u64;
+/// With a longer log, writes are refused: it means that checkpoints fail.
+pub const MAX_LOG_BYTES: u64 = 256 * MIB as u64;
+/// Cache of the checkpoint's database, in bytes. A checkpoint is read once, from start to end, so more would not help.
+pub const CHECKPOINT_CACHE_BYTES: u64 = MIB as u64;
+/// Files that the checkpoint's database keeps open. Each has 64 MiB, so any state that fits in memory needs fewer.
+pub const CHECKPOINT_OPEN_FILES: usize = 64;
+/// Block size of the checkpoint's files, in bytes. Large, because loading reads all blocks in order.
+pub const CHECKPOINT_BLOCK_BYTES: u32 = 32 * KIB as u32;
+/// How often the server compares the length of the log with [`CHECKPOINT_LOG_BYTES`].
+pub const CHECKPOINT_POLL: Duration = Duration::from_millis(200);
+/// Pause after a failed checkpoint.
+pub const CHECKPOINT_RETRY: Duration = Duration::from_secs(1);
+
+// --- Agreement -------------------------------------------------------------------------------------------------------
+
+/// Time between heartbeats of the leader at `raft_multiplier` 1. Longer than the usual pause of a disk.
+pub const HEARTBEAT: Duration = Duration::from_millis(100);
+/// Election timeouts are random, between this and twice this, at `raft_multiplier` 1. They begin when the leader's
+/// lease ends, which is twice this after its last message. So a follower waits for 1.05 to 1.4 s, which is more than
+/// ten heartbeats, and writes continue within 1.5 s after the leader has failed.
+pub const ELECTION: Duration = Duration::from_millis(350);
+/// Consul's range for `performance.raft_multiplier`.
+pub const RAFT_MULTIPLIER: std::ops::RangeInclusive<u32> = 1..=10;
+/// Servers of one cluster. It limits how much we remember from a list of servers.
+pub const MAX_SERVERS: usize = 64;
+/// Longest name and longest address of a server in a message from another server, in bytes.
+pub const MEMBER_TEXT: usize = 256;
+/// Entries in one append message. openraft's own default is lower.
+pub const APPEND_ENTRIES: usize = 1024;
+/// Bytes of entries in one append message. A larger entry is a message by itself.
+pub const APPEND_BYTES: usize = MIB;
+/// Append messages that a follower has not answered yet. Further ones wait.
+pub const APPENDS_IN_FLIGHT: usize = 64;
+/// How long a follower may take to answer an append message. Longer than a disk can pause.
+pub const APPEND_WAIT: Duration = Duration::from_secs(5);
+/// Bytes of one chunk of a snapshot. A larger row is a chunk by itself.
+pub const SNAPSHOT_CHUNK: usize = MIB;
+/// Bytes of a snapshot that are encoded before the network takes them.
+pub const SNAPSHOT_WINDOW: usize = 64 * MIB;
+/// How long the transfer of a snapshot may make no progress.
+pub const SNAPSHOT_WAIT: Duration = Duration::from_secs(20);
+/// How long a server may take to store a whole snapshot.
+pub const SNAPSHOT_INSTALL: Duration = Duration::from_secs(600);
+/// How long a request is repeated with the same request id until its outcome is known. Far below half of
+/// [`REQUEST_MEMORY`], and below `CLIENT_PATIENCE`.
+pub const FORWARD_WAIT: Duration = Duration::from_secs(17);
+/// Pause before a request is sent to the leader again.
+pub const FORWARD_RETRY: Duration = Duration::from_millis(25);
+/// How long another server may take to answer a question about the cluster.
+pub const GREETING_WAIT: Duration = Duration::from_secs(3);
+/// How long a server remembers the answers to its greetings. This covers a few rounds of greetings.
+pub const GREETING_MEMORY: Duration = Duration::from_secs(10);
+/// Pause between rounds of greetings while any server answers.
+pub const GREETING_PAUSE: Duration = Duration::from_millis(500);
+/// Pause before a change of the membership is repeated.
+pub const MEMBERSHIP_RETRY: Duration = Duration::from_millis(200);
+/// After this time without a leader, a member asks to join again, because it may have been removed while it was away.
+/// Longer than an election.
+pub const LOST: Duration = Duration::from_secs(5);
+/// How long a change of the membership may take.
+pub const MEMBERSHIP_WAIT: Duration = Duration::from_secs(15);
+/// How often servers tell each other what they remember about the members. What a member has acknowledged since then,
+/// only its leader knows.
+pub const RECALL_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a server may take to answer that. The next round begins when all have answered, or after this time.
+pub const RECALL_WAIT: Duration = Duration::from_secs(1);
+/// How often a server stores what it remembers about the members, if it has changed.
+pub const RECALL_KEEP: Duration = Duration::from_secs(10);
+/// Servers compare their states after every this many entries. Computing a digest costs a part of what an entry costs.
+pub const DIGEST_STRIDE: u64 = 64;
+/// Digests that a server remembers. They cover the last 262,144 entries, which are some seconds of the fastest writers.
+pub const DIGEST_MARKS: usize = 4_096;
+/// If servers differ and no majority agrees, a server logs this once in so many comparisons.
+pub const DIGEST_COMPLAINT: u64 = 60;
+/// How long a leader waits until the server that it has chosen as the next leader leads.
+pub const HAND_OVER_WAIT: Duration = Duration::from_secs(3);
+
+// --- Recovery from a lost majority -----------------------------------------------------------------------------------
+
+/// How long a server waits for the others in `peers.json`. An operator starts them one after the other.
+pub(crate) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+
+// --- Between nodes ---------------------------------------------------------------------------------------------------
+
+/// Largest body of one frame, in bytes: an encoded entry with its envelope. A snapshot takes many frames.
+pub const RPC_BODY: usize = 8 * MIB;
+/// A body up to this size is copied next to its head. A larger one is written from where it is.
+pub const RPC_COPIED_BODY: usize = KIB;
+/// Bytes that each connection reads at once while frames are small.
+pub const RPC_READ_BUFFER: usize = 16 * KIB;
+/// How long the body of a frame may take once there is room for it. No caller waits longer for an answer.
+pub const RPC_FRAME: Duration = Duration::from_secs(20);
+/// Queued frames in each direction of a connection. One write can send all of them.
+pub const RPC_QUEUE_FRAMES: usize = 256;
+/// Queued bytes in each direction of a connection. Two of the largest frames, so that one waits while one is written.
+pub const RPC_QUEUE_BYTES: usize = 2 * RPC_BODY;
+/// Calls in flight on one connection. Further calls wait at the client. Forwarded blocking queries count, too.
+pub const RPC_IN_FLIGHT: usize = 16_384;
+/// Calls from the other servers of the cluster that a node handles at once. The answer to further ones is "later".
+pub const RPC_CALLS: usize = 65_536;
+/// Bytes of those calls. The answer to further ones is "later".
+pub const RPC_CALL_BYTES: usize = 256 * MIB;
+/// Calls from all other peers that a node handles at once. The answer to further ones is "later".
+pub const RPC_STRANGER_CALLS: usize = 32_768;
+/// Bytes for all other peers together, once for each of these: incoming frames, running calls, outgoing answers.
+pub const RPC_STRANGER_BYTES: usize = 64 * MIB;
+/// Longest error message between nodes, in bytes.
+pub const RPC_ERROR_TEXT: usize = 4 * KIB;
+/// Connections of all peers except the other servers of the cluster. The largest known clusters have a few thousand
+/// clients, each with one or two connections.
+pub const RPC_CONNECTIONS: usize = 8_192;
+/// Connections from one address. Many clients can share an address, but no address may take all connections.
+pub const RPC_CONNECTIONS_PER_ADDRESS: usize = 1_024;
+/// Connections of one peer: calls and a few streams. Doubled, because it takes [`RPC_SILENCE`] to notice a lost one.
+pub const RPC_CONNECTIONS_PER_PEER: usize = 32;
+/// Connections with an unfinished handshake. If there are more, the oldest is closed.
+pub const RPC_HANDSHAKES: usize = 256;
+/// How long a client tries to connect, including the handshake. A lost SYN is repeated after one second.
+pub const RPC_CONNECT: Duration = Duration::from_secs(3);
+/// How long a server waits for the handshake of a new connection.
+pub const RPC_HANDSHAKE: Duration = Duration::from_secs(3);
+/// A side that has sent nothing for this long sends a ping.
+pub const RPC_PING: Duration = Duration::from_secs(2);
+/// A peer that has sent nothing for this long is gone. It has missed three pings.
+pub const RPC_SILENCE: Duration = Duration::from_secs(7);
+/// A peer that accepts no data for this long is disconnected. Longer than a disk can pause.
+pub const RPC_STALL: Duration = Duration::from_secs(20);
+/// First pause after a failed connection. Each further failure doubles it, up to [`RPC_BACKOFF_CAP`].
+pub const RPC_BACKOFF_FIRST: Duration = Duration::from_millis(50);
+/// Longest pause between attempts to connect. A node that returns is noticed within this time.
+pub const RPC_BACKOFF_CAP: Duration = Duration::from_secs(1);
+/// How long a finished stream waits until the peer has read its end, and a lost stream until its handler has noticed.
+pub const RPC_LINGER: Duration = Duration::from_secs(2);
+/// Pause after a failed accept. The usual reason is a lack of open files.
+pub const RPC_ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// How long a connection continues after its key was removed. Longer than any request takes ([`FORWARD_WAIT`]).
+pub const OLD_KEY_GRACE: Duration = Duration::from_secs(20);
+/// How often the log mentions connections from nodes without our key.
+pub const KEYLESS_LOG_PAUSE: Duration = Duration::from_secs(10);
+/// Peers that a pool remembers. The least recently used one is forgotten first.
+pub const RPC_POOL: usize = 4_096;
+
+// --- The client and the command line ---------------------------------------------------------------------------------
+
+/// How long a stopping node tries to leave its cluster. The rest of `LEAVE_WAIT` is for all other steps.
+pub const LEAVE_TRIES: Duration = Duration::from_secs(10);
+/// Largest of the small files beside the log. The largest has the status and the output of all checks of an agent.
+pub const SMALL_FILE: usize = 64 * MIB;
+/// The same for each port that other nodes call: that of a server, and that for gossip.
+pub const RPC_FILES: usize = 1;
+
+// --- Forwarding ------------------------------------------------------------------------------------------------------
+
+/// How long a node of the catalog may be unknown to a leader before it counts as failed. A new leader learns of all
+/// members by gossip within this time.
+pub const UNKNOWN_NODE_GRACE: Duration = Duration::from_secs(60);
+
+// --- Gossip ----------------------------------------------------------------------------------------------------------
+
+/// The port for gossip. Consul uses the same.
+pub const GOSSIP_PORT: u16 = 8301;
+/// How long a failed node is remembered, so that it can return. Consul's default (`reconnect_timeout`).
+pub const RECONNECT: Duration = Duration::from_secs(72 * 60 * 60);
+/// How often a node probes another one. The other times of this section depend on this one.
+pub const PROBE_PERIOD: Duration = Duration::from_secs(1);
+/// How long a node waits for the answer before other nodes probe for it. Far above a round trip in a datacenter.
+pub const ALIVE_ANSWER: Duration = Duration::from_millis(400);
+/// How long a suspected node has to answer before it counts as failed, among up to ten nodes. So a machine must not
+/// pause for longer.
+pub const SUSPICION: Duration = Duration::from_secs(4);
+/// The same in probe intervals: the default of `gossip_lan.suspicion_mult`.
+pub(crate) const SUSPICION_MULT: u32 = (SUSPICION.as_millis() / PROBE_PERIOD.as_millis()) as u32;
+/// To how many members a node sends news at a time. Consul's default (`gossip_lan.gossip_nodes`).
+pub(crate) const GOSSIP_FANOUT: u32 = 3;
+/// How often a node sends each piece of news. Enough for thousands of nodes to receive it almost certainly.
+pub(crate) const GOSSIP_TRANSMISSIONS: u8 = 15;
+/// Least time that a probe over TCP gets, with its handshakes.
+pub(crate) const TCP_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Probes over TCP that a node makes at once. A rack that loses its power takes one round.
+pub(crate) const TCP_PROBES: usize = 128;
+/// How long a member has to answer when its id appears at another address. Below [`EXCHANGE_WAIT`], which includes it.
+pub(crate) const ID_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Pause between log lines about two hosts with one id.
+pub(crate) const CONFLICT_LOG_PAUSE: Duration = Duration::from_secs(30);
+/// Longest time between two attempts of a node without a server to reach members that it remembers.
+pub(crate) const SEARCH_PERIOD: Duration = Duration::from_secs(3);
+/// The most recent servers, which each of these attempts includes. Few clusters have more voters.
+pub(crate) const SEARCHED_SERVERS: usize = 5;
+/// Records of members that have failed or left, also of removed ones. The oldest is dropped first.
+pub(crate) const GOSSIP_DEPARTURES: usize = 2 * GOSSIP_MEMBERS;
+/// How often a node sends news, while it has any.
+pub const GOSSIP_PERIOD: Duration = Duration::from_millis(200);
+/// How often a node contacts failed nodes, in case only the network had failed.
+pub const CALL_BACK: Duration = Duration::from_secs(10);
+/// Longest time between two full exchanges of a node's knowledge with another node. The shortest is half of it.
+pub const EXCHANGE_PERIOD: Duration = Duration::from_secs(30);
+/// The same for the first exchange after the start. It doubles until it is [`EXCHANGE_PERIOD`].
+pub const FIRST_EXCHANGE: Duration = Duration::from_secs(3);
+/// How long a full exchange may take.
+pub const EXCHANGE_WAIT: Duration = Duration::from_secs(5);
+/// How many times a leaving node sends the news that it leaves.
+pub const LEAVE_REPEATS: usize = 3;
+/// Largest datagram of gossip. It fits into one packet in nearly every network.
+pub const GOSSIP_DATAGRAM: usize = 1400;
+/// Nodes that a node can know. Consul's largest clusters have some thousands in each datacenter.
+pub const GOSSIP_MEMBERS: usize = 20_000;
+/// Longest name, datacenter or version of a node, in bytes. Three of them fit into a datagram.
+pub const CARD_TEXT: usize = 255;
+/// Nodes that a node joins at once, and addresses that it stores for its next start.
+pub const JOINED_AT_ONCE: usize = 32;
+/// Pause between a change of the members and storing their addresses.
+pub const KNOWN_PAUSE: Duration = Duration::from_secs(5);
+/// Keys of a datacenter at a time. Usually one, or two while it is replaced. Every datagram is tried with all of them.
+pub const KEYS: usize = 8;
+/// Members that are told about a changed key at once.
+pub const KEYS_TOLD_AT_ONCE: usize = 64;
+/// Keys that a node remembers. It keeps a mark of removed ones, so that no other node can bring them back.
+pub const KEY_MARKS: usize = 256;
+/// How often a node measures a distance after [`MEASURED_OFTEN`] measurements. Before, it uses [`PROBE_PERIOD`].
+pub const MEASURE_PERIOD: Duration = Duration::from_secs(10);
+/// After this many measurements, most estimates are within a third of the truth.
+pub const MEASURED_OFTEN: u64 = 100;
+/// How often a node asks the same node in a row. With one answer, the error of the estimates is three times as large.
+pub const MEASURED_IN_A_ROW: usize = 3;
+/// How long an answer may take. No gossip network has such round trips.
+pub const ROUND_TRIP_WAIT: Duration = Duration::from_secs(1);
+/// How long the leader collects coordinates before it writes them.
+pub const PLACES_PERIOD: Duration = Duration::from_secs(3);
+/// Coordinates in one entry. So the leader can write more than `PLACES_TOLD` in a second.
+pub const PLACES_AT_ONCE: usize = 256;
+/// Coordinates that wait to be written. Further ones are dropped, and their agents send them again later.
+pub const PLACES_WAITING: usize = 20_000;
+/// User events that an agent remembers. Consul's number.
+pub const EVENTS: usize = 256;
+/// Largest user event with all its fields, in bytes. Two fit into a datagram.
+pub const EVENT_BYTES: usize = 512;
+/// How far one event can advance the clock of events.
+pub const EVENT_JUMP: u64 = 1 << 20;

@@ -1,0 +1,66 @@
+//! A server whose data directory is a copy (`storage::original` detects this).
+//!
+//! The copy lacks what the server acknowledged later. In a cluster of several, other servers may depend on that, so the
+//! server refuses to start. The only server of a cluster continues, and treats its data like a restored backup: it
+//! never uses an index or a fence again that it may have given out.
+
+use std::path::Path;
+
+use uuid::Uuid;
+
+use crate::error::{Error, Result};
+use crate::raft::Raft;
+use crate::raft::types::{Membership, to_raft_entry};
+use crate::raft::view::View;
+use crate::state::restore::Stage;
+use crate::state::{Command, Reply};
+use crate::storage::wal::EntryKind;
+use crate::storage::{CURE, Wal};
+
+/// Refuses to start if the cluster has other servers. `mark` is the file that shows that the data is a copy.
+pub(crate) fn check(own: Uuid, wal: &Wal, stored: &View, mark: &Path) -> Result<()> {
+    if newest(wal, stored).nodes().all(|(id, _)| *id == own) {
+        return Ok(());
+    }
+    let dir = mark.parent().unwrap_or(mark).display();
+    Err(Error::Operator(format!(
+        "{dir} is a copy of a server's log, and that server has others in its cluster. If the server has not run since the copy \
+         was made, because its data was moved while it was stopped, remove {} and start it again. Otherwise the copy lacks what \
+         the server has acknowledged since, and the cluster could lose it. {CURE}",
+        mark.display()
+    )))
+}
+
+/// The newest membership in the log or the checkpoint, committed or not.
+fn newest(wal: &Wal, stored: &View) -> Membership {
+    let entries = wal.entries(0, u64::MAX).into_iter().rev();
+    let entry = entries.into_iter().find(|entry| entry.kind == EntryKind::Membership).map(to_raft_entry);
+    match entry.map(|entry| entry.map(|entry| entry.payload)) {
+        Some(Ok(openraft::EntryPayload::Membership(membership))) => membership,
+        _ => stored.membership.membership().clone(),
+    }
+}
+
+impl Raft {
+    /// Makes the only server of a cluster continue with a copy of its data. Must be done before it answers any request.
+    ///
+    /// # Errors
+    /// As [`Raft::propose`].
+    pub async fn go_on_with_copy(&self) -> Result<()> {
+        if self.voters().is_empty() {
+            // The server has never belonged to a cluster.
+            return Ok(());
+        }
+        let again = Command::Restore { id: self.inner.world.entropy.uuid(), stage: Stage::Again };
+        let response = self.propose(None, again).await?;
+        if let Reply::Refused(why) = response.reply {
+            return Err(Error::Operator(why));
+        }
+        tracing::warn!(
+            index = response.revision,
+            "this data directory is a copy, and lacks everything that was written after the copy was made. All sessions \
+             have ended, and new indexes are far above the old ones"
+        );
+        Ok(())
+    }
+}

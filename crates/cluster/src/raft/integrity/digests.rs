@@ -1,0 +1,166 @@
+//! Digests of the state, so that servers can compare their data (R6).
+//!
+//! Two servers are rarely at the same entry at the same time. So each server remembers its recent digests, and asks the
+//! others for theirs after an entry that all have applied. A server only judges itself: it stops if a majority of the
+//! voters agrees on another digest.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::identity::VERSION;
+use crate::limits;
+use crate::raft::view::View;
+
+/// The digest of a state, with what it depends on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Fingerprint {
+    /// Another version can compute another state or another digest from the same entries.
+    version: u32,
+    /// The raft index of the last applied entry.
+    index: Option<u64>,
+    digest: u128,
+}
+
+impl Fingerprint {
+    fn of(view: &View) -> Self {
+        Fingerprint {
+            version: version(view.state.cluster_version()),
+            index: view.applied_index(),
+            digest: view.state.digest().0,
+        }
+    }
+
+    fn is_comparable(&self, other: &Self) -> bool {
+        (self.version, self.index) == (other.version, other.index)
+    }
+}
+
+/// A number for the version of the program and of its cluster.
+fn version(cluster: u8) -> u32 {
+    crc32c::crc32c_append(u32::from(cluster), VERSION.as_bytes())
+}
+
+/// The recent digests of this server.
+#[derive(Default)]
+pub(crate) struct Digests(Mutex<Marks>);
+
+#[derive(Default)]
+struct Marks {
+    /// The digests after every [`limits::DIGEST_STRIDE`]th entry, ascending.
+    marks: VecDeque<Fingerprint>,
+    /// The state at the last call of [`Digests::chosen`].
+    looked_at: Option<Fingerprint>,
+    /// The newest digest at that time. The other servers have reached it by now.
+    passed: Option<Fingerprint>,
+    /// The number of comparisons in a row with a difference and without a majority.
+    undecided: u64,
+}
+
+impl Digests {
+    fn marks(&self) -> MutexGuard<'_, Marks> {
+        // A panic cannot leave the data half changed.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Must be called after each applied batch.
+    pub(crate) fn applied(&self, view: &View) {
+        if view.applied_index().is_some_and(|index| index.is_multiple_of(limits::DIGEST_STRIDE)) {
+            let mut marks = self.marks();
+            marks.marks.push_back(Fingerprint::of(view));
+            if marks.marks.len() > limits::DIGEST_MARKS {
+                marks.marks.pop_front();
+            }
+        }
+    }
+
+    /// The state came from another server, so the old digests are useless.
+    pub(crate) fn replaced(&self) {
+        *self.marks() = Marks::default();
+    }
+
+    /// This server's digest for the same entry as `other`, if it is known.
+    pub(crate) fn like(&self, other: &Fingerprint, view: &View) -> Option<Fingerprint> {
+        let now = (view.applied_index() == other.index).then(|| Fingerprint::of(view));
+        now.or_else(|| self.marks().marks.iter().find(|mark| mark.is_comparable(other)).copied())
+    }
+
+    /// The digest to compare next. While nothing is written, this is the current one. Otherwise it is an older one,
+    /// which the other servers also know.
+    pub(crate) fn chosen(&self, view: &View) -> Fingerprint {
+        let now = Fingerprint::of(view);
+        let marks = &mut *self.marks();
+        let idle = marks.looked_at.replace(now) == Some(now);
+        let passed = std::mem::replace(&mut marks.passed, marks.marks.back().copied());
+        passed.filter(|_| !idle).unwrap_or(now)
+    }
+
+    /// The reason to stop, if a majority of the voters agrees on another digest.
+    pub(crate) fn judge(&self, own: &Fingerprint, others: &[(Uuid, Fingerprint)], voters: usize) -> Option<String> {
+        let differs = |other: &Fingerprint| own.is_comparable(other) && other.digest != own.digest;
+        let differ: Vec<_> = others.iter().filter(|(_, other)| differs(other)).collect();
+        let mut votes: BTreeMap<u128, usize> = BTreeMap::new();
+        differ.iter().for_each(|(_, other)| *votes.entry(other.digest).or_default() += 1);
+        if let Some((digest, count)) = votes.into_iter().find(|(_, count)| *count > voters / 2) {
+            return Some(format!(
+                "this server's data differs from that of the others: after raft index {} its digest is {:032x}, and {count} of \
+                 {voters} servers have {digest:032x}",
+                own.index.unwrap_or_default(),
+                own.digest
+            ));
+        }
+        let mut marks = self.marks();
+        marks.undecided = if differ.is_empty() { 0 } else { marks.undecided + 1 };
+        if marks.undecided % limits::DIGEST_COMPLAINT == 1 {
+            tracing::error!(
+                index = own.index, others = ?differ.iter().map(|(id, _)| id).collect::<Vec<_>>(),
+                "this server's data differs from that of others, and no majority agrees: one of them gives wrong answers. \
+                 Start the missing servers. Then the server that differs from the majority stops"
+            );
+        }
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(index: u64, digest: u128) -> Fingerprint {
+        Fingerprint { version: version(crate::state::BASE_VERSION), index: Some(index), digest }
+    }
+
+    #[test]
+    fn only_a_majority_that_agrees_stops_a_server() {
+        let (digests, own) = (Digests::default(), at(5, 1));
+        let stops = |others: &[Fingerprint], voters| {
+            let others: Vec<_> = others.iter().map(|other| (Uuid::nil(), *other)).collect();
+            digests.judge(&own, &others, voters).is_some()
+        };
+        assert!(stops(&[at(5, 2), at(5, 2)], 3));
+        assert!(!stops(&[at(5, 2)], 3), "one is missing, and may agree with either");
+        assert!(!stops(&[at(5, 2), at(5, 3)], 3), "all differ");
+        assert!(!stops(&[at(5, 2), at(6, 2)], 3), "another entry");
+        assert!(!stops(&[at(5, 2), Fingerprint { version: 0, ..at(5, 2) }], 3), "another version");
+        assert!(!stops(&[at(5, 1), at(5, 1)], 3));
+        assert!(!stops(&[at(5, 2), at(5, 2)], 5));
+        assert!(stops(&[at(5, 2), at(5, 1), at(5, 2), at(5, 2)], 5));
+    }
+
+    #[test]
+    fn a_server_compares_its_state_while_it_is_idle_and_else_what_the_others_have_passed() {
+        let digests = Digests::default();
+        let view = |index| View::after(index);
+        let stride = limits::DIGEST_STRIDE;
+        let indexes = |from: u64, to: u64| (from..=to).for_each(|index| digests.applied(&view(index)));
+        indexes(1, stride + 3);
+        assert_eq!(digests.chosen(&view(stride + 3)).index, Some(stride + 3), "nothing was passed yet");
+        assert_eq!(digests.chosen(&view(stride + 3)).index, Some(stride + 3), "it is idle");
+        indexes(stride + 4, 2 * stride + 1);
+        assert_eq!(digests.chosen(&view(2 * stride + 1)).index, Some(stride));
+        assert_eq!(digests.like(&at(stride, 0), &view(9 * stride)).unwrap().index, Some(stride));
+        assert_eq!(digests.like(&at(stride + 1, 0), &view(9 * stride)), None);
+    }
+}

@@ -1,0 +1,9 @@
+//! Guards against bad data: lost entries, copied directories, states that differ, impossible terms, newer formats.
+//!
+//! Raft assumes that none of this happens. Each guard refuses the message or stops the server, and names the cure.
+
+pub(super) mod copied;
+pub(super) mod digests;
+pub(super) mod recall;
+pub(super) mod terms;
+pub(super) mod unreadable;

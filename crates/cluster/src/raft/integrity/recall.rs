@@ -1,0 +1,410 @@
+//! Stops a server that has lost data.
+//!
+//! A server can lose entries or votes that it has acknowledged, for example when its whole disk is reset to an old
+//! state. Such a server could elect a leader without writes that clients rely on. Its own disk does not show the loss,
+//! but the other servers know. Every server tells the others again and again how far each member was ([`Progress`]). A
+//! server that was once further than it is now has lost data. It stops, and its data directory cannot be used again.
+//!
+//! Two servers exchange no message of raft before they have told each other what they know, since both of them started
+//! ([`Recall::hear`]). So a server with old data learns of it before it can vote, be elected or accept entries.
+//!
+//! Servers also compare their states (`digests.rs`). One that differs from a majority stops in the same way. So does
+//! one whose cluster was recovered without it.
+//!
+//! All this fails if no server that knows better can be reached. A copied data directory is detected without other
+//! servers ([`storage::original`](crate::storage::original)).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use openraft::async_runtime::WatchReceiver;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+use uuid::Uuid;
+
+use super::digests::{Digests, Fingerprint};
+use crate::codec::{self, Stored};
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::raft::Raft;
+use crate::raft::links::Links;
+use crate::raft::message::{self, Ticket, call};
+use crate::raft::service::unknown_call;
+use crate::raft::types::{LogId, Member, Vote, to_vote};
+use crate::raft::view::Published;
+use crate::rpc::{Refusal, RpcError, supersedes};
+use crate::storage::{CURE, Wal, small};
+use crate::world::World;
+
+/// How far a server was at some time. This never becomes wrong.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Progress {
+    /// The vote that the server had given.
+    vote: Ticket,
+    /// The number of committed entries that the server had on disk.
+    committed: u64,
+}
+
+impl Progress {
+    /// Keeps the larger of both values.
+    fn advance(&mut self, other: Progress) {
+        if other.vote.vote() > self.vote.vote() {
+            self.vote = other.vote;
+        }
+        self.committed = self.committed.max(other.committed);
+    }
+
+    /// What a server has lost, if it was this far and now has only this vote and this many entries.
+    fn is_more_than(&self, vote: Option<Vote>, entries: u64) -> Option<String> {
+        if entries < self.committed {
+            return Some(format!("it has {entries} entries of the log, and had {}", self.committed));
+        }
+        let had = self.vote.vote();
+        // Two votes in one term for different servers are neither equal nor ordered.
+        let kept = vote.is_some_and(|vote| vote >= had);
+        (!kept).then(|| format!("it had voted for server {} in term {}", had.leader_id.voted_for, had.leader_id.term))
+    }
+}
+
+/// A message from one server to another, and its answer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Told {
+    /// All members, with the sender.
+    members: Vec<(Uuid, Progress)>,
+    /// A digest of the sender's state. The answer contains the digest after the same entry, if it is known.
+    state: Option<Fingerprint>,
+}
+
+impl Stored for Told {
+    const NAME: &'static str = "what a server remembers";
+    const VERSION: u8 = 1;
+}
+
+pub(crate) struct Recall {
+    links: Arc<Links>,
+    wal: Wal,
+    published: Arc<Published>,
+    digests: Arc<Digests>,
+    /// How far the other members are known to be.
+    known: Mutex<BTreeMap<Uuid, Progress>>,
+    /// The servers that have told this server what they know, since it started.
+    heard: Mutex<BTreeSet<Uuid>>,
+    /// The reason why this server has stopped.
+    refused: watch::Sender<Option<Error>>,
+}
+
+/// The file with the progress of the other servers.
+pub(crate) const FILE: &str = "members";
+/// If this file exists, the data directory must not be used again. The file says why.
+pub(crate) const REFUSED: &str = "refused";
+
+/// A panic cannot leave the data half changed.
+fn hold<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The number of entries up to an index.
+fn count(last: Option<u64>) -> u64 {
+    last.map_or(0, |index| index.saturating_add(1))
+}
+
+/// What a server has stored about itself and the others.
+pub struct Records {
+    /// Why its data must not be used again.
+    pub refused: Option<String>,
+    known: BTreeMap<Uuid, Progress>,
+}
+
+impl Records {
+    /// The index of the last committed entry that another server is known to have had.
+    pub fn committed(&self, id: Uuid) -> Option<u64> {
+        self.known.get(&id)?.committed.checked_sub(1)
+    }
+}
+
+/// Reads the records in a data directory.
+pub async fn records(world: &World, dir: &Path) -> Result<Records> {
+    let read = async |name| {
+        let path = dir.join(name);
+        small::read(world, &path).await.map_err(|error| Error::io(format!("cannot read {}", path.display()), &error))
+    };
+    let refused = read(REFUSED).await?.map(|why| String::from_utf8_lossy(&why).into_owned());
+    // If this file is missing, the other servers tell everything again.
+    let kept = read(FILE).await?.and_then(|bytes| codec::open::<Told>(&bytes).ok());
+    Ok(Records { refused, known: kept.map(|told| told.members.into_iter().collect()).unwrap_or_default() })
+}
+
+impl Recall {
+    /// Reads what this server knew when it last ran.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] if the data directory must not be used, or cannot be read.
+    pub(crate) async fn open(
+        links: Arc<Links>,
+        wal: Wal,
+        published: Arc<Published>,
+        digests: Arc<Digests>,
+    ) -> Result<Self> {
+        let Records { refused, known } = records(&links.world, &links.cluster.file("")).await?;
+        if let Some(why) = refused {
+            return Err(Error::Operator(why));
+        }
+        let (heard, refused) = (Mutex::default(), watch::Sender::new(None));
+        Ok(Recall { links, wal, published, digests, known: Mutex::new(known), heard, refused })
+    }
+
+    /// The progress that this server cannot lose in a crash. `None` before its first vote.
+    fn own(&self) -> Option<Progress> {
+        let durable = self.wal.durable();
+        let vote = Ticket::of(&to_vote(durable.vote?));
+        Some(Progress { vote, committed: count(durable.last).min(count(self.published.view().applied_index())) })
+    }
+
+    fn id(&self) -> Uuid {
+        self.links.cluster.identity().node
+    }
+
+    fn tell(&self, state: Option<Fingerprint>) -> Told {
+        let own = self.own().map(|progress| (self.id(), progress));
+        Told { members: hold(&self.known).iter().map(|(id, known)| (*id, *known)).chain(own).collect(), state }
+    }
+
+    /// Adds what another server knows. `asked` says whether this server has asked for it.
+    ///
+    /// Anybody who reaches the server port can send such a message. So only an answer from a member, at its address in
+    /// the membership, can stop this server, or is passed on to others. A server without data has nothing to lose, and
+    /// does not know the members yet.
+    fn take(&self, peer: Uuid, members: &[(Uuid, Progress)], asked: bool) -> Result<()> {
+        if members.len() > limits::MAX_SERVERS {
+            return Err(Error::Request(format!("a server remembers {} others", members.len())));
+        }
+        let own = members.iter().find(|(id, _)| *id == self.id());
+        if let Some(what) = own.and_then(|(_, known)| self.lacks(known)) {
+            let why = format!("this server has forgotten what it had acknowledged to others: {what}");
+            let believed = asked || self.wal.vote().is_none();
+            return Err(if believed { self.refuse(&why) } else { Error::Retry(why) });
+        }
+        if asked {
+            let others = members.iter().filter(|(id, _)| *id != self.id() && self.links.is_member(id));
+            let mut all = hold(&self.known);
+            others.for_each(|(id, known)| all.entry(*id).or_insert(*known).advance(*known));
+        }
+        hold(&self.heard).insert(peer);
+        Ok(())
+    }
+
+    /// What this server has lost, if it was once this far.
+    fn lacks(&self, known: &Progress) -> Option<String> {
+        let last = self.wal.last().map(|position| position.index).max(self.published.view().applied_index());
+        known.is_more_than(self.wal.vote().map(to_vote), count(last))
+    }
+
+    /// Stops this server.
+    fn refuse(&self, why: &str) -> Error {
+        self.stop(format!("{why}. {CURE}"))
+    }
+
+    fn stop(&self, cause_and_cure: String) -> Error {
+        let error = Error::Operator(cause_and_cure);
+        self.refused.send_if_modified(|refused| {
+            let first = refused.is_none();
+            refused.get_or_insert_with(|| error.clone());
+            first
+        });
+        error
+    }
+
+    /// Waits until this server has to stop, and the reason is on disk.
+    pub(crate) async fn refused(&self) -> Error {
+        let mut refused = self.refused.subscribe();
+        let error = refused.wait_for(Option::is_some).await.ok().and_then(|error| error.clone());
+        let Some(error) = error else { return std::future::pending().await };
+        let path = self.links.cluster.file(REFUSED);
+        if let Err(failed) = small::replace(&self.links.world, &path, |_| error.to_string().into_bytes()).await {
+            tracing::error!(error = %failed, path = %path.display(), "cannot keep that this data is refused");
+        }
+        error
+    }
+
+    /// Waits until `peer` has told this server what it knows. All messages of raft wait for this.
+    ///
+    /// # Errors
+    /// If the peer cannot be reached, or knows that this server has lost data.
+    pub(crate) async fn hear(&self, peer: Uuid, member: &Member) -> Result<()> {
+        if let Some(error) = &*self.refused.borrow() {
+            return Err(error.clone());
+        }
+        if hold(&self.heard).contains(&peer) {
+            return Ok(());
+        }
+        self.ask(peer, member, None, limits::GREETING_WAIT).await.map(drop)
+    }
+
+    /// Tells a server what this one knows, and adds its answer.
+    async fn ask(
+        &self,
+        peer: Uuid,
+        member: &Member,
+        state: Option<Fingerprint>,
+        deadline: Duration,
+    ) -> Result<Option<Fingerprint>> {
+        let client = self.links.client(peer, member)?;
+        match client.call(call::RECALL, message::seal(&self.tell(state))?, deadline).await {
+            Ok(told) => {
+                let Told { members, state } = message::open(&told)?;
+                self.take(peer, &members, true).map(|()| state)
+            }
+            // An older version does not know this call and has nothing to tell.
+            Err(RpcError::Answered(error)) if error == unknown_call(call::RECALL) => {
+                hold(&self.heard).insert(peer);
+                Ok(None)
+            }
+            Err(RpcError::Refused { peer, reason: Refusal::WrongCluster { server, client } })
+                if supersedes(server, client) =>
+            {
+                Err(self.stop(format!(
+                    "the cluster was recovered without this server, and continues at {peer}. Move this server's data \
+                     directory away and start it again, so that it joins as a new server"
+                )))
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// A follower has this number of committed entries on disk. It may not have answered a call of this module yet.
+    fn follows(&self, id: Uuid, committed: u64) {
+        if committed > 0 && id != self.id() {
+            let progress = Progress { vote: Ticket::of(&Vote::new(0, Uuid::nil())), committed };
+            hold(&self.known).entry(id).or_insert(progress).advance(progress);
+        }
+    }
+
+    /// Stores how far the other servers are.
+    async fn keep(&self) {
+        let path = self.links.cluster.file(FILE);
+        let told = Told { members: hold(&self.known).iter().map(|(id, known)| (*id, *known)).collect(), state: None };
+        // The number and the size of the rows are limited, so encoding cannot fail.
+        let bytes = codec::seal(&told).unwrap_or_default();
+        if let Err(error) = small::replace(&self.links.world, &path, |_| bytes).await {
+            tracing::warn!(%error, path = %path.display(), "cannot keep how far the other servers are");
+        }
+    }
+}
+
+impl Raft {
+    /// Answers a server that tells what it knows.
+    pub(crate) fn recall(&self, peer: Uuid, body: &[u8]) -> Result<bytes::Bytes> {
+        let recall = &self.inner.recall;
+        let Told { members, state } = message::open(body)?;
+        recall.take(peer, &members, false)?;
+        self.notice_followers();
+        let asked = state.and_then(|state| recall.digests.like(&state, &recall.published.view()));
+        message::seal(&recall.tell(asked))
+    }
+
+    /// Notes how far the followers are, if this server leads.
+    fn notice_followers(&self) {
+        let data = self.inner.raft.data_metrics();
+        let data = data.borrow_watched();
+        let index = |log_id: &Option<LogId>| count(log_id.as_ref().map(|log_id| log_id.index));
+        for (id, matched) in data.replication.iter().flatten() {
+            self.inner.recall.follows(*id, index(matched).min(index(&data.local_committed)));
+        }
+    }
+}
+
+/// Exchanges this knowledge with the other servers again and again, until this server stops.
+pub(crate) async fn run(raft: Raft) {
+    let recall = &raft.inner.recall;
+    let (mut kept, mut kept_at) = (hold(&recall.known).clone(), raft.inner.world.clock.now());
+    loop {
+        raft.notice_followers();
+        let servers = raft.servers_here();
+        hold(&recall.known).retain(|id, _| servers.iter().any(|server| server.id == *id));
+        let own = recall.digests.chosen(&recall.published.view());
+        let others = servers.iter().filter(|server| server.id != recall.id());
+        let asked = others.map(async |server| {
+            let state = recall.ask(server.id, &server.member, Some(own), limits::RECALL_WAIT).await.ok().flatten();
+            state.filter(|_| server.voter).map(|state| (server.id, state))
+        });
+        let states: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
+        let voters = servers.iter().filter(|server| server.voter).count();
+        if let Some(why) = recall.digests.judge(&own, &states, voters) {
+            recall.refuse(&why);
+        }
+        let (known, now) = (hold(&recall.known).clone(), raft.inner.world.clock.now());
+        if known != kept && now.since(kept_at) >= limits::RECALL_KEEP {
+            recall.keep().await;
+            (kept, kept_at) = (known, now);
+        }
+        raft.inner.world.sleep(limits::RECALL_INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::terms::Terms;
+    use super::*;
+    use crate::raft::membership::cluster::Cluster;
+    use crate::raft::view::View;
+    use crate::storage::wal;
+    use crate::world::{MemoryDisk, real};
+
+    #[test]
+    fn what_a_server_had_for_certain_is_told_from_what_it_may_lose() {
+        let [one, two] = [1, 2].map(Uuid::from_u128);
+        let was = Progress { vote: Ticket::of(&Vote::new(3, one)), committed: 5 };
+        let forgot = |vote, entries| was.is_more_than(vote, entries).is_some();
+        assert!(!forgot(Some(Vote::new(3, one)), 5));
+        assert!(!forgot(Some(Vote::new(4, two)), 9));
+        assert!(!forgot(Some(Vote::new_committed(3, two)), 5), "it follows the leader that others have elected");
+        assert!(forgot(Some(Vote::new(4, two)), 4), "committed entries stay");
+        assert!(forgot(Some(Vote::new(2, one)), 5));
+        assert!(forgot(Some(Vote::new(3, two)), 5), "a second vote in one term");
+        assert!(forgot(None, 0));
+    }
+
+    /// A server that has voted, and has no entries.
+    async fn server(mut world: World, id: Uuid) -> Recall {
+        world.disk = Arc::new(MemoryDisk::default());
+        let cluster = Cluster::open(&world, Path::new(""), id).await.unwrap();
+        let wal = Wal::open(&world, Path::new("wal"), limits::SEGMENT_BYTES).await.unwrap();
+        let terms = Terms::new(world.clock.clone(), wal.clone());
+        let published = Arc::new(Published::new(View::default(), Vec::new()));
+        let links = Arc::new(Links::new(&world, cluster, terms, published.clone()));
+        wal.save_vote(wal::Vote { term: 1, candidate: 1, committed: true }, Box::new(drop));
+        Recall::open(links, wal, published, Arc::default()).await.unwrap()
+    }
+
+    #[test]
+    fn a_leader_remembers_the_entries_of_a_follower_that_has_told_it_nothing() {
+        real::block_on(|world| async move {
+            let leader = server(world.clone(), Uuid::from_u128(1)).await;
+            let follower = server(world, Uuid::from_u128(2)).await;
+            leader.follows(follower.id(), 0);
+            assert_eq!(follower.take(leader.id(), &leader.tell(None).members, true), Ok(()));
+            leader.follows(follower.id(), 9);
+            let error = follower.take(leader.id(), &leader.tell(None).members, true).unwrap_err();
+            assert!(error.to_string().contains("0 entries of the log, and had 9"), "{error}");
+        })
+        .unwrap();
+    }
+
+    #[test]
+    fn a_stranger_cannot_stop_a_server_that_has_data() {
+        real::block_on(|world| async move {
+            let [own, peer] = [1, 2].map(Uuid::from_u128);
+            let recall = server(world, own).await;
+            let more = [(own, Progress { vote: Ticket::of(&Vote::new(1, own)), committed: 9 })];
+
+            assert!(matches!(recall.take(peer, &more, false), Err(Error::Retry(_))));
+            assert!(recall.refused.borrow().is_none() && !hold(&recall.heard).contains(&peer));
+            assert!(matches!(recall.take(peer, &more, true), Err(Error::Operator(_))));
+            assert!(recall.refused.borrow().is_some());
+        })
+        .unwrap();
+    }
+}

@@ -1,0 +1,230 @@
+//! The connections to the other servers.
+//!
+//! openraft remembers the address that a server had when the connection was created. A server can move, so this module
+//! looks up the current address for each call. A server that has moved announces its new address ([`Links::meet`]). It
+//! cannot wait for a new membership, because the majority may need its vote to agree on one. Anybody can send such an
+//! announcement. So it counts only while the server cannot be reached at the address in the membership.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use uuid::Uuid;
+
+use super::contact::Contact;
+use super::integrity::terms::Terms;
+use super::membership::cluster::Cluster;
+use super::message;
+use super::types::{Member, Membership};
+use super::view::Published;
+use crate::codec::Stored;
+use crate::error::{Error, Result};
+use crate::rpc::{Client, Pool, RpcError};
+use crate::world::World;
+
+pub(super) struct Links {
+    pub(super) world: World,
+    pub(super) cluster: Cluster,
+    pub(super) terms: Terms,
+    pool: Pool,
+    /// The members in the newest membership of this server's log.
+    members: ArcSwap<BTreeMap<Uuid, Member>>,
+    /// The members that have announced another address.
+    moved: ArcSwap<BTreeMap<Uuid, Member>>,
+    pub(super) contact: Contact,
+}
+
+/// Why a call has failed, and whether it is safe to repeat (R3).
+#[derive(Debug, Clone)]
+pub(super) struct Failed {
+    pub(super) error: Error,
+    pub(super) nothing_was_done: bool,
+    /// Whether a leader refused the call for a reason that lasts, such as a full disk.
+    pub(super) refused: bool,
+}
+
+impl Failed {
+    /// An error that the other server returned.
+    pub(super) fn answered(error: Error) -> Self {
+        let nothing_was_done = !matches!(error, Error::Unknown(_) | Error::Bug(_));
+        Failed { nothing_was_done, refused: error != super::no_leader(), error }
+    }
+}
+
+impl Failed {
+    /// The error of a call that changes nothing, and is always safe to repeat. If a leader does not answer, the message
+    /// is "no leader", because clients look for these words.
+    pub(super) fn harmless(self) -> Error {
+        match self.error {
+            error @ (Error::Unknown(_) | Error::Retry(_)) if !self.refused && error != super::no_leader() => {
+                Error::Retry(format!("No cluster leader: {error}"))
+            }
+            Error::Unknown(text) => Error::Retry(text),
+            error => error,
+        }
+    }
+}
+
+impl From<RpcError> for Failed {
+    fn from(error: RpcError) -> Self {
+        match error {
+            RpcError::Answered(error) => Failed::answered(error),
+            error => Failed { nothing_was_done: error.nothing_was_done(), refused: false, error: error.into() },
+        }
+    }
+}
+
+impl From<Error> for Failed {
+    fn from(error: Error) -> Self {
+        Failed { error, nothing_was_done: true, refused: false }
+    }
+}
+
+impl Links {
+    pub(super) fn new(world: &World, cluster: Cluster, terms: Terms, published: Arc<Published>) -> Self {
+        let pool = Pool::new(world, cluster.identity());
+        let (members, moved) = (ArcSwap::default(), ArcSwap::default());
+        let contact = Contact::new(world, cluster.identity().node, published);
+        Links { world: world.clone(), cluster, terms, pool, members, moved, contact }
+    }
+
+    /// Whether the newest membership contains this server.
+    pub(super) fn is_member(&self, id: &Uuid) -> bool {
+        self.members.load().contains_key(id)
+    }
+
+    /// Reads the addresses in a membership. They replace announced addresses.
+    pub(super) fn learn(&self, membership: &Membership) {
+        let members: BTreeMap<Uuid, Member> = membership.nodes().map(|(id, member)| (*id, member.clone())).collect();
+        let before = self.members.swap(Arc::new(members.clone()));
+        self.moved.rcu(|moved| {
+            let mut moved = BTreeMap::clone(moved);
+            moved.retain(|id, _| members.get(id).is_some_and(|member| before.get(id) == Some(member)));
+            moved
+        });
+    }
+
+    /// A server announces its address. This is remembered only for members.
+    pub(super) fn meet(&self, id: Uuid, member: &Member) {
+        let elsewhere = self.members.load().get(&id).is_some_and(|known| known.address != member.address);
+        if elsewhere && self.moved.load().get(&id) != Some(member) {
+            self.moved.rcu(|moved| {
+                let mut moved = BTreeMap::clone(moved);
+                moved.insert(id, member.clone());
+                moved
+            });
+        }
+    }
+
+    /// The client for a server. It uses the address in the newest membership, or else `last_known`. While it cannot
+    /// connect, it also tries the announced address.
+    pub(super) fn client(&self, id: Uuid, last_known: &Member) -> Result<Arc<Client>> {
+        let client = |member: &Member| address(member).map(|at| self.pool.get(at, Some(id)));
+        let known = client(self.members.load().get(&id).unwrap_or(last_known))?;
+        match self.moved.load().get(&id).map(client) {
+            Some(Ok(moved)) if known.last_failure() > moved.last_failure() => Ok(moved),
+            _ => Ok(known),
+        }
+    }
+
+    /// Whether a member has this address. Anybody can claim the id of a member, but cannot send from its address.
+    pub(super) fn knows(&self, id: Uuid, from: IpAddr) -> bool {
+        self.members.load().get(&id).and_then(|member| address(member).ok()).is_some_and(|known| known.ip() == from)
+    }
+
+    /// Sends a call to a member.
+    pub(super) async fn ask<Q: Stored, A: Stored>(
+        &self,
+        to: (Uuid, &Member),
+        kind: u8,
+        question: &Q,
+        deadline: Duration,
+    ) -> Result<A, Failed> {
+        let client = self.client(to.0, to.1)?;
+        call(&client, kind, question, deadline).await
+    }
+
+    /// Sends a call to the server at an address.
+    pub(super) async fn ask_at<Q: Stored, A: Stored>(
+        &self,
+        to: SocketAddr,
+        kind: u8,
+        question: &Q,
+        deadline: Duration,
+    ) -> Result<A, Failed> {
+        call(&self.pool.get(to, None), kind, question, deadline).await
+    }
+}
+
+async fn call<Q: Stored, A: Stored>(client: &Client, kind: u8, question: &Q, deadline: Duration) -> Result<A, Failed> {
+    let answer = client.call(kind, message::seal(question)?, deadline).await?;
+    // The call was executed, but its result cannot be read.
+    let unreadable =
+        |error: Error| Failed { error: Error::Unknown(error.to_string()), nothing_was_done: false, refused: false };
+    message::open(&answer).map_err(unreadable)
+}
+
+/// Members have their address as `ip:port`.
+pub(super) fn address(member: &Member) -> Result<SocketAddr> {
+    let wrong = |_| Error::Retry(format!("server {} has no usable address: {:?}", member.name, member.address));
+    member.address.parse().map_err(wrong)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::path::Path;
+
+    use super::*;
+    use crate::raft::view::View;
+    use crate::storage::Wal;
+    use crate::world::{MemoryDisk, real};
+
+    fn at(port: u16) -> Member {
+        Member { name: "one".into(), address: format!("127.0.0.1:{port}") }
+    }
+
+    fn membership(port: u16) -> Membership {
+        let one = Uuid::from_u128(1);
+        Membership::new(vec![BTreeSet::from([one])], BTreeMap::from([(one, at(port))])).unwrap()
+    }
+
+    /// The simulator found this bug. A majority needed the vote of a server that had moved, and asked at its old
+    /// address.
+    #[test]
+    fn a_member_that_says_it_has_moved_is_found_until_the_membership_knows_better() {
+        real::block_on(|mut world: World| async move {
+            world.disk = Arc::new(MemoryDisk::default());
+            let cluster = Cluster::open(&world, Path::new(""), Uuid::from_u128(9)).await.unwrap();
+            let wal = Wal::open(&world, Path::new("wal"), crate::limits::SEGMENT_BYTES).await.unwrap();
+            let published = Arc::new(Published::new(View::default(), Vec::new()));
+            let links = Links::new(&world, cluster, Terms::new(world.clock.clone(), wal), published);
+            let one = Uuid::from_u128(1);
+            let goes_to = |port| {
+                let client = links.client(one, &at(1)).unwrap();
+                Arc::ptr_eq(&client, &links.pool.get(address(&at(port)).unwrap(), Some(one)))
+            };
+            // No server listens at these addresses.
+            let fails = async || links.client(one, &at(1)).unwrap().stream(1).await.err().unwrap();
+            assert!(goes_to(1), "nobody knows it");
+            links.meet(one, &at(2));
+            fails().await;
+            assert!(goes_to(1), "it is no member");
+            links.learn(&membership(3));
+            links.meet(one, &at(4));
+            assert!(goes_to(3), "it may still be there, whoever said that it is not");
+            fails().await;
+            links.learn(&membership(3));
+            assert!(goes_to(4), "the membership said nothing new");
+            fails().await;
+            assert!(goes_to(3), "it may have come back");
+            links.learn(&membership(5));
+            assert!(goes_to(5), "an agreed move is newer");
+            fails().await;
+            assert!(goes_to(5), "nobody has said since where else it is");
+        })
+        .unwrap();
+    }
+}

@@ -1,0 +1,155 @@
+//! The two ids in a server's data directory: its own, and that of its cluster.
+//!
+//! The server that founds a cluster creates the cluster's id. Every other server gets it from the answer to its request
+//! to join, or from the first member that sends it a message. It stores the id before it answers. From then on it talks
+//! to no other cluster. So two clusters can never mix.
+//!
+//! A server that has left the cluster keeps the id, because its log can still name it as a member.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tokio::sync::Mutex;
+use uuid::{Builder, Uuid, Version};
+
+use crate::error::{Error, Result};
+use crate::rpc::Identity;
+use crate::state::BASE_VERSION;
+use crate::storage::small;
+use crate::world::World;
+
+/// The ids of a server, and the directory that contains them.
+#[derive(Clone)]
+pub struct Cluster {
+    world: World,
+    dir: PathBuf,
+    identity: Identity,
+    /// Prevents two tasks from storing an id at the same time.
+    keeping: Arc<Mutex<()>>,
+    left: Arc<AtomicBool>,
+}
+
+pub(crate) const FILE: &str = "cluster-id";
+/// This file exists while the server has left the cluster.
+pub(crate) const LEFT: &str = "left-cluster-id";
+/// The position of [`Cluster::first_version`] in the id.
+const VERSION_BYTE: usize = 7;
+
+impl Cluster {
+    /// Reads the cluster's id from a data directory.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] if the file cannot be read.
+    pub async fn open(world: &World, dir: &Path, node: Uuid) -> Result<Self> {
+        let identity = Identity::new(node);
+        if let Some(id) = read_id(world, dir, FILE).await? {
+            let _ = identity.cluster.set(id);
+        }
+        let left = Arc::new(AtomicBool::new(read_id(world, dir, LEFT).await?.is_some()));
+        Ok(Cluster { world: world.clone(), dir: dir.into(), identity, keeping: Arc::default(), left })
+    }
+
+    pub fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    /// `None` if the server has never belonged to a cluster.
+    pub fn id(&self) -> Option<Uuid> {
+        self.identity.cluster()
+    }
+
+    /// The path of a file in the data directory.
+    pub(crate) fn file(&self, name: &str) -> PathBuf {
+        self.dir.join(name)
+    }
+
+    /// Stores the cluster's id, which never changes again. It is on disk when this returns.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] if the server belongs to another cluster, or if the disk fails.
+    pub(crate) async fn adopt(&self, id: Uuid) -> Result<()> {
+        let _turn = self.keeping.lock().await;
+        match self.id() {
+            Some(own) if own == id => return Ok(()),
+            Some(own) => return Err(Error::Operator(format!("this server is of cluster {own}, not of {id}"))),
+            None => {}
+        }
+        write_id(&self.world, &self.dir, FILE, id)
+            .await
+            .map_err(|e| Error::io(format!("cannot keep the cluster's id in {}", self.dir.display()), &e))?;
+        let _ = self.identity.cluster.set(id);
+        tracing::info!(cluster = %id, "belongs to a cluster");
+        Ok(())
+    }
+
+    /// Whether this server has left the cluster on request.
+    pub(crate) fn has_left(&self) -> bool {
+        self.left.load(Ordering::Relaxed)
+    }
+
+    /// Stores that this server has left the cluster. It does not join again by itself.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] if the disk fails.
+    pub async fn leave(&self) -> Result<()> {
+        let Some(id) = self.id() else { return Ok(()) };
+        let kept = write_id(&self.world, &self.dir, LEFT, id).await;
+        kept.map_err(|e| Error::io(format!("cannot keep in {} that this server has left", self.dir.display()), &e))?;
+        self.left.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// The cluster has accepted this server again.
+    pub(crate) async fn come_back(&self) -> Result<()> {
+        if self.has_left() {
+            let removed = self.world.disk.remove(&self.dir.join(LEFT)).await;
+            removed.map_err(|e| Error::io(format!("cannot remove {LEFT} from {}", self.dir.display()), &e))?;
+            self.left.store(false, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    /// Creates an id for a new cluster whose servers support this version, if there is none yet.
+    pub(crate) async fn found(&self, version: u8) -> Result<()> {
+        let new = || {
+            let mut bytes = self.world.entropy.uuid().into_bytes();
+            bytes[VERSION_BYTE] = version;
+            Builder::from_custom_bytes(bytes).into_uuid()
+        };
+        self.adopt(self.id().unwrap_or_else(new)).await
+    }
+
+    /// The version with which the cluster was created. It is part of the id, so every leader knows it before the first
+    /// entry, and can tell a new cluster from an upgraded one. The ids of older clusters are random in all parts.
+    pub(crate) fn first_version(&self) -> u8 {
+        let id = self.id().filter(|id| id.get_version() == Some(Version::Custom));
+        id.map_or(BASE_VERSION, |id| id.as_bytes()[VERSION_BYTE])
+    }
+}
+
+/// Reads an id that [`write_id`] has written. `None` if there is none.
+///
+/// # Errors
+/// [`Error::Operator`] if the file cannot be read, or contains something else.
+pub async fn read_id(world: &World, dir: &Path, name: &str) -> Result<Option<Uuid>> {
+    let path = dir.join(name);
+    let read = small::read(world, &path).await;
+    let Some(text) = read.map_err(|e| Error::io(format!("cannot read {}", path.display()), &e))? else {
+        return Ok(None);
+    };
+    let id = Uuid::try_parse(String::from_utf8_lossy(&text).trim()).map_err(|_| {
+        let (path, what) = (path.display(), name.replace('-', " "));
+        Error::Operator(format!("{path} does not hold a {what} (a UUID): put back the file that belongs to this data"))
+    })?;
+    Ok(Some(id))
+}
+
+/// Stores an id, as a whole or not at all.
+///
+/// # Errors
+/// Those of the disk.
+pub async fn write_id(world: &World, dir: &Path, name: &str, id: Uuid) -> io::Result<()> {
+    small::replace(world, &dir.join(name), |_| format!("{id}\n").into_bytes()).await
+}

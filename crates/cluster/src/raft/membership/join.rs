@@ -1,0 +1,418 @@
+//! Finds the cluster of a server, or founds a new one with others (`bootstrap_expect`).
+//!
+//! A server without a cluster sends greetings to the configured addresses, and to all servers that it learns of. If one
+//! of them is in a cluster, it asks to join. Otherwise the servers found a new cluster: when exactly N servers all see
+//! the same N servers, the one with the lowest id founds the cluster with all of them. If the numbers or the lists
+//! differ, nothing happens. So the same servers can never found two clusters.
+//!
+//! A member may be removed while it is away, and then nobody can tell it. So after a long time without a leader, a
+//! member asks to join like a new server. If it is still a member, nothing changes.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use openraft::errors::{InitializeError, RaftError};
+use tokio::sync::{Semaphore, watch};
+use uuid::Uuid;
+
+use super::patience;
+use crate::error::{Error, Result};
+use crate::gossip::Members;
+use crate::limits;
+use crate::raft::Raft;
+use crate::raft::message::{Greeting, Join, Joined, call};
+use crate::raft::types::Member;
+use crate::world::{Instant, World};
+
+/// How a server finds the others.
+#[derive(Debug, Clone, Default)]
+pub struct Discovery {
+    /// The number of servers that found the cluster together. 0 if this one only joins.
+    pub expect: u32,
+    /// The addresses of other servers, `host[:port]`.
+    pub addresses: Vec<String>,
+    /// The port for addresses without one.
+    pub port: u16,
+    /// The pause between two rounds without an answer.
+    pub interval: Duration,
+    /// The server gives up after this many intervals without an answer. 0 means never.
+    pub most: u32,
+    /// Whether a server that has left its cluster joins it again by itself. Otherwise it uses only `addresses`.
+    pub rejoin: bool,
+    /// The members of the datacenter, if the node uses gossip. The server also greets the servers among them.
+    pub members: Option<watch::Receiver<Members>>,
+}
+
+/// This server, and the servers that it knows while it looks for a cluster.
+pub(crate) struct Joining {
+    pub(crate) id: Uuid,
+    pub(crate) member: Member,
+    pub(crate) discovery: Discovery,
+    /// The reason why this server has given up.
+    pub(crate) gave_up: watch::Sender<Option<Error>>,
+    /// Whether this server is leaving. Each round of joining holds the lock, so that an earlier request to join cannot
+    /// take effect after the server has left.
+    pub(crate) leaving: tokio::sync::Mutex<bool>,
+    /// Other servers without a cluster, and when they last answered.
+    met: Mutex<BTreeMap<Uuid, (Member, Instant)>>,
+    /// Members of a cluster that have greeted this server. It can ask them to join, even if the configuration does not
+    /// name them.
+    hosts: Mutex<BTreeMap<Uuid, Member>>,
+    /// One permit for each check of a server that asks to join.
+    visits: Semaphore,
+}
+
+impl Joining {
+    pub(crate) fn new(id: Uuid, member: Member, discovery: Discovery) -> Self {
+        let (met, hosts) = (Mutex::default(), Mutex::default());
+        let gave_up = watch::Sender::new(None);
+        let (leaving, visits) = (tokio::sync::Mutex::default(), Semaphore::new(limits::MAX_SERVERS));
+        Joining { id, member, discovery, gave_up, leaving, met, hosts, visits }
+    }
+
+    /// Remembers a member of a cluster.
+    fn hear_of(&self, id: Uuid, member: &Member) {
+        let mut hosts = self.hosts.lock().unwrap_or_else(PoisonError::into_inner);
+        if hosts.len() < limits::MAX_SERVERS || hosts.contains_key(&id) {
+            hosts.insert(id, member.clone());
+        }
+    }
+
+    fn hosts(&self) -> Vec<Member> {
+        self.hosts.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+    }
+
+    /// Remembers a server that can found a cluster, for a while. Ignores a server that only joins.
+    fn meet(&self, world: &World, Greeting { id, member, expect, .. }: &Greeting) {
+        if *expect == 0 {
+            return;
+        }
+        let mut met = self.met.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = world.clock.now();
+        met.retain(|_, (_, last)| now.since(*last) < limits::GREETING_MEMORY);
+        if *id != self.id && (met.len() < limits::MAX_SERVERS - 1 || met.contains_key(id)) {
+            met.insert(*id, (member.clone(), now));
+        }
+    }
+
+    /// Gives up if nobody has answered for as long as `retry_max` allows.
+    fn gives_up(&self, silence: Duration) -> bool {
+        let Discovery { addresses, interval, most, .. } = &self.discovery;
+        // Measures the time and not the rounds, because rounds can be closer together than the interval.
+        if *most == 0 || addresses.is_empty() || silence < *interval * *most {
+            return false;
+        }
+        self.gave_up.send_replace(Some(Error::Operator(format!(
+            "no server to join has answered for {most} times {interval:?} (retry_max, retry_interval): {}. Check \
+             whether they run, and whether this node can reach their server ports",
+            addresses.join(", ")
+        ))));
+        true
+    }
+
+    /// This server, and all others without a cluster that have answered recently.
+    fn sees(&self, world: &World) -> BTreeMap<Uuid, Member> {
+        let met = self.met.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = world.clock.now();
+        let recent = met.iter().filter(|(_, (_, last))| now.since(*last) < limits::GREETING_MEMORY);
+        let own = (self.id, self.member.clone());
+        recent.map(|(id, (member, _))| (*id, member.clone())).chain([own]).collect()
+    }
+}
+
+impl Raft {
+    /// Answers a greeting with a greeting.
+    pub(in crate::raft) fn greeted(&self, greeting: Greeting) -> Result<Greeting> {
+        let greeting = greeting.check()?;
+        let joining = &self.inner.joining;
+        self.inner.links.meet(greeting.id, &greeting.member);
+        match greeting.initialized {
+            _ if self.initialized() => {}
+            true => joining.hear_of(greeting.id, &greeting.member),
+            false => joining.meet(&self.inner.world, &greeting),
+        }
+        Ok(self.greeting())
+    }
+
+    fn greeting(&self) -> Greeting {
+        let joining = &self.inner.joining;
+        let initialized = self.initialized();
+        let sees = if initialized { BTreeMap::new() } else { joining.sees(&self.inner.world) };
+        Greeting {
+            id: joining.id,
+            member: joining.member.clone(),
+            initialized,
+            expect: joining.discovery.expect,
+            sees: sees.into_iter().collect(),
+        }
+    }
+
+    /// Whether this server knows a membership.
+    fn initialized(&self) -> bool {
+        !self.servers_here().is_empty()
+    }
+
+    /// The addresses to greet: those of the configuration, and those of all known servers.
+    async fn addresses(&self) -> Vec<SocketAddr> {
+        let (world, joining) = (&self.inner.world, &self.inner.joining);
+        let mut found = Vec::new();
+        for text in &joining.discovery.addresses {
+            match world.addresses(text, joining.discovery.port).await {
+                Ok(addresses) => found.extend(addresses),
+                Err(error) => tracing::warn!(address = %text, %error, "cannot resolve an address to join"),
+            }
+        }
+        // A server that has left joins again only where its configuration says so.
+        if joining.discovery.rejoin || !self.inner.links.cluster.has_left() {
+            let members = self.servers_here().into_iter().map(|server| server.member);
+            let known = members.chain(joining.sees(world).into_values()).chain(joining.hosts());
+            found.extend(known.filter_map(|member| crate::raft::links::address(&member).ok()));
+            let gossiped = joining.discovery.members.as_ref().map(|members| members.borrow().clone());
+            found.extend(gossiped.iter().flat_map(|members| members.iter()).filter_map(|member| member.server()));
+        }
+        let own = crate::raft::links::address(&joining.member).ok();
+        found.retain(|address| Some(*address) != own);
+        found.sort_unstable();
+        found.dedup();
+        found.truncate(limits::MAX_SERVERS);
+        found
+    }
+
+    /// Greets all addresses once. Returns the answers with their addresses.
+    async fn greet(&self) -> Vec<(SocketAddr, Greeting)> {
+        let own = self.greeting();
+        let greet = async |address: SocketAddr| {
+            let answer = self.inner.links.ask_at(address, call::GREET, &own, limits::GREETING_WAIT).await;
+            match answer.map_err(|failed| failed.error).and_then(Greeting::check) {
+                Ok(greeting) => Some((address, greeting)),
+                Err(error) => {
+                    tracing::debug!(%address, %error, "a server does not answer a greeting");
+                    None
+                }
+            }
+        };
+        let answers = join_all(self.addresses().await.into_iter().map(greet)).await;
+        let answers: Vec<_> = answers.into_iter().flatten().filter(|(_, greeting)| greeting.id != own.id).collect();
+        for (_, greeting) in answers.iter().filter(|(_, greeting)| !greeting.initialized) {
+            self.inner.joining.meet(&self.inner.world, greeting);
+        }
+        answers
+    }
+
+    /// Checks that a server answers at its new address. Anybody can ask to join, and a configuration can have a wrong
+    /// address. If the cluster counted on a voter that it cannot reach, it could lack the majority to correct this.
+    pub(in crate::raft) async fn visit(&self, Join { id, member, .. }: &Join) -> Result<()> {
+        if self.servers_here().iter().any(|server| server.id == *id && server.member == *member) {
+            return Ok(());
+        }
+        let busy = |_| Error::Retry("too many servers ask to join at once".into());
+        let _visit = self.inner.joining.visits.try_acquire().map_err(busy)?;
+        let own = self.greeting();
+        let answer = match *id == own.id {
+            true => Ok(own),
+            false => {
+                let at = crate::raft::links::address(member)?;
+                self.inner.links.ask_at(at, call::GREET, &own, limits::GREETING_WAIT).await
+            }
+        };
+        match answer.map_err(|failed| failed.error).and_then(Greeting::check) {
+            Ok(greeting) if greeting.id == *id && greeting.member == *member => Ok(()),
+            _ => Err(Error::Retry(format!(
+                "the leader cannot reach server {} at {}: check its advertise_addr and the network",
+                member.name, member.address
+            ))),
+        }
+    }
+
+    /// A request to join with the current address of this server.
+    fn wish(&self, lost: bool) -> Join {
+        let Joining { id, member, .. } = &self.inner.joining;
+        let is_member = self.view().membership.membership().get_node(id).is_some();
+        Join { id: *id, member: member.clone(), moves: is_member && !lost && !self.inner.links.cluster.has_left() }
+    }
+
+    /// Whether this server is in a cluster and has had no leader for a long time. `since` is when this server started.
+    fn is_lost(&self, since: Instant) -> bool {
+        let running = self.inner.world.clock.now().since(since);
+        let contact = &self.inner.links.contact;
+        // A leader that is alone cannot add anybody. So this server waits until it hears no leader at all.
+        let silence = if self.is_leader() { contact.as_leader() } else { contact.heard() };
+        let silence = silence.map_or(running, |silence| silence.min(running));
+        self.initialized() && silence >= limits::LOST.max(patience(self.inner.multiplier) * 2)
+    }
+
+    /// Asks a member of a cluster to add this server.
+    async fn ask_to_join(&self, at: SocketAddr, wish: &Join) -> Result<()> {
+        let joined: Joined = self
+            .inner
+            .links
+            .ask_at(at, call::JOIN, wish, limits::MEMBERSHIP_WAIT)
+            .await
+            .map_err(|failed| failed.error)?;
+        self.inner.links.cluster.adopt(joined.cluster).await?;
+        self.inner.links.cluster.come_back().await
+    }
+
+    /// Asks several members, one after the other. A server that has left or was removed cannot help.
+    async fn ask_any_to_join(&self, members: &[SocketAddr], wish: &Join) -> Result<()> {
+        let mut outcome = Ok(());
+        for address in members {
+            outcome = self.ask_to_join(*address, wish).await;
+            if outcome.is_ok() {
+                break;
+            }
+        }
+        outcome
+    }
+
+    /// Founds the cluster if this server is the one to do it.
+    async fn found(&self, greetings: &[(SocketAddr, Greeting)]) -> Result<()> {
+        let Some(members) = founders(&self.greeting(), greetings) else { return Ok(()) };
+        let version = self.common_version(members.clone().into_iter().collect()).await?;
+        self.inner.links.cluster.found(version).await?;
+        tracing::info!(servers = members.len(), "founding the cluster");
+        match self.inner.raft.initialize(members).await {
+            Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
+            Err(error) => Err(Error::Bug(format!("cannot found the cluster: {error}"))),
+        }
+    }
+}
+
+/// The members of the new cluster, if the server `own` has to found it. There must be exactly as many as expected. Each
+/// of them must see exactly these, have no cluster, and expect the same number. Servers that only join do not count.
+fn founders(own: &Greeting, greetings: &[(SocketAddr, Greeting)]) -> Option<BTreeMap<Uuid, Member>> {
+    let members: BTreeMap<Uuid, Member> = own.sees.iter().cloned().collect();
+    // A server that only joins cannot found another cluster, so it does not matter whether others see it.
+    let answered = greetings.iter().map(|(_, greeting)| greeting).filter(|greeting| greeting.expect > 0);
+    let answered: BTreeMap<Uuid, &Greeting> = answered.map(|greeting| (greeting.id, greeting)).collect();
+    let agrees =
+        |greeting: &Greeting| !greeting.initialized && greeting.expect == own.expect && greeting.ids() == own.ids();
+    let all = own.expect > 1
+        && members.len() == own.expect as usize
+        && members.keys().filter(|id| **id != own.id).eq(answered.keys())
+        && agrees(own)
+        && answered.values().all(|greeting| agrees(greeting));
+    (all && members.keys().next() == Some(&own.id)).then_some(members)
+}
+
+/// Finds or founds the cluster. Later, reports a new address, and joins again if the server was removed. Runs until the
+/// node stops or leaves.
+pub(crate) async fn run(raft: Raft) {
+    let (world, joining) = (&raft.inner.world, &raft.inner.joining);
+    let has_left = || raft.inner.links.cluster.has_left();
+    if has_left() && joining.discovery.addresses.is_empty() && !joining.discovery.rejoin {
+        return tracing::warn!(
+            "this server has left its cluster and does not join again by itself: set rejoin_after_leave, or retry_join"
+        );
+    }
+    let started = world.clock.now();
+    let mut answered = started;
+    loop {
+        let lost = raft.is_lost(started);
+        let looks = has_left() || !raft.is_member(joining.id, &joining.member);
+        if !looks && !lost {
+            answered = world.clock.now();
+            world.sleep(limits::GREETING_PAUSE).await;
+            continue;
+        }
+        let lead = raft.leads_in();
+        let leaving = joining.leaving.lock().await;
+        if *leaving {
+            return;
+        }
+        let greetings = raft.greet().await;
+        let members: Vec<_> =
+            greetings.iter().filter(|(_, greeting)| greeting.initialized).map(|(at, _)| *at).collect();
+        let tried = match members.is_empty() {
+            // The leader itself has a new address.
+            _ if raft.lead().is_ok() => raft.join(raft.wish(lost)).await,
+            false => raft.ask_any_to_join(&members, &raft.wish(lost)).await,
+            true if !raft.initialized() => raft.found(&greetings).await,
+            true => Ok(()),
+        };
+        if let Err(error) = tried {
+            tracing::warn!(%error, "cannot join the cluster yet");
+        }
+        // A member never gives up.
+        if !greetings.is_empty() || !looks {
+            answered = world.clock.now();
+        }
+        if joining.gives_up(world.clock.now().since(answered)) {
+            return;
+        }
+        drop(leaving);
+        // Servers that found a cluster must see each other at the same time. So a server that waits for others pauses
+        // only briefly.
+        let alone = greetings.is_empty() && joining.discovery.expect < 2;
+        let pause = match looks {
+            true if alone => joining.discovery.interval.max(limits::GREETING_PAUSE),
+            true => limits::GREETING_PAUSE,
+            false => limits::LOST,
+        };
+        tokio::select! {
+            () = world.sleep(pause) => {}
+            // If this server becomes the leader, it can record its new address itself. Maybe no other server can.
+            () = raft.leads_no_more_in(lead) => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn greeting(id: u128, sees: &[u128]) -> Greeting {
+        let member = |id: u128| Member { name: format!("n{id}"), address: format!("10.0.0.{id}:8300") };
+        let sees = sees.iter().map(|id| (Uuid::from_u128(*id), member(*id))).collect();
+        Greeting { id: Uuid::from_u128(id), member: member(id), initialized: false, expect: 3, sees }
+    }
+
+    fn founds(own: &Greeting, others: &[Greeting]) -> bool {
+        let address = SocketAddr::from(([10, 0, 0, 1], 8300));
+        let greetings: Vec<_> = others.iter().map(|greeting| (address, greeting.clone())).collect();
+        founders(own, &greetings).is_some_and(|members| members.len() == 3)
+    }
+
+    #[test]
+    fn exactly_as_many_as_expected_that_see_each_other_found_a_cluster_and_the_lowest_does_it() {
+        let all = [1, 2, 3];
+        let [one, two, three] = all.map(|id| greeting(id, &all));
+        assert!(founds(&one, &[two.clone(), three.clone()]));
+        assert!(!founds(&two, &[one.clone(), three.clone()]), "it is not the lowest");
+        assert!(!founds(&one, std::slice::from_ref(&two)), "one was not heard in this round");
+        let wrong: [(&str, Greeting); 4] = [
+            ("it sees one more", greeting(3, &[1, 2, 3, 4])),
+            ("it does not see all", greeting(3, &[1, 3])),
+            ("it has a cluster", Greeting { initialized: true, ..three.clone() }),
+            ("it expects another number", Greeting { expect: 5, ..three.clone() }),
+        ];
+        for (why, third) in wrong {
+            assert!(!founds(&one, &[two.clone(), third]), "{why}");
+        }
+        assert!(!founds(&one, &[two.clone(), three, greeting(4, &[1, 2, 3])]), "a fourth is there");
+        let joins = Greeting { expect: 0, ..greeting(4, &[4]) };
+        assert!(founds(&one, &[two.clone(), greeting(3, &all), joins]), "a fourth waits to join");
+        let alone = Greeting { expect: 0, ..one };
+        assert!(!founds(&alone, &[two]), "it only joins");
+    }
+
+    #[test]
+    fn addresses_are_read_with_and_without_a_port() {
+        crate::world::real::block_on(|world: World| async move {
+            for (text, meant) in [
+                ("10.0.0.1", "10.0.0.1:8300"),
+                ("10.0.0.1:9", "10.0.0.1:9"),
+                ("::1", "[::1]:8300"),
+                ("[::1]", "[::1]:8300"),
+                ("[::1]:9", "[::1]:9"),
+            ] {
+                assert_eq!(world.addresses(text, 8300).await.unwrap(), [meant.parse().unwrap()], "{text}");
+            }
+            assert!(world.addresses("host:port", 8300).await.is_err());
+        })
+        .unwrap();
+    }
+}

@@ -1,0 +1,367 @@
+//! Changes of the membership: joining, leaving, removing a server, and transferring the leadership.
+//!
+//! A server joins as a learner without a vote, so a new server never delays the majority. `leader/autopilot` decides
+//! when it gets a vote, and `roster.rs` makes the change. A server that returns with another address stays the same
+//! member.
+
+pub(super) mod cluster;
+pub(super) mod join;
+pub(super) mod roster;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::future::{join_all, select_ok};
+use openraft::ChangeMembers;
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::forward::Leader;
+use super::message::{Join, Joined, Nothing, Servers, Target, Version, call};
+use super::types::{Member, Membership, TypeConfig};
+use super::{Raft, no_leader};
+use crate::codec::Stored;
+use crate::error::{Error, Result};
+use crate::limits;
+
+/// A server, as the leader knows it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Server {
+    pub id: Uuid,
+    /// The name, and the address of the server port.
+    pub member: Member,
+    pub leader: bool,
+    /// Whether it has a vote. A server without a vote is new, or a read replica.
+    pub voter: bool,
+    /// The raft index of the last entry that it is known to have. 0 if none.
+    pub last_index: u64,
+}
+
+impl Raft {
+    /// The servers in the committed membership, from the leader. With `stale`, as this server knows them.
+    ///
+    /// # Errors
+    /// [`Error::Retry`] if no leader answers.
+    pub async fn servers(&self, stale: bool) -> Result<Vec<Server>> {
+        if stale || self.lead().is_ok() {
+            return Ok(self.servers_agreed());
+        }
+        // Asks all of them, and only the leader answers. A removed server would not know the leader.
+        let others = self.servers_here().into_iter().filter(|server| server.id != self.inner.joining.id);
+        let ask = |Server { id, member, .. }: Server| {
+            Box::pin(async move {
+                let asked = self.inner.links.ask((id, &member), call::SERVERS, &Nothing, limits::GREETING_WAIT);
+                asked.await.map(|Servers(servers)| servers)
+            })
+        };
+        let asked: Vec<_> = others.map(ask).collect();
+        if asked.is_empty() {
+            return Err(no_leader());
+        }
+        select_ok(asked).await.map(|(servers, _)| servers).map_err(|_| no_leader())
+    }
+
+    /// Removes a server from the cluster, whether it runs or not.
+    ///
+    /// # Errors
+    /// [`Error::Request`] if there is no such server, or if it is the last voter. [`Error::Retry`], [`Error::Unknown`].
+    pub async fn remove(&self, id: Uuid) -> Result<()> {
+        if self.lead().is_ok() {
+            self.remove_here(id).await
+        } else {
+            self.tell_leader(call::REMOVE, &Target(Some(id))).await
+        }
+    }
+
+    /// Removes this server from the cluster, and stores that it has left. Tries again during elections. There is always
+    /// one if this server was the leader.
+    ///
+    /// # Errors
+    /// Those of [`Raft::remove`]. [`Error::Retry`] after [`limits::LEAVE_TRIES`]. [`Error::Operator`] if the disk
+    /// refuses.
+    pub async fn leave(&self) -> Result<()> {
+        // The last server cannot leave its own cluster, and a server without a cluster has nothing to leave.
+        if self.servers_here().len() < 2 {
+            return Ok(());
+        }
+        // Boxed, because this large future is rarely needed and would make all its callers' futures large.
+        let leaving = Box::pin(async {
+            *self.inner.joining.leaving.lock().await = true;
+            while let Err(error) = self.try_to_leave().await {
+                if !matches!(error, Error::Retry(_) | Error::Unknown(_)) {
+                    return Err(error);
+                }
+                tracing::info!(%error, "cannot leave the cluster yet, trying again");
+                self.inner.world.sleep(limits::MEMBERSHIP_RETRY).await;
+            }
+            self.inner.links.cluster.leave().await
+        });
+        match self.inner.world.timeout(limits::LEAVE_TRIES, leaving).await {
+            Some(left) => left,
+            None => Err(Error::Retry("no leader agreed to it in time".into())),
+        }
+    }
+
+    async fn try_to_leave(&self) -> Result<()> {
+        self.step_down().await;
+        let own = self.inner.joining.id;
+        // An earlier attempt may have succeeded without an answer.
+        match self.servers(false).await?.iter().any(|server| server.id == own) {
+            true => self.remove(own).await,
+            false => Ok(()),
+        }
+    }
+
+    /// Transfers the leadership to the given server, or to the one with most of the log. Waits for the new leader.
+    ///
+    /// # Errors
+    /// [`Error::Request`] if the server is not a voter, or if there is no other voter. [`Error::Retry`] if it does not
+    /// become the leader.
+    pub async fn hand_over(&self, to: Option<Uuid>) -> Result<()> {
+        if self.lead().is_ok() {
+            return self.hand_over_here(to).await;
+        }
+        let before = self.whereabouts();
+        let told = self.tell_leader(call::HAND_OVER, &Target(to)).await;
+        // The new leader may be known before the old leader answers. Then the transfer has succeeded, too.
+        let taken = match self.whereabouts() {
+            Some(Leader::Here) => to.is_none_or(|to| to == self.inner.joining.id),
+            Some(Leader::There(id, _)) => to.is_none_or(|to| to == id),
+            None => false,
+        };
+        if taken && before != self.whereabouts() { Ok(()) } else { told }
+    }
+
+    /// Transfers the leadership if this server has it and another voter exists. If this fails, the others hold an
+    /// election.
+    pub async fn step_down(&self) {
+        let others = self.servers_here().iter().filter(|server| server.voter).count() > 1;
+        if others
+            && self.lead().is_ok()
+            && let Err(error) = self.hand_over_here(None).await
+        {
+            tracing::warn!(%error, "could not hand over the lead");
+        }
+    }
+
+    /// Adds a server, or changes its address. A new server has no vote yet.
+    pub(super) async fn join(&self, join: Join) -> Result<()> {
+        match self.whereabouts() {
+            Some(Leader::Here) => {
+                self.visit(&join).await?;
+                self.check_version_of(&join).await?;
+                self.join_here(join).await
+            }
+            Some(Leader::There(leader, at)) => {
+                let answer = self.ask_leader::<_, Joined>((leader, &at), call::JOIN, &join).await;
+                // A request to join can be repeated safely.
+                answer.map(drop).map_err(|failed| Error::Retry(failed.error.to_string()))
+            }
+            None => Err(no_leader()),
+        }
+    }
+
+    async fn tell_leader<Q: Stored>(&self, kind: u8, question: &Q) -> Result<()> {
+        match self.whereabouts() {
+            Some(Leader::There(id, member)) => {
+                let answer = self.ask_leader::<_, Nothing>((id, &member), kind, question).await;
+                answer.map(drop).map_err(|failed| failed.error)
+            }
+            _ => Err(no_leader()),
+        }
+    }
+
+    /// The servers in the newest membership, which may not be committed yet. On the leader, with how far each one is.
+    pub(super) fn servers_here(&self) -> Vec<Server> {
+        let membership = self.inner.raft.server_metrics().borrow_watched().membership_config.membership().clone();
+        self.servers_in(&membership)
+    }
+
+    /// The servers in the committed membership.
+    pub(super) fn servers_agreed(&self) -> Vec<Server> {
+        self.servers_in(self.view().membership.membership())
+    }
+
+    pub(super) fn servers_in(&self, membership: &Membership) -> Vec<Server> {
+        let raft = &self.inner.raft;
+        let (server, data) =
+            (raft.server_metrics().borrow_watched().clone(), raft.data_metrics().borrow_watched().clone());
+        let voters: BTreeSet<Uuid> = membership.voter_ids().collect();
+        let matched = |id: &Uuid| match &data.replication {
+            _ if *id == server.id => data.last_log,
+            Some(replication) => replication.get(id).copied().flatten(),
+            None => None,
+        };
+        let servers = membership.nodes().map(|(id, member)| Server {
+            id: *id,
+            member: member.clone(),
+            leader: server.current_leader == Some(*id),
+            voter: voters.contains(id),
+            last_index: matched(id).map_or(0, |log_id| log_id.index),
+        });
+        servers.collect()
+    }
+
+    /// The versions of these servers. `None` for one that does not answer, or is too old to know this call.
+    pub async fn versions(&self, servers: &[&Server]) -> Vec<(Uuid, Option<String>)> {
+        let ask = async |server: &Server| {
+            let to = (server.id, &server.member);
+            let answer = self.inner.links.ask(to, call::VERSION, &Nothing, limits::MEMBERS_WAIT).await;
+            let known = answer.ok().map(|Version(version)| version).filter(|text| text.len() <= limits::MEMBER_TEXT);
+            (server.id, known)
+        };
+        join_all(servers.iter().map(|server| ask(server))).await
+    }
+
+    /// Whether the committed membership has this server with this address. An uncommitted membership does not count: it
+    /// could be lost, and then the next leader would look for this server at its old address.
+    pub(super) fn is_member(&self, id: Uuid, member: &Member) -> bool {
+        self.view().membership.membership().get_node(&id) == Some(member)
+    }
+
+    pub(super) async fn join_here(&self, Join { id, member, moves }: Join) -> Result<()> {
+        super::links::address(&member)?;
+        let servers = self.servers_here();
+        match servers.iter().find(|server| server.id == id) {
+            Some(server) if server.member == member => return Ok(()),
+            Some(_) => {
+                tracing::info!(server = %id, name = %member.name, address = %member.address, "a server has a new address");
+                return self.change(ChangeMembers::SetNodes(BTreeMap::from([(id, member)]))).await;
+            }
+            None if moves => {
+                return Err(Error::Request(format!(
+                    "server {} ({id}) was removed from the cluster before it told its new address",
+                    member.name
+                )));
+            }
+            None if servers.len() >= limits::MAX_SERVERS => {
+                return Err(Error::Request(format!("a cluster has at most {} servers", limits::MAX_SERVERS)));
+            }
+            None => {}
+        }
+        if let Some(other) = servers.iter().find(|server| server.member.address == member.address) {
+            tracing::warn!(server = %id, other = %other.id, address = %member.address,
+                "a new server has the address of another: remove the other if it is gone for good");
+        }
+        tracing::info!(server = %id, name = %member.name, address = %member.address, "a server joins");
+        self.change(ChangeMembers::AddNodes(BTreeMap::from([(id, member)]))).await
+    }
+
+    pub(super) async fn remove_here(&self, id: Uuid) -> Result<()> {
+        let servers = self.servers_here();
+        let server = servers.iter().find(|server| server.id == id);
+        let server = server.ok_or_else(|| Error::Request(format!("no server has the id {id}")))?;
+        if server.voter && servers.iter().filter(|server| server.voter).count() == 1 {
+            return Err(Error::Request("the last voting server cannot be removed".into()));
+        }
+        tracing::info!(server = %id, name = %server.member.name, "a server is removed");
+        let ids = BTreeSet::from([id]);
+        let change = if server.voter { ChangeMembers::RemoveVoters(ids) } else { ChangeMembers::RemoveNodes(ids) };
+        self.change(change).await
+    }
+
+    pub(super) async fn hand_over_here(&self, to: Option<Uuid>) -> Result<()> {
+        let own = self.inner.links.cluster.identity().node;
+        let others = self.servers_here().into_iter().filter(|server| server.voter && server.id != own);
+        let to = match to {
+            Some(to) if to == own => return Ok(()),
+            Some(to) => others.map(|server| server.id).find(|id| *id == to),
+            None => others.max_by_key(|server| server.last_index).map(|server| server.id),
+        };
+        let to = to.ok_or_else(|| Error::Request("no other voting server can lead".into()))?;
+        tracing::info!(%to, "handing over the lead");
+        self.inner.raft.trigger().transfer_leader(to).await.map_err(|e| Error::Retry(e.to_string()))?;
+        let mut metrics = self.inner.raft.server_metrics();
+        let moved = async {
+            while self.whereabouts().is_none_or(|leader| leader == Leader::Here) {
+                let _ = metrics.borrow_and_update();
+                if self.whereabouts().is_none_or(|leader| leader == Leader::Here) && metrics.changed().await.is_err() {
+                    return;
+                }
+            }
+        };
+        let moved = self.inner.world.timeout(limits::HAND_OVER_WAIT, moved).await;
+        moved.ok_or_else(|| Error::Retry(format!("server {to} did not take over the lead")))
+    }
+
+    /// Changes the membership, after all earlier changes. A change of voters has two steps, and a failed leader may
+    /// have made only the first one. Then this change also makes the second one. Removed voters always leave the
+    /// cluster. If a removed leader stayed as a learner, it would continue to lead.
+    async fn change(&self, change: ChangeMembers<Uuid, Member>) -> Result<()> {
+        let keep_removed_voters = false;
+        let changing = async {
+            let _turn = self.inner.membership.lock().await;
+            loop {
+                // A leader that was just removed continues for a moment, but openraft refuses its changes.
+                if !self.servers_here().iter().any(|server| server.id == self.inner.joining.id) {
+                    return Err(no_leader());
+                }
+                let changed = self.inner.raft.change_membership(change.clone(), keep_removed_voters).await;
+                match changed {
+                    // An earlier change is not finished. It was made by the last leader, or has timed out.
+                    Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
+                        ChangeMembershipError::InProgress(_),
+                    ))) => self.inner.world.sleep(limits::MEMBERSHIP_RETRY).await,
+                    changed => return changed.map(drop).map_err(refusal),
+                }
+            }
+        };
+        match self.inner.world.timeout(limits::MEMBERSHIP_WAIT, changing).await {
+            Some(changed) => changed,
+            None => Err(Error::Unknown("the change may or may not be made: no majority answered in time".into())),
+        }
+    }
+
+    /// Makes the second step of a change of voters if the leader has failed after the first. Until then, every decision
+    /// needs a majority of both the old and the new voters, which includes removed servers.
+    async fn finish_change(&self) -> Result<()> {
+        let half = {
+            let metrics = self.inner.raft.server_metrics();
+            let metrics = metrics.borrow_watched();
+            metrics.membership_config.membership().get_joint_config().len() > 1
+        };
+        if !half || self.inner.membership.try_lock().is_err() {
+            return Ok(());
+        }
+        tracing::info!("finishing a change of the voters that another leader began");
+        self.change(ChangeMembers::AddVoterIds(BTreeSet::new())).await
+    }
+}
+
+pub(super) fn refusal(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> Error {
+    match error {
+        RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => no_leader(),
+        RaftError::APIError(error) => Error::Retry(format!("the membership cannot be changed now: {error}")),
+        RaftError::Fatal(error) => Error::Unknown(format!("the change may or may not be made: {error}")),
+    }
+}
+
+/// Finishes the changes of earlier leaders while this server leads. Runs until the node stops.
+pub(super) async fn finish_changes(raft: Raft) {
+    loop {
+        raft.inner.world.sleep(limits::MEMBERSHIP_RETRY).await;
+        if raft.is_leader()
+            && let Err(error) = raft.finish_change().await
+        {
+            tracing::warn!(%error, "cannot finish a change of the voters; trying again");
+        }
+    }
+}
+
+/// Tells [`super::links::Links`] the addresses of the newest membership. Runs until the node stops.
+pub(super) async fn addresses(raft: Raft) {
+    let mut metrics = raft.inner.raft.server_metrics();
+    loop {
+        raft.inner.links.learn(metrics.borrow_and_update().membership_config.membership());
+        if metrics.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// How long a follower waits for a silent leader.
+pub(super) fn patience(multiplier: u32) -> Duration {
+    limits::ELECTION * 2 * multiplier
+}

@@ -1,0 +1,131 @@
+//! The leader's view of the servers, and changes of their votes.
+//!
+//! A decision about votes relies on a [`Roster`]. [`Raft::change_votes`] makes the change only if the roster's
+//! membership is still the newest, and the term is the same. So two independent decisions cannot both take effect.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use openraft::async_runtime::WatchReceiver;
+use openraft::{ChangeMembers, Precondition};
+use uuid::Uuid;
+
+use super::{Server, patience, refusal};
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::raft::Raft;
+use crate::raft::message::{Nothing, Role, call};
+use crate::raft::service::unknown_call;
+use crate::raft::types::LogId;
+
+/// The servers of the committed membership, as the leader sees them.
+#[derive(Debug, Clone)]
+pub struct Roster {
+    pub servers: Vec<Contact>,
+    term: u64,
+    /// The log entry with this membership.
+    membership: Option<LogId>,
+}
+
+/// When a server last answered the leader, and how far it is.
+#[derive(Debug, Clone)]
+pub struct Contact {
+    pub server: Server,
+    /// The term of the last entry that it is known to have. 0 if none.
+    pub last_term: u64,
+    /// The time since its last answer. `None` if it has never answered.
+    pub silence: Option<Duration>,
+}
+
+impl Raft {
+    /// The servers as this leader sees them. `None` if this server does not lead, or if the membership is changing,
+    /// because then the voters are not certain.
+    pub fn roster(&self) -> Option<Roster> {
+        let term = self.leads_in()?;
+        let newest = self.inner.raft.server_metrics().borrow_watched().membership_config.clone();
+        let (membership, at) = (newest.membership(), *newest.log_id());
+        if membership.get_joint_config().len() != 1 || at != *self.view().membership.log_id() {
+            return None;
+        }
+        let data = self.inner.raft.data_metrics().borrow_watched().clone();
+        let silence = self.silence();
+        let contact = |server: Server| {
+            let last = match server.leader {
+                true => data.last_log,
+                false => data.replication.as_ref().and_then(|all| all.get(&server.id).copied().flatten()),
+            };
+            let silence = if server.leader { Some(Duration::ZERO) } else { silence.get(&server.id).copied().flatten() };
+            Contact { last_term: last.map_or(0, |last| last.committed_leader_id().term), silence, server }
+        };
+        let servers = self.servers_in(membership).into_iter().map(contact).collect();
+        Some(Roster { servers, term, membership: at })
+    }
+
+    /// Gives votes to some servers and removes others in one change. It needs a majority of both the old and the new
+    /// voters.
+    ///
+    /// # Errors
+    /// [`Error::Retry`] if the membership or the leader has changed since the roster was made. Then nothing was done.
+    /// [`Error::Unknown`].
+    pub async fn change_votes(&self, roster: &Roster, promote: &BTreeSet<Uuid>, remove: &BTreeSet<Uuid>) -> Result<()> {
+        let votes = |id: &Uuid| roster.servers.iter().any(|contact| contact.server.id == *id && contact.server.voter);
+        let (voters, learners) = remove.iter().copied().partition(votes);
+        let change = ChangeMembers::Batch(vec![
+            ChangeMembers::AddVoterIds(promote.clone()),
+            ChangeMembers::RemoveVoters(voters),
+            ChangeMembers::RemoveNodes(learners),
+        ]);
+        let committed_leader_id = *LogId::new_term_index(roster.term, 0).committed_leader_id();
+        let still = [
+            Precondition::CommittedLeaderId { committed_leader_id },
+            Precondition::LastMembershipLogId { last_membership_log_id: roster.membership },
+        ];
+        let changing = async {
+            let _turn = self.inner.membership.lock().await;
+            let keep_removed_voters = false;
+            let changed = self.inner.raft.change_membership_if(change, keep_removed_voters, still).await;
+            changed.map(drop).map_err(refusal)
+        };
+        match self.inner.world.timeout(limits::MEMBERSHIP_WAIT, changing).await {
+            Some(changed) => changed,
+            None => Err(Error::Unknown("the change may or may not be made: no majority answered in time".into())),
+        }
+    }
+
+    /// The time since each server's last answer to this leader. Empty if this server does not lead.
+    fn silence(&self) -> BTreeMap<Uuid, Option<Duration>> {
+        let heard = self.inner.raft.data_metrics().borrow_watched().heartbeat.clone().unwrap_or_default();
+        let now = self.inner.world.clock.now();
+        heard.into_iter().map(|(id, at)| (id, at.map(|at| now.since(at.into_inner().0)))).collect()
+    }
+
+    /// The servers that have answered this leader recently, and this server. Empty if it does not lead.
+    pub fn alive(&self) -> BTreeSet<Uuid> {
+        let (own, patience) = (self.inner.joining.id, patience(self.inner.multiplier));
+        let of_late = |silence: Option<Duration>| silence.is_some_and(|silence| silence <= patience);
+        let alive = self.silence().into_iter().filter(|(id, silence)| *id == own || of_late(*silence));
+        alive.map(|(id, _)| id).collect()
+    }
+
+    /// The time between two heartbeats.
+    pub fn heartbeat(&self) -> Duration {
+        limits::HEARTBEAT * self.inner.multiplier
+    }
+
+    /// Asks servers whether they are read replicas. Servers that do not answer are missing in the result.
+    pub async fn roles(&self, servers: &[&Server]) -> Vec<(Uuid, bool)> {
+        let ask = async |server: &Server| {
+            if server.id == self.inner.joining.id {
+                return Some((server.id, self.inner.read_replica));
+            }
+            let to = (server.id, &server.member);
+            match self.inner.links.ask(to, call::ROLE, &Nothing, limits::MEMBERS_WAIT).await {
+                Ok(Role { read_replica }) => Some((server.id, read_replica)),
+                // Older versions have no read replicas.
+                Err(failed) => (failed.error == unknown_call(call::ROLE)).then_some((server.id, false)),
+            }
+        };
+        join_all(servers.iter().map(|server| ask(server))).await.into_iter().flatten().collect()
+    }
+}

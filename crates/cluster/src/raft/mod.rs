@@ -1,0 +1,501 @@
+//! Consensus: all servers have the same log, in the same order. This module hides openraft behind [`Raft`].
+//!
+//! **A write.** [`Raft::propose`] sends a command to the leader (`forward.rs`). There the command waits in a bounded
+//! queue until the node is a ready leader. The leader adds log time and encodes the entry once. openraft combines
+//! queued entries into batches, and our log syncs each batch. When a majority has the entry, the state machine applies
+//! it and publishes the new state, and the writer gets its answer.
+//!
+//! **A read.** [`Raft::linearizable`] waits for the next read-index round, on any server, and returns the published
+//! [`View`]. [`Raft::view`] returns this server's newest view without asking anybody.
+//!
+//! This module does not interpret commands, which is the task of `state`. It repeats a write with an unknown outcome
+//! only if a request id makes that safe.
+//!
+//! Start with [`Raft`]. Then read `state_machine.rs`, `log_store.rs`, `reads.rs` and `checkpointer.rs`. Between
+//! servers, `message.rs` has the messages, `network.rs` sends them, and `service.rs` answers them. `membership`
+//! changes the cluster. `duties.rs` has the other tasks of a leader. `integrity` stops a server with bad data.
+//! `upgrade.rs` raises the cluster version, and `recovery` continues without a majority.
+
+mod checkpointer;
+mod contact;
+mod duties;
+mod figures;
+mod forward;
+mod integrity;
+mod leadership;
+mod links;
+mod log_clock;
+mod log_store;
+mod membership;
+mod message;
+mod network;
+mod reads;
+pub mod recovery;
+mod runtime;
+mod service;
+mod snapshot;
+mod state_machine;
+#[cfg(test)]
+mod tests;
+mod types;
+mod upgrade;
+mod view;
+
+use std::borrow::Borrow;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{ClientWriteError, Fatal, InitializeError, RaftError};
+use openraft::{Config, SnapshotPolicy};
+use tokio::sync::Semaphore;
+use uuid::Uuid;
+
+use crate::codec;
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::state::{BASE_VERSION, Command, Entry, Origin, Response, STATE_FORMAT};
+use crate::storage::{CURE, CheckpointStore, Wal};
+use crate::world::{Task, World};
+use checkpointer::Checkpointer;
+use forward::{Leader, Numbers};
+use integrity::digests::Digests;
+use integrity::recall::Recall;
+use integrity::terms::Terms;
+use integrity::unreadable::Unreadable;
+use leadership::Leadership;
+use links::Links;
+use log_clock::LogClock;
+use log_store::LogStore;
+use membership::join::Joining;
+use reads::Reads;
+use state_machine::StateMachine;
+use types::{OpenRaft, Proposal};
+use view::Published;
+
+pub use checkpointer::Checkpoints;
+pub use duties::Duties;
+pub use figures::Figures;
+pub use integrity::recall::{Records, records};
+pub use membership::Server;
+pub use membership::cluster::{Cluster, read_id, write_id};
+pub use membership::join::Discovery;
+pub use membership::roster::{Contact, Roster};
+pub use service::Service;
+pub use types::{Member, checkpoint_index};
+pub use view::{Observer, View};
+
+/// What a server needs to take part in a cluster.
+pub struct Options {
+    /// The ids of the server and of its cluster.
+    pub cluster: Cluster,
+    /// The server's name and address.
+    pub member: Member,
+    /// Whether to found a cluster of one server, if the data directory is empty.
+    pub bootstrap: bool,
+    /// Makes heartbeats and election time-outs longer. See [`limits::RAFT_MULTIPLIER`].
+    pub multiplier: u32,
+    pub checkpoints: Checkpoints,
+    /// Whether the server stores all data but never votes.
+    pub read_replica: bool,
+    /// How the server finds the others, if it is not a member yet.
+    pub discovery: Discovery,
+    /// If the data directory is a copy: the file that shows it.
+    pub copied: Option<PathBuf>,
+}
+
+/// A server of a cluster. Cloning it returns another handle.
+#[derive(Clone)]
+pub struct Raft {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    world: World,
+    raft: OpenRaft,
+    wal: Wal,
+    unreadable: Unreadable,
+    published: Arc<Published>,
+    links: Arc<Links>,
+    recall: Arc<Recall>,
+    joining: Joining,
+    multiplier: u32,
+    read_replica: bool,
+    numbers: Numbers,
+    reads: Reads,
+    leadership: Leadership,
+    /// Prevents two changes of the membership at the same time, because each takes two steps.
+    membership: tokio::sync::Mutex<()>,
+    /// A weak reference, because the layer above holds a handle of this server.
+    duties: OnceLock<Weak<dyn Duties>>,
+    /// A permit for each accepted command. `bytes` has a permit for each [`PERMIT_BYTES`] of it.
+    commands: Semaphore,
+    bytes: Semaphore,
+    /// The number of permits in `bytes`.
+    permits: usize,
+    /// The tasks that run until the server stops.
+    tasks: OnceLock<Vec<Task<()>>>,
+}
+
+/// A semaphore has at most 2^32 permits, so a permit stands for several bytes.
+const PERMIT_BYTES: usize = 1024;
+
+impl Raft {
+    /// Starts the server with its log and its checkpoint.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] if the data is damaged, or if log and checkpoint do not belong together.
+    pub async fn start(
+        world: &World,
+        options: Options,
+        wal: Wal,
+        store: Arc<dyn CheckpointStore>,
+        observers: Vec<Arc<dyn Observer>>,
+    ) -> Result<Raft> {
+        let checkpointer = Arc::new(Checkpointer::open(world, store, wal.clone()).await?);
+        let stored = View::clone(&checkpointer.stored());
+        let id = options.cluster.identity().node;
+        if let Some(mark) = &options.copied {
+            integrity::copied::check(id, &wal, &stored, mark)?;
+        }
+        check_contiguous(&wal, &stored)?;
+        let published = Arc::new(Published::new(stored, observers));
+        let unreadable = Unreadable::default();
+        let digests = Arc::<Digests>::default();
+        let state_machine = StateMachine::new(published.clone(), checkpointer, unreadable.clone(), digests.clone());
+        let log = LogStore::new(wal.clone(), unreadable.clone(), world.entropy.portion(limits::APPEND_BYTES));
+        log.forget_impossible_vote().await?;
+        let config = Arc::new(config(options.multiplier)?);
+        let terms = Terms::new(world.clock.clone(), wal.clone());
+        let links = Arc::new(Links::new(world, options.cluster.clone(), terms, published.clone()));
+        let recall = Arc::new(Recall::open(links.clone(), wal.clone(), published.clone(), digests).await?);
+        let network = network::Network { links: links.clone(), recall: recall.clone() };
+        // Boxed, because the future contains the state machine several times.
+        let raft = Box::pin(OpenRaft::new(id, config, network, log, state_machine)).await;
+        let raft = raft.map_err(|fatal| unreadable.why().unwrap_or_else(|| stopped(&wal, &fatal)))?;
+        links.contact.watch(raft.metrics(), options.multiplier);
+        first_leader(&raft, &options, &wal).await?;
+
+        let (reads, waiting) = Reads::new(world, published.clone());
+        let leadership = leadership::follow(world, raft.clone(), published.clone());
+        let permits = limits::admitted_bytes(wal.segment_bytes()) / PERMIT_BYTES;
+        let inner = Inner {
+            world: world.clone(),
+            raft,
+            wal,
+            unreadable,
+            published,
+            links,
+            recall,
+            joining: Joining::new(id, options.member, options.discovery),
+            multiplier: options.multiplier,
+            read_replica: options.read_replica,
+            numbers: Numbers::default(),
+            reads,
+            leadership,
+            membership: tokio::sync::Mutex::default(),
+            duties: OnceLock::new(),
+            commands: Semaphore::new(limits::ADMITTED_COMMANDS),
+            bytes: Semaphore::new(permits),
+            permits,
+            tasks: OnceLock::new(),
+        };
+        let raft = Raft { inner: Arc::new(inner) };
+        raft.run(options.checkpoints, waiting);
+        Ok(raft)
+    }
+
+    fn run(&self, checkpoints: Checkpoints, waiting: reads::Queue) {
+        let Inner { world, raft, wal, .. } = &*self.inner;
+        let tasks = vec![
+            world.spawn(checkpointer::run(world.clone(), raft.clone(), wal.clone(), checkpoints)),
+            world.spawn(reads::run(self.clone(), waiting)),
+            world.spawn(membership::addresses(self.clone())),
+            world.spawn(membership::finish_changes(self.clone())),
+            world.spawn(membership::join::run(self.clone())),
+            world.spawn(integrity::recall::run(self.clone())),
+            world.spawn(upgrade::run(self.clone())),
+        ];
+        let _ = self.inner.tasks.set(tasks);
+    }
+
+    /// Writes a command to the log, from any server, and returns the result of applying it.
+    ///
+    /// # Errors
+    /// [`Error::Retry`], [`Error::Busy`] or [`Error::Operator`] if the command was certainly not applied: there is no
+    /// leader, too many commands are waiting, or the disk is full. [`Error::Unknown`] if it may have been applied (R3).
+    /// [`Error::TooLarge`] if it does not fit into a log entry. [`Error::Request`] if not all servers support it.
+    pub async fn propose(&self, origin: impl Into<Origin>, command: impl Borrow<Command>) -> Result<Response> {
+        // An older leader could not read the command, and would not say why.
+        self.require_version(command.borrow().first_version()).await?;
+        self.propose_anywhere(origin.into(), command.borrow()).await
+    }
+
+    /// [`Raft::propose`] on the leader.
+    async fn propose_here(&self, origin: Origin, command: &Command) -> Result<Response> {
+        let inner = &*self.inner;
+        inner.writable()?;
+        let proposal = inner.seal(self.log_clock().await?, origin, command.clone())?;
+        let _admitted = inner.admit(proposal.0.len()).await?;
+        let write = inner.raft.client_write(proposal);
+        match inner.world.timeout(limits::WRITE_WAIT, write).await {
+            Some(Ok(written)) => Ok(written.data),
+            Some(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Err(no_leader()),
+            // The entry may have reached other servers, so a later leader decides about it.
+            Some(Err(error)) => Err(unknown(&error.to_string())),
+            None => Err(unknown("no majority of the servers answered in time")),
+        }
+    }
+
+    /// A state with all writes that were acknowledged before this call (R1).
+    ///
+    /// # Errors
+    /// [`Error::Retry`] if there is no leader, or if it cannot reach a majority.
+    pub async fn linearizable(&self) -> Result<Arc<View>> {
+        let start = self.inner.world.clock.now();
+        loop {
+            let read = self.inner.reads.linearizable().await;
+            if read.is_ok() || self.inner.world.clock.now().since(start) >= limits::LEADER_WAIT {
+                return read;
+            }
+            self.inner.world.sleep(limits::FORWARD_RETRY).await;
+        }
+    }
+
+    /// How old the state of this server can be. A view that is taken after this call contains every write that was
+    /// acknowledged longer ago than this. Zero on a leader with a majority. `None` if this server never heard from a leader.
+    pub fn last_contact(&self) -> Option<Duration> {
+        let contact = &self.inner.links.contact;
+        if self.is_leader() { contact.as_leader() } else { contact.age() }
+    }
+
+    /// Whether this server can hear a leader that has a majority.
+    pub fn knows_leader(&self) -> bool {
+        let contact = &self.inner.links.contact;
+        let silence = match self.whereabouts() {
+            Some(Leader::Here) => contact.as_leader(),
+            Some(Leader::There(..)) => contact.as_follower(),
+            None => None,
+        };
+        silence.is_some_and(|silence| silence <= membership::patience(self.inner.multiplier))
+    }
+
+    /// `None` if the server does not belong to a cluster yet.
+    pub fn cluster(&self) -> Option<Uuid> {
+        self.inner.links.cluster.id()
+    }
+
+    /// The newest state of this server. Other servers can have a newer one.
+    pub fn view(&self) -> Arc<View> {
+        self.inner.published.view()
+    }
+
+    /// The leader as this server knows it.
+    pub fn leader(&self) -> Option<(Uuid, Member)> {
+        let metrics = self.inner.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        let id = metrics.current_leader?;
+        let member = metrics.membership_config.membership().get_node(&id)?.clone();
+        Some((id, member))
+    }
+
+    /// Whether this server leads and is ready to act.
+    pub fn is_leader(&self) -> bool {
+        self.inner.leadership.borrow().is_some()
+    }
+
+    pub fn voters(&self) -> Vec<(Uuid, Member)> {
+        let metrics = self.inner.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        let membership = metrics.membership_config.membership();
+        let voters = membership.voter_ids().collect::<std::collections::BTreeSet<_>>();
+        membership.nodes().filter(|(id, _)| voters.contains(id)).map(|(id, member)| (*id, member.clone())).collect()
+    }
+
+    /// Waits until this node is a ready leader, and returns its log clock. Fails if the node no longer leads.
+    async fn log_clock(&self) -> Result<LogClock> {
+        if let Some(clock) = *self.inner.leadership.borrow() {
+            return Ok(clock);
+        }
+        let mut leadership = self.inner.leadership.clone();
+        let mut metrics = self.inner.raft.server_metrics();
+        let ready = async {
+            loop {
+                let _ = metrics.borrow_and_update();
+                if let Some(clock) = *leadership.borrow_and_update() {
+                    return Ok(clock);
+                }
+                self.lead()?;
+                let changed = tokio::select! {
+                    changed = leadership.changed() => changed.is_ok(),
+                    changed = metrics.changed() => changed.is_ok(),
+                };
+                if !changed {
+                    return Err(no_leader());
+                }
+            }
+        };
+        self.inner.world.timeout(limits::LEADER_WAIT, ready).await.unwrap_or_else(|| Err(no_leader()))
+    }
+
+    /// Waits until this server has to stop, and returns the reason.
+    pub async fn failed(&self) -> Error {
+        let (all, mut server) = (self.inner.raft.metrics(), self.inner.raft.server_metrics());
+        let mut gave_up = self.inner.joining.gave_up.subscribe();
+        loop {
+            // Watches only channels that rarely change. All of them are closed when openraft ends.
+            let _ = server.borrow_and_update();
+            if let Err(fatal) = &all.borrow_watched().running_state {
+                return self.inner.stopped(fatal);
+            }
+            if let Some(error) = &*gave_up.borrow_and_update() {
+                return error.clone();
+            }
+            // openraft notices a failed log only at the next write. But a leader with a failed log accepts no writes.
+            let changed = tokio::select! {
+                changed = server.changed() => changed.is_ok(),
+                changed = gave_up.changed() => changed.is_ok(),
+                error = self.inner.wal.failed() => return error,
+                error = self.inner.recall.refused() => return error,
+            };
+            if !changed {
+                let why = all.borrow_watched().running_state.clone().err();
+                return self.inner.stopped(&why.unwrap_or(Fatal::Stopped));
+            }
+        }
+    }
+
+    /// Stops the server. Acknowledged writes are already on disk.
+    pub async fn shutdown(&self) {
+        for task in self.inner.tasks.get().into_iter().flatten() {
+            task.abort();
+        }
+        // An error means that it had stopped before.
+        let _ = self.inner.raft.shutdown().await;
+        self.inner.wal.close().await;
+    }
+}
+
+impl Inner {
+    fn stopped(&self, fatal: &Fatal<types::TypeConfig>) -> Error {
+        self.unreadable.why().unwrap_or_else(|| stopped(&self.wal, fatal))
+    }
+
+    /// Stamps and encodes an entry, once for the log and every follower.
+    fn seal(&self, clock: LogClock, origin: Origin, command: Command) -> Result<Proposal> {
+        let Origin { request, rights } = origin;
+        let entry = Entry { time: clock.at(self.world.clock.now()), request, command, rights };
+        let sealed = codec::seal(&entry).map_err(|e| Error::TooLarge(e.to_string()))?;
+        upgrade::require(&self.published.view().state, entry.command.first_version().max(codec::version(&sealed)))?;
+        Ok(Proposal(sealed.into()))
+    }
+
+    /// Refuses a write that would not fit on the disk.
+    fn writable(&self) -> Result<()> {
+        self.wal.writable()?;
+        let bytes = self.wal.bytes();
+        if bytes > limits::MAX_LOG_BYTES {
+            return Err(Error::Retry(format!(
+                "write refused: the log holds {bytes} bytes because no checkpoint succeeds; see this server's log for why"
+            )));
+        }
+        Ok(())
+    }
+
+    async fn admit(&self, size: usize) -> Result<impl Drop> {
+        // The largest entry can be larger than all permits of the smallest segments. It then takes all of them.
+        let permits = u32::try_from((size / PERMIT_BYTES).min(self.permits)).unwrap_or(u32::MAX);
+        let admit = async {
+            let command = self.commands.acquire().await.ok()?;
+            let bytes = self.bytes.acquire_many(permits).await.ok()?;
+            Some((command, bytes))
+        };
+        let admitted = self.world.timeout(limits::ADMISSION_WAIT, admit).await.flatten();
+        let (command, bytes) = admitted
+            .ok_or_else(|| Error::Busy("write refused: too many are waiting for their turn on this server".into()))?;
+        Ok(Admitted { _command: command, _bytes: bytes })
+    }
+}
+
+struct Admitted<'a> {
+    _command: tokio::sync::SemaphorePermit<'a>,
+    _bytes: tokio::sync::SemaphorePermit<'a>,
+}
+
+impl Drop for Admitted<'_> {
+    // The permits return by themselves. This makes the guard usable as `impl Drop`.
+    fn drop(&mut self) {}
+}
+
+/// Refuses a gap between the checkpoint and the log.
+fn check_contiguous(wal: &Wal, stored: &View) -> Result<()> {
+    if wal.purged().map(types::to_log_id) > stored.applied {
+        return Err(Error::Operator(format!(
+            "the log begins after raft index {}, but the checkpoint ends at {}: one of them was lost or replaced. \
+                 {CURE}",
+            wal.purged().map_or(0, |position| position.index),
+            stored.applied_index().map_or_else(|| "nothing".into(), |index| index.to_string()),
+        )));
+    }
+    Ok(())
+}
+
+fn config(multiplier: u32) -> Result<Config> {
+    let millis = |duration: std::time::Duration| duration.as_millis() as u64 * u64::from(multiplier);
+    let config = Config {
+        cluster_name: "quorate".into(),
+        heartbeat_interval: millis(limits::HEARTBEAT),
+        election_timeout_min: millis(limits::ELECTION),
+        election_timeout_max: millis(limits::ELECTION) * 2,
+        enable_pre_vote: Some(true),
+        // A restarted leader must ask for votes again. If it continued in its old term, it would answer reads from a
+        // state that may lack acknowledged writes.
+        enable_leader_restore: Some(false),
+        // `checkpointer::run` writes checkpoints by size and time, and purges the log by size.
+        snapshot_policy: SnapshotPolicy::Never,
+        max_in_snapshot_log_to_keep: u64::MAX,
+        ..Config::default()
+    };
+    config.validate().map_err(|e| Error::Bug(format!("raft timers: {e}")))
+}
+
+/// Founds a cluster of one server. The only voter of a cluster leads at once, without waiting for an election timeout.
+async fn first_leader(raft: &OpenRaft, options: &Options, wal: &Wal) -> Result<()> {
+    let initialized = raft.is_initialized().await.map_err(|fatal| stopped(wal, &fatal))?;
+    let id = options.cluster.identity().node;
+    if !initialized && options.bootstrap {
+        options.cluster.found(STATE_FORMAT).await?;
+        let members = BTreeMap::from([(id, options.member.clone())]);
+        match raft.initialize(members).await {
+            Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
+            Err(error) => return Err(Error::Bug(format!("cannot found the cluster: {error}"))),
+        }
+    }
+    let voters: Vec<Uuid> = raft.voter_ids().collect();
+    if initialized && voters == [id] {
+        // Old clusters of one server have no id yet.
+        options.cluster.found(BASE_VERSION).await?;
+        raft.trigger().elect(false).await.map_err(|fatal| stopped(wal, &fatal))?;
+    }
+    Ok(())
+}
+
+/// Clients look for these words of Consul.
+fn no_leader() -> Error {
+    Error::Retry("No cluster leader".into())
+}
+
+fn unknown(why: &str) -> Error {
+    Error::Unknown(format!("the write may or may not have been applied: {why}"))
+}
+
+/// The log knows the reason better than openraft.
+fn stopped(wal: &Wal, fatal: &Fatal<types::TypeConfig>) -> Error {
+    wal.failure().unwrap_or_else(|| match fatal {
+        Fatal::Stopped => Error::Retry("this node is stopping; ask another".into()),
+        Fatal::StorageError(error) => Error::Operator(format!("storage failed: {error}")),
+        Fatal::Panicked => Error::Bug("raft panicked; see the log".into()),
+    })
+}

@@ -1,0 +1,329 @@
+//! Connects openraft with our rpc.
+//!
+//! Votes and heartbeats are single calls. The first request with entries opens a stream, which then carries all
+//! requests of the leader in order, until openraft ends it. A snapshot has its own stream. If a follower does not
+//! answer within [`limits::APPEND_WAIT`], the stream ends, and openraft opens another one.
+
+use std::future::{Future, poll_fn};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::Poll;
+use std::time::Duration;
+
+use futures_util::{FutureExt, Stream, StreamExt};
+use openraft::alias::{SnapshotOf, VoteOf};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{RPCOption, RaftNetworkFactory, v2::RaftNetworkV2};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+};
+use tokio::sync::mpsc;
+use uuid::Uuid;
+
+#[cfg(test)]
+mod tests;
+
+use super::contact::Contact;
+use super::integrity::recall::Recall;
+use super::links::Links;
+use super::message::{self, Answered, Append, Ballot, Transfer, Transferred, Voted, call, stream};
+use super::snapshot;
+use super::types::{LogId, Member, TypeConfig};
+use crate::codec::Stored;
+use crate::limits;
+use crate::rpc::{Receiver, RpcError, Sender};
+use crate::state::State;
+use crate::world::World;
+
+/// Creates the connections to other servers.
+pub(super) struct Network {
+    pub(super) links: Arc<Links>,
+    pub(super) recall: Arc<Recall>,
+}
+
+pub(super) struct Connection {
+    links: Arc<Links>,
+    recall: Arc<Recall>,
+    target: Uuid,
+    member: Member,
+    /// See [`News::answered`](super::contact::News).
+    answered: AtomicU64,
+}
+
+type Fault = RPCError<TypeConfig>;
+type Answers<'a> = futures_util::stream::BoxStream<'a, Result<StreamAppendResult<TypeConfig>, Fault>>;
+
+impl RaftNetworkFactory<TypeConfig> for Network {
+    type Network = Connection;
+
+    async fn new_client(&mut self, target: Uuid, member: &Member) -> Connection {
+        let (links, recall) = (self.links.clone(), self.recall.clone());
+        Connection { links, recall, target, member: member.clone(), answered: AtomicU64::default() }
+    }
+}
+
+/// After this error, openraft waits a little before it tries again.
+fn unreachable(why: impl ToString) -> Unreachable<TypeConfig> {
+    Unreachable::from_string(why)
+}
+
+fn fault(why: impl ToString) -> Fault {
+    RPCError::Unreachable(unreachable(why))
+}
+
+impl Connection {
+    async fn ask<Q: Stored, A: Stored>(&self, kind: u8, question: &Q, deadline: Duration) -> Result<A, Fault> {
+        self.recall.hear(self.target, &self.member).await.map_err(fault)?;
+        let answer = self.links.ask((self.target, &self.member), kind, question, deadline).await;
+        answer.map_err(|failed| fault(failed.error))
+    }
+
+    /// Sends one request as a call.
+    async fn append(
+        &self,
+        request: AppendEntriesRequest<TypeConfig>,
+        deadline: Duration,
+    ) -> Result<StreamAppendResult<TypeConfig>, Fault> {
+        let (prev, last) = range(&request);
+        // Without an answer, the follower can be another process the next time, with another clock.
+        let news = self.links.contact.news(self.answered.swap(0, Ordering::Relaxed));
+        let request = Append::of(request, news).map_err(fault)?;
+        let answer: Answered = self.ask(call::APPEND, &request, deadline).await?;
+        self.answered.store(answer.clock, Ordering::Relaxed);
+        answer.appended.check(prev, last).map_err(fault)
+    }
+
+    /// Refuses an answer with an impossible term.
+    fn believe(&self, answer: StreamAppendResult<TypeConfig>) -> Result<StreamAppendResult<TypeConfig>, Fault> {
+        if let Err(StreamAppendError::HigherVote(vote)) = &answer {
+            self.links.terms.believe(vote).map_err(fault)?;
+        }
+        Ok(answer)
+    }
+
+    async fn ask_to_vote(
+        &self,
+        kind: u8,
+        rpc: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, Fault> {
+        let voted: Voted = self.ask(kind, &Ballot::of(&rpc), option.soft_ttl()).await?;
+        let response = voted.response();
+        self.links.terms.believe(&response.vote).map_err(fault)?;
+        Ok(response)
+    }
+
+    async fn open_stream(&self, kind: u8) -> Result<(Sender, Receiver), Fault> {
+        self.recall.hear(self.target, &self.member).await.map_err(fault)?;
+        let client = self.links.client(self.target, &self.member).map_err(fault)?;
+        client.stream(kind).await.map_err(fault)
+    }
+}
+
+/// The entries that the answer to a request can name.
+fn range(request: &AppendEntriesRequest<TypeConfig>) -> (Option<LogId>, Option<LogId>) {
+    (request.prev_log_id, request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id))
+}
+
+impl RaftNetworkV2<TypeConfig> for Connection {
+    type SnapshotData = Arc<State>;
+
+    async fn append_entries(
+        &mut self,
+        rpc: AppendEntriesRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<AppendEntriesResponse<TypeConfig>, Fault> {
+        let answer = self.append(rpc, option.soft_ttl()).await?;
+        Ok(self.believe(answer)?.into())
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        mut input: S,
+        // This deadline is for heartbeats. Entries can take longer.
+        _option: RPCOption,
+    ) -> futures_util::future::BoxFuture<'s, Result<Answers<'s>, Fault>>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
+    {
+        let connection = &*self;
+        async move {
+            let (send, answers) = mpsc::channel(1);
+            let appending = async move {
+                let first = loop {
+                    match input.next().await {
+                        None => return Ok(()),
+                        Some(request) if request.entries.is_empty() => {
+                            let answer = connection.append(request, limits::APPEND_WAIT).await?;
+                            let over = answer.is_err();
+                            if send.send(answer).await.is_err() || over {
+                                return Ok(());
+                            }
+                        }
+                        Some(request) => break request,
+                    }
+                };
+                let (sender, receiver) = connection.open_stream(stream::APPEND).await?;
+                let input = futures_util::stream::once(std::future::ready(first)).chain(input);
+                pipeline(&connection.links.world, &connection.links.contact, sender, receiver, input, send).await
+            };
+            let answers = driven(appending.boxed(), answers);
+            Ok(answers.map(|answer| connection.believe(answer?)).boxed())
+        }
+        .boxed()
+    }
+
+    async fn vote(
+        &mut self,
+        rpc: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, Fault> {
+        self.ask_to_vote(call::VOTE, rpc, option).await
+    }
+
+    async fn pre_vote(
+        &mut self,
+        rpc: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, Fault> {
+        self.ask_to_vote(call::PRE_VOTE, rpc, option).await
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: VoteOf<TypeConfig>,
+        snapshot: SnapshotOf<TypeConfig, Arc<State>>,
+        cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
+        _option: RPCOption,
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        // openraft's deadline is for one chunk. A whole state can take longer, as long as it makes progress.
+        let sending = async {
+            let (sender, receiver) = self.open_stream(stream::SNAPSHOT).await.map_err(StreamingError::from)?;
+            let world = &self.links.world;
+            let state = snapshot.snapshot.clone();
+            let sent = snapshot::send(world, vote, snapshot, sender, receiver).await;
+            // This can be the last reference to old rows. Freeing them takes long, so do it on a blocking thread.
+            let _ = world.blocking(move || drop(state)).await;
+            let believed = sent.and_then(|vote| self.links.terms.believe(&vote).map(|()| vote));
+            believed.map(SnapshotResponse::new).map_err(|error| StreamingError::Unreachable(unreachable(error)))
+        };
+        tokio::select! {
+            biased;
+            sent = sending => sent,
+            closed = cancel => Err(StreamingError::Closed(closed)),
+        }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        req: TransferLeaderRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<TypeConfig>, Fault> {
+        self.links.contact.hand_over(req.from_leader().leader_id.term);
+        let heard: Transferred = self.ask(call::TRANSFER, &Transfer::of(&req), option.soft_ttl()).await?;
+        Ok(heard.result())
+    }
+}
+
+/// Returns the answers, and sends the requests at the same time. So nothing continues after the stream is dropped.
+/// openraft needs the lock of its request stream before it can open the next stream.
+fn driven<'a>(
+    appending: Pin<Box<dyn Future<Output = Result<(), Fault>> + Send + 'a>>,
+    answers: mpsc::Receiver<StreamAppendResult<TypeConfig>>,
+) -> impl Stream<Item = Result<StreamAppendResult<TypeConfig>, Fault>> + Send + 'a {
+    futures_util::stream::unfold((Some(appending), answers), |(mut appending, mut answers)| async move {
+        let ended = match &mut appending {
+            Some(running) => tokio::select! {
+                biased;
+                answer = answers.recv() => return answer.map(|answer| (Ok(answer), (appending, answers))),
+                ended = running => ended,
+            },
+            None => Ok(()),
+        };
+        match (ended, answers.recv().await) {
+            // First return the answers that came before the end. If there was an error, the next stream finds it again.
+            (_, Some(answer)) => Some((Ok(answer), (None, answers))),
+            (Err(fault), None) => Some((Err(fault), (None, answers))),
+            (Ok(()), None) => None,
+        }
+    })
+}
+
+/// Sends requests on a stream and returns their answers, in order, until one side ends the stream.
+///
+/// An answer names an entry, and openraft applies it to all requests up to this entry. It also takes the answer as a
+/// proof that the follower was in contact when the last of these requests was made. Reads and leases depend on this
+/// proof. A request without entries only says what is committed, so it names no new entry. An old answer that was
+/// delayed could then prove contact for a new request. The simulator found that: an old leader whose connections had
+/// been held up believed that it still led.
+///
+/// So this function makes no new request while an answer is waiting. It also skips an answer if the next request has no
+/// entries, because the answer to that one says the same.
+async fn pipeline(
+    world: &World,
+    contact: &Contact,
+    sender: Sender,
+    mut receiver: Receiver,
+    mut input: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin,
+    answers: mpsc::Sender<StreamAppendResult<TypeConfig>>,
+) -> Result<(), Fault> {
+    let (sent, mut unanswered) = mpsc::channel(world.entropy.portion(limits::APPENDS_IN_FLIGHT));
+    let untaken = answers.clone();
+    let answered = &AtomicU64::default();
+    let sending = async move {
+        // Nobody has to be woken here, because reading the answers also drives the sending.
+        while let Some(request) =
+            poll_fn(|cx| if untaken.capacity() == 0 { Poll::Pending } else { input.poll_next_unpin(cx) }).await
+        {
+            let between = range(&request);
+            let news = contact.news(answered.load(Ordering::Relaxed));
+            let body = message::seal(&Append::of(request, news).map_err(fault)?).map_err(fault)?;
+            if sent.send(between).await.is_err() {
+                return Ok(());
+            }
+            let gone = |error: RpcError| fault(error);
+            let queued = world.timeout(limits::APPEND_WAIT, sender.send(body)).await;
+            queued.ok_or_else(|| fault("the server takes no more entries"))?.map_err(gone)?;
+        }
+        sender.end().await.map_err(fault)
+    };
+    let receiving = async move {
+        let mut following = None;
+        loop {
+            let asked = match following.take() {
+                Some(asked) => Some(asked),
+                None => unanswered.recv().await,
+            };
+            let Some((prev, last)) = asked else { return Ok(()) };
+            let answer = world.timeout(limits::APPEND_WAIT, receiver.receive()).await;
+            let answer = answer.ok_or_else(|| fault("the server does not answer"))?.map_err(fault)?;
+            let answer = answer.ok_or_else(|| fault("the server ended the stream"))?;
+            let answer: Answered = message::open(&answer).map_err(fault)?;
+            answered.store(answer.clock, Ordering::Relaxed);
+            let answer = answer.appended.check(prev, last).map_err(fault)?;
+            following = unanswered.try_recv().ok();
+            if let (Ok(matching), Some((_, next))) = (&answer, &following)
+                && next <= matching
+            {
+                continue;
+            }
+            let over = answer.is_err();
+            if answers.send(answer).await.is_err() || over {
+                return Ok(());
+            }
+        }
+    };
+    let mut sending = std::pin::pin!(sending.fuse());
+    let mut receiving = std::pin::pin!(receiving);
+    tokio::select! {
+        biased;
+        received = &mut receiving => received,
+        sent = &mut sending => match sent {
+            // Everything is sent. The remaining answers are on their way.
+            Ok(()) => receiving.await,
+            Err(fault) => Err(fault),
+        },
+    }
+}

@@ -1,0 +1,244 @@
+//! Chooses the server with whose data a recovered cluster continues.
+//!
+//! Every listed server asks all others for the end of their logs. Nothing changes before all have answered with the same
+//! list, so all choose the same one. The others keep their data, and keep answering, until they see it run.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::super::message::{self, call};
+use super::{Peers, Survivor};
+use crate::codec::Stored;
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::rpc::{self, Pool, Receiver, RpcError, Sender, supersedes};
+use crate::storage::wal::Position;
+use crate::world::World;
+
+/// A server that waits for a recovery.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::raft) struct Candidate {
+    id: Uuid,
+    cluster: Uuid,
+    /// The term and the index of its last entry.
+    last: (u64, u64),
+    /// See [`Peers::roles`].
+    roles: BTreeMap<Uuid, bool>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::raft) enum RecoveryResponse {
+    /// The server takes part in raft, or looks for its first cluster.
+    Running {
+        cluster: Option<Uuid>,
+    },
+    Waiting(Candidate),
+}
+
+impl Stored for RecoveryResponse {
+    const NAME: &'static str = "recovery response";
+    const VERSION: u8 = 1;
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outcome {
+    /// The cluster continues with the data of this server.
+    Chosen,
+    /// Another server has created this cluster.
+    Join(Uuid),
+}
+
+impl Candidate {
+    fn is_newer_than(&self, other: &Candidate) -> bool {
+        match self.cluster == other.cluster {
+            true => (self.last, self.id) > (other.last, other.id),
+            false => supersedes(self.cluster, other.cluster),
+        }
+    }
+
+    /// The outcome according to the responses of all other listed servers, by address. Otherwise the reason to wait.
+    fn decide(&self, responses: &[(&str, Result<RecoveryResponse, String>)]) -> Result<Outcome, String> {
+        let (mut obstacle, mut chosen) = (None, self.roles.get(&self.id) == Some(&true));
+        for (address, response) in responses {
+            let why = match response {
+                Ok(RecoveryResponse::Running { cluster: Some(cluster) }) if supersedes(*cluster, self.cluster) => {
+                    return Ok(Outcome::Join(*cluster));
+                }
+                Ok(RecoveryResponse::Running { cluster: None }) => continue,
+                Ok(RecoveryResponse::Running { .. }) => "runs without peers.json: restart it with the same file".into(),
+                Ok(RecoveryResponse::Waiting(other)) if other.roles != self.roles => {
+                    "has another list: restart all servers with the same peers.json".into()
+                }
+                Ok(RecoveryResponse::Waiting(other)) if self.is_newer_than(other) => continue,
+                Ok(RecoveryResponse::Waiting(other)) if other.is_newer_than(self) => {
+                    chosen &= self.roles.get(&other.id) != Some(&true);
+                    continue;
+                }
+                Ok(RecoveryResponse::Waiting(_)) => "has the data of another cluster: take it off the list".into(),
+                Err(error) => format!("does not take part ({error}): start it with this list, or take it off the list"),
+            };
+            obstacle.get_or_insert(format!("the server at {address} {why}"));
+        }
+        match obstacle {
+            Some(obstacle) => Err(obstacle),
+            None if chosen => Ok(Outcome::Chosen),
+            None => Err("another server is chosen, and has not started yet".into()),
+        }
+    }
+}
+
+#[async_trait]
+impl rpc::Service for Candidate {
+    async fn call(&self, peer: rpc::Peer, kind: u8, _: Bytes) -> Result<Bytes> {
+        match kind {
+            call::RECOVERY if peer.server => message::seal(&RecoveryResponse::Waiting(self.clone())),
+            _ => Err(Error::Retry("No cluster leader: this server waits for a recovery".into())),
+        }
+    }
+
+    async fn stream(&self, _: rpc::Peer, _: u8, _: Receiver, _: Sender) {}
+}
+
+/// This server's part in a recovery.
+pub struct Election<'a> {
+    world: &'a World,
+    identity: &'a rpc::Identity,
+    pool: Pool,
+    peers: &'a Peers,
+    own: Candidate,
+}
+
+impl<'a> Election<'a> {
+    /// `identity` must have no cluster id, because the peers can be in the old cluster or in the new one.
+    pub fn new(world: &'a World, identity: &'a rpc::Identity, peers: &'a Peers, cluster: Uuid, last: Position) -> Self {
+        let own = Candidate { id: identity.node, cluster, last: (last.term, last.index), roles: peers.roles() };
+        Election { world, identity, pool: Pool::new(world, identity), peers, own }
+    }
+
+    /// Answers the other servers at `listen`, until the outcome is known.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] if the port is in use, or after [`limits::RECOVERY_TIMEOUT`].
+    pub async fn run(&self, listen: Option<SocketAddr>) -> Result<Outcome> {
+        let Some(listen) = listen else { return self.outcome().await };
+        let server = rpc::serve(self.world, listen, self.identity, Arc::new(self.own.clone())).await?;
+        let outcome = self.outcome().await;
+        server.shutdown().await;
+        outcome
+    }
+
+    async fn outcome(&self) -> Result<Outcome> {
+        let deadline = self.world.clock.now() + limits::RECOVERY_TIMEOUT;
+        let others: Vec<_> = self.peers.iter().filter(|peer| peer.id != self.own.id).collect();
+        let mut logged = String::new();
+        loop {
+            let responses = join_all(others.iter().map(|peer| self.request(peer.id, &peer.address))).await;
+            let responses: Vec<_> = others.iter().map(|peer| &*peer.address).zip(responses).collect();
+            let reason = match self.own.decide(&responses) {
+                Ok(outcome) => return Ok(outcome),
+                Err(reason) => reason,
+            };
+            if self.world.clock.now() >= deadline {
+                return Err(Error::Operator(format!("nothing was recovered, because {reason}")));
+            }
+            if reason != logged {
+                tracing::warn!("the recovery waits, because {reason}");
+                logged = reason;
+            }
+            self.world.sleep(limits::GREETING_PAUSE).await;
+        }
+    }
+
+    /// Refuses a recovery while a server answers that the list calls lost. It could be part of a working majority.
+    pub async fn check_lost(&self, survivor: &Survivor) -> Result<()> {
+        let lost: Vec<_> = survivor.members().filter(|(id, _)| !self.own.roles.contains_key(id)).collect();
+        let responses = join_all(lost.iter().map(|(id, member)| self.request(*id, &member.address))).await;
+        for ((_, member), response) in lost.into_iter().zip(responses) {
+            let cure = match response {
+                Err(_) | Ok(RecoveryResponse::Running { cluster: None }) => continue,
+                Ok(RecoveryResponse::Running { cluster: Some(cluster) }) if supersedes(cluster, self.own.cluster) => {
+                    "It has recovered the cluster already: empty this data directory, and this server joins it"
+                }
+                Ok(_) => "Stop it or add it to the list. If the cluster works, remove raft/peers.json",
+            };
+            return Err(Error::Operator(format!(
+                "nothing was recovered: server {} is not in peers.json, but runs at {}. {cure}",
+                member.name, member.address
+            )));
+        }
+        Ok(())
+    }
+
+    async fn request(&self, id: Uuid, address: &str) -> Result<RecoveryResponse, String> {
+        let mut failure = "its name has no address".to_string();
+        for address in self.world.addresses(address, 0).await.map_err(|error| error.to_string())? {
+            match self.pool.get(address, Some(id)).call(call::RECOVERY, Bytes::new(), limits::GREETING_WAIT).await {
+                Ok(body) => return message::open(&body).map_err(|error| error.to_string()),
+                // It is starting, or too old to know this call.
+                Err(RpcError::Answered(_)) => return Ok(RecoveryResponse::Running { cluster: Some(self.own.cluster) }),
+                Err(error) => failure = error.to_string(),
+            }
+        }
+        Err(failure)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const OLD: Uuid = Uuid::from_u128(100);
+
+    fn candidate(id: u128, last: (u64, u64)) -> Candidate {
+        let roles = (0..3).map(|id| (Uuid::from_u128(id), true)).collect();
+        Candidate { id: Uuid::from_u128(id), cluster: OLD, last, roles }
+    }
+
+    #[test]
+    fn nothing_is_decided_while_a_listed_server_is_missing_or_disagrees() {
+        let (own, older) = (candidate(0, (5, 5)), candidate(1, (1, 9)));
+        let running = |cluster| Ok(RecoveryResponse::Running { cluster });
+        let waiting = |other| Ok(RecoveryResponse::Waiting(other));
+        let new = Uuid::from_u128(101);
+        for (obstacle, reason) in [
+            (Err("refused".to_string()), "does not take part"),
+            (running(Some(OLD)), "runs without"),
+            (waiting(Candidate { roles: BTreeMap::new(), ..older.clone() }), "another list"),
+            (waiting(Candidate { cluster: Uuid::max(), ..older.clone() }), "another cluster"),
+        ] {
+            assert!(own.decide(&[("a", obstacle.clone())]).unwrap_err().contains(reason), "{reason}");
+            assert_eq!(own.decide(&[("a", obstacle), ("b", running(Some(new)))]), Ok(Outcome::Join(new)));
+        }
+        assert_eq!(own.decide(&[("a", waiting(older)), ("b", running(None))]), Ok(Outcome::Chosen));
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(7), ..ProptestConfig::default() })]
+
+        #[test]
+        fn only_the_voter_with_the_newest_log_is_chosen(
+            servers in prop::collection::vec((0..2u128, (0..3u64, 0..3u64), any::<bool>()), 1..6)
+        ) {
+            let ids = (0..).map(Uuid::from_u128);
+            let roles: BTreeMap<_, _> = ids.clone().zip(servers.iter().map(|server| server.2)).collect();
+            let all: Vec<_> = ids.zip(servers).map(|(id, (generation, last, _))| {
+                Candidate { id, cluster: Uuid::from_u128(100 + generation), last, roles: roles.clone() }
+            }).collect();
+            let newest = all.iter().filter(|one| roles[&one.id]).max_by_key(|one| (one.cluster, one.last, one.id));
+            for own in &all {
+                let others = all.iter().filter(|other| other.id != own.id);
+                let responses: Vec<_> = others.map(|other| ("", Ok(RecoveryResponse::Waiting(other.clone())))).collect();
+                prop_assert_eq!(own.decide(&responses).is_ok(), Some(own) == newest);
+            }
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! Recovery from a lost majority: the servers in `raft/peers.json` continue without the others.
+//!
+//! It runs before raft starts, and never merges logs. The listed servers choose the one with the newest log
+//! (`election.rs`). This one becomes the only member of a cluster with a new id ([`Survivor::recover`]). The others set
+//! their data aside and join it. The lost servers have the old id, so they cannot return with their data.
+//!
+//! Start with [`Survivor`]. `state/recovery.rs` says what happens to indexes, sessions and locks.
+
+mod election;
+mod peers;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+
+use openraft::EntryPayload;
+use tokio::sync::oneshot;
+use uuid::Uuid;
+
+use super::checkpointer::Checkpointer;
+use super::integrity::recall;
+use super::membership::cluster;
+use super::types::{Member, Membership, StoredMembership, to_log_id, to_position, to_raft_entry};
+use super::view::View;
+use crate::codec;
+use crate::error::{Error, Result};
+use crate::rpc;
+use crate::state::{Entry, State};
+use crate::storage::wal::{Done, Position, Vote};
+use crate::storage::{CheckpointStore, Wal};
+use crate::world::World;
+
+pub(super) use election::RecoveryResponse;
+pub use election::{Election, Outcome};
+pub use peers::{Peer, Peers};
+
+/// The data of a stopped server, with its whole log applied. An entry that it does not know to be committed may have
+/// been acknowledged by the lost leader.
+pub struct Survivor {
+    view: View,
+    checkpointer: Checkpointer,
+    wal: Wal,
+}
+
+impl Survivor {
+    /// Reads the data, and changes nothing.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] if it is damaged, or from a newer version.
+    pub async fn load(world: &World, wal: &Wal, store: Arc<dyn CheckpointStore>) -> Result<Survivor> {
+        let checkpointer = Checkpointer::open(world, store, wal.clone()).await?;
+        let mut view = View::clone(&checkpointer.stored());
+        super::check_contiguous(wal, &view)?;
+        for entry in wal.entries(view.applied_index().map_or(0, |index| index + 1), u64::MAX) {
+            let Position { term, index } = entry.at;
+            let unreadable = |why: String| Error::Operator(format!("raft entry {index} cannot be read: {why}"));
+            let entry = to_raft_entry(entry).map_err(|error| unreadable(error.to_string()))?;
+            if Some(entry.log_id) < view.applied {
+                // A snapshot of a later term has replaced this log.
+                break;
+            }
+            view.applied = Some(entry.log_id);
+            match entry.payload {
+                EntryPayload::Blank => {}
+                EntryPayload::Membership(members) => view.membership = StoredMembership::new(view.applied, members),
+                EntryPayload::Normal(proposal) => {
+                    let entry: Entry = codec::open(&proposal.0).map_err(|error| unreadable(error.to_string()))?;
+                    view.state.apply(term, &entry, &mut Vec::new());
+                    view.state.check_version()?;
+                }
+            }
+        }
+        Ok(Survivor { view, checkpointer, wal: wal.clone() })
+    }
+
+    pub fn state(&self) -> &State {
+        &self.view.state
+    }
+
+    /// The last entry.
+    pub fn last(&self) -> Position {
+        self.view.applied.as_ref().map(to_position).unwrap_or_default()
+    }
+
+    /// The servers of the old cluster.
+    pub fn members(&self) -> impl Iterator<Item = (Uuid, &Member)> {
+        self.view.membership.membership().nodes().map(|(id, member)| (*id, member))
+    }
+
+    /// Makes this server the only member of a successor of `cluster`. After a crash, it is safe to do this again.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] if the disk fails.
+    pub async fn recover(&mut self, world: &World, dir: &Path, cluster: Uuid, own: (Uuid, Member)) -> Result<()> {
+        self.view.state.recover()?;
+        let last = self.last();
+        let term = last.term.max(self.wal.vote().map_or(0, |vote| vote.term)) + 1;
+        let position = Position { term, index: last.index + 1 };
+        let vote = Vote { term, candidate: own.0.as_u128(), committed: false };
+        let members = Membership::new(vec![BTreeSet::from([own.0])], BTreeMap::from([own]));
+        let members = members.map_err(|error| Error::Bug(error.to_string()))?;
+        self.view.applied = Some(to_log_id(position));
+        self.view.membership = StoredMembership::new(self.view.applied, members);
+
+        // The id comes first, so that the new data never meets the old cluster.
+        enter_cluster(world, dir, rpc::successor(cluster, &*world.entropy)).await?;
+        durable(|done| self.wal.save_vote(vote, done)).await?;
+        self.checkpointer.install(&self.view).await;
+        // Without a log, joining servers get a snapshot, and never see a membership in which they had a vote.
+        durable(|done| self.wal.purge(position, done)).await
+    }
+}
+
+/// Stores the id of a recovered cluster, and removes what the directory says about the old one.
+///
+/// # Errors
+/// [`Error::Operator`] if the disk fails.
+pub async fn enter_cluster(world: &World, dir: &Path, id: Uuid) -> Result<()> {
+    let failed = |error| Error::io(format!("cannot store the recovered cluster in {}", dir.display()), &error);
+    cluster::write_id(world, dir, cluster::FILE, id).await.map_err(failed)?;
+    for name in [cluster::LEFT, recall::FILE, recall::REFUSED] {
+        match world.disk.remove(&dir.join(name)).await {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(failed(error)),
+            _ => {}
+        }
+    }
+    world.disk.sync_dir(dir).await.map_err(failed)
+}
+
+/// Waits until a change of the log is on disk.
+async fn durable(change: impl FnOnce(Done)) -> Result<()> {
+    let (send, done) = oneshot::channel();
+    change(Box::new(move |result| drop(send.send(result))));
+    done.await.unwrap_or_else(|_| Err(Error::Bug("the log dropped an operation".into())))
+}

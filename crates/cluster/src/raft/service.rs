@@ -1,0 +1,216 @@
+//! Answers the other servers: openraft's messages, and requests for the leader.
+//!
+//! The port opens before raft has started, so that a used port is noticed early. Until raft has started, callers are
+//! told to try again. A request for the leader is never passed on to another server.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, OnceLock};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt};
+use openraft::raft::AppendEntriesRequest;
+use uuid::Uuid;
+
+use super::contact::News;
+use super::integrity::terms::Terms;
+use super::message::{
+    self, Answered, Append, Appended, Ballot, Joined, Nothing, Question, ReadIndex, Servers, Target, Transfer,
+};
+use super::message::{ClusterVersionResponse, Role, Transferred, Version, Voted, Write, call, stream};
+use super::recovery::RecoveryResponse;
+use super::types::{Member, TypeConfig};
+use super::{Raft, snapshot};
+use crate::error::{Error, Result};
+use crate::identity::VERSION;
+use crate::rpc::{self, Peer, Receiver, Sender};
+use crate::state::{Origin, STATE_FORMAT};
+use crate::sync::{Mutex, PoisonError};
+
+#[derive(Clone, Default)]
+pub struct Service {
+    raft: Arc<OnceLock<Raft>>,
+}
+
+impl Service {
+    /// Starts to answer with this server.
+    pub fn open(&self, raft: Raft) {
+        let _ = self.raft.set(raft);
+    }
+
+    fn raft(&self) -> Result<&Raft> {
+        self.raft.get().ok_or_else(|| Error::Retry("this server is starting; ask again".into()))
+    }
+
+    /// Returns the server for messages from members. The peer must belong to the same cluster. A server without a
+    /// cluster joins that of the first member that sends it a message, because this member had to know its id.
+    async fn among_members(&self, peer: &Peer) -> Result<&Raft> {
+        let raft = self.raft()?;
+        let cluster = peer.cluster.ok_or_else(|| Error::Request("only members of the cluster can send this".into()))?;
+        raft.inner.links.cluster.adopt(cluster).await?;
+        Ok(raft)
+    }
+
+    /// Returns the server for messages of raft. First, the peer must have told this server what it knows of it.
+    async fn in_agreement(&self, peer: &Peer) -> Result<&Raft> {
+        let raft = self.among_members(peer).await?;
+        let heard = raft.inner.recall.hear(peer.node, &Member::default()).await;
+        heard.map_err(|error| Error::Retry(format!("this server first needs what you know about it: {error}")))?;
+        Ok(raft)
+    }
+}
+
+/// All versions answer this to an unknown call.
+pub(super) fn unknown_call(kind: u8) -> Error {
+    Error::Request(format!("this server knows no call of kind {kind}: upgrade it"))
+}
+
+fn stopped(error: impl std::fmt::Display) -> Error {
+    Error::Retry(format!("this server takes no part now: {error}"))
+}
+
+#[async_trait]
+impl rpc::Service for Service {
+    fn is_member(&self, peer: &Peer) -> bool {
+        self.raft.get().is_some_and(|raft| raft.inner.links.knows(peer.node, peer.address.ip()))
+    }
+
+    async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
+        match kind {
+            call::APPEND | call::VOTE | call::PRE_VOTE | call::TRANSFER => {
+                self.in_agreement(&peer).await?.agree(peer.node, kind, &body).await
+            }
+            call::RECALL => self.among_members(&peer).await?.recall(peer.node, &body),
+            call::WRITE => {
+                let Write { request, command, rights } = message::open(&body)?;
+                message::seal(&self.raft()?.lead()?.propose_here(Origin { request, rights }, &command).await?)
+            }
+            call::READ => message::seal(&ReadIndex(self.raft()?.lead()?.inner.reads.index().await?)),
+            call::GREET => message::seal(&self.raft()?.greeted(message::open(&body)?)?),
+            call::JOIN => {
+                let raft = self.raft()?;
+                raft.join(message::open(&body)?).await?;
+                let cluster = raft.inner.links.cluster.id();
+                message::seal(&Joined { cluster: cluster.ok_or_else(|| stopped("it has no cluster"))? })
+            }
+            call::REMOVE => {
+                let Target(id) = message::open(&body)?;
+                let id = id.ok_or_else(|| Error::Request("remove which server?".into()))?;
+                self.raft()?.lead()?.remove_here(id).await?;
+                message::seal(&Nothing)
+            }
+            call::HAND_OVER => {
+                let Target(to) = message::open(&body)?;
+                self.raft()?.lead()?.hand_over_here(to).await?;
+                message::seal(&Nothing)
+            }
+            call::SERVERS => message::seal(&Servers(self.raft()?.lead()?.servers_agreed())),
+            call::ASK => {
+                let Question(question) = message::open(&body)?;
+                message::seal(&Question(self.raft()?.lead()?.answer(question).await?))
+            }
+            call::VERSION => message::seal(&Version(VERSION.into())),
+            call::ROLE => message::seal(&Role { read_replica: self.raft()?.inner.read_replica }),
+            call::CLUSTER_VERSION => message::seal(&ClusterVersionResponse(STATE_FORMAT)),
+            call::RECOVERY => message::seal(&RecoveryResponse::Running { cluster: self.raft()?.cluster() }),
+            kind => Err(unknown_call(kind)),
+        }
+    }
+
+    async fn stream(&self, peer: Peer, kind: u8, incoming: Receiver, outgoing: Sender) {
+        let served = async {
+            let raft = self.in_agreement(&peer).await?;
+            match kind {
+                stream::APPEND => raft.follow(peer.node, incoming, outgoing).await,
+                stream::SNAPSHOT => {
+                    let inner = &raft.inner;
+                    snapshot::receive(&inner.links, &inner.raft, peer.node, incoming, outgoing).await
+                }
+                kind => Err(Error::Request(format!("no stream of kind {kind}"))),
+            }
+        };
+        if let Err(error) = served.await {
+            tracing::debug!(peer = %peer.node, kind, %error, "a stream from a server ended");
+        }
+    }
+}
+
+impl Raft {
+    /// Answers one of openraft's messages.
+    async fn agree(&self, peer: Uuid, kind: u8, body: &[u8]) -> Result<Bytes> {
+        let (raft, terms) = (&self.inner.raft, &self.inner.links.terms);
+        match kind {
+            call::APPEND => {
+                let message = message::open::<Append>(body)?;
+                let news = message.news();
+                let request = message.check(peer)?;
+                terms.believe(&request.vote)?;
+                let mut answers = std::pin::pin!(raft.stream_append(futures_util::stream::iter([request])));
+                let answer = answers.next().await.ok_or_else(|| stopped("it ended"))?.map_err(stopped)?;
+                message::seal(&self.answered(Appended::of(&answer), news))
+            }
+            call::VOTE => {
+                let request = message::open::<Ballot>(body)?.check(peer)?;
+                terms.believe(&request.vote)?;
+                message::seal(&Voted::of(&raft.vote(request).await.map_err(stopped)?))
+            }
+            call::PRE_VOTE => {
+                let request = message::open::<Ballot>(body)?.check(peer)?;
+                terms.believe(&request.vote)?;
+                message::seal(&Voted::of(&raft.pre_vote(request).await.map_err(stopped)?))
+            }
+            _ => {
+                let request = message::open::<Transfer>(body)?.check(peer)?;
+                terms.believe(request.from_leader())?;
+                message::seal(&Transferred::of(&raft.handle_transfer_leader(request).await.map_err(stopped)?))
+            }
+        }
+    }
+
+    /// Receives a leader's entries until the stream ends, and answers each message in order.
+    async fn follow(&self, peer: Uuid, incoming: Receiver, outgoing: Sender) -> Result<()> {
+        // openraft answers each message in order. So the first news in the queue belong to the next answer.
+        let news = Arc::<Mutex<VecDeque<(u64, News)>>>::default();
+        let requests = requests(peer, self.inner.links.terms.clone(), incoming, news.clone());
+        let mut answers = std::pin::pin!(self.inner.raft.stream_append(requests));
+        while let Some(answer) = answers.next().await {
+            let appended = Appended::of(&answer.map_err(stopped)?);
+            let news = news.lock().unwrap_or_else(PoisonError::into_inner).pop_front().unwrap_or_default();
+            outgoing.send(message::seal(&self.answered(appended, news))?).await?;
+        }
+        Ok(outgoing.end().await?)
+    }
+
+    fn answered(&self, appended: Appended, (term, news): (u64, News)) -> Answered {
+        let contact = &self.inner.links.contact;
+        if !matches!(appended, Appended::HigherVote(_)) {
+            contact.hear(term, news);
+        }
+        Answered { appended, clock: contact.clock() }
+    }
+}
+
+/// The requests of a leader, until the stream ends or contains an invalid one.
+fn requests(
+    peer: Uuid,
+    terms: Terms,
+    incoming: Receiver,
+    news: Arc<Mutex<VecDeque<(u64, News)>>>,
+) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static {
+    futures_util::stream::unfold((incoming, terms, news), move |(mut incoming, terms, news)| async move {
+        // The leader notices a lost stream and opens a new one.
+        let body = incoming.receive().await.ok().flatten()?;
+        let request = message::open::<Append>(&body).and_then(|append| {
+            news.lock().unwrap_or_else(PoisonError::into_inner).push_back(append.news());
+            append.check(peer)
+        });
+        match request.and_then(|request| terms.believe(&request.vote).map(|()| request)) {
+            Ok(request) => Some((request, (incoming, terms, news))),
+            Err(error) => {
+                tracing::error!(%peer, %error, "refused a leader's entries");
+                None
+            }
+        }
+    })
+    .boxed()
+}

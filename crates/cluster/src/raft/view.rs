@@ -1,0 +1,97 @@
+//! The published state.
+//!
+//! The state machine publishes a new view after each batch of entries, and then answers the writers. Readers get the
+//! newest view without a lock, and can keep it as long as they like.
+
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use tokio::sync::watch;
+
+use super::types::{LogId, StoredMembership};
+use crate::state::{State, Touched};
+
+/// The state after an entry. A view never changes.
+#[derive(Clone, Default)]
+pub struct View {
+    pub state: State,
+    /// The last applied entry.
+    pub(super) applied: Option<LogId>,
+    pub(super) membership: StoredMembership,
+}
+
+impl View {
+    #[cfg(test)]
+    pub(crate) fn at(revision: u64) -> View {
+        let mut state = State::default();
+        while state.revision() < revision {
+            let command = crate::state::Command::KvSet {
+                key: "a".into(),
+                value: vec![state.revision() as u8].into(),
+                flags: 0,
+                cas: None,
+            };
+            let entry = crate::state::Entry { time: state.log_time(), request: None, command, rights: None };
+            state.apply(1, &entry, &mut Vec::new());
+        }
+        View { state, ..View::default() }
+    }
+
+    #[cfg(test)]
+    pub(super) fn after(index: u64) -> View {
+        View { applied: Some(LogId::new_term_index(1, index)), ..View::default() }
+    }
+
+    /// The raft index of the last applied entry. `None` if the log is empty. This is not the revision that clients see.
+    pub fn applied_index(&self) -> Option<u64> {
+        self.applied.as_ref().map(|log_id| log_id.index)
+    }
+
+    pub fn applied_term(&self) -> Option<u64> {
+        self.applied.as_ref().map(|log_id| log_id.committed_leader_id().term)
+    }
+}
+
+/// Gets every new view, in order, on the task of the state machine. It must not block.
+pub trait Observer: Send + Sync {
+    /// `touched` contains the rows that have changed since the last view, in order. `None` means that anything can have
+    /// changed, because a snapshot was installed or a backup was restored.
+    fn published(&self, view: &Arc<View>, touched: Option<&[Touched]>);
+}
+
+pub(super) struct Published {
+    view: ArcSwap<View>,
+    /// The last applied raft index plus one, so that 0 means "nothing yet".
+    applied: watch::Sender<u64>,
+    observers: Vec<Arc<dyn Observer>>,
+}
+
+impl Published {
+    pub(super) fn new(view: View, observers: Vec<Arc<dyn Observer>>) -> Self {
+        let (applied, _) = watch::channel(next(&view));
+        Published { view: ArcSwap::from_pointee(view), applied, observers }
+    }
+
+    pub(super) fn view(&self) -> Arc<View> {
+        self.view.load_full()
+    }
+
+    /// Publishes a view, and wakes those who wait for it.
+    pub(super) fn publish(&self, view: View, touched: Option<&[Touched]>) {
+        let view = Arc::new(view);
+        self.view.store(view.clone());
+        self.applied.send_replace(next(&view));
+        self.observers.iter().for_each(|observer| observer.published(&view, touched));
+    }
+
+    /// Waits for a view that has applied `index`.
+    pub(super) async fn applied(&self, index: u64) -> Arc<View> {
+        // `self` holds the sender, so this cannot fail.
+        let _ = self.applied.subscribe().wait_for(|next| *next > index).await;
+        self.view()
+    }
+}
+
+fn next(view: &View) -> u64 {
+    view.applied_index().map_or(0, |index| index + 1)
+}

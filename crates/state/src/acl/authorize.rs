@@ -1,0 +1,328 @@
+//! The rights that each command needs. The compiler finds commands that are missing here.
+//!
+//! A write needs the right to what it creates, and to what it replaces. Rules compare names exactly, but the catalog
+//! ignores their case. So a write needs the right for the name in the request, and for the name in the catalog.
+
+use uuid::Uuid;
+
+use crate::acl::Access::{Read, Write};
+use crate::acl::{Denied, Resource, Rights};
+use crate::api::catalog::Mesh;
+use crate::state::catalog::{Catalog, Check, Node, Service};
+use crate::state::session::SERF_HEALTH;
+use crate::state::txn::{CatalogVerb, Failure, KvVerb, Operation};
+use crate::state::{Command, Registration, State};
+
+/// The kind of a service that gets the traffic of another one.
+pub const PROXY: &str = "connect-proxy";
+
+/// Checks the rights for a command.
+///
+/// # Errors
+/// A right is missing.
+pub fn permit(state: &State, rights: &Rights, command: &Command) -> Result<(), Denied> {
+    let catalog = state.catalog();
+    match command {
+        Command::KvSet { key, .. }
+        | Command::KvDelete { key, .. }
+        | Command::KvAcquire { key, .. }
+        | Command::KvRelease { key, .. }
+        | Command::LockQueue { lock: key, .. }
+        | Command::LockCallOff { lock: key, .. }
+        | Command::LockRelease { lock: key, .. } => rights.demand(Resource::Key, key.as_bytes(), Write),
+        Command::KvDeleteTree { prefix } => rights.demand_all(Resource::Key, prefix.as_bytes(), Write),
+        Command::KvFenced { key, verb, .. } => on_key(rights, key.as_bytes(), verb),
+        Command::SessionCreateWithin { session, .. } => {
+            permit_on_node(catalog, rights, Resource::Session, &session.node)
+        }
+        Command::SessionCreate { session, .. } => permit_on_node(catalog, rights, Resource::Session, &session.node),
+        Command::SessionDestroy { id } => on_session(state, rights, *id),
+        Command::Txn(operations) => operations.iter().try_for_each(|operation| permit_part(state, rights, operation)),
+        Command::Register(registration) => register(state, rights, registration),
+        // Whoever may remove a node may remove its parts. Agents deregister with this right.
+        Command::Deregister { node, service, check } => {
+            permit_on_node(catalog, rights, Resource::Node, node).or_else(|denied| match (service, check) {
+                (_, Some(id)) => on_old_check(catalog, rights, node, id),
+                (Some(id), None) => {
+                    let row = catalog.service(node, id).ok_or(denied)?;
+                    rights.demand(Resource::Service, &row.service.name, Write)
+                }
+                (None, None) => Err(denied),
+            })
+        }
+        Command::QuerySet { id, query, .. } => {
+            on_query(state, rights, *id)?;
+            by_name(rights, &query.name, query.template)
+        }
+        Command::QueryDelete { id } => on_query(state, rights, *id),
+        Command::Cluster(crate::state::ClusterChange::Configure { enforce_agent_tokens: Some(_), .. }) => {
+            rights.demand(Resource::Acl, "", Write)
+        }
+        Command::AutopilotSet { .. } | Command::Cluster(_) => rights.demand(Resource::Operator, "", Write),
+        // A backup contains tokens. Only the leader proposes the others.
+        Command::Acl(_)
+        | Command::Places(_)
+        | Command::Restore { .. }
+        | Command::SessionExpire { .. }
+        | Command::KeepRoot(_)
+        | Command::KeepHistory(_)
+        | Command::LockPass => rights.demand(Resource::Acl, "", Write),
+    }
+}
+
+/// The operations of a transaction that are not allowed. Reads are always allowed, but their results leave out what the
+/// client may not see.
+pub fn refused_parts(state: &State, rights: &Rights, operations: &[Operation]) -> Vec<Failure> {
+    let refused = |(operation, number): (&Operation, u32)| {
+        let denied = permit_part(state, rights, operation).err()?;
+        Some(Failure { operation: number, why: denied.to_string() })
+    };
+    operations.iter().zip(0..).filter_map(refused).collect()
+}
+
+fn permit_part(state: &State, rights: &Rights, operation: &Operation) -> Result<(), Denied> {
+    let catalog = state.catalog();
+    match operation {
+        Operation::Kv { key, verb } => on_key(rights, key.as_bytes(), verb),
+        Operation::SessionDelete(id) => on_session(state, rights, *id),
+        Operation::Node { verb: CatalogVerb::Get, .. }
+        | Operation::Service { verb: CatalogVerb::Get, .. }
+        | Operation::Check { verb: CatalogVerb::Get, .. } => Ok(()),
+        Operation::Node { node, .. } => on_node(catalog, rights, node),
+        Operation::Service { verb: CatalogVerb::Set | CatalogVerb::Cas(_), node, service }
+            if !service.name.is_empty() =>
+        {
+            on_service(catalog, rights, node, service)
+        }
+        Operation::Service { node, service, .. } => {
+            let there = catalog.service(node, &service.id).map(|row| &row.service.name);
+            there.map_or(Ok(()), |name| rights.demand(Resource::Service, name, Write))?;
+            let name = if service.name.is_empty() { there } else { Some(&service.name) };
+            name.map_or(Ok(()), |name| rights.demand(Resource::Service, name, Write))
+        }
+        Operation::Check {
+            verb: CatalogVerb::Delete | CatalogVerb::DeleteCas(_) | CatalogVerb::DeleteAt(_),
+            node,
+            check,
+        } => on_old_check(catalog, rights, node, &check.id),
+        Operation::Check { node, check, .. } => on_check(catalog, rights, node, check, None),
+    }
+}
+
+fn on_key(rights: &Rights, key: &[u8], verb: &KvVerb) -> Result<(), Denied> {
+    match verb {
+        KvVerb::Get | KvVerb::GetOrEmpty | KvVerb::GetTree => Ok(()),
+        KvVerb::CheckSession(_) | KvVerb::CheckIndex(_) | KvVerb::CheckFence(_) => {
+            rights.demand(Resource::Key, key, Read)
+        }
+        KvVerb::DeleteTree => rights.demand_all(Resource::Key, key, Write),
+        KvVerb::Set { .. }
+        | KvVerb::Cas { .. }
+        | KvVerb::Lock { .. }
+        | KvVerb::Unlock { .. }
+        | KvVerb::Delete
+        | KvVerb::DeleteCas(_)
+        // As in Consul.
+        | KvVerb::CheckNotExists => rights.demand(Resource::Key, key, Write),
+    }
+}
+
+/// Ending a session that does not exist needs no right.
+fn on_session(state: &State, rights: &Rights, id: Uuid) -> Result<(), Denied> {
+    let node = state.sessions().get(id).map(|row| &row.session.node);
+    node.map_or(Ok(()), |node| permit_on_node(state.catalog(), rights, Resource::Session, node))
+}
+
+/// Checks the right to write a node or its sessions, under the given name and under the registered one.
+pub fn permit_on_node(catalog: &Catalog, rights: &Rights, resource: Resource, node: &str) -> Result<(), Denied> {
+    rights.demand(resource, node, Write)?;
+    catalog.node(node).map_or(Ok(()), |row| rights.demand(resource, &row.node.name, Write))
+}
+
+/// Writing an instance needs the right for its service, for the instance that it replaces, and for the service whose
+/// traffic it gets as a proxy.
+fn on_service(catalog: &Catalog, rights: &Rights, node: &str, service: &Service) -> Result<(), Denied> {
+    on_service_name(catalog, rights, &service.name)?;
+    if let Some(row) = catalog.service(node, &service.id) {
+        rights.demand(Resource::Service, &row.service.name, Write)?;
+    }
+    if service.kind == PROXY {
+        let mesh: Mesh = serde_json::from_str(&service.mesh).unwrap_or_default();
+        on_service_name(catalog, rights, &mesh.proxy.destination_service_name)?;
+    }
+    Ok(())
+}
+
+/// An instance of `DB` is found by those who look for `db`. So a new spelling needs the right for the existing ones.
+fn on_service_name(catalog: &Catalog, rights: &Rights, name: &str) -> Result<(), Denied> {
+    rights.demand(Resource::Service, name, Write)?;
+    if catalog.instances(name).any(|row| row.service.name == name) {
+        return Ok(());
+    }
+    catalog.instances(name).try_for_each(|row| rights.demand(Resource::Service, &row.service.name, Write))
+}
+
+/// The id of the service for which the id of a check is reserved, or an empty text for the node. Such an id has its
+/// owner even while no check has it: another check under this id would keep maintenance from starting.
+pub fn reserved_for(check: &str) -> Option<&str> {
+    if [SERF_HEALTH, "_node_maintenance"].iter().any(|id| id.eq_ignore_ascii_case(check)) {
+        return Some("");
+    }
+    let (prefix, service) = check.split_once(':')?;
+    prefix.eq_ignore_ascii_case("_service_maintenance").then_some(service)
+}
+
+/// If a node is registered with the id of another node, the other node is removed with everything on it. So this needs
+/// the right for both.
+fn on_node(catalog: &Catalog, rights: &Rights, node: &Node) -> Result<(), Denied> {
+    permit_on_node(catalog, rights, Resource::Node, &node.name)?;
+    let before = node.id.and_then(|id| catalog.node_by_id(id));
+    before.map_or(Ok(()), |row| rights.demand(Resource::Node, &row.node.name, Write))
+}
+
+/// Writing a check needs the right for its service or node, and also for the service or node that it belonged to
+/// before. `beside` is a service that the same request registers.
+fn on_check(
+    catalog: &Catalog,
+    rights: &Rights,
+    node: &str,
+    check: &Check,
+    beside: Option<&Service>,
+) -> Result<(), Denied> {
+    if catalog.check(node, &check.id).is_some() {
+        on_old_check(catalog, rights, node, &check.id)?;
+    }
+    [check.service_id.as_str()].into_iter().chain(reserved_for(&check.id)).try_for_each(|owner| {
+        let beside = beside.filter(|service| service.id.eq_ignore_ascii_case(owner));
+        let service = beside.or_else(|| catalog.service(node, owner).map(|row| &row.service));
+        on_part(catalog, rights, node, service.map_or("", |service| &service.name))
+    })
+}
+
+/// Removing a check needs the right for its service or node. Without a check, the right for the node is enough.
+fn on_old_check(catalog: &Catalog, rights: &Rights, node: &str, id: &str) -> Result<(), Denied> {
+    // The name in the check is an old one if the service was renamed.
+    let service = catalog.check(node, id).and_then(|row| catalog.service(node, &row.check.service_id));
+    on_part(catalog, rights, node, service.map_or("", |row| &row.service.name))
+}
+
+/// The check of a service needs a right for the service, all others a right for the node.
+fn on_part(catalog: &Catalog, rights: &Rights, node: &str, service: &str) -> Result<(), Denied> {
+    match service {
+        "" => permit_on_node(catalog, rights, Resource::Node, node),
+        service => rights.demand(Resource::Service, service, Write),
+    }
+}
+
+fn register(state: &State, rights: &Rights, registration: &Registration) -> Result<(), Denied> {
+    let Registration { node, skip_node, service, checks } = registration;
+    let catalog = state.catalog();
+    // A registration that does not change the node needs no right for it.
+    let known = |row: &Node| {
+        let same_id = node.id.is_none() || node.id == row.id;
+        same_id
+            && row.name == node.name
+            && row.address == node.address
+            && row.tagged_addresses == node.tagged_addresses
+            && row.meta == node.meta
+    };
+    if !skip_node && !catalog.node(&node.name).is_some_and(|row| known(&row.node)) {
+        on_node(catalog, rights, node)?;
+    }
+    if let Some(service) = service {
+        on_service(catalog, rights, &node.name, service)?;
+    }
+    checks.iter().try_for_each(|check| on_check(catalog, rights, &node.name, check, service.as_ref()))
+}
+
+/// Checks the right for the existing query, if there is one.
+fn on_query(state: &State, rights: &Rights, id: Uuid) -> Result<(), Denied> {
+    let there = state.queries().get(id).map(|row| &row.query);
+    there.map_or(Ok(()), |query| by_name(rights, &query.name, query.template))
+}
+
+/// A query without a name needs no right, because only those who have its id know it.
+fn by_name(rights: &Rights, name: &str, template: bool) -> Result<(), Denied> {
+    if name.is_empty() && !template { Ok(()) } else { rights.demand(Resource::Query, name, Write) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::acl::{Access, Bearer, Rules};
+    use crate::state::{Entry, LogTime};
+
+    /// Node `a` with service `web` and its check, and node `b`.
+    fn state() -> State {
+        let mut state = State::default();
+        let node = |name: &str, id| Node {
+            name: name.into(),
+            id: Some(Uuid::from_u128(id)),
+            address: "10.0.0.1".into(),
+            ..Node::default()
+        };
+        let web = Service { id: "web".into(), name: "web".into(), ..Service::default() };
+        for registration in [
+            Registration {
+                node: node("a", 1),
+                skip_node: false,
+                service: Some(web),
+                checks: vec![check("alive", "web")],
+            },
+            Registration { node: node("b", 2), skip_node: false, service: None, checks: vec![check("disk", "")] },
+        ] {
+            let command = Command::Register(Box::new(registration));
+            let entry = Entry { time: LogTime(0), request: None, command, rights: None };
+            state.apply(1, &entry, &mut Vec::new());
+        }
+        assert!(state.catalog().check("a", "alive").is_some() && state.catalog().check("b", "disk").is_some());
+        state
+    }
+
+    fn check(id: &str, service: &str) -> Check {
+        Check { id: id.into(), name: id.into(), service_id: service.into(), ..Check::default() }
+    }
+
+    fn rights(rules: &str) -> Rights {
+        Rights::new(Bearer::Anonymous, Rules::parse(rules).unwrap(), Access::Deny)
+    }
+
+    /// Whether a registration and a transaction may write a check of node `a`. Both must give the same answer.
+    fn writes(rules: &str, check: Check) -> bool {
+        let (state, rights) = (state(), rights(rules));
+        let node = state.catalog().node("a").unwrap().node.clone();
+        let operation = Operation::Check { verb: CatalogVerb::Set, node: "a".into(), check: check.clone() };
+        let registration = Registration { node, skip_node: false, service: None, checks: vec![check] };
+        let by_txn = permit(&state, &rights, &Command::Txn(vec![operation])).is_ok();
+        assert_eq!(by_txn, permit(&state, &rights, &Command::Register(Box::new(registration))).is_ok());
+        by_txn
+    }
+
+    #[test]
+    fn a_check_needs_the_right_for_what_it_belongs_to_before_and_after() {
+        let (web, own, node) = (
+            "service \"web\" { policy = \"write\" }",
+            "service \"x\" { policy = \"write\" }",
+            "node \"a\" { policy = \"write\" }",
+        );
+        assert!(writes(web, check("alive", "web")) && writes(web, check("more", "web")));
+        assert!(!writes(own, check("alive", "web")) && !writes(own, check("alive", "x")));
+        assert!(!writes(node, check("alive", "")), "it is taken from the service");
+        assert!(!writes(node, check("more", "web")), "a new check of a service");
+        assert!(writes(node, check("more", "")) && !writes(web, check("more", "")));
+        assert!(writes(&format!("{web} {node}"), check("alive", "")));
+    }
+
+    #[test]
+    fn a_node_that_takes_the_place_of_another_needs_the_right_for_both() {
+        let state = state();
+        let taken = Node { name: "new".into(), id: Some(Uuid::from_u128(2)), ..Node::default() };
+        let registration = Registration { node: taken.clone(), skip_node: false, service: None, checks: Vec::new() };
+        let operation = Operation::Node { verb: CatalogVerb::Set, node: taken };
+        for command in [Command::Register(Box::new(registration)), Command::Txn(vec![operation])] {
+            let may = |rules| permit(&state, &rights(rules), &command).is_ok();
+            assert!(!may("node \"new\" { policy = \"write\" }"));
+            assert!(may("node \"new\" { policy = \"write\" } node \"b\" { policy = \"write\" }"));
+        }
+    }
+}

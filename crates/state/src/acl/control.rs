@@ -1,0 +1,291 @@
+//! Finds the rights of a token in the state, and creates the first policies and tokens.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use uuid::Uuid;
+
+use crate::acl::{Access, Bearer, Resource, Rights, Rules};
+use crate::limits;
+use crate::secret::Secret;
+use crate::state::acl::{ANONYMOUS, Change, Grants, MANAGEMENT, Policy, READ_ONLY, Token};
+use crate::state::{State, Subject};
+use crate::sync::{Mutex, PoisonError};
+
+/// The rules of a policy that gives the same access to everything.
+fn everything(access: Access) -> String {
+    let level = access.name();
+    let rule = |resource: &Resource| match resource.has_names() {
+        true => format!("{}_prefix \"\" {{\n  policy = \"{level}\"\n}}\n", resource.name()),
+        false => format!("{} = \"{level}\"\n", resource.name()),
+    };
+    Resource::ALL.iter().map(rule).collect()
+}
+
+/// What every cluster with access control has: the built-in policies, the anonymous token, and a first token with all
+/// rights, if the configuration has its secret. `management` is its accessor and that secret.
+pub fn founded(management: Option<(Uuid, Secret)>, created: u64) -> Change {
+    let policy = |name: &str, description: &str, access| Policy {
+        name: name.into(),
+        description: description.into(),
+        rules: everything(access),
+        datacenters: Vec::new(),
+    };
+    let policies = vec![
+        (MANAGEMENT, policy("global-management", "Allows everything", Access::Write)),
+        (READ_ONLY, policy("builtin/global-read-only", "Allows to read everything", Access::Read)),
+    ];
+    let anonymous = Token {
+        secret: Secret("anonymous".into()),
+        description: "Anonymous Token".into(),
+        created,
+        ..Token::default()
+    };
+    let first = management.map(|(accessor, secret)| (accessor, manager(secret, "Initial Management Token", created)));
+    Change::Found { policies, tokens: [(ANONYMOUS, anonymous)].into_iter().chain(first).collect() }
+}
+
+/// A token with all rights.
+pub fn manager(secret: Secret, description: &str, created: u64) -> Token {
+    let grants = Grants { policies: vec![MANAGEMENT], ..Grants::default() };
+    Token { secret, description: description.into(), grants, created, ..Token::default() }
+}
+
+/// What a client agent does if no server can tell the rights of a token.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DownPolicy {
+    /// Everybody has all rights.
+    Allow,
+    /// Nobody has any rights.
+    Deny,
+    /// The cached rights continue to apply.
+    Extend,
+}
+
+/// No token has this secret. Clients look for the words "ACL not found".
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct UnknownToken;
+
+impl fmt::Display for UnknownToken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ACL not found: no token has this secret, or its time is up")
+    }
+}
+
+impl std::error::Error for UnknownToken {}
+
+/// Finds the rights of tokens on a node.
+#[derive(Debug)]
+pub struct AccessControl {
+    /// `acl.enabled`. If it is false, everybody has all rights.
+    enabled: bool,
+    /// `acl.default_policy`: the access if no policy matches.
+    otherwise: Access,
+    /// `acl.enable_key_list_policy`: whether listing keys needs the right `list`.
+    pub key_lists: bool,
+    /// `acl.down_policy = "async-cache"`: whether a client agent uses expired rights while it refreshes them.
+    pub async_cache: bool,
+    everything: Rights,
+    datacenter: String,
+    /// The primary datacenter, if it is another one. Only there may the first token be created.
+    pub primary: Option<String>,
+    /// A cache of rights for one index of tokens, policies and roles.
+    kept: Mutex<(u64, BTreeMap<Uuid, Rights>)>,
+    /// The index up to which the stored policies have been checked.
+    checked: AtomicU64,
+}
+
+impl AccessControl {
+    /// Access control that is on.
+    pub fn new(otherwise: Access, key_lists: bool, datacenter: &str) -> AccessControl {
+        AccessControl {
+            enabled: true,
+            otherwise,
+            key_lists,
+            async_cache: false,
+            everything: Rights::everything(),
+            datacenter: datacenter.into(),
+            primary: None,
+            kept: Mutex::default(),
+            checked: AtomicU64::new(0),
+        }
+    }
+
+    /// Access control that is off: everybody has all rights.
+    pub fn off() -> AccessControl {
+        AccessControl { enabled: false, ..AccessControl::new(Access::Write, false, "") }
+    }
+
+    /// The same in a secondary datacenter, if there is a primary one.
+    pub fn secondary_to(self, primary: Option<String>) -> AccessControl {
+        AccessControl { primary, ..self }
+    }
+
+    pub fn is_on(&self) -> bool {
+        self.enabled
+    }
+
+    /// The rights of the token with this secret. An empty secret means the anonymous token.
+    ///
+    /// # Errors
+    /// No token has this secret, or the token has expired.
+    pub fn rights(&self, state: &State, secret: &str) -> Result<Rights, UnknownToken> {
+        if !self.enabled {
+            return Ok(self.everything.clone());
+        }
+        let borne = match secret {
+            "" => state.acl().token(ANONYMOUS).map(|row| (ANONYMOUS, row)),
+            secret => Some(state.acl().borne(secret).ok_or(UnknownToken)?),
+        };
+        let Some((accessor, row)) = borne else {
+            return Ok(Rights::new(Bearer::Anonymous, Rules::default(), self.otherwise));
+        };
+        if row.until.is_some_and(|until| until <= state.log_time()) {
+            return Err(UnknownToken);
+        }
+        let index = state.index_of(Subject::Acl);
+        self.check_policies(state, index);
+        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        if kept.0 != index || kept.1.len() >= limits::RIGHTS_KEPT {
+            *kept = (index, BTreeMap::new());
+        }
+        let rights = kept.1.entry(accessor).or_insert_with(|| {
+            let bearer = if accessor == ANONYMOUS { Bearer::Anonymous } else { Bearer::Token(accessor) };
+            let mut rules = Rules::default();
+            self.gather(state, &row.token.grants, &mut rules);
+            Rights::new(bearer, rules, self.otherwise)
+        });
+        Ok(rights.clone())
+    }
+
+    /// Warns once about each version of a policy that needs to be rewritten.
+    fn check_policies(&self, state: &State, index: u64) {
+        let checked = self.checked.fetch_max(index, Ordering::Relaxed);
+        if checked >= index {
+            return;
+        }
+        for (id, row) in state.acl().all_policies().filter(|(_, row)| row.modify_index > checked) {
+            if let Some(reason) = Rules::warning(&row.policy.rules) {
+                tracing::warn!(policy = row.policy.name, %id, %reason, "rewrite this policy with quorate acl policy update");
+            }
+        }
+    }
+
+    /// Adds the rules of a token or a role.
+    fn gather(&self, state: &State, grants: &Grants, rules: &mut Rules) {
+        let here = |datacenters: &[String]| datacenters.is_empty() || datacenters.contains(&self.datacenter);
+        for row in grants.policies.iter().filter_map(|id| state.acl().policy(*id)) {
+            if here(&row.policy.datacenters) {
+                rules.join(&Rules::of_stored(&row.policy.rules));
+            }
+        }
+        for service in grants.services.iter().filter(|service| here(&service.datacenters)) {
+            let sidecar = format!("{}-sidecar-proxy", service.name);
+            rules.join(&Rules::one(Resource::Service, &service.name, Access::Write));
+            rules.join(&Rules::one(Resource::Service, &sidecar, Access::Write));
+            rules.join(&Rules::beginning(Resource::Service, "", Access::Read));
+            rules.join(&Rules::beginning(Resource::Node, "", Access::Read));
+        }
+        for node in grants.nodes.iter().filter(|node| node.datacenter == self.datacenter) {
+            rules.join(&Rules::one(Resource::Node, &node.name, Access::Write));
+            rules.join(&Rules::beginning(Resource::Service, "", Access::Read));
+        }
+        for row in grants.roles.iter().filter_map(|id| state.acl().role(*id)) {
+            self.gather(state, &row.role.grants, rules);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::state::acl::{NodeIdentity, Role, ServiceIdentity};
+    use crate::state::{Command, Entry, LogTime, Reply};
+
+    fn apply(state: &mut State, time: u64, change: Change) -> Reply {
+        let command = Command::Acl(Box::new(change));
+        state.apply(1, &Entry { time: LogTime(time), request: None, command, rights: None }, &mut Vec::new()).reply
+    }
+
+    fn token(secret: &str, grants: Grants) -> Change {
+        let token = Token { secret: Secret(secret.into()), grants, ..Token::default() };
+        Change::SetToken { accessor: Uuid::from_u128(secret.len() as u128 * 100), new: true, token, life: None }
+    }
+
+    #[test]
+    fn rights_follow_policies_roles_and_identities() {
+        let (mut state, control) = (State::default(), AccessControl::new(Access::Deny, false, "dc1"));
+        apply(&mut state, 0, founded(None, 0));
+        let rules = "key_prefix \"app/\" { policy = \"write\" }";
+        let policy = |datacenters| Policy { name: "app".into(), rules: rules.into(), datacenters, ..Policy::default() };
+        let (policy_id, role_id) = (Uuid::from_u128(50), Uuid::from_u128(51));
+        apply(&mut state, 0, Change::SetPolicy { id: policy_id, new: true, policy: policy(vec![]) });
+        let grants = Grants {
+            policies: vec![policy_id],
+            services: vec![ServiceIdentity { name: "web".into(), datacenters: vec![] }],
+            nodes: vec![NodeIdentity { name: "n1".into(), datacenter: "dc2".into() }],
+            roles: vec![],
+        };
+        let role = Role { name: "team".into(), grants, ..Role::default() };
+        apply(&mut state, 0, Change::SetRole { id: role_id, new: true, role });
+        assert_eq!(
+            apply(&mut state, 0, token("s", Grants { roles: vec![role_id], ..Grants::default() })),
+            Reply::Done(true)
+        );
+
+        let rights = control.rights(&state, "s").unwrap();
+        assert!(rights.allows(Resource::Key, "app/a", Access::Write));
+        assert!(
+            rights.allows(Resource::Service, "web", Access::Write) && rights.allows(Resource::Node, "n1", Access::Read)
+        );
+        assert!(!rights.allows(Resource::Node, "n1", Access::Write), "another datacenter's node");
+        assert!(!control.rights(&state, "").unwrap().allows(Resource::Key, "app/a", Access::Read));
+        assert_eq!(control.rights(&state, "t").unwrap_err(), UnknownToken);
+
+        apply(&mut state, 0, Change::SetPolicy { id: policy_id, new: false, policy: policy(vec!["dc2".into()]) });
+        assert!(!control.rights(&state, "s").unwrap().allows(Resource::Key, "app/a", Access::Read), "at once");
+    }
+
+    #[test]
+    fn a_token_ends_in_log_time_and_is_deleted_when_time_passes() {
+        let (mut state, control) = (State::default(), AccessControl::new(Access::Deny, false, "dc1"));
+        let Change::SetToken { accessor, new, token, .. } = token("s", Grants::default()) else { panic!() };
+        apply(&mut state, 5, Change::SetToken { accessor, new, token, life: Some(Duration::from_millis(10)) });
+        assert!(control.rights(&state, "s").is_ok());
+        assert_eq!(state.next_due(), Some(LogTime(15)));
+        apply(&mut state, 15, founded(None, 0));
+        assert_eq!(control.rights(&state, "s").unwrap_err(), UnknownToken);
+        let entry = Entry { time: LogTime(15), request: None, command: Command::LockPass, rights: None };
+        state.apply(1, &entry, &mut Vec::new());
+        assert!(state.acl().token(accessor).is_none() && state.next_due().is_none());
+    }
+
+    #[test]
+    fn a_write_is_refused_only_if_rights_were_taken_away_since_they_were_checked() {
+        let mut state = State::default();
+        apply(&mut state, 0, founded(None, 0));
+        let seen = state.index_of(Subject::Revoked);
+        let write = |state: &mut State| {
+            let entry = Entry { time: LogTime(0), request: None, command: Command::LockPass, rights: Some(seen) };
+            state.apply(1, &entry, &mut Vec::new()).reply
+        };
+        let new = token("s", Grants::default());
+        let Change::SetToken { accessor, .. } = new else { panic!() };
+        apply(&mut state, 0, new);
+        assert_ne!(write(&mut state), Reply::RightsChanged, "a new token takes nothing away");
+        assert_eq!(apply(&mut state, 0, Change::DropToken(accessor)), Reply::Done(true));
+        assert_eq!(write(&mut state), Reply::RightsChanged);
+    }
+
+    #[test]
+    fn what_is_built_in_reads_and_allows_everything_or_to_read_everything() {
+        let [manage, read] = [Access::Write, Access::Read]
+            .map(|access| Rights::new(Bearer::Anonymous, Rules::parse(&everything(access)).unwrap(), Access::Deny));
+        for resource in Resource::ALL {
+            assert_eq!((manage.access(resource, "x"), read.access(resource, "x")), (Access::Write, Access::Read));
+        }
+    }
+}

@@ -1,0 +1,22 @@
+//! Access control: reads policies, finds the rights of a token, and decides what they allow.
+//!
+//! A read checks the rights in the same state that answers it. A write carries the index of the rights that allowed it
+//! ([`Entry::rights`](crate::state::Entry::rights)). So a right that was taken away earlier never counts.
+//!
+//! Start with [`AccessControl::rights`], then read [`Rights::demand`] and [`permit`].
+
+mod authorize;
+mod control;
+mod policy;
+mod purpose;
+mod rights;
+mod rules;
+mod stored;
+#[cfg(test)]
+mod tests;
+
+pub use authorize::{PROXY, permit, permit_on_node, refused_parts, reserved_for};
+pub use control::{AccessControl, DownPolicy, UnknownToken, founded, manager};
+pub use purpose::{Named, Purpose};
+pub use rights::{Access, Bearer, Denied, Resource, Rights};
+pub use rules::Rules;

@@ -1,0 +1,200 @@
+//! The rights of a token, and the error message for a missing right.
+//!
+//! A token has policies, which `policy.rs` parses. [`Rights`] combines them, with the default access for everything
+//! else.
+
+use std::fmt;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::Rules;
+
+/// What a right applies to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say it")]
+pub enum Resource {
+    Acl,
+    Agent,
+    Event,
+    Key,
+    Keyring,
+    Node,
+    Operator,
+    Query,
+    Service,
+    Session,
+}
+
+impl Resource {
+    pub const ALL: [Resource; 10] = [
+        Resource::Acl,
+        Resource::Agent,
+        Resource::Event,
+        Resource::Key,
+        Resource::Keyring,
+        Resource::Node,
+        Resource::Operator,
+        Resource::Query,
+        Resource::Service,
+        Resource::Session,
+    ];
+
+    /// The name in rules.
+    pub fn name(self) -> &'static str {
+        match self {
+            Resource::Acl => "acl",
+            Resource::Agent => "agent",
+            Resource::Event => "event",
+            Resource::Key => "key",
+            Resource::Keyring => "keyring",
+            Resource::Node => "node",
+            Resource::Operator => "operator",
+            Resource::Query => "query",
+            Resource::Service => "service",
+            Resource::Session => "session",
+        }
+    }
+
+    /// Whether rules apply to single names. Sessions and agents have the names of their nodes.
+    pub fn has_names(self) -> bool {
+        !matches!(self, Resource::Acl | Resource::Keyring | Resource::Operator)
+    }
+}
+
+/// A level of access. Each one includes those before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Access {
+    Deny,
+    /// Reading single items.
+    Read,
+    /// Listing keys, if `acl.enable_key_list_policy` is on.
+    List,
+    /// Writing.
+    Write,
+}
+
+impl Access {
+    /// Combines two rules for the same name: a denial wins, otherwise the higher level.
+    pub(super) fn merge(&mut self, other: Access) {
+        *self = if *self == Access::Deny || other == Access::Deny { Access::Deny } else { (*self).max(other) };
+    }
+
+    /// The name in rules.
+    pub fn name(self) -> &'static str {
+        match self {
+            Access::Deny => "deny",
+            Access::Read => "read",
+            Access::List => "list",
+            Access::Write => "write",
+        }
+    }
+}
+
+/// Who has the rights.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Bearer {
+    /// A request without a token.
+    Anonymous,
+    /// A token, by its accessor id.
+    Token(Uuid),
+    /// The recovery token of the agent with this name. Servers do not know it.
+    Recovery(String),
+    /// The agent with this name, for its own node.
+    Agent(String),
+}
+
+/// The rights of a token. Cloning copies a pointer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rights(Arc<Held>);
+
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Held {
+    bearer: Bearer,
+    rules: Rules,
+    otherwise: Access,
+}
+
+impl Rights {
+    /// Combines rules with the default access `otherwise`.
+    pub fn new(bearer: Bearer, rules: Rules, otherwise: Access) -> Rights {
+        Rights(Arc::new(Held { bearer, rules, otherwise }))
+    }
+
+    /// All rights, as without access control.
+    pub fn everything() -> Rights {
+        Rights::new(Bearer::Anonymous, Rules::one(Resource::Acl, "", Access::Write), Access::Write)
+    }
+
+    pub fn bearer(&self) -> &Bearer {
+        &self.0.bearer
+    }
+
+    /// The access to a name. For resources without names it is empty.
+    pub fn access(&self, resource: Resource, name: impl AsRef<[u8]>) -> Access {
+        self.0.rules.about(resource, name.as_ref()).unwrap_or(self.otherwise(resource))
+    }
+
+    /// Whether this access is allowed.
+    pub fn allows(&self, resource: Resource, name: impl AsRef<[u8]>, wanted: Access) -> bool {
+        self.access(resource, name) >= wanted
+    }
+
+    /// Whether this access is allowed for all possible names with a prefix.
+    pub fn allows_all(&self, resource: Resource, beginning: impl AsRef<[u8]>, wanted: Access) -> bool {
+        self.0.rules.least_below(resource, beginning.as_ref(), self.otherwise(resource)) >= wanted
+    }
+
+    /// Checks a right.
+    ///
+    /// # Errors
+    /// The right is missing.
+    pub fn demand(&self, resource: Resource, name: impl AsRef<[u8]>, wanted: Access) -> Result<(), Denied> {
+        if self.allows(resource, name.as_ref(), wanted) { Ok(()) } else { Err(self.denied(resource, name, wanted)) }
+    }
+
+    /// Like [`Rights::demand`], for all possible names with a prefix.
+    ///
+    /// # Errors
+    /// The right is missing.
+    pub fn demand_all(&self, resource: Resource, beginning: impl AsRef<[u8]>, wanted: Access) -> Result<(), Denied> {
+        let allowed = self.allows_all(resource, beginning.as_ref(), wanted);
+        if allowed { Ok(()) } else { Err(self.denied(resource, beginning, wanted)) }
+    }
+
+    fn denied(&self, resource: Resource, name: impl AsRef<[u8]>, wanted: Access) -> Denied {
+        let name = resource.has_names().then(|| String::from_utf8_lossy(name.as_ref()).into_owned());
+        Denied { bearer: self.0.bearer.clone(), resource, name, wanted }
+    }
+
+    /// The default never allows access to tokens and policies, because whoever can change them can do everything.
+    fn otherwise(&self, resource: Resource) -> Access {
+        if resource == Resource::Acl { Access::Deny } else { self.0.otherwise }
+    }
+}
+
+/// A right that somebody lacks. Clients look for the words "Permission denied".
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Denied {
+    bearer: Bearer,
+    resource: Resource,
+    name: Option<String>,
+    wanted: Access,
+}
+
+impl fmt::Display for Denied {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Permission denied: ")?;
+        match &self.bearer {
+            Bearer::Anonymous => write!(f, "a request without a token")?,
+            Bearer::Token(accessor) => write!(f, "the token with accessor {accessor}")?,
+            Bearer::Recovery(agent) => write!(f, "the recovery token of agent {agent:?}")?,
+            Bearer::Agent(agent) => write!(f, "the agent {agent:?} itself")?,
+        }
+        write!(f, " lacks the right {}:{}", self.resource.name(), self.wanted.name())?;
+        self.name.as_ref().map_or(Ok(()), |name| write!(f, " on {name:?}"))
+    }
+}
+
+impl std::error::Error for Denied {}

@@ -1,0 +1,99 @@
+//! Converts what clients register into rows of the state. Errors say why something cannot be registered.
+
+use uuid::Uuid;
+
+use crate::api::catalog as api;
+use crate::api::decode::says_nothing;
+use crate::api::register::{self, NewCheck, NewNode, NewService};
+use crate::state::Registration;
+use crate::state::catalog::{Check, Node, Service, ServiceAddress, Status, Weights};
+
+pub fn registration(all: register::Registration, datacenter: &str) -> Result<Registration, String> {
+    if all.node.is_empty() {
+        return Err("Must provide node".into());
+    }
+    if all.address.is_empty() && !all.skip_node_update {
+        return Err("Must provide address if SkipNodeUpdate is not set".into());
+    }
+    let skip_node = all.skip_node_update;
+    let (new, instance, checks) = all.into_parts();
+    if let Some(other) = checks.iter().find(|check| !check.node.is_empty() && check.node != new.node) {
+        return Err(format!("check {:?} is of node {:?}, not of {:?}", other.own_id(), other.node, new.node));
+    }
+    let service = instance.map(service).transpose()?;
+    Ok(Registration {
+        node: node(new, datacenter)?,
+        skip_node,
+        service,
+        checks: checks.into_iter().map(check).collect(),
+    })
+}
+
+/// A node, which must be in this datacenter.
+pub fn node(new: NewNode, datacenter: &str) -> Result<Node, String> {
+    if !new.datacenter.is_empty() && new.datacenter != datacenter {
+        return Err("No path to datacenter".into());
+    }
+    let id = Some(&new.id).filter(|id| !id.is_empty()).map(|id| Uuid::try_parse(id)).transpose();
+    Ok(Node {
+        id: id.map_err(|_| format!("Invalid node ID {:?}: not a UUID", new.id))?,
+        name: new.node,
+        address: new.address,
+        datacenter: datacenter.into(),
+        tagged_addresses: new.tagged_addresses,
+        meta: new.meta,
+    })
+}
+
+pub fn service(mut new: NewService) -> Result<Service, String> {
+    if ["0.0.0.0", "::", "[::]"].contains(&new.address.as_str()) {
+        let address = new.address;
+        return Err(format!("Invalid service address {address:?}: nobody can reach a service at every address"));
+    }
+    let mesh = new.take_mesh();
+    // Programs in Go send two zeros if there are no weights.
+    let weights =
+        if (new.weights.passing, new.weights.warning) == (0, 0) { api::Weights::default() } else { new.weights };
+    let address = |address: api::ServiceAddress| ServiceAddress { address: address.address, port: address.port };
+    Ok(Service {
+        id: if new.id.is_empty() { new.service.clone() } else { new.id },
+        name: new.service,
+        tags: new.tags,
+        address: new.address,
+        tagged_addresses: new.tagged_addresses.into_iter().map(|(tag, at)| (tag, address(at))).collect(),
+        meta: new.meta,
+        port: new.port,
+        weights: Weights { passing: weights.passing, warning: weights.warning },
+        enable_tag_override: new.enable_tag_override,
+        kind: new.kind,
+        mesh: if mesh == api::Mesh::default() { String::new() } else { written(&mesh) },
+    })
+}
+
+pub fn check(new: NewCheck) -> Check {
+    Check {
+        id: new.own_id().into(),
+        kind: new.own_kind().into(),
+        name: new.name,
+        status: match new.status {
+            register::Status::Passing => Status::Passing,
+            register::Status::Warning => Status::Warning,
+            register::Status::Critical => Status::Critical,
+        },
+        notes: new.notes,
+        output: new.output,
+        service_id: new.service_id,
+        // The state adds these from the instance.
+        service_name: String::new(),
+        service_tags: Vec::new(),
+        // An empty definition is returned as an empty object, and clients send it back in this form.
+        definition: if says_nothing(&new.definition) { String::new() } else { new.definition.to_string() },
+        interval: new.interval,
+        timeout: new.timeout,
+    }
+}
+
+/// The text that [`shown`](super::to_api) reads.
+fn written(mesh: &api::Mesh) -> String {
+    serde_json::to_string(mesh).expect("texts, numbers and JSON are JSON")
+}

@@ -1,0 +1,117 @@
+//! The limits of this crate, with their reasons. The limits of the crates below it are re-exported.
+
+use std::time::Duration;
+
+pub use quorate_api::limits::*;
+
+// --- Requests --------------------------------------------------------------------------------------------------------
+
+/// Longest key, in bytes after percent-decoding. Consul has no limit. hyper's default for all headers is close to this.
+pub const MAX_KEY: usize = 8 * KIB;
+
+// --- The catalog -----------------------------------------------------------------------------------------------------
+
+/// Longest root certificate, in bytes of PEM. Ours have about 700.
+pub const MAX_ROOT: usize = 16 * KIB;
+
+// --- The state -------------------------------------------------------------------------------------------------------
+
+/// All indexes are below this, so that every JSON parser can represent them exactly.
+pub const MAX_REVISION: u64 = 1 << 53;
+/// How long a tombstone is kept, in log time. Consul's number.
+pub const TOMBSTONE_TTL: Duration = Duration::from_secs(15 * 60);
+/// Most tombstones. If there are more, the oldest is removed early, which raises the smallest index of every list (R4).
+pub const MAX_TOMBSTONES: usize = 100_000;
+/// Revisions of keys with a history. Slow readers of the event stream and reads of the past use it. `history.revisions`
+/// changes it. This covers a few seconds of the fastest writers.
+pub const HISTORY_REVISIONS: u64 = 100_000;
+/// Bytes of the history, in memory and in each checkpoint. `history.bytes` changes it.
+pub const HISTORY_BYTES: u64 = 64 * MIB as u64;
+/// Bytes of a change beside its key and value. Measured: 100,000 overwritten values of 256 bytes take 103 MB.
+pub const HISTORY_OVERHEAD: usize = 768;
+/// Bytes of one part of a backup in the log. Less than the smallest log admits at once.
+pub const RESTORE_PART: usize = MIB;
+/// Most bytes of rows in a restore. They stay in memory beside the old content until they replace it.
+pub const MAX_RESTORE: u64 = 4096 * MIB as u64;
+/// A restore is cancelled after this time without progress, in log time.
+pub const RESTORE_PATIENCE: Duration = Duration::from_secs(60);
+/// The same for a sealed restore, which stops all leases. It needs only one more entry, so this is shorter.
+pub const SEAL_PATIENCE: Duration = Duration::from_secs(5);
+/// A restored backup of another cluster raises the revision by this much. So new fences are larger than all that the
+/// other cluster can have given since the backup, at one fence for each revision.
+pub const FOREIGN_JUMP: u64 = 1 << 40;
+/// Lock-delays that one entry ends. The others end with the next entries, and delay nothing.
+pub const DUE_DELAYS: usize = 256;
+/// Sessions that wait for locks, over all locks. Each is a row.
+pub const MAX_WAITERS: usize = 100_000;
+/// Longest wait of one request for a lock. The client can repeat the request, and keeps its place.
+pub const MAX_LOCK_WAIT: Duration = MAX_QUERY_TIME;
+/// Waits that one entry ends, and locks that it hands over.
+pub const DUE_WAITERS: usize = 256;
+/// Longest TTL of a session. Consul's number.
+pub const MAX_SESSION_TTL: Duration = Duration::from_secs(24 * 60 * 60);
+/// Longest lock-delay. Consul's number.
+pub const MAX_LOCK_DELAY: Duration = Duration::from_secs(60);
+/// Checks of one session.
+pub const MAX_SESSION_CHECKS: usize = 64;
+/// Expired tokens that one entry deletes.
+pub const DUE_TOKENS: usize = 256;
+/// Policies, roles or identities of one token or role.
+pub const MAX_ACL_LINKS: usize = 256;
+/// Longest text of a policy's rules, in bytes.
+pub const MAX_POLICY: usize = 128 * KIB;
+/// Tokens whose computed rights a node remembers.
+pub const RIGHTS_KEPT: usize = 4096;
+/// Longest secret of a token, in bytes. Usually it is an id, which is several times shorter.
+pub const MAX_SECRET: usize = 128;
+/// Longest prepared query, in bytes of JSON. Far more than real queries need.
+pub const MAX_PREPARED_QUERY: usize = 16 * KIB;
+/// Longest name of a node, service, check, session or query, in bytes. Far more than DNS allows.
+pub const MAX_NAME: usize = 512;
+/// Pairs of metadata, tags or tagged addresses of one node or service. Consul's number for metadata.
+pub const MAX_PAIRS: usize = 64;
+/// Longest key of metadata, in bytes. Consul's number.
+pub const MAX_META_KEY: usize = 128;
+/// Longest value of metadata, in bytes. Consul's number.
+pub const MAX_META_VALUE: usize = 512;
+/// Longest output or notes of a check, in bytes. Consul cuts the output of its own checks at 4 KiB.
+pub const MAX_CHECK_OUTPUT: usize = 64 * KIB;
+/// Longest settings of a service instance for a service mesh, in bytes.
+pub const MAX_MESH: usize = 64 * KIB;
+/// Operations of one transaction. Consul's number.
+pub const MAX_TXN_OPERATIONS: usize = 128;
+/// Bytes of keys and values that a transaction with writes may read. The answer is remembered, and sent in one frame.
+pub const MAX_TXN_RESULTS: usize = 2 * MIB;
+/// Tombstones that one entry removes. An entry creates fewer, so the removal keeps up.
+pub const DUE_TOMBSTONES: usize = 128;
+/// Open request ids that are remembered for each incarnation (R3).
+pub const OPEN_REQUESTS: usize = 4_096;
+/// Incarnations whose request ids are remembered. The least recently used one is forgotten first.
+pub const MAX_INCARNATIONS: usize = 16_384;
+/// Answers that are remembered for all incarnations, about 40 MiB. The least recently used incarnation is forgotten
+/// first. This is many times [`OPEN_REQUESTS`], so an incarnation in use is not forgotten.
+pub const MAX_ANSWERS: usize = 262_144;
+/// An incarnation is forgotten after this idle time, in log time (W of R3). An agent stops repeating after half of it.
+pub const REQUEST_MEMORY: Duration = Duration::from_secs(10 * 60);
+
+// --- The checkpoint --------------------------------------------------------------------------------------------------
+
+/// Longest key of a row, in bytes. fjall accepts 64 KiB, and the checkpoint needs a few bytes for itself.
+pub const MAX_CHECKPOINT_KEY: usize = 32 * KIB;
+
+// --- Backups ---------------------------------------------------------------------------------------------------------
+
+/// Largest backup before compression. A restore accepts as much.
+pub const MAX_ARCHIVE: u64 = MAX_RESTORE;
+/// Largest of the small files in a backup. The description of `MAX_SERVERS` servers takes some tens of KiB.
+pub const MAX_ARCHIVE_META: u64 = MIB as u64;
+
+// --- Recovery from a lost majority -----------------------------------------------------------------------------------
+
+/// A recovery delays all locks by at least this. It covers unknown sessions with a TTL of up to 30 s, and gives the
+/// holders of sessions without a TTL the time to notice.
+pub(crate) const MIN_RECOVERY_DELAY: Duration = Duration::from_secs(60);
+/// The longest delay of all locks: the life of the longest session, and its lock-delay.
+pub(crate) const MAX_RECOVERY_DELAY: Duration = MAX_SESSION_TTL.saturating_mul(2).saturating_add(MAX_LOCK_DELAY);
+/// How often the leader writes an entry while all locks are delayed.
+pub(crate) const RECOVERY_TICK: Duration = Duration::from_secs(1);

@@ -1,0 +1,536 @@
+//! The rows of access control: tokens, policies and roles.
+//!
+//! The state only knows their ids, names, links and expiry. `crate::acl` parses the rules of policies. The state
+//! never does, because a newer version could read them differently.
+//!
+//! If a policy or a role is deleted, tokens keep their links to it. The links have no effect, because ids are never
+//! used again.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use imbl::{OrdMap, OrdSet};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::catalog::node_key;
+use super::session::key_of;
+use super::table::{self, Row, Table};
+use super::{Key, LogTime, State, Step, Subject};
+use crate::codec::Stored;
+use crate::error::{Error, Result};
+use crate::limits::{DUE_TOKENS, MAX_ACL_LINKS, MAX_NAME, MAX_POLICY, MAX_SECRET};
+use crate::secret::Secret;
+
+/// The policy with all rights. It cannot be deleted, and its rules cannot change.
+pub const MANAGEMENT: Uuid = Uuid::from_u128(1);
+/// The policy that allows reading everything except secrets.
+pub const READ_ONLY: Uuid = Uuid::from_u128(2);
+/// The accessor id of the token for requests without one. It cannot be deleted.
+pub const ANONYMOUS: Uuid = Uuid::from_u128(2);
+
+/// The rights of a token or a role, as links.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Grants {
+    /// The ids of policies.
+    pub policies: Vec<Uuid>,
+    /// The ids of roles. Empty in a role.
+    pub roles: Vec<Uuid>,
+    /// Services, with all rights that their instances need.
+    pub services: Vec<ServiceIdentity>,
+    /// Nodes, with all rights that their agents need.
+    pub nodes: Vec<NodeIdentity>,
+}
+
+/// The rights of a service's instances.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct ServiceIdentity {
+    pub name: String,
+    /// The datacenters where they apply. Empty for all.
+    pub datacenters: Vec<String>,
+}
+
+/// The rights of a node's agent.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct NodeIdentity {
+    pub name: String,
+    /// The datacenter where they apply.
+    pub datacenter: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Token {
+    /// The secret that clients send. It never changes.
+    pub secret: Secret,
+    /// A text for people.
+    pub description: String,
+    pub grants: Grants,
+    /// Whether it belongs to one datacenter. This never changes.
+    pub local: bool,
+    /// The time of creation in milliseconds since 1970, for people.
+    pub created: u64,
+    /// The time of expiry in milliseconds since 1970, for people. [`TokenRow::until`] decides.
+    pub ends: Option<u64>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Policy {
+    /// The name. It must be unique without regard to case.
+    pub name: String,
+    /// A text for people.
+    pub description: String,
+    pub rules: String,
+    /// The datacenters where it applies. Empty for all.
+    pub datacenters: Vec<String>,
+}
+
+/// A role: rights that several tokens share.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Role {
+    /// The name. It must be unique without regard to case.
+    pub name: String,
+    /// A text for people.
+    pub description: String,
+    pub grants: Grants,
+}
+
+/// The row of a token. Its key is the accessor id.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TokenRow {
+    pub token: Token,
+    /// The log time at which it expires.
+    pub until: Option<LogTime>,
+    /// The revision that created it.
+    pub create_index: u64,
+    /// The revision of its last change.
+    pub modify_index: u64,
+}
+
+/// The row of a policy. Its key is the id.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PolicyRow {
+    pub policy: Policy,
+    pub create_index: u64,
+    pub modify_index: u64,
+}
+
+/// The row of a role. Its key is the id.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RoleRow {
+    /// The role.
+    pub role: Role,
+    pub create_index: u64,
+    pub modify_index: u64,
+}
+
+impl Stored for TokenRow {
+    const NAME: &'static str = "token row";
+    const VERSION: u8 = 1;
+}
+
+impl Stored for PolicyRow {
+    const NAME: &'static str = "policy row";
+    const VERSION: u8 = 1;
+}
+
+impl Stored for RoleRow {
+    const NAME: &'static str = "role row";
+    const VERSION: u8 = 1;
+}
+
+impl Row for TokenRow {
+    const TABLE: u8 = table::id::TOKENS;
+}
+
+impl Row for PolicyRow {
+    const TABLE: u8 = table::id::POLICIES;
+}
+
+impl Row for RoleRow {
+    const TABLE: u8 = table::id::ROLES;
+}
+
+/// A change of access control. New variants are added at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Change {
+    /// Creates what is missing of the built-in policies and tokens. A token exists if its accessor id or its secret
+    /// exists.
+    Found {
+        /// Policies, by id.
+        policies: Vec<(Uuid, Policy)>,
+        /// Tokens, by accessor id.
+        tokens: Vec<(Uuid, Token)>,
+    },
+    /// Creates the first token with all rights. This works only once.
+    Bootstrap {
+        /// The accessor id.
+        accessor: Uuid,
+        token: Token,
+        /// The revision of the last bootstrap, to allow another one. Only the operator of a server can provide it.
+        reset: Option<u64>,
+    },
+    /// Creates or replaces a token.
+    SetToken {
+        /// The accessor id. For a new token, the proposer draws it.
+        accessor: Uuid,
+        /// Whether the token must be new. Otherwise it must exist.
+        new: bool,
+        /// The token. If it exists, an empty secret means the old one, and its times do not change.
+        token: Token,
+        /// The time until a new token expires.
+        life: Option<Duration>,
+    },
+    /// Creates or replaces a policy.
+    SetPolicy {
+        /// The id. For a new policy, the proposer draws it.
+        id: Uuid,
+        /// Whether the policy must be new. Otherwise it must exist.
+        new: bool,
+        policy: Policy,
+    },
+    /// Creates or replaces a role.
+    SetRole {
+        /// The id. For a new role, the proposer draws it.
+        id: Uuid,
+        /// Whether the role must be new. Otherwise it must exist.
+        new: bool,
+        role: Role,
+    },
+    /// Deletes a token. The reply is `false` if it does not exist, also for the next two.
+    DropToken(Uuid),
+    DropPolicy(Uuid),
+    DropRole(Uuid),
+}
+
+impl Change {
+    /// Whether the state lacks something that [`Change::Found`] creates.
+    pub fn is_missing(&self, state: &State) -> bool {
+        let Change::Found { policies, tokens } = self else { return false };
+        let acl = &state.acl;
+        policies.iter().any(|(id, _)| acl.policy(*id).is_none())
+            || tokens.iter().any(|(id, token)| acl.token(*id).is_none() && acl.borne(&token.secret.0).is_none())
+    }
+}
+
+/// All tokens, policies and roles.
+#[derive(Debug, Clone, Default)]
+pub struct Acl {
+    pub(super) tokens: Table<TokenRow>,
+    pub(super) policies: Table<PolicyRow>,
+    pub(super) roles: Table<RoleRow>,
+    // Lookups that are computed from the rows, and not stored.
+    by_secret: OrdMap<Key, Uuid>,
+    by_end: OrdSet<(LogTime, Uuid)>,
+    policy_names: OrdMap<Key, Uuid>,
+    role_names: OrdMap<Key, Uuid>,
+}
+
+impl Acl {
+    /// The token with this accessor id.
+    pub fn token(&self, accessor: Uuid) -> Option<&Arc<TokenRow>> {
+        self.tokens.get(accessor.as_bytes())
+    }
+
+    /// The token with this secret, and its accessor id.
+    pub fn borne(&self, secret: &str) -> Option<(Uuid, &Arc<TokenRow>)> {
+        let accessor = *self.by_secret.get(secret.as_bytes())?;
+        Some((accessor, self.token(accessor)?))
+    }
+
+    /// The policy with this id.
+    pub fn policy(&self, id: Uuid) -> Option<&Arc<PolicyRow>> {
+        self.policies.get(id.as_bytes())
+    }
+
+    /// The role with this id.
+    pub fn role(&self, id: Uuid) -> Option<&Arc<RoleRow>> {
+        self.roles.get(id.as_bytes())
+    }
+
+    /// The id of the policy with this name.
+    pub fn policy_named(&self, name: &str) -> Option<Uuid> {
+        self.policy_names.get(&node_key(name)).copied()
+    }
+
+    /// The id of the role with this name.
+    pub fn role_named(&self, name: &str) -> Option<Uuid> {
+        self.role_names.get(&node_key(name)).copied()
+    }
+
+    /// All tokens, by accessor id.
+    pub fn all_tokens(&self) -> impl Iterator<Item = (Uuid, &Arc<TokenRow>)> {
+        rows(&self.tokens)
+    }
+
+    /// All policies, by id.
+    pub fn all_policies(&self) -> impl Iterator<Item = (Uuid, &Arc<PolicyRow>)> {
+        rows(&self.policies)
+    }
+
+    /// All roles, by id.
+    pub fn all_roles(&self) -> impl Iterator<Item = (Uuid, &Arc<RoleRow>)> {
+        rows(&self.roles)
+    }
+
+    /// When the next token expires.
+    pub(super) fn next_end(&self) -> Option<LogTime> {
+        self.by_end.get_min().map(|(until, _)| *until)
+    }
+
+    pub(super) fn load_token(&mut self, key: Key, row: TokenRow) {
+        let accessor = id_of(&key);
+        self.remove_token(accessor);
+        self.by_secret.insert(Key::from(&*row.token.secret.0), accessor);
+        if let Some(until) = row.until {
+            self.by_end.insert((until, accessor));
+        }
+        self.tokens.insert(key, row);
+    }
+
+    pub(super) fn load_policy(&mut self, key: Key, row: PolicyRow) {
+        let id = id_of(&key);
+        self.remove_policy(id);
+        self.policy_names.insert(node_key(&row.policy.name), id);
+        self.policies.insert(key, row);
+    }
+
+    pub(super) fn load_role(&mut self, key: Key, row: RoleRow) {
+        let id = id_of(&key);
+        self.remove_role(id);
+        self.role_names.insert(node_key(&row.role.name), id);
+        self.roles.insert(key, row);
+    }
+
+    fn remove_token(&mut self, accessor: Uuid) -> bool {
+        let Some(old) = self.tokens.remove(accessor.as_bytes()) else { return false };
+        self.by_secret.remove(old.token.secret.0.as_bytes());
+        if let Some(until) = old.until {
+            self.by_end.remove(&(until, accessor));
+        }
+        true
+    }
+
+    fn remove_policy(&mut self, id: Uuid) -> bool {
+        let old = self.policies.remove(id.as_bytes());
+        old.map(|old| self.policy_names.remove(&node_key(&old.policy.name))).is_some()
+    }
+
+    fn remove_role(&mut self, id: Uuid) -> bool {
+        let old = self.roles.remove(id.as_bytes());
+        old.map(|old| self.role_names.remove(&node_key(&old.role.name))).is_some()
+    }
+
+    /// The rows after a backup is restored at this revision. All rows get this revision, and tokens keep their
+    /// remaining time.
+    pub(super) fn renewed(&self, revision: u64, then: LogTime, now: LogTime) -> Acl {
+        let mut renewed = Acl::default();
+        let (create_index, modify_index) = (revision, revision);
+        for (key, row) in self.tokens.prefix(b"", None) {
+            let until = row.until.map(|until| now + Duration::from_millis(until.0.saturating_sub(then.0)));
+            renewed.load_token(key.clone(), TokenRow { until, create_index, modify_index, ..(**row).clone() });
+        }
+        for (key, row) in self.policies.prefix(b"", None) {
+            renewed.load_policy(key.clone(), PolicyRow { create_index, modify_index, ..(**row).clone() });
+        }
+        for (key, row) in self.roles.prefix(b"", None) {
+            renewed.load_role(key.clone(), RoleRow { create_index, modify_index, ..(**row).clone() });
+        }
+        renewed
+    }
+
+    /// Refuses too many links, and links to missing policies or roles.
+    fn check(&self, grants: &Grants) -> Result<()> {
+        let Grants { policies, roles, services, nodes } = grants;
+        if [policies.len(), roles.len(), services.len(), nodes.len()].into_iter().any(|links| links > MAX_ACL_LINKS) {
+            return refused(format!("more than {MAX_ACL_LINKS} links of a kind: put several policies into one"));
+        }
+        if let Some(id) = policies.iter().find(|id| self.policy(**id).is_none()) {
+            return refused(format!("there is no policy {id}"));
+        }
+        if let Some(id) = roles.iter().find(|id| self.role(**id).is_none()) {
+            return refused(format!("there is no role {id}"));
+        }
+        services.iter().try_for_each(|service| named("service identity", &service.name))?;
+        nodes.iter().try_for_each(|node| named("node identity", &node.name))
+    }
+}
+
+impl State {
+    /// The tokens, policies and roles.
+    pub fn acl(&self) -> &Acl {
+        &self.acl
+    }
+
+    /// The revision at which the first token with all rights was created. 0 if there was none yet.
+    pub fn bootstrapped(&self) -> u64 {
+        self.indexes.of(Subject::Bootstrap)
+    }
+
+    /// Executes a change.
+    pub(super) fn change_acl(&mut self, change: &Change, step: &mut Step<'_>) -> Result<bool> {
+        match change {
+            Change::Found { policies, tokens } => {
+                for (id, policy) in policies {
+                    if self.acl.policy(*id).is_none() {
+                        self.set_policy(*id, true, policy, step)?;
+                    }
+                }
+                for (accessor, token) in tokens {
+                    if self.acl.token(*accessor).is_none() && self.acl.borne(&token.secret.0).is_none() {
+                        self.set_token(*accessor, true, token, None, step)?;
+                        if token.grants.policies.contains(&MANAGEMENT) {
+                            step.touch(Subject::Bootstrap, key_of(*accessor));
+                        }
+                    }
+                }
+                Ok(step.changed)
+            }
+            Change::Bootstrap { accessor, token, reset } => {
+                let last = self.bootstrapped();
+                if last > 0 && *reset != Some(last) {
+                    return Ok(false);
+                }
+                self.set_token(*accessor, true, token, None, step)?;
+                step.touch(Subject::Bootstrap, key_of(*accessor));
+                Ok(true)
+            }
+            Change::SetToken { accessor, new, token, life } => self.set_token(*accessor, *new, token, *life, step),
+            Change::SetPolicy { id, new, policy } => self.set_policy(*id, *new, policy, step),
+            Change::SetRole { id, new, role } => self.set_role(*id, *new, role, step),
+            Change::DropToken(ANONYMOUS) => refused("the anonymous token cannot be deleted"),
+            Change::DropPolicy(MANAGEMENT | READ_ONLY) => refused("this policy is built in and cannot be deleted"),
+            Change::DropToken(accessor) => Ok(self.acl.remove_token(*accessor) && revoke(*accessor, step)),
+            Change::DropPolicy(id) => Ok(self.acl.remove_policy(*id) && revoke(*id, step)),
+            Change::DropRole(id) => Ok(self.acl.remove_role(*id) && revoke(*id, step)),
+        }
+    }
+
+    /// Deletes up to [`DUE_TOKENS`] expired tokens. The leader proposes this again while more are due.
+    pub(super) fn end_tokens(&mut self, step: &mut Step<'_>) {
+        for _ in 0..DUE_TOKENS {
+            let due = self.acl.by_end.get_min().filter(|(until, _)| *until <= step.time).copied();
+            let Some((_, accessor)) = due else { break };
+            self.acl.remove_token(accessor);
+            revoke(accessor, step);
+        }
+    }
+
+    fn set_token(
+        &mut self,
+        accessor: Uuid,
+        new: bool,
+        token: &Token,
+        life: Option<Duration>,
+        step: &mut Step<'_>,
+    ) -> Result<bool> {
+        let old = fresh_or_there("token", accessor, new, self.acl.token(accessor))?;
+        self.acl.check(&token.grants)?;
+        bounded("the description", &token.description, MAX_NAME)?;
+        let row = match old {
+            None => {
+                let secret = &token.secret.0;
+                if secret.is_empty() || secret.len() > MAX_SECRET {
+                    return refused(format!("the secret of a token has 1 to {MAX_SECRET} bytes"));
+                }
+                if self.acl.borne(secret).is_some() {
+                    return refused("the secret belongs to another token");
+                }
+                let until = life.map(|life| step.time + life);
+                TokenRow { token: token.clone(), until, create_index: step.revision, modify_index: step.revision }
+            }
+            Some(old) if !token.secret.0.is_empty() && token.secret != old.token.secret => {
+                return refused("the secret of a token cannot change: make a new token");
+            }
+            Some(old) if token.local != old.token.local => {
+                return refused("whether a token is local cannot change: make a new token");
+            }
+            Some(old) => {
+                let Token { secret, created, ends, .. } = old.token.clone();
+                let token = Token { secret, created, ends, ..token.clone() };
+                TokenRow { token, until: old.until, create_index: old.create_index, modify_index: step.revision }
+            }
+        };
+        self.acl.load_token(key_of(accessor), row);
+        Ok(if new { touch(accessor, step) } else { revoke(accessor, step) })
+    }
+
+    fn set_policy(&mut self, id: Uuid, new: bool, policy: &Policy, step: &mut Step<'_>) -> Result<bool> {
+        let old = fresh_or_there("policy", id, new, self.acl.policy(id))?;
+        let create_index = old.map_or(step.revision, |old| old.create_index);
+        if old.is_some_and(|old| [MANAGEMENT, READ_ONLY].contains(&id) && old.policy.rules != policy.rules) {
+            return refused("the rules of this policy are built in and cannot change");
+        }
+        named("policy", &policy.name)?;
+        bounded("the description", &policy.description, MAX_NAME)?;
+        bounded("the rules", &policy.rules, MAX_POLICY)?;
+        if policy.datacenters.len() > MAX_ACL_LINKS {
+            return refused(format!("a policy names at most {MAX_ACL_LINKS} datacenters"));
+        }
+        free("policy", &policy.name, self.acl.policy_named(&policy.name), id)?;
+        let row = PolicyRow { policy: policy.clone(), create_index, modify_index: step.revision };
+        self.acl.load_policy(key_of(id), row);
+        Ok(if new { touch(id, step) } else { revoke(id, step) })
+    }
+
+    fn set_role(&mut self, id: Uuid, new: bool, role: &Role, step: &mut Step<'_>) -> Result<bool> {
+        let old = fresh_or_there("role", id, new, self.acl.role(id))?;
+        let create_index = old.map_or(step.revision, |old| old.create_index);
+        named("role", &role.name)?;
+        bounded("the description", &role.description, MAX_NAME)?;
+        if !role.grants.roles.is_empty() {
+            return refused("a role cannot have roles");
+        }
+        self.acl.check(&role.grants)?;
+        free("role", &role.name, self.acl.role_named(&role.name), id)?;
+        let row = RoleRow { role: role.clone(), create_index, modify_index: step.revision };
+        self.acl.load_role(key_of(id), row);
+        Ok(if new { touch(id, step) } else { revoke(id, step) })
+    }
+}
+
+fn rows<R: Row>(table: &Table<R>) -> impl Iterator<Item = (Uuid, &Arc<R>)> {
+    table.prefix(b"", None).map(|(key, row)| (id_of(key), row))
+}
+
+fn id_of(key: &Key) -> Uuid {
+    Uuid::from_slice(key.as_bytes()).unwrap_or_default()
+}
+
+fn touch(id: Uuid, step: &mut Step<'_>) -> bool {
+    step.touch(Subject::Acl, key_of(id));
+    true
+}
+
+/// A change or a deletion, which can take rights away. So writes whose rights were checked before it are checked again.
+fn revoke(id: Uuid, step: &mut Step<'_>) -> bool {
+    step.touch(Subject::Revoked, key_of(id));
+    touch(id, step)
+}
+
+fn refused<T>(why: impl Into<String>) -> Result<T> {
+    Err(Error::Request(why.into()))
+}
+
+/// The existing row. Fails if the row must be new but exists, or must exist but is missing.
+fn fresh_or_there<'a, R>(what: &str, id: Uuid, new: bool, old: Option<&'a Arc<R>>) -> Result<Option<&'a Arc<R>>> {
+    match old {
+        Some(_) if new => refused(format!("the id {id} belongs to another {what}")),
+        None if !new => refused(format!("there is no {what} {id} to change")),
+        old => Ok(old),
+    }
+}
+
+fn named(what: &str, name: &str) -> Result<()> {
+    if name.is_empty() { refused(format!("a {what} needs a name")) } else { bounded("the name", name, MAX_NAME) }
+}
+
+fn bounded(what: &str, text: &str, limit: usize) -> Result<()> {
+    if text.len() > limit { refused(format!("{what} is longer than {limit} bytes")) } else { Ok(()) }
+}
+
+fn free(what: &str, name: &str, owner: Option<Uuid>, id: Uuid) -> Result<()> {
+    match owner {
+        Some(owner) if owner != id => refused(format!("the name {name:?} belongs to the {what} {owner}")),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,110 @@
+//! The cluster version, and other settings that all servers must agree on.
+//!
+//! The cluster version is the newest state format that all servers support. Until the leader raises it, the state keeps
+//! its older format and digest, and no server proposes a command that an older server cannot apply
+//! ([`Command::first_version`](super::Command::first_version)).
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::digest::RowHash;
+use super::{Key, STATE_FORMAT, State, Step, Subject};
+use crate::error::{Error, Result};
+use crate::limits::MAX_RECOVERY_DELAY;
+
+/// The version of a cluster that has not stored one.
+pub const BASE_VERSION: u8 = 7;
+/// The first version that a cluster stores.
+pub const SETTINGS_VERSION: u8 = 8;
+
+/// A change of the cluster as a whole. Add new changes at the end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ClusterChange {
+    /// Raises the cluster version. The leader proposes this when all servers support the version.
+    Upgrade {
+        version: u8,
+        /// The cluster was created with this version, so nobody relies on older defaults.
+        new: bool,
+    },
+    /// Changes the settings that are given.
+    Configure {
+        enforce_agent_tokens: Option<bool>,
+        /// No lock is granted for this long. It replaces the delay of a recovery.
+        lock_delay: Option<Duration>,
+    },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct ClusterSettings {
+    pub version: u8,
+    pub enforce_agent_tokens: bool,
+}
+
+impl ClusterSettings {
+    pub fn fields(&self, hash: &mut RowHash) {
+        hash.number(self.version.into());
+        hash.number(self.enforce_agent_tokens.into());
+    }
+}
+
+impl State {
+    /// The format of this state, which all servers of the cluster support.
+    pub fn cluster_version(&self) -> u8 {
+        self.cluster.map_or(BASE_VERSION, |cluster| cluster.version)
+    }
+
+    /// Refuses a state whose cluster is newer than this program, which would apply entries by outdated rules.
+    pub fn check_version(&self) -> Result<()> {
+        match self.cluster_version() {
+            ..=STATE_FORMAT => Ok(()),
+            version => Err(Error::Operator(format!(
+                "the cluster has version {version}, and this quorate supports up to {STATE_FORMAT}: start a newer one"
+            ))),
+        }
+    }
+
+    /// Whether an agent needs tokens to sync its node with the catalog.
+    pub fn enforces_agent_tokens(&self) -> bool {
+        // A new cluster stores its settings before its first token.
+        self.cluster.map_or(self.acl.tokens.len() == 0, |cluster| cluster.enforce_agent_tokens)
+    }
+
+    pub(super) fn change_cluster(&mut self, change: ClusterChange, step: &mut Step<'_>) -> Result<bool> {
+        match change {
+            ClusterChange::Upgrade { version, new } => self.upgrade(version, new),
+            ClusterChange::Configure { enforce_agent_tokens, lock_delay } => {
+                let Some(cluster) = &mut self.cluster else {
+                    return Err(Error::Request(format!("these settings need cluster version {SETTINGS_VERSION}")));
+                };
+                if lock_delay.is_some_and(|delay| delay > MAX_RECOVERY_DELAY) {
+                    return Err(Error::Request(format!("locks can be delayed by at most {MAX_RECOVERY_DELAY:?}")));
+                }
+                if let Some(enforce) = enforce_agent_tokens.filter(|enforce| *enforce != cluster.enforce_agent_tokens) {
+                    cluster.enforce_agent_tokens = enforce;
+                    step.touch(Subject::Acl, Key::from(""));
+                    step.touch(Subject::Revoked, Key::from(""));
+                }
+                if let Some(delay) = lock_delay {
+                    self.delay_all_locks(delay, step);
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    /// Takes no revision, because no answer to a client changes.
+    pub(super) fn upgrade(&mut self, version: u8, new: bool) {
+        let cluster = self.cluster.get_or_insert(ClusterSettings { version, enforce_agent_tokens: new });
+        cluster.version = cluster.version.max(version);
+    }
+
+    /// The tokens of a backup have replaced those of the cluster. Its agents may have none, so the backup also decides
+    /// whether they need one. The version belongs to the servers, and stays.
+    pub(super) fn restore_settings(&mut self, backup: &State) {
+        if let Some(cluster) = self.cluster.as_mut().filter(|_| backup.acl.tokens.len() > 0) {
+            cluster.enforce_agent_tokens = backup.enforces_agent_tokens();
+        }
+    }
+}

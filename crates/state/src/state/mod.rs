@@ -1,0 +1,337 @@
+//! The replicated state machine.
+//!
+//! [`State::apply`] takes one log entry and changes the state. It gives the same result on every node: it never reads a
+//! clock, draws a random number, iterates over a hash map, does I/O, or knows its node. Time, ids and secrets come with
+//! the entry. Cloning a [`State`] copies a pointer, so a consistent snapshot costs nothing.
+//!
+//! Start at [`Command`], the list of all changes. Then read `kv.rs`, and one script in `testscripts/`. All data is
+//! rows in tables (`table.rs`), so one piece of code stores, sends and compares them (`stored.rs`, `digest.rs`).
+
+pub mod acl;
+mod authority;
+mod autopilot;
+pub mod catalog;
+mod cluster;
+mod command;
+mod delays;
+mod digest;
+pub mod history;
+mod key;
+mod kv;
+pub mod query;
+mod queue;
+mod quota;
+mod recovery;
+mod requests;
+pub mod restore;
+pub mod session;
+mod stored;
+mod subject;
+mod table;
+mod tombstones;
+mod tree;
+pub mod txn;
+
+#[cfg(test)]
+mod tests;
+
+pub use acl::Acl;
+pub use authority::{Authority, Root, RootRow};
+pub use autopilot::{Autopilot, AutopilotConfig, AutopilotRow};
+pub use catalog::Catalog;
+pub use cluster::ClusterChange;
+pub use cluster::{BASE_VERSION, SETTINGS_VERSION};
+pub use command::{Command, Entry, GROWN, LogTime, Origin, Registration, Reply, RequestId, Response};
+pub use digest::Digest;
+pub use history::{Change, History};
+pub use key::Key;
+pub use kv::{Holder, KvRow, KvTable};
+pub use query::{Query, QueryRow, QueryTable};
+pub use queue::{Queues, Waiter};
+pub use quota::Quota;
+pub use session::{Session, SessionRow, SessionTable, Standing};
+pub use stored::{Loader, STATE_FORMAT, StoredRow};
+pub use subject::Subject;
+
+use std::collections::BTreeSet;
+
+use uuid::Uuid;
+
+use delays::Delays;
+use requests::{Admission, Place, Requests};
+use subject::Indexes;
+
+use crate::error::{Error, Result};
+use crate::limits::MAX_REVISION;
+
+/// The replicated state. Cloning is O(1).
+#[derive(Debug, Clone, Default)]
+pub struct State {
+    revision: u64,
+    entries: u64,
+    log_time: LogTime,
+    kv: KvTable,
+    sessions: SessionTable,
+    delays: Delays,
+    queues: Queues,
+    catalog: Catalog,
+    acl: Acl,
+    authority: Authority,
+    queries: QueryTable,
+    autopilot: Autopilot,
+    indexes: Indexes,
+    requests: Requests,
+    /// The revision at which a backup was last restored.
+    epoch: u64,
+    staging: restore::Staging,
+    /// `None` in a cluster of [`BASE_VERSION`].
+    cluster: Option<cluster::ClusterSettings>,
+}
+
+/// A changed row, for the reads that wait for it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Touched {
+    pub revision: u64,
+    pub subject: Subject,
+    /// The row's key within its subject.
+    pub key: Key,
+}
+
+impl Touched {
+    /// The session that changed, if it is one.
+    pub fn session(&self) -> Option<Uuid> {
+        if self.subject == Subject::Session { Uuid::from_slice(self.key.as_bytes()).ok() } else { None }
+    }
+}
+
+/// One command while it is executed.
+struct Step<'a> {
+    /// All changes of the command have this revision.
+    revision: u64,
+    /// The raft term of the command's entry.
+    term: u64,
+    time: LogTime,
+    changed: bool,
+    /// Keys that this command locked.
+    granted: BTreeSet<Key>,
+    /// Locks that this command freed, and that the next waiter has not got yet.
+    freed: BTreeSet<Key>,
+    touched: &'a mut Vec<Touched>,
+}
+
+impl<'a> Step<'a> {
+    fn new(revision: u64, term: u64, time: LogTime, touched: &'a mut Vec<Touched>) -> Self {
+        Step { revision, term, time, changed: false, granted: BTreeSet::new(), freed: BTreeSet::new(), touched }
+    }
+
+    fn touch(&mut self, subject: Subject, key: Key) {
+        self.changed = true;
+        self.touched.push(Touched { revision: self.revision, subject, key });
+    }
+
+    /// Notes that a lock is free now.
+    fn free(&mut self, key: &Key) {
+        self.freed.insert(key.clone());
+        self.touch(Subject::Lock, key.clone());
+    }
+
+    /// Forgets all changes but the first `touched`.
+    fn undo(&mut self, touched: usize) {
+        self.touched.truncate(touched);
+        self.granted.clear();
+        self.freed.clear();
+        self.changed = false;
+    }
+
+    /// Notes that a lock is granted. Its fence is the revision, so one revision can grant it only once (G2).
+    fn grant(&mut self, key: &Key) -> Result<()> {
+        if self.granted.insert(key.clone()) {
+            return Ok(());
+        }
+        Err(Error::Request(format!(
+            "key \"{key}\" cannot be locked twice in one transaction: its fence would not rise"
+        )))
+    }
+}
+
+impl State {
+    /// Applies one log entry and appends the changed rows to `touched`. The same entries give the same state and the
+    /// same answers on every node.
+    ///
+    /// The work does not grow with the state. Only commands that delete a tree, a node or a session take as long as
+    /// these are large.
+    pub fn apply(&mut self, term: u64, entry: &Entry, touched: &mut Vec<Touched>) -> Response {
+        self.entries += 1;
+        self.log_time = self.log_time.max(entry.time);
+        self.kv.tombstones.reap_due(self.log_time);
+        self.delays.end_due(self.log_time, |key| self.queues.delayed_by(key));
+        self.requests.forget_due(self.log_time);
+        self.staging.drop_due(self.log_time);
+
+        let place = Place { entry: self.entries, time: self.log_time };
+        let admission = entry.request.as_ref().map(|id| (id, self.requests.judge(id, place)));
+        let first = matches!(admission, None | Some((_, Admission::First)));
+        if first && entry.rights.is_some_and(|seen| seen < self.indexes.of(Subject::Revoked)) {
+            // Does not store this answer, because a client that still has the right repeats the write with the same
+            // request id.
+            return Response { revision: self.revision, reply: Reply::RightsChanged };
+        }
+        let Some((id, admission)) = admission else { return self.execute(term, &entry.command, touched) };
+        self.requests.admit(id, place, &admission);
+        let reply = match admission {
+            Admission::First => {
+                let response = self.execute(term, &entry.command, touched);
+                self.requests.remember(id, &response);
+                return response;
+            }
+            Admission::Repeat(response) => return response,
+            Admission::Forgotten => Reply::Forgotten,
+            Admission::Refused(why) => Reply::Refused(why),
+        };
+        Response { revision: self.revision, reply }
+    }
+
+    /// Executes a command. All its changes get the next revision. A command that changes nothing takes no revision.
+    fn execute(&mut self, term: u64, command: &Command, touched: &mut Vec<Touched>) -> Response {
+        // An empty store answers index 1, because 0 means "do not wait" to clients. So the first change has index 2,
+        // and wakes a client that waits for a change after 1.
+        let revision = self.revision.max(1) + 1;
+        let before = touched.len();
+        let mut step = Step::new(revision, term, self.log_time, touched);
+        let dispatched = self.dispatch(command, &mut step);
+        let reply = match dispatched.and_then(|reply| self.hand_over_freed(&mut step).map(|()| reply)) {
+            Ok(reply) => reply,
+            Err(refusal) => {
+                assert!(refusal.is_deterministic() && !step.changed, "a refusal must be the same on every node");
+                Reply::Refused(refusal.to_string())
+            }
+        };
+        if step.changed {
+            self.revision = step.revision;
+            touched[before..].iter().for_each(|change| self.indexes.raise(change.subject, change.revision));
+        }
+        Response { revision: self.revision, reply }
+    }
+
+    fn dispatch(&mut self, command: &Command, step: &mut Step<'_>) -> Result<Reply> {
+        if step.revision >= MAX_REVISION {
+            return Err(Error::Request(format!("the store has used up its indexes: {MAX_REVISION} is the last")));
+        }
+        let done = match command {
+            Command::KvSet { key, value, flags, cas } => self.kv.set(key, value, *flags, *cas, step)?,
+            Command::KvDelete { key, cas } => self.kv.delete(key, *cas, step)?,
+            Command::KvDeleteTree { prefix } => self.kv.delete_tree(prefix, step)?,
+            Command::KvAcquire { key, value, flags, session } => {
+                return self.acquire(key, value, *flags, *session, step);
+            }
+            Command::KvRelease { key, value, flags, session, fence } => {
+                self.kv.release(key, value, *flags, (*session, *fence), step)?
+            }
+            Command::SessionCreate { id, session } => return self.create_session(*id, session, step),
+            Command::SessionCreateWithin { id, session, quota } => {
+                return self.create_session_within(*id, session, quota, step);
+            }
+            Command::SessionDestroy { id } => self.destroy_session(*id, step)?,
+            Command::SessionExpire { id, term } => self.expire_session(*id, *term, step)?,
+            Command::Txn(operations) => return self.transact(operations, step),
+            Command::Register(registration) => {
+                return self.all_or_nothing(step, |state, step| state.register(registration, step));
+            }
+            Command::Deregister { node, service, check } => {
+                self.deregister(node, service.as_deref(), check.as_deref(), step)
+            }
+            Command::KeepRoot(root) => self.authority.keep(root, step)?,
+            Command::KvFenced { lock, fence, key, verb } => {
+                let current = self.kv.get(lock.as_bytes()).and_then(|row| row.holder).map(|holder| holder.fence);
+                if current != Some(*fence) {
+                    return Ok(Reply::FencedOff { current });
+                }
+                self.kv.write(key, verb, step)?
+            }
+            Command::LockQueue { lock, session, wait } => return self.queue_for(lock, *session, *wait, step),
+            Command::LockCallOff { lock, session, asked } => self.call_off(lock, *session, *asked, step),
+            Command::LockRelease { lock, session, fence } => self.kv.free(lock, (*session, *fence), step)?,
+            Command::LockPass => self.pass_locks(step)?,
+            Command::KeepHistory(bounds) => {
+                self.kv.history.bind(*bounds);
+                true
+            }
+            Command::Restore { id, stage } => return self.restore(*id, stage, step),
+            Command::QuerySet { id, new, query } => return self.store_query(*id, *new, query, step),
+            Command::QueryDelete { id } => self.delete_query(*id, step),
+            Command::Acl(change) => {
+                let change = |state: &mut State, step: &mut Step<'_>| state.change_acl(change, step).map(Reply::Done);
+                return self.all_or_nothing(step, change);
+            }
+            Command::AutopilotSet { config, cas } => self.autopilot.set(*config, *cas, step),
+            Command::Places(places) => self.place_nodes(places, step),
+            Command::Cluster(change) => self.change_cluster(*change, step)?,
+        };
+        Ok(Reply::Done(done))
+    }
+
+    /// Executes a command with several parts. If one part is refused, none is done.
+    fn all_or_nothing(
+        &mut self,
+        step: &mut Step<'_>,
+        parts: impl FnOnce(&mut State, &mut Step<'_>) -> Result<Reply>,
+    ) -> Result<Reply> {
+        // Cloning copies a pointer.
+        let (before, touched) = (self.clone(), step.touched.len());
+        parts(self, step).inspect_err(|_| {
+            *self = before;
+            step.undo(touched);
+        })
+    }
+
+    /// The index of the whole store. It rises by one with every command that changes something. It is 0 before the
+    /// first change and 2 after it, because clients see the empty store as 1.
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// The number of applied entries since the cluster began, with those that changed nothing. Two states can be
+    /// compared if their numbers are equal. Request ids are [born](RequestId::born) at such a number.
+    pub fn entries(&self) -> u64 {
+        self.entries
+    }
+
+    /// Log time of the last entry.
+    pub fn log_time(&self) -> LogTime {
+        self.log_time
+    }
+
+    pub fn kv(&self) -> &KvTable {
+        &self.kv
+    }
+
+    pub fn sessions(&self) -> &SessionTable {
+        &self.sessions
+    }
+
+    pub fn catalog(&self) -> &Catalog {
+        &self.catalog
+    }
+
+    pub fn authority(&self) -> &Authority {
+        &self.authority
+    }
+
+    pub fn queries(&self) -> &QueryTable {
+        &self.queries
+    }
+
+    /// The settings of autopilot.
+    pub fn autopilot(&self) -> &Autopilot {
+        &self.autopilot
+    }
+
+    /// The revision of the newest change of a subject. Reads of the subject answer it as their index. It is at least 1
+    /// and never goes back (R4).
+    pub fn index_of(&self, subject: Subject) -> u64 {
+        match subject {
+            Subject::Kv => self.kv.index(),
+            other => self.indexes.of(other).max(1),
+        }
+    }
+}

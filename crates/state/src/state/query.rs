@@ -1,0 +1,171 @@
+//! Prepared queries: questions about a service that are stored under a name.
+//!
+//! The state needs only a query's name, its session, and whether it is a template. The question itself is a text here,
+//! and `crate::prepared_query` reads it.
+
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::catalog::node_key;
+use super::session::key_of;
+use super::table::{self, Row, Table};
+use super::{Key, Reply, State, Step, Subject};
+use crate::codec::Stored;
+use crate::error::{Error, Result};
+use crate::limits::{MAX_NAME, MAX_PREPARED_QUERY};
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Query {
+    /// Unique in upper and lower case. A query without a name has only its id.
+    pub name: String,
+    /// A template answers for every name that begins with its own, unless a longer template matches.
+    pub template: bool,
+    /// The query is deleted when this session ends.
+    pub session: Option<Uuid>,
+    /// The whole query: a JSON object with Consul's names.
+    pub definition: String,
+}
+
+impl Query {
+    /// The name to look the query up by, if there is one.
+    fn label(&self) -> Option<Key> {
+        (self.template || !self.name.is_empty()).then(|| node_key(&self.name))
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueryRow {
+    pub query: Query,
+    pub create_index: u64,
+    pub modify_index: u64,
+}
+
+impl Stored for QueryRow {
+    const NAME: &'static str = "prepared query row";
+    const VERSION: u8 = 1;
+}
+
+impl Row for QueryRow {
+    const TABLE: u8 = table::id::QUERIES;
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct QueryTable {
+    pub(super) rows: Table<QueryRow>,
+    /// Queries by lower-case name. Derived from the rows like `by_session`, not stored.
+    by_name: OrdMap<Key, Uuid>,
+    /// The queries of each session.
+    by_session: OrdSet<(Uuid, Uuid)>,
+}
+
+impl QueryTable {
+    pub fn get(&self, id: Uuid) -> Option<&Arc<QueryRow>> {
+        self.rows.get(id.as_bytes())
+    }
+
+    /// The query for a name: the one with exactly this name, or else the template with the longest match.
+    pub fn named(&self, name: &str) -> Option<(Uuid, &Arc<QueryRow>)> {
+        let name = node_key(Some(name).filter(|name| name.len() <= MAX_NAME)?);
+        let name = name.as_bytes();
+        (0..=name.len()).rev().find_map(|end| {
+            let id = *self.by_name.get(&name[..end])?;
+            let row = self.get(id)?;
+            (row.query.template || end == name.len()).then_some((id, row))
+        })
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (Uuid, &Arc<QueryRow>)> {
+        self.rows.prefix(b"", None).map(|(key, row)| (Uuid::from_slice(key.as_bytes()).unwrap_or_default(), row))
+    }
+
+    pub(super) fn load(&mut self, key: Key, row: QueryRow) {
+        let id = Uuid::from_slice(key.as_bytes()).unwrap_or_default();
+        self.remove(id);
+        if let Some(label) = row.query.label() {
+            self.by_name.insert(label, id);
+        }
+        if let Some(session) = row.query.session {
+            self.by_session.insert((session, id));
+        }
+        self.rows.insert(key, row);
+    }
+
+    fn remove(&mut self, id: Uuid) -> Option<Arc<QueryRow>> {
+        let old = self.rows.remove(id.as_bytes())?;
+        if let Some(label) = old.query.label() {
+            self.by_name.remove(&label);
+        }
+        if let Some(session) = old.query.session {
+            self.by_session.remove(&(session, id));
+        }
+        Some(old)
+    }
+
+    /// The queries of a backup, restored at a revision. Those of sessions are missing, because the sessions have ended.
+    pub(super) fn renewed(&self, revision: u64) -> QueryTable {
+        let mut renewed = QueryTable::default();
+        for (key, row) in self.rows.prefix(b"", None).filter(|(_, row)| row.query.session.is_none()) {
+            let row = QueryRow { create_index: revision, modify_index: revision, ..(**row).clone() };
+            renewed.load(key.clone(), row);
+        }
+        renewed
+    }
+}
+
+impl State {
+    /// Creates a query with an id that the proposer drew, or changes an existing one.
+    pub(super) fn store_query(&mut self, id: Uuid, new: bool, query: &Query, step: &mut Step<'_>) -> Result<Reply> {
+        let refused = |why: String| Err(Error::Request(why));
+        if query.name.len() > MAX_NAME {
+            return refused(format!("the name of the query is longer than {MAX_NAME} bytes"));
+        }
+        if query.definition.len() > MAX_PREPARED_QUERY {
+            return refused(format!("the query is longer than {MAX_PREPARED_QUERY} bytes"));
+        }
+        let old = self.queries.get(id);
+        if new && (id.is_nil() || old.is_some()) {
+            return refused(format!("the id {id} cannot be a new query's"));
+        }
+        if !new && old.is_none() {
+            return refused(format!("there is no query {id} to change"));
+        }
+        if let Some(session) = query.session {
+            self.existing(session)?;
+        }
+        let owner = query.label().and_then(|label| self.queries.by_name.get(&label));
+        if let Some(owner) = owner.filter(|owner| **owner != id) {
+            return refused(format!("the name {:?} belongs to the query {owner}", query.name));
+        }
+        // Otherwise a request for an id could find a query with this name.
+        if Uuid::try_parse(&query.name).is_ok_and(|named| self.queries.get(named).is_some()) {
+            return refused(format!("the name {:?} is the id of another query", query.name));
+        }
+        let create_index = old.map_or(step.revision, |old| old.create_index);
+        if old.is_none_or(|old| old.query != *query) {
+            let row = QueryRow { query: query.clone(), create_index, modify_index: step.revision };
+            self.queries.load(key_of(id), row);
+            step.touch(Subject::Query, key_of(id));
+        }
+        Ok(Reply::Query(id))
+    }
+
+    pub(super) fn delete_query(&mut self, id: Uuid, step: &mut Step<'_>) -> bool {
+        let there = self.queries.remove(id).is_some();
+        if there {
+            step.touch(Subject::Query, key_of(id));
+        }
+        there
+    }
+
+    /// Deletes the queries of an ended session.
+    pub(super) fn end_queries(&mut self, session: Uuid, step: &mut Step<'_>) {
+        let of_it = self.queries.by_session.range((session, Uuid::nil())..).take_while(|(own, _)| *own == session);
+        let ids: Vec<Uuid> = of_it.map(|(_, id)| *id).collect();
+        ids.into_iter().for_each(|id| {
+            self.delete_query(id, step);
+        });
+    }
+}

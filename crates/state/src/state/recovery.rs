@@ -1,0 +1,53 @@
+//! The state of a server that continues without the majority of its cluster (R4, G1.9).
+//!
+//! The lost servers may have acknowledged writes that this state lacks. So it is restored like the backup of another
+//! cluster: indexes and fences jump ahead, and all sessions end. The missing writes can have granted any lock, so all
+//! locks are delayed, and not only those that are held here.
+
+use std::time::Duration;
+
+use super::cluster::SETTINGS_VERSION;
+use super::{Key, LogTime, State, Step, Subject};
+use crate::error::Result;
+use crate::limits::MIN_RECOVERY_DELAY;
+
+impl State {
+    /// How long a recovery delays all locks: as long as the holder of any known session or lock may rely on it.
+    pub fn recovery_delay(&self) -> Duration {
+        let sessions = self.sessions.iter().map(|(_, row)| row.session.life() + row.session.lock_delay);
+        let delays = self.delays.iter().map(|(_, until)| remaining(until, self.log_time));
+        sessions.chain(delays).fold(MIN_RECOVERY_DELAY, Duration::max)
+    }
+
+    /// Makes this state the first one of a recovered cluster.
+    ///
+    /// # Errors
+    /// If no indexes are left.
+    pub fn recover(&mut self) -> Result<()> {
+        let (delay, mut touched) = (self.recovery_delay(), Vec::new());
+        let mut step = Step::new(self.revision + 1, 0, self.log_time, &mut touched);
+        self.replace(&self.backup(), true, &mut step)?;
+        self.revision = step.revision;
+        (self.staging, self.delays) = Default::default();
+        // An older server would not know the delay.
+        self.upgrade(SETTINGS_VERSION, false);
+        self.delay_all_locks(delay, &mut step);
+        Ok(())
+    }
+
+    /// How much longer all locks are delayed, counted from the last entry.
+    pub fn lock_delay(&self) -> Duration {
+        self.delays.all().map_or(Duration::ZERO, |until| remaining(until, self.log_time))
+    }
+
+    /// Grants no lock for this long. Holders keep theirs.
+    pub(super) fn delay_all_locks(&mut self, delay: Duration, step: &mut Step<'_>) {
+        self.delays.set_all(step.time + delay);
+        self.park_loaded();
+        step.touch(Subject::Lock, Key::from(""));
+    }
+}
+
+fn remaining(until: LogTime, now: LogTime) -> Duration {
+    Duration::from_millis(until.0.saturating_sub(now.0))
+}

@@ -1,0 +1,42 @@
+//! The limits of this crate, with their reasons. The limits of the crates below it are re-exported.
+
+use std::time::Duration;
+
+pub use quorate_base::limits::*;
+
+// --- Requests --------------------------------------------------------------------------------------------------------
+
+/// Largest file with certificates. Those of all authorities that browsers trust take 220 KB.
+pub const PEM_FILE: usize = 4 * MIB;
+/// The log warns about a certificate that expires within this time.
+pub(crate) const CERTIFICATE_WARNING: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+/// How often it repeats the warning.
+pub(crate) const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(60 * 60);
+
+// --- The catalog -----------------------------------------------------------------------------------------------------
+
+/// A root certificate is valid from this long before its creation, because clocks differ.
+pub const ROOT_LEEWAY: Duration = Duration::from_secs(60);
+
+// --- Between nodes ---------------------------------------------------------------------------------------------------
+
+/// Largest datagram, in bytes: 64 KiB without the headers of IPv4 and UDP. Most networks split datagrams above about
+/// 1,400 bytes, and one lost part loses the whole datagram.
+pub const MAX_DATAGRAM: usize = 65_507;
+
+// --- Configuration ---------------------------------------------------------------------------------------------------
+
+/// Files read from one configuration directory.
+pub const MAX_CONFIG_FILES: usize = 10_000;
+
+// --- The client and the command line ---------------------------------------------------------------------------------
+
+/// Time between SIGTERM and SIGKILL for a program that runs under a lock. Shorter for short leases. Consul's default.
+pub const LOCK_STOP: Duration = Duration::from_secs(5);
+/// The program is killed this long before the end of the lease. Longer than a busy machine keeps a process waiting.
+pub const LOCK_KILL_MARGIN: Duration = Duration::from_millis(500);
+
+// --- Gossip ----------------------------------------------------------------------------------------------------------
+
+/// How long resolving the name of a node to join may take.
+pub const RESOLVE_WAIT: Duration = Duration::from_secs(2);

@@ -1,0 +1,222 @@
+//! TLS for any stream.
+//!
+//! [`connect`] is for clients that check the server's certificate, and [`Acceptor`] is for servers. For agents, where
+//! both sides check each other, there is [`mutual`]. A [`Credential`] is a certificate with its key.
+//!
+//! This module never opens connections. Certificates and the time come only from its [`World`].
+
+mod acceptor;
+mod credential;
+mod der;
+pub mod expiry;
+mod explain;
+mod files;
+pub mod issue;
+pub mod mutual;
+mod subject;
+#[cfg(test)]
+mod testing;
+
+use std::fmt;
+use std::io;
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{Resumption, WantsClientCert};
+use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
+use rustls::crypto::{CryptoProvider, ring};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::sign::SingleCertAndKey;
+use rustls::time_provider::TimeProvider;
+use rustls::{ClientConfig, ConfigBuilder, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use tokio_rustls::TlsConnector;
+
+use crate::world::{BoxStream, Clock, World};
+
+pub use acceptor::{Acceptor, Served};
+pub use credential::Credential;
+pub use explain::explain;
+pub use files::{Certificates, Files, certificates, key};
+
+/// The TLS settings of a client.
+#[derive(Debug, Clone, Default)]
+pub struct Client {
+    /// The certificates that it accepts.
+    pub trust: Trust,
+    /// The name that the certificate must have, if it is not the host's name.
+    pub name: Option<String>,
+    /// The client's own certificate, for servers that ask for it.
+    pub shows: Option<Credential>,
+}
+
+/// The accepted certificates of a server.
+#[derive(Debug, Clone, Default)]
+pub enum Trust {
+    /// Certificates for the server's name, signed by an authority that this machine trusts.
+    #[default]
+    Authorities,
+    /// Certificates for the server's name, signed by one of these authorities.
+    These(Arc<RootCertStore>),
+    /// All certificates. Then an attacker in the middle is not noticed.
+    Anybody,
+}
+
+/// Does the client's side of a TLS handshake. `protocol` is the name for ALPN, if the server needs it.
+///
+/// # Errors
+/// The name is invalid, the certificate is not accepted, or client and server have no version or protocol in common.
+pub async fn connect(
+    world: &World,
+    stream: BoxStream,
+    host: &str,
+    client: &Client,
+    protocol: Option<&str>,
+) -> io::Result<BoxStream> {
+    let name = client.name.as_deref().unwrap_or(host);
+    let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
+    let builder = verified(world, &client.trust).await?;
+    let mut config = match &client.shows {
+        Some(shown) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(shown.certified.clone()))),
+        None => builder.with_no_client_auth(),
+    };
+    config.alpn_protocols = protocol.iter().map(|name| name.as_bytes().to_vec()).collect();
+    // Connections to the same server are rare, so sessions are not cached.
+    config.resumption = Resumption::disabled();
+    Ok(Box::new(TlsConnector::from(Arc::new(config)).connect(name, stream).await?))
+}
+
+async fn verified(world: &World, trust: &Trust) -> io::Result<ConfigBuilder<ClientConfig, WantsClientCert>> {
+    let builder = ClientConfig::builder_with_details(provider(), Time::of(world));
+    let builder = builder.with_safe_default_protocol_versions().map_err(io::Error::other)?;
+    Ok(match trust {
+        Trust::Authorities => builder.with_root_certificates(world.net.authorities().await?),
+        Trust::These(authorities) => builder.with_root_certificates(authorities.clone()),
+        Trust::Anybody => builder.dangerous().with_custom_certificate_verifier(Arc::new(Anybody(provider()))),
+    })
+}
+
+/// The implementation of the cryptography.
+pub fn provider() -> Arc<CryptoProvider> {
+    static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| {
+        #[expect(
+            deprecated,
+            reason = "it has no key exchange that withstands quantum computers; the other provider builds for minutes"
+        )]
+        let mut provider = ring::default_provider();
+        // Clients offer the first group. The library's default is by far the slowest.
+        provider.kx_groups = vec![X25519, SECP256R1, SECP384R1];
+        Arc::new(provider)
+    });
+    PROVIDER.clone()
+}
+
+/// Checks the validity of certificates with the world's clock.
+struct Time(Arc<dyn Clock>);
+
+impl Time {
+    fn of(world: &World) -> Arc<Time> {
+        Arc::new(Time(world.clock.clone()))
+    }
+}
+
+impl fmt::Debug for Time {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Time")
+    }
+}
+
+impl TimeProvider for Time {
+    fn current_time(&self) -> Option<UnixTime> {
+        Some(UnixTime::since_unix_epoch(Duration::from_millis(self.0.wall().0)))
+    }
+}
+
+/// Accepts every certificate. Signatures are not checked either, because an attacker in the middle would sign with his
+/// own key.
+#[derive(Debug)]
+struct Anybody(Arc<CryptoProvider>);
+
+impl ServerCertVerifier for Anybody {
+    fn verify_server_cert(
+        &self,
+        _server: &CertificateDer<'_>,
+        _between: &[CertificateDer<'_>],
+        _name: &ServerName<'_>,
+        _ocsp: &[u8],
+        _now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _message: &[u8],
+        _server: &CertificateDer<'_>,
+        _signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        _message: &[u8],
+        _server: &CertificateDer<'_>,
+        _signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.signature_verification_algorithms.supported_schemes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::testing::Issued;
+    use super::*;
+    use crate::world::real::block_on;
+
+    /// What a client with these settings reads from a server with this certificate.
+    async fn greeting(world: &World, issued: &Issued, name: &str, trust: Trust) -> Result<String, String> {
+        let (here, there) = tokio::io::duplex(64 * 1024);
+        let accept = issued.accept(Box::new(there), &["tea", "coffee"]);
+        drop(world.spawn(async move {
+            if let Ok(mut stream) = accept.await {
+                // A client that refuses the certificate has already disconnected.
+                let _ = stream.write_all(b"hello").await;
+                let _ = stream.shutdown().await;
+            }
+        }));
+        let client = Client { trust, ..Client::default() };
+        let stream = connect(world, Box::new(here), name, &client, Some("tea")).await;
+        let mut text = String::new();
+        stream
+            .map_err(|error| error.to_string())?
+            .read_to_string(&mut text)
+            .await
+            .map_err(|error| error.to_string())?;
+        Ok(text)
+    }
+
+    #[test]
+    fn a_certificate_needs_a_trusted_signature_and_the_right_name() {
+        block_on(async |world| {
+            let (issued, other) = (Issued::new(&world, &["a.test"]), Issued::new(&world, &["a.test"]));
+            let trusting = issued.trusted(&world);
+            let hello = Ok("hello".to_owned());
+            assert_eq!(greeting(&trusting, &issued, "a.test", Trust::Authorities).await, hello);
+            let error = greeting(&trusting, &issued, "b.test", Trust::Authorities).await.unwrap_err();
+            assert!(error.contains("not valid for name"), "{error}");
+            for (world, issued) in [(&trusting, &other), (&world, &issued)] {
+                let error = greeting(world, issued, "a.test", Trust::Authorities).await.unwrap_err();
+                assert!(error.contains("invalid peer certificate"), "{error}");
+            }
+            assert_eq!(greeting(&world, &other, "b.test", Trust::Anybody).await, hello);
+        })
+        .unwrap();
+    }
+}

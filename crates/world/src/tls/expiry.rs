@@ -1,0 +1,122 @@
+//! Warns before the certificates of a node expire.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use time::{Date, Month};
+
+use super::der::{self, SEQUENCE};
+use super::{Files, certificates, subject};
+use crate::error::Result;
+use crate::limits;
+use crate::sync::{Mutex, PoisonError};
+use crate::world::{Task, WallTime, World};
+
+const UTC_TIME: u8 = 0x17;
+const GENERALIZED_TIME: u8 = 0x18;
+
+/// What a file is used as.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Role {
+    Certificate,
+    Authority,
+}
+
+/// For each file: when the first of its certificates expires.
+#[derive(Clone, Default)]
+pub struct Expiries(BTreeMap<(Role, PathBuf), WallTime>);
+
+impl Expiries {
+    /// Adds the certificates in these files.
+    pub async fn read(&mut self, world: &World, files: &Files) -> Result<()> {
+        let mut all: Vec<_> = files.cert_file.iter().map(|file| (Role::Certificate, file.clone())).collect();
+        all.extend(files.authority_files(world).await?.into_iter().map(|file| (Role::Authority, file)));
+        for (role, file) in all {
+            match certificates(world, &file).await?.iter().filter_map(|one| not_after(one)).min() {
+                Some(end) => drop(self.0.insert((role, file), end)),
+                None => tracing::warn!(file = %file.display(), "cannot read when a certificate expires"),
+            }
+        }
+        Ok(())
+    }
+
+    /// The time that each file has left. Zero once it has expired.
+    pub fn remaining(&self, now: WallTime) -> impl Iterator<Item = (Role, &PathBuf, Duration)> {
+        self.0.iter().map(move |((role, file), end)| (*role, file, Duration::from_millis(end.0.saturating_sub(now.0))))
+    }
+
+    /// Logs the files that need the operator, and returns when to do so again.
+    fn log(&self, now: WallTime) -> Duration {
+        const CURE: &str = "replace it, and run quorate reload";
+        let mut pause = limits::CERTIFICATE_CHECK_INTERVAL;
+        for (role, file, left) in self.remaining(now) {
+            let (file, what) = (file.display(), if role == Role::Authority { "CA certificate" } else { "certificate" });
+            if left.is_zero() {
+                tracing::error!(%file, "a {what} has expired: {CURE}");
+            } else if left <= limits::CERTIFICATE_WARNING {
+                let minutes = left.as_secs().div_ceil(60);
+                let (days, hours, minutes) = (minutes / (24 * 60), minutes / 60 % 24, minutes % 60);
+                tracing::warn!(%file, "a {what} expires in {days}d {hours}h {minutes}m: {CURE}");
+                pause = pause.min(left);
+            }
+        }
+        pause
+    }
+}
+
+/// Watches the certificates that are in use, until it is dropped.
+#[derive(Default)]
+pub struct ExpiryMonitor(Mutex<Option<Watched>>);
+
+struct Watched {
+    expiries: Expiries,
+    task: Task<()>,
+}
+
+impl Drop for Watched {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl ExpiryMonitor {
+    /// Watches these certificates instead of the earlier ones. The first warnings are logged at once.
+    pub fn watch(&self, world: &World, expiries: Expiries) {
+        let watched = (!expiries.0.is_empty()).then(|| {
+            let (clock, logged) = (world.clock.clone(), expiries.clone());
+            let mut pause = logged.log(clock.wall());
+            let task = world.spawn(async move {
+                loop {
+                    clock.sleep(pause).await;
+                    pause = logged.log(clock.wall());
+                }
+            });
+            Watched { expiries, task }
+        });
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = watched;
+    }
+
+    pub fn expiries(&self) -> Expiries {
+        let watched = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        watched.as_ref().map(|watched| watched.expiries.clone()).unwrap_or_default()
+    }
+}
+
+/// The end of a certificate's validity (RFC 5280, section 4.1.2.5).
+fn not_after(certificate: &[u8]) -> Option<WallTime> {
+    let mut validity = der::expect(&mut subject::from_validity(certificate)?, SEQUENCE)?;
+    der::next(&mut validity)?;
+    let (tag, text) = der::next(&mut validity)?;
+    let pairs = text.strip_suffix(b"Z")?.chunks(2).map(|pair| str::from_utf8(pair).ok()?.parse().ok());
+    let pairs: Vec<u8> = pairs.collect::<Option<_>>()?;
+    let (year, &[month, day, hour, minute, second]) = pairs.split_last_chunk()?;
+    let year = match (tag, year) {
+        (UTC_TIME, &[year]) => i32::from(year) + if year < 50 { 2000 } else { 1900 },
+        (GENERALIZED_TIME, &[century, year]) => i32::from(century) * 100 + i32::from(year),
+        _ => return None,
+    };
+    let date = Date::from_calendar_date(year, Month::try_from(month).ok()?, day).ok()?;
+    let seconds = date.with_hms(hour, minute, second).ok()?.assume_utc().unix_timestamp();
+    Some(WallTime(u64::try_from(seconds).unwrap_or(0) * 1000))
+}

@@ -1,0 +1,146 @@
+//! The real world: this machine. Only this module uses the operating system.
+//!
+//! Each file implements one trait of [`crate::world`] with system calls, and decides nothing.
+
+// Clippy denies these calls in all other modules.
+#![allow(clippy::disallowed_methods)]
+
+pub mod child;
+mod clock;
+mod disk;
+mod machine;
+mod net;
+pub mod owner;
+pub mod process;
+mod program;
+pub mod supervise;
+
+use std::future::Future;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+
+use super::{Abort, BoxTask, Entropy, Given, Machine, Program, Spawn, World};
+
+pub use clock::RealClock;
+pub use disk::RealDisk;
+pub use net::RealNetwork;
+
+pub fn world() -> World {
+    World {
+        clock: Arc::new(RealClock),
+        net: Arc::new(RealNetwork),
+        disk: Arc::new(RealDisk::new()),
+        entropy: Arc::new(RealEntropy),
+        spawn: Arc::new(RealSpawn),
+    }
+}
+
+/// Runs a future on a runtime with one thread. On two cores, one thread is faster than two: by a quarter for one node,
+/// and by half for three. A prototype of this server showed that.
+///
+/// # Errors
+/// If the operating system provides no event queue.
+pub fn block_on<F: Future>(future: impl FnOnce(World) -> F) -> io::Result<F::Output> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let world = world();
+    let output = runtime.block_on(world.enter(future(world.clone())));
+    // Does not wait for blocking work, such as a sync. It is safe to interrupt.
+    runtime.shutdown_background();
+    Ok(output)
+}
+
+pub struct RealEntropy;
+
+impl Entropy for RealEntropy {
+    fn fill(&self, buffer: &mut [u8]) {
+        // Without random bytes nothing is safe. On Linux this cannot fail after the boot.
+        getrandom::fill(buffer).expect("the operating system has randomness");
+    }
+}
+
+pub struct RealSpawn;
+
+#[async_trait]
+impl Spawn for RealSpawn {
+    fn spawn(&self, task: BoxTask) -> Box<dyn Abort> {
+        Box::new(TokioTask(tokio::spawn(task)))
+    }
+
+    fn blocking(&self, work: Box<dyn FnOnce() + Send>) {
+        tokio::task::spawn_blocking(work);
+    }
+
+    async fn program(&self, words: &[String], given: &Given) -> io::Result<Box<dyn Program>> {
+        // Starting a program can block the thread for a millisecond.
+        let (words, given) = (words.to_vec(), given.clone());
+        Ok(Box::new(tokio::task::spawn_blocking(move || program::Running::start(&words, &given)).await??))
+    }
+
+    async fn machine(&self, dir: &Path) -> io::Result<Machine> {
+        let dir = dir.to_owned();
+        tokio::task::spawn_blocking(move || machine::describe(&dir)).await?
+    }
+
+    fn variable(&self, name: &str) -> Option<String> {
+        std::env::var(name).ok()
+    }
+}
+
+struct TokioTask(tokio::task::JoinHandle<()>);
+
+impl Abort for TokioTask {
+    fn abort(&self) {
+        self.0.abort();
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Signal {
+    /// Ctrl-C.
+    Interrupt,
+    /// From `kill` and systemd.
+    Terminate,
+    /// `kill -HUP`: reload the configuration.
+    Hangup,
+}
+
+/// The signals of this process since the creation of this value.
+pub struct Signals {
+    interrupt: tokio::signal::unix::Signal,
+    terminate: tokio::signal::unix::Signal,
+    hangup: tokio::signal::unix::Signal,
+}
+
+impl Signals {
+    /// Takes over the three signals.
+    ///
+    /// # Errors
+    /// If the operating system refuses.
+    pub fn new() -> io::Result<Self> {
+        use tokio::signal::unix::{SignalKind, signal};
+        Ok(Signals {
+            interrupt: signal(SignalKind::interrupt())?,
+            terminate: signal(SignalKind::terminate())?,
+            hangup: signal(SignalKind::hangup())?,
+        })
+    }
+
+    /// Waits for a signal that ends the process. A hangup stays for [`Signals::next`].
+    pub async fn next_stop(&mut self) -> Signal {
+        tokio::select! {
+            _ = self.interrupt.recv() => Signal::Interrupt,
+            _ = self.terminate.recv() => Signal::Terminate,
+        }
+    }
+
+    pub async fn next(&mut self) -> Signal {
+        tokio::select! {
+            _ = self.interrupt.recv() => Signal::Interrupt,
+            _ = self.terminate.recv() => Signal::Terminate,
+            _ = self.hangup.recv() => Signal::Hangup,
+        }
+    }
+}

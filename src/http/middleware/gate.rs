@@ -1,0 +1,172 @@
+//! Checks what the route declares about a request, before the handler gets it.
+//!
+//! 1. It reads the parameters. It ignores those that the route does not declare, as Consul does.
+//! 2. It refuses a request for a target that the route cannot act on, such as another datacenter ([`target`]).
+//! 3. It finds out who may answer ([`By`]). A client agent has no data, so it sends the whole request to a server, also
+//!    if the answer waits or never ends. Clients that wait for the same change share one request, and `?cached` is
+//!    answered from a cache (`carry`).
+//! 4. It takes the token from the request, or else the agent's default token. [`sight`](crate::http::sight) finds its rights.
+
+use std::borrow::Cow;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum_core::body::Body;
+use http::header::AUTHORIZATION;
+use http::request::Parts;
+use http::{HeaderMap, HeaderName, HeaderValue, Method};
+use hyper::body::Body as _;
+
+use super::target;
+use crate::acl::Purpose;
+use crate::error::Error;
+use crate::forward::{self, Age, Carrier, Content, Data};
+use crate::http::extract::Query;
+use crate::http::routes::{By, Route};
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{Failure, Response};
+use crate::http::v1::near::FORWARDED_FOR;
+use crate::http::{Call, ENDLESS, Edge, extract, on_its_own};
+use crate::limits;
+
+/// The header with the client's token.
+const TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
+
+/// A request that passed the checks.
+pub enum Admitted<'a> {
+    /// The handler of this node answers it.
+    Here(Call),
+    /// A server answers it.
+    Elsewhere(&'a Carrier, Parts),
+}
+
+/// Lets a request in.
+///
+/// # Errors
+/// What is wrong with it, as its client sees it.
+pub fn admit<'a>(
+    edge: &'a Arc<Edge>,
+    route: &'static Route,
+    head: Parts,
+    peer: Option<IpAddr>,
+) -> Result<Admitted<'a>, Failure> {
+    if let (Data::Elsewhere(carrier), By::Server | By::Leader) = (&edge.data, route.by) {
+        return Ok(Admitted::Elsewhere(carrier, head));
+    }
+    let query = Query::parse(head.uri.query().unwrap_or_default(), route.parameters)?;
+    target::check(route, &query, &head.headers, &edge.identity.datacenter)?;
+    let token = token(edge, &query, &head.headers);
+    Ok(Admitted::Here(Call::new(edge.clone(), route, head, peer, query, token)))
+}
+
+/// The secret of the request's token. Without one, the default token of the agent that the client asked counts.
+fn token(edge: &Edge, query: &Query, headers: &HeaderMap) -> String {
+    // The servers of a client agent can have access control although the agent has none.
+    if !edge.access.is_on() && matches!(edge.data, Data::Here(_)) {
+        return String::new();
+    }
+    let asked = query.text("token").filter(|token| !token.is_empty()).map(Cow::into_owned);
+    match asked.or_else(|| borne(headers)) {
+        Some(token) => token,
+        None if headers.contains_key(forward::AGENT) => String::new(),
+        None => edge.tokens.get(Purpose::Default),
+    }
+}
+
+/// The token in the headers. Any bytes are a token: otherwise a damaged one would get the default token's rights.
+fn borne(headers: &HeaderMap) -> Option<String> {
+    let bytes = |name: HeaderName| headers.get(name).map(HeaderValue::as_bytes);
+    let bearer = || {
+        let (scheme, token) = bytes(AUTHORIZATION)?.split_at_checked("bearer".len())?;
+        (scheme.eq_ignore_ascii_case(b"bearer") && !token.first()?.is_ascii_graphic()).then(|| token.trim_ascii())
+    };
+    let token = bytes(TOKEN).filter(|token| !token.is_empty()).or_else(bearer)?;
+    Some(String::from_utf8_lossy(token).into_owned())
+}
+
+/// Whether a request can share its answer with others.
+enum Sharing {
+    Nothing,
+    /// With all requests that wait for the same change. They wait at most this long.
+    Wait(Duration),
+    /// With a cached answer of this age. If the client names an index, the agent waits this long for a newer answer.
+    Cached(Age, (u64, Duration)),
+}
+
+/// How a request can be shared. If the request is malformed, the server will say so.
+fn sharing(edge: &Edge, route: &Route, head: &Parts) -> Result<Sharing, Failure> {
+    let waits = route.declares("index") && !ENDLESS.contains(&route.path);
+    let kept = route.declares("cached") && edge.config.cached;
+    if route.method != Method::GET || !(waits || kept) {
+        return Ok(Sharing::Nothing);
+    }
+    let query = Query::parse(head.uri.query().unwrap_or_default(), route.parameters)?;
+    let options = if waits { query.read_options()? } else { query.freshness()? };
+    let wait = options.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
+    Ok(match options.index {
+        index if kept && query.has("cached") => Sharing::Cached(Age::asked(&head.headers)?, (index, wait)),
+        0 => Sharing::Nothing,
+        _ => Sharing::Wait(wait),
+    })
+}
+
+/// Sends a request to a server, and returns its answer.
+pub async fn carry(
+    edge: &Edge,
+    carrier: &Carrier,
+    route: &Route,
+    mut head: Parts,
+    peer: Option<IpAddr>,
+    body: Body,
+) -> Response {
+    let named = head.uri.query().is_some_and(|query| query.split('&').any(extract::is_token));
+    if !named
+        && borne(&head.headers).is_none()
+        && let Ok(token) = HeaderValue::try_from(edge.tokens.get(Purpose::Default))
+    {
+        head.headers.insert(TOKEN, token);
+    }
+    if let Some(peer) = peer
+        && let Ok(address) = HeaderValue::try_from(peer.to_canonical().to_string())
+    {
+        head.headers.insert(forward::CLIENT, address.clone());
+        // Otherwise the server would take this agent for the client.
+        head.headers.entry(FORWARDED_FOR).or_insert(address);
+    }
+    if let Err(refused) = super::forwarded::apply_settings(&edge.config, route, &mut head) {
+        return refused.into_response();
+    }
+    let sharing = match sharing(edge, route, &head) {
+        Ok(sharing) => sharing,
+        Err(refused) => return refused.into_response(),
+    };
+    // Keeps a small body, so that the request can be repeated at another server.
+    let small = body.size_hint().exact().is_some_and(|size| size <= limits::CARRIED_BODY as u64);
+    let content = match small {
+        false => Content::Once(body),
+        true => {
+            let limit = Limit::new("Request body", limits::CARRIED_BODY, "limits.txn_max_req_len");
+            match body::read(&edge.world, &head.headers, body, &limit).await {
+                Ok(body) => Content::Whole(body),
+                Err(refused) => return refused.into_response(),
+            }
+        }
+    };
+    let answer = async {
+        match sharing {
+            Sharing::Nothing => carrier.send(head, content).await,
+            Sharing::Wait(wait) => edge.shared_queries.ask(carrier, on_its_own(head), wait).await,
+            Sharing::Cached(age, newer) => edge.cache.ask(carrier, on_its_own(head), age, newer).await,
+        }
+    };
+    // A write runs to its end, because a server may have it already (R3). A wait for a lock is safe to repeat.
+    let repeatable = route.method.is_safe() || route.declares("wait");
+    let answer = tokio::select! {
+        answer = answer => answer,
+        () = edge.stopped(), if repeatable => {
+            Err(Error::Retry("This agent is shutting down; repeat the query at another one".into()))
+        }
+    };
+    answer.unwrap_or_else(|error| Failure::from(error).into_response())
+}

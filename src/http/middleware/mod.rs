@@ -1,0 +1,10 @@
+//! What every request passes before its handler: the operator's rules, the checks of its route, the audit log.
+
+pub(super) mod browser;
+pub(super) mod forwarded;
+pub(super) mod gate;
+pub(super) mod noted;
+pub(super) mod rates;
+pub(super) mod rules;
+pub(super) mod target;
+pub(super) mod traffic;

@@ -1,0 +1,106 @@
+//! Limits the requests of each client address (`limits.request_limits`).
+//!
+//! Each address has two token buckets, for reads and for writes. They fill at the configured rate and hold the requests
+//! of one second.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use http::{Method, StatusCode};
+
+use crate::http::server::reply::Failure;
+use crate::limits;
+use crate::sync::{Mutex, PoisonError};
+use crate::world::Instant;
+
+/// The allowed requests per second. `None` means no limit.
+#[derive(Debug, Clone, Copy, PartialEq, Default)]
+pub struct Rates {
+    /// For requests that change nothing.
+    pub read: Option<f64>,
+    /// For all other requests.
+    pub write: Option<f64>,
+    /// Writes a warning to the log instead of refusing the request.
+    pub permissive: bool,
+}
+
+/// The buckets of the recent clients.
+#[derive(Default)]
+pub(crate) struct Clients(Mutex<BTreeMap<(IpAddr, bool), Bucket>>);
+
+#[derive(Clone, Copy)]
+struct Bucket {
+    left: f64,
+    at: Instant,
+}
+
+impl Clients {
+    /// Refuses a request if its client has sent too many.
+    pub fn refused(
+        &self,
+        rates: &Rates,
+        method: &Method,
+        client: IpAddr,
+        now: impl FnOnce() -> Instant,
+    ) -> Option<Failure> {
+        let writes = !method.is_safe();
+        let rate = if writes { rates.write } else { rates.read }?;
+        let now = now();
+        let mut clients = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if clients.len() >= limits::RATED_CLIENTS {
+            // A full bucket is not needed.
+            clients.retain(|_, bucket| now.since(bucket.at).as_secs_f64() < 1.0);
+            // With this many active clients, a search for full buckets at every request would be too slow.
+            if clients.len() > limits::RATED_CLIENTS / 2 {
+                clients.clear();
+            }
+        }
+        let full = rate.max(1.0);
+        let bucket = clients.entry((client.to_canonical(), writes)).or_insert(Bucket { left: full, at: now });
+        let filled = (bucket.left + now.since(bucket.at).as_secs_f64() * rate).min(full);
+        let admitted = filled >= 1.0;
+        *bucket = Bucket { left: if admitted { filled - 1.0 } else { filled }, at: now };
+        if admitted {
+            return None;
+        }
+        if rates.permissive {
+            tracing::warn!(%client, %method, "a client sends more requests than limits.request_limits would allow");
+            return None;
+        }
+        let what = if writes { "write" } else { "read" };
+        let text =
+            format!("Too many requests from this address: {rate} in a second may {what} (limits.request_limits)");
+        Some(Failure::new(StatusCode::TOO_MANY_REQUESTS, text))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn who_sends_too_many_waits_and_others_do_not() {
+        let clients = Clients::default();
+        let rates = Rates { read: Some(2.0), write: None, permissive: false };
+        let asks = |client: &str, method: Method, millis: u64| {
+            clients.refused(&rates, &method, client.parse().unwrap(), || Instant(millis * 1_000_000)).is_none()
+        };
+        assert_eq!([0, 0, 0].map(|at| asks("10.0.0.1", Method::GET, at)), [true, true, false]);
+        assert!(asks("10.0.0.2", Method::GET, 0) && asks("10.0.0.1", Method::PUT, 0), "another client, another limit");
+        assert_eq!([400, 500, 500].map(|at| asks("::ffff:10.0.0.1", Method::GET, at)), [false, true, false]);
+        assert_eq!(
+            [9000, 9000, 9000].map(|at| asks("10.0.0.1", Method::GET, at)),
+            [true, true, false],
+            "it holds a second's"
+        );
+    }
+    #[test]
+    fn many_clients_at_once_take_no_more_room() {
+        let clients = Clients::default();
+        let rates = Rates { read: Some(2.0), write: None, permissive: false };
+        for client in 0..2 * u32::try_from(limits::RATED_CLIENTS).unwrap() {
+            assert!(clients.refused(&rates, &Method::GET, IpAddr::V4(client.into()), || Instant(0)).is_none());
+        }
+        assert!(clients.0.lock().unwrap().len() <= limits::RATED_CLIENTS);
+    }
+}

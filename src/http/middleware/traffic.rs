@@ -1,0 +1,88 @@
+//! Counts the requests of each route, and measures how long their answers took.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use http::{Method, StatusCode};
+
+use crate::api::metrics::{Family, Figure, Labels};
+use crate::http::routes::{self, Route};
+use crate::meter::Meter;
+
+/// The traffic of every route, in the order of [`routes::all`].
+pub struct Traffic(Vec<Answered>);
+
+/// The traffic of one route.
+#[derive(Default)]
+pub struct Answered {
+    /// The number of answers by the first digit of the status, from 1.
+    classes: [AtomicU64; 5],
+    /// The time of the answers that did not wait.
+    prompt: Meter,
+}
+
+impl Answered {
+    /// Counts an answer. `took` is `None` if the request may have waited for a change, because then its time says
+    /// nothing.
+    pub fn add(&self, status: StatusCode, took: Option<Duration>) {
+        if let Some(class) = self.classes.get(usize::from(status.as_u16() / 100).wrapping_sub(1)) {
+            class.fetch_add(1, Relaxed);
+        }
+        if let Some(took) = took {
+            self.prompt.add(took);
+        }
+    }
+}
+
+impl Traffic {
+    /// Counters that begin at zero.
+    pub fn new() -> Traffic {
+        Traffic(routes::all().map(|_| Answered::default()).collect())
+    }
+
+    /// The counters of the route at this place in the table.
+    pub fn of(&self, place: usize) -> &Answered {
+        &self.0[place]
+    }
+
+    /// The number of answered reads.
+    pub fn reads(&self) -> u64 {
+        let asked = routes::all().zip(&self.0).filter(|(route, _)| route.method == Method::GET);
+        asked.flat_map(|(_, answered)| &answered.classes).map(|count| count.load(Relaxed)).sum()
+    }
+
+    /// The metrics of all routes that were used.
+    pub fn families(&self) -> [Family; 2] {
+        let (mut requests, mut times) = (Vec::new(), Vec::new());
+        for (route, answered) in routes::all().zip(&self.0) {
+            for (class, count) in answered.classes.iter().enumerate() {
+                let count = count.load(Relaxed);
+                if count > 0 {
+                    let mut labels = labels(route);
+                    labels.insert("status", format!("{}xx", class + 1));
+                    requests.push((labels, Figure::Counter(count)));
+                }
+            }
+            let prompt = answered.prompt.read();
+            if prompt.times > 0 {
+                times.push((labels(route), Figure::Time(prompt)));
+            }
+        }
+        [
+            Family {
+                name: "quorate_http_requests_total",
+                help: "Requests answered, by route and class of status.",
+                figures: requests,
+            },
+            Family {
+                name: "quorate_http_request_seconds",
+                help: "Time that answers took, without requests that may wait: blocking queries, streams, locks.",
+                figures: times,
+            },
+        ]
+    }
+}
+
+fn labels(route: &Route) -> Labels {
+    Labels::from([("method", route.method.to_string()), ("path", route.shown())])
+}

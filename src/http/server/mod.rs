@@ -1,0 +1,332 @@
+//! Accepts a bounded number of connections, and closes them.
+//!
+//! hyper speaks HTTP over the streams of any world. The loop around it is our own, because a server that spawns tasks
+//! or sleeps by itself could not run in the simulator.
+
+pub(super) mod body;
+pub(super) mod held;
+pub(super) mod offload;
+pub(super) mod patience;
+pub(super) mod rendered;
+pub(super) mod reply;
+#[cfg(test)]
+mod tests;
+
+use std::convert::Infallible;
+use std::net::{IpAddr, SocketAddr};
+use std::pin::pin;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use axum_core::body::Body;
+use bytes::Bytes;
+use futures_util::FutureExt;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use tokio::io::AsyncWriteExt;
+use tokio::sync::watch;
+
+use self::offload::Offload;
+use self::patience::{Patience, Watched};
+use self::reply::{Failure, Response};
+use super::enforcement::{self, Enforcement};
+use super::middleware::traffic::Traffic;
+use super::remote_rights;
+use super::token_cache::TokenCache;
+use super::v1::activity;
+use super::{Edge, HttpConfig, Served, router, sight};
+use crate::error::{Error, Result};
+use crate::forward::{AnswerCache, Data, SharedQueries};
+use crate::limits;
+use crate::seats::{Admission, Seats, affordable};
+use crate::tls;
+use crate::world::{BoxListener, BoxStream, World};
+
+/// A running HTTP server. Dropping it stops it too, without waiting.
+pub struct Server {
+    addrs: Vec<SocketAddr>,
+    secure: Vec<SocketAddr>,
+    stop: watch::Sender<bool>,
+    domain: Arc<ArcSwap<String>>,
+    /// Keeps the router alive for requests that client agents send here.
+    router: Option<Arc<router::Router>>,
+}
+
+/// Listens on all addresses and serves until the server is shut down. Also returns what answers the requests of client
+/// agents.
+///
+/// # Errors
+/// [`Error::Operator`] if an address cannot be used. Then the server listens on none.
+pub async fn serve(node: Served, config: HttpConfig) -> Result<(Server, Carried)> {
+    let world = node.world.clone();
+    let (mut listeners, mut addrs, mut secure) = (Vec::new(), Vec::new(), Vec::new());
+    let encrypted =
+        config.secure.iter().flat_map(|secure| secure.listen.iter().map(|addr| (addr, Some(&secure.acceptor))));
+    for (addr, tls) in config.listen.iter().map(|addr| (addr, None)).chain(encrypted) {
+        let name = if tls.is_some() { "HTTPS" } else { "HTTP" };
+        let failed = |error| Error::io(format!("cannot listen on {addr} for {name}"), &error);
+        let listener = world.net.listen(*addr).await.map_err(failed)?;
+        let addr = listener.local_addr().map_err(failed)?;
+        if tls.is_some() { &mut secure } else { &mut addrs }.push(addr);
+        let tls = tls.map(|acceptor| Tls { acceptor: acceptor.clone(), patience: config.handshake });
+        listeners.push((listener, addr, tls));
+    }
+    let (stop, stopping) = watch::channel(false);
+    let per_client = config.connections_per_client;
+    let offload = Offload::new(&world);
+    let domain = Arc::new(ArcSwap::from_pointee(config.domain.clone()));
+    let edge = Edge {
+        token_cache: TokenCache::new(&world, config.tokens, node.access.async_cache),
+        enforcement: Enforcement::load(&node, &config.data_dir).await,
+        sync_warnings: Default::default(),
+        node,
+        traffic: Traffic::new(),
+        activity: Default::default(),
+        rights: watch::Sender::new(0),
+        clients: Default::default(),
+        domain: domain.clone(),
+        config,
+        stopping: stopping.clone(),
+        backups: Default::default(),
+        bodies: Default::default(),
+        held: Default::default(),
+        shared_queries: SharedQueries::default(),
+        cache: AnswerCache::new(),
+        expiry: Default::default(),
+        offload,
+    };
+    let edge = Arc::new(edge);
+    if matches!(edge.data, Data::Here(_)) {
+        world.spawn(activity::note(edge.clone()));
+        if edge.access.is_on() {
+            world.spawn(sight::follow(edge.clone()));
+        }
+    } else if !edge.access.is_on() {
+        world.spawn(enforcement::follow(edge.clone()));
+    }
+    let router = Arc::new(router::Router::new(&edge));
+    let most = affordable(world.disk.open_files(), limits::HTTP_CONNECTIONS, limits::HTTP_FILES);
+    let seats = Seats::new(most, per_client);
+    for (listener, addr, tls) in listeners {
+        let (world, router, stopping, seats) = (world.clone(), router.clone(), stopping.clone(), seats.clone());
+        let loopback = addr.ip().to_canonical().is_loopback();
+        let acceptor = Acceptor { world, router, stopping, seats, loopback, tls };
+        acceptor.world.clone().spawn(acceptor.accept(listener));
+    }
+    let carried = Carried(Arc::downgrade(&router));
+    Ok((Server { addrs, secure, stop, domain, router: Some(router) }, carried))
+}
+
+impl Server {
+    /// The HTTP addresses. A port that was configured as 0 has its real number.
+    pub fn addrs(&self) -> &[SocketAddr] {
+        &self.addrs
+    }
+
+    /// The HTTPS addresses.
+    pub fn secure_addrs(&self) -> &[SocketAddr] {
+        &self.secure
+    }
+
+    /// Adds the certificates of this node to the metrics.
+    pub(crate) fn report_expiry(&self, monitor: Arc<tls::expiry::ExpiryMonitor>) {
+        if let Some(router) = &self.router {
+            router.edge.expiry.get_or_init(|| monitor);
+        }
+    }
+
+    /// Changes the DNS domain.
+    pub fn rename(&self, domain: &str) {
+        self.domain.store(Arc::new(domain.into()));
+    }
+
+    /// Stops accepting connections, answers blocking queries, lets other requests finish within
+    /// [`limits::SHUTDOWN_GRACE`], and returns when all connections are closed.
+    pub async fn shutdown(self) {
+        self.stop.send_replace(true);
+        drop(self.router);
+        // Every connection's task holds a receiver.
+        self.stop.closed().await;
+    }
+}
+
+/// Answers requests that client agents send here. The default is that of a server that is starting: it refuses them.
+#[derive(Clone, Default)]
+pub struct Carried(Weak<router::Router>);
+
+impl Carried {
+    /// Answers one request.
+    pub async fn answer(self, request: hyper::Request<Body>) -> Response {
+        match self.0.upgrade() {
+            Some(router) => router.route(request, None).await,
+            None => Failure::from(no_router()).into_response(),
+        }
+    }
+
+    /// Answers the question for the rights of a token.
+    ///
+    /// # Errors
+    /// The question is malformed, or this server is stopping.
+    pub async fn rights(&self, question: &[u8]) -> Result<Bytes> {
+        let router = self.0.upgrade().ok_or_else(no_router)?;
+        remote_rights::answer(&router.edge, question).await
+    }
+
+    /// Answers [`remote_rights::RESOLVE_TOKEN`].
+    pub(crate) async fn resolve_token(&self, request: &[u8]) -> Result<Bytes> {
+        let router = self.0.upgrade().ok_or_else(no_router)?;
+        remote_rights::resolve_here(&router.edge, request).await
+    }
+}
+
+fn no_router() -> Error {
+    Error::Retry("This server is starting or shutting down; ask another".into())
+}
+
+/// Answers the requests of a connection: the router, or a replacement in tests.
+pub(super) trait Answers: Send + Sync + 'static {
+    /// Answers one request.
+    fn answer(&self, request: hyper::Request<Body>, client: Client) -> impl Future<Output = Response> + Send;
+}
+
+/// The client of a request.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Client {
+    pub address: IpAddr,
+    /// Whether it connected to a loopback address.
+    pub loopback: bool,
+}
+
+/// Accepts the connections of one listener.
+struct Acceptor<R> {
+    world: World,
+    router: Arc<R>,
+    stopping: watch::Receiver<bool>,
+    seats: Arc<Seats>,
+    /// Whether the listener has a loopback address.
+    loopback: bool,
+    /// Does the TLS handshakes, if the listener is for HTTPS.
+    tls: Option<Tls>,
+}
+
+/// The TLS settings of a listener.
+#[derive(Clone)]
+struct Tls {
+    acceptor: tls::Acceptor,
+    /// The longest time for a handshake.
+    patience: Duration,
+}
+
+impl Tls {
+    async fn accept(&self, world: &World, stream: BoxStream) -> Option<BoxStream> {
+        match world.timeout(self.patience, self.acceptor.accept(stream)).await {
+            Some(Ok(stream)) => Some(stream),
+            Some(Err(error)) => {
+                tracing::debug!(error = tls::explain(&error), "a TLS handshake with a client failed");
+                None
+            }
+            None => None,
+        }
+    }
+}
+
+impl<R: Answers> Acceptor<R> {
+    async fn accept(mut self, listener: BoxListener) {
+        loop {
+            let accepted = tokio::select! {
+                biased;
+                _ = self.stopping.wait_for(|stopping| *stopping) => return,
+                accepted = listener.accept() => accepted,
+            };
+            match accepted {
+                Ok((stream, peer)) => self.admit(stream, peer),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot accept an HTTP connection");
+                    self.world.sleep(limits::ACCEPT_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    fn admit(&self, stream: BoxStream, peer: SocketAddr) {
+        match self.seats.admit(peer.ip()) {
+            Admission::Granted(seat) => {
+                let (world, router, stopping) = (self.world.clone(), self.router.clone(), self.stopping.clone());
+                let client = Client { address: peer.ip(), loopback: self.loopback };
+                let tls = self.tls.clone();
+                self.world.spawn(async move {
+                    let stream = match tls {
+                        Some(tls) => tls.accept(&world, stream).await,
+                        None => Some(stream),
+                    };
+                    if let Some(stream) = stream {
+                        serve_connection(world, router, stopping, client, stream).await;
+                    }
+                    drop(seat);
+                });
+            }
+            // An answer would need a handshake.
+            Admission::ClientFull(_) if self.tls.is_some() => drop(stream),
+            Admission::ClientFull(seat) => {
+                let world = self.world.clone();
+                self.world.spawn(async move {
+                    world.timeout(limits::REFUSAL_TIME, refuse(stream)).await;
+                    drop(seat);
+                });
+            }
+            // There may be no file descriptors left.
+            Admission::Full => drop(stream),
+        }
+    }
+}
+
+/// Serves one connection until it ends. If the client closes it, the running request ends at once: hyper reads on while
+/// a handler runs, and drops the handler's future when the stream ends.
+async fn serve_connection<R: Answers>(
+    world: World,
+    router: Arc<R>,
+    mut stopping: watch::Receiver<bool>,
+    client: Client,
+    stream: BoxStream,
+) {
+    let patience = Patience::new(world.clone());
+    let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
+        patience.busy();
+        router.answer(request.map(Body::new), client).map(|answer| {
+            patience.answered();
+            Ok::<_, Infallible>(answer)
+        })
+    });
+    let stream = TokioIo::new(Watched::new(stream, patience.clone()));
+    let connection = http1::Builder::new()
+        // The header would need a wall clock, and simulated runs compare bytes.
+        .auto_date_header(false)
+        // See `patience`.
+        .header_read_timeout(None)
+        .max_buf_size(limits::MAX_HEAD)
+        // Writes `X-Consul-Index` as Go does, because scripts search for it.
+        .title_case_headers(true)
+        .serve_connection(stream, service);
+    let mut connection = pin!(connection);
+    // It does not matter how the connection ended.
+    tokio::select! {
+        biased;
+        _ = connection.as_mut() => return,
+        () = patience.exhausted() => return,
+        _ = stopping.wait_for(|stopping| *stopping) => {}
+    }
+    connection.as_mut().graceful_shutdown();
+    world.timeout(limits::SHUTDOWN_GRACE, connection).await;
+}
+
+/// Answers a client with too many connections, as Consul does, without waiting for a request.
+async fn refuse(mut stream: BoxStream) {
+    const TEXT: &str = "Too many connections from this address (limits.http_max_conns_per_client)";
+    let head = "HTTP/1.1 429 Too Many Requests\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n";
+    let answer = format!("{head}Content-Length: {}\r\n\r\n{TEXT}", TEXT.len());
+    if stream.write_all(answer.as_bytes()).await.is_ok() {
+        let _: Result<(), std::io::Error> = stream.shutdown().await;
+    }
+}

@@ -1,0 +1,142 @@
+//! The files of the web page. The page uses the public HTTP API.
+//!
+//! The files in `page/` are sent as they are, without a build step. The program contains them. `ui_config.dir` names a
+//! directory to read them from instead, so that a changed file is used at the next reload. `handler.rs` sends the
+//! files.
+//!
+//! Start reading the page at `page/app.js`.
+
+pub(super) mod handler;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::limits;
+use crate::world::{Disk, OpenMode};
+
+#[derive(Clone)]
+pub struct Ui {
+    path: String,
+    /// `None` for the files in the program.
+    dir: Option<PathBuf>,
+    disk: Arc<dyn Disk>,
+}
+
+pub struct File {
+    /// The media type.
+    pub kind: &'static str,
+    pub content: Bytes,
+}
+
+macro_rules! files {
+    ($($name:literal)*) => { &[$(($name, include_bytes!(concat!("page/", $name)))),*] }
+}
+
+/// The files in the program.
+static FILES: &[(&str, &[u8])] = files! {
+    "access.js"
+    "acl.js"
+    "api.js"
+    "app.js"
+    "changes.js"
+    "cluster.js"
+    "code.js"
+    "difference.js"
+    "drafts.js"
+    "early.js"
+    "editor.js"
+    "entry.js"
+    "grant.js"
+    "html.js"
+    "icon.svg"
+    "index.html"
+    "keys.js"
+    "list.js"
+    "live.js"
+    "locks.js"
+    "nodes.js"
+    "overview.js"
+    "parts.js"
+    "place.js"
+    "services.js"
+    "shared.js"
+    "sources.js"
+    "style.css"
+    "texts.js"
+    "time.js"
+    "token.js"
+    "value.js"
+    "vendor/LICENSES.txt"
+    "vendor/hooks.js"
+    "vendor/htm.js"
+    "vendor/plex-mono.woff2"
+    "vendor/plex-sans.woff2"
+    "vendor/preact.js"
+    "vendor/toml/date.js"
+    "vendor/toml/error.js"
+    "vendor/toml/extract.js"
+    "vendor/toml/parse.js"
+    "vendor/toml/primitive.js"
+    "vendor/toml/struct.js"
+    "vendor/toml/util.js"
+    "vendor/yaml.js"
+    "versions.js"
+};
+
+impl Ui {
+    /// `path` begins and ends with a slash.
+    pub fn new(path: &str, dir: Option<PathBuf>, disk: Arc<dyn Disk>) -> Ui {
+        Ui { path: path.into(), dir, disk }
+    }
+
+    /// Such as `/ui/`.
+    pub fn path(&self) -> &str {
+        &self.path
+    }
+
+    pub async fn file(&self, name: &str) -> Option<File> {
+        let content = match &self.dir {
+            None => Bytes::from_static(FILES.iter().find(|(own, _)| *own == name)?.1),
+            Some(dir) if is_plain(name) => self.read(dir.join(name)).await?,
+            Some(_) => return None,
+        };
+        Some(File { kind: kind(name), content })
+    }
+
+    async fn read(&self, path: PathBuf) -> Option<Bytes> {
+        let file = self.disk.open(&path, OpenMode::Read).await.ok()?;
+        let size = usize::try_from(file.size().await.ok()?).ok().filter(|size| *size <= limits::PAGE_FILE)?;
+        file.read_at(0, size).await.ok().map(Bytes::from)
+    }
+}
+
+impl fmt::Debug for Ui {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Ui").field("path", &self.path).field("dir", &self.dir).finish_non_exhaustive()
+    }
+}
+
+/// Whether a name stays in the directory and is not a hidden file.
+fn is_plain(name: &str) -> bool {
+    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    name.split('/').all(|part| !part.is_empty() && !part.starts_with('.') && part.bytes().all(plain))
+}
+
+/// The media type of a file name.
+fn kind(name: &str) -> &'static str {
+    match name.rsplit('.').next() {
+        Some("html") => "text/html; charset=utf-8",
+        Some("css") => "text/css; charset=utf-8",
+        Some("js" | "mjs") => "text/javascript; charset=utf-8",
+        Some("json") => "application/json",
+        Some("svg") => "image/svg+xml",
+        Some("png") => "image/png",
+        Some("woff2") => "font/woff2",
+        _ => "text/plain; charset=utf-8",
+    }
+}

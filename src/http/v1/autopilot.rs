@@ -1,0 +1,157 @@
+//! `/v1/operator/autopilot`: the settings of autopilot, and the health of the servers.
+
+use axum_core::body::Body;
+use http::{HeaderMap, StatusCode};
+
+use super::authority::date;
+use super::kv;
+use crate::api::autopilot::{Configuration, Health, ServerHealth, ServerState, State, time};
+use crate::api::decode::Unknown;
+use crate::api::json;
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::sight::Sight;
+use crate::http::{Call, Outcome};
+use crate::limits;
+use crate::state::catalog::Node;
+use crate::state::{AutopilotConfig, AutopilotRow, Command, State as Data};
+use crate::store::Condition;
+
+/// `GET /v1/operator/autopilot/configuration`
+pub async fn configuration(call: Call) -> Outcome {
+    let look = |state: &Data, _: &Sight| Ok(state.autopilot().config().map(shown).unwrap_or_default());
+    let answer = call.glance(&call.query.freshness()?, look).await?;
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&answer.value, call.style())))
+}
+
+fn shown(row: &AutopilotRow) -> Configuration {
+    let AutopilotRow { config, create_index, modify_index } = *row;
+    Configuration {
+        cleanup_dead_servers: config.cleanup_dead_servers,
+        last_contact_threshold: config.last_contact_threshold.into(),
+        max_trailing_logs: config.max_trailing_logs,
+        min_quorum: config.min_quorum,
+        server_stabilization_time: config.server_stabilization_time.into(),
+        create_index,
+        modify_index,
+        ..Configuration::default()
+    }
+}
+
+/// `PUT /v1/operator/autopilot/configuration`
+pub async fn configure(call: Call, body: Body) -> Outcome {
+    let wrong = |text: &str| Failure::bad_request(format!("Invalid cas {text:?}: expected a ModifyIndex"));
+    let cas = call.query.text("cas").map(|text| text.parse::<u64>().map_err(|_| wrong(&text))).transpose()?;
+    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
+    let config = meant(&body::json(&call, &body, Unknown::Refused)?).map_err(Failure::bad_request)?;
+    kv::done(call.write(Command::AutopilotSet { config, cas }).await?)
+}
+
+fn meant(wanted: &Configuration) -> Result<AutopilotConfig, String> {
+    if !wanted.redundancy_zone_tag.is_empty() || !wanted.upgrade_version_tag.is_empty() {
+        return Err("RedundancyZoneTag and UpgradeVersionTag belong to Consul Enterprise: leave them empty".into());
+    }
+    if wanted.min_quorum > limits::MAX_SERVERS as u64 {
+        return Err(format!(
+            "MinQuorum is {}: a cluster has at most {} servers",
+            wanted.min_quorum,
+            limits::MAX_SERVERS
+        ));
+    }
+    Ok(AutopilotConfig {
+        cleanup_dead_servers: wanted.cleanup_dead_servers,
+        last_contact_threshold: time("LastContactThreshold", wanted.last_contact_threshold)?,
+        max_trailing_logs: wanted.max_trailing_logs,
+        min_quorum: wanted.min_quorum,
+        server_stabilization_time: time("ServerStabilizationTime", wanted.server_stabilization_time)?,
+    })
+}
+
+/// `GET /v1/operator/autopilot/health`
+pub async fn health(call: Call) -> Outcome {
+    let conditions = call.edge.store().health().await?;
+    let server = |condition: &Condition| {
+        let Condition { server, healthy, last_term, .. } = condition;
+        ServerHealth {
+            id: server.id,
+            name: server.member.name.clone(),
+            address: server.member.address.clone(),
+            serf_status: condition.status.clone(),
+            version: call.edge.store().version(server),
+            leader: server.leader,
+            last_contact: condition.last_contact.into(),
+            last_term: *last_term,
+            last_index: server.last_index,
+            healthy: *healthy,
+            voter: server.voter,
+            stable_since: date(condition.since / 1000),
+        }
+    };
+    let body = Health {
+        healthy: all_healthy(&conditions),
+        failure_tolerance: tolerance(&conditions),
+        servers: conditions.iter().map(server).collect(),
+    };
+    let mut response = reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, call.style()));
+    // Load balancers and scripts look only at the status.
+    if !body.healthy {
+        *response.status_mut() = StatusCode::TOO_MANY_REQUESTS;
+    }
+    Ok(response)
+}
+
+/// `GET /v1/operator/autopilot/state`
+pub async fn state(call: Call) -> Outcome {
+    let conditions = call.edge.store().health().await?;
+    let ids =
+        |which: fn(&Condition) -> bool| conditions.iter().filter(|one| which(one)).map(|one| one.server.id).collect();
+    let tolerance = tolerance(&conditions);
+    let body = State {
+        healthy: all_healthy(&conditions),
+        failure_tolerance: tolerance,
+        optimistic_failure_tolerance: tolerance,
+        leader: conditions.iter().find(|one| one.server.leader).map(|one| one.server.id).unwrap_or_default(),
+        voters: ids(|one| one.server.voter),
+        read_replicas: ids(|one| one.read_replica),
+        servers: conditions.iter().map(|one| (one.server.id, server_state(&call, one))).collect(),
+    };
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, call.style())))
+}
+
+fn server_state(call: &Call, condition: &Condition) -> ServerState {
+    let store = call.edge.store();
+    let Condition { server, read_replica, .. } = condition;
+    ServerState {
+        id: server.id,
+        name: server.member.name.clone(),
+        address: server.member.address.clone(),
+        node_status: condition.status.clone(),
+        version: store.version(server),
+        last_contact: condition.last_contact.into(),
+        last_term: condition.last_term,
+        last_index: server.last_index,
+        healthy: condition.healthy,
+        stable_since: date(condition.since / 1000),
+        read_replica: *read_replica,
+        status: match (server.leader, server.voter) {
+            (true, _) => "leader",
+            (false, true) => "voter",
+            (false, false) => "non-voter",
+        }
+        .into(),
+        meta: store.node(server).map(|Node { meta, .. }| meta).unwrap_or_default(),
+        node_type: if *read_replica { "read-replica" } else { "voter" }.into(),
+    }
+}
+
+fn all_healthy(conditions: &[Condition]) -> bool {
+    conditions.iter().all(|condition| condition.healthy)
+}
+
+/// How many more voters can fail before the majority is lost.
+fn tolerance(conditions: &[Condition]) -> usize {
+    let voters: Vec<&Condition> = conditions.iter().filter(|condition| condition.server.voter).collect();
+    let healthy = voters.iter().filter(|condition| condition.healthy).count();
+    healthy.saturating_sub(voters.len() / 2 + 1)
+}

@@ -1,0 +1,275 @@
+//! `/v1/catalog`: reads and registers nodes and services.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use axum_core::body::Body;
+use http::HeaderMap;
+
+use crate::acl::{Access, Resource};
+use crate::api::catalog::{Node, NodeServiceList, NodeServices};
+use crate::api::decode::Unknown;
+use crate::api::json;
+use crate::api::register::Deregistration;
+use crate::convert::to_api;
+use crate::convert::to_state;
+use crate::http::extract::{self, Query};
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::sight::Sight;
+use crate::http::{Call, Outcome};
+use crate::state::catalog::{ServiceRow, first_id, watch_key};
+use crate::state::{Catalog, Command, Key, Reply, State, Subject};
+use crate::store::{ReadOptions, Scope};
+
+const SERVICE: &str = "/v1/catalog/service/";
+const CONNECT: &str = "/v1/catalog/connect/";
+const NODE: &str = "/v1/catalog/node/";
+const NODE_SERVICES: &str = "/v1/catalog/node-services/";
+
+/// `GET /v1/catalog/datacenters`
+pub async fn datacenters(call: Call) -> Outcome {
+    let style = call.style();
+    let body = json::to_vec(&[&call.edge.identity.datacenter], style);
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), body))
+}
+
+/// `GET /v1/catalog/nodes`
+pub async fn nodes(call: Call) -> Outcome {
+    let query = &call.query;
+    let (wanted, filter, near) = (Wanted::on_nodes(query), query.filter()?, call.near());
+    let nodes = |state: &State, sight: &Sight| {
+        let catalog = state.catalog();
+        let nodes = catalog.nodes().filter(|row| wanted.has_meta(&row.node.meta) && sight.node(&row.node.name));
+        Some(filter.of(to_api::all(near.sorted(catalog, nodes, |row| &row.node.name), to_api::node)))
+    };
+    call.answer_subject(Scope::Prefix(Subject::Node, "".into()), nodes).await
+}
+
+/// `GET /v1/catalog/services`
+pub async fn services(call: Call) -> Outcome {
+    let query = &call.query;
+    let (wanted, filter) = (Wanted::on_nodes(query), query.filter()?);
+    let services = |state: &State, sight: &Sight| {
+        let catalog = state.catalog();
+        if wanted.meta.is_empty() && filter.wants_all() {
+            let mut services = catalog.services();
+            if !sight.is_open() {
+                services.retain(|name, _| sight.service(name));
+            }
+            return Some(services);
+        }
+        let fits = |row: &ServiceRow| {
+            filter.wants_all() || to_api::catalog_service(catalog, row).is_some_and(|row| filter.wants(&row))
+        };
+        let mut found: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        let wanted =
+            |row: &&Arc<ServiceRow>| wanted.has_node(catalog, row) && fits(row) && sight.service(&row.service.name);
+        for row in catalog.all_services().filter(wanted) {
+            let tags = found.entry(row.service.name.clone()).or_default();
+            tags.extend(row.service.tags.iter().cloned());
+        }
+        for tags in found.values_mut() {
+            tags.sort();
+            tags.dedup();
+        }
+        Some(found)
+    };
+    call.answer_subject(Scope::Prefix(Subject::Service, "".into()), services).await
+}
+
+/// `GET /v1/catalog/service/:name`
+pub async fn service(call: Call) -> Outcome {
+    let name = extract::rest(&call.head.uri, SERVICE)?;
+    listed(&call, Instances::Of(name)).await
+}
+
+/// `GET /v1/catalog/connect/:name`
+pub async fn connect(call: Call) -> Outcome {
+    let name = extract::rest(&call.head.uri, CONNECT)?;
+    listed(&call, Instances::InMeshFor(name)).await
+}
+
+async fn listed(call: &Call, which: Instances) -> Outcome {
+    let query = &call.query;
+    let (scope, wanted, filter, near) = (which.scope()?, Wanted::tagged(query), query.filter()?, call.near());
+    let instances = |state: &State, sight: &Sight| {
+        let catalog = state.catalog();
+        let rows = which.rows(catalog).filter(|row| wanted.has(catalog, row) && sight.instance(row));
+        let rows = near.sorted(catalog, rows, |row| &row.node_name);
+        Some(filter.of(rows.filter_map(|row| to_api::catalog_service(catalog, row)).collect()))
+    };
+    call.answer_subject(scope, instances).await
+}
+
+/// Which instances the client asks for.
+pub enum Instances {
+    /// The instances of this service.
+    Of(String),
+    /// The proxies of this service in a service mesh, and its instances that need no proxy. Proxies have service names
+    /// of their own, so this looks at all instances.
+    InMeshFor(String),
+}
+
+impl Instances {
+    /// What a blocking query waits for.
+    ///
+    /// # Errors
+    /// If the service has no name.
+    pub fn scope(&self) -> Result<Scope, Failure> {
+        match self {
+            Instances::Of(name) | Instances::InMeshFor(name) if name.is_empty() => {
+                Err(Failure::bad_request("Missing service name"))
+            }
+            Instances::Of(name) => Ok(of_service(name)),
+            Instances::InMeshFor(_) => Ok(Scope::Prefix(Subject::Service, "".into())),
+        }
+    }
+
+    /// The rows of the instances.
+    pub fn rows<'a>(&'a self, catalog: &'a Catalog) -> Box<dyn Iterator<Item = &'a Arc<ServiceRow>> + 'a> {
+        match self {
+            Instances::Of(name) => Box::new(catalog.instances(name)),
+            Instances::InMeshFor(name) => {
+                Box::new(catalog.all_services().filter(|row| to_api::answers_for(&row.service, name)))
+            }
+        }
+    }
+}
+
+/// `GET /v1/catalog/node/:node`
+pub async fn node(call: Call) -> Outcome {
+    let name = node_named(&call, NODE)?;
+    let filter = call.query.filter()?;
+    let found = |state: &State, sight: &Sight| {
+        let node = state.catalog().node_called(&name).filter(|row| sight.node(&row.node.name))?;
+        let node = to_api::node(node);
+        let services = services_on(state, sight, &node.node);
+        let services = filter.of(to_api::all(services, to_api::service));
+        Some(NodeServices { node, services: services.into_iter().map(|row| (row.id.clone(), row)).collect() })
+    };
+    call.answer_subject(on_node(&name), |state, sight| Some(found(state, sight))).await
+}
+
+/// `GET /v1/catalog/node-services/:node`
+pub async fn node_services(call: Call) -> Outcome {
+    let name = node_named(&call, NODE_SERVICES)?;
+    // Agents read their own nodes here, and those that their alias checks follow.
+    call.edge
+        .store()
+        .here(|state| call.warn_if_exempt(state, |rights| rights.demand(Resource::Node, &name, Access::Read)));
+    let filter = call.query.filter()?;
+    let found = |state: &State, sight: &Sight| {
+        let node = state.catalog().node_called(&name).filter(|row| sight.node(&row.node.name));
+        let node = node.map(|row| to_api::node(row));
+        let services = |node: &Node| filter.of(to_api::all(services_on(state, sight, &node.node), to_api::service));
+        Some(NodeServiceList { services: node.as_ref().map(services), node })
+    };
+    call.answer_subject(on_node(&name), found).await
+}
+
+/// The services on a node, as far as the client may see them.
+fn services_on<'a>(state: &'a State, sight: &'a Sight, node: &str) -> impl Iterator<Item = &'a Arc<ServiceRow>> {
+    state.catalog().services_on(node).filter(|row| sight.service(&row.service.name))
+}
+
+fn node_named(call: &Call, route: &str) -> Result<String, Failure> {
+    let name = extract::rest(&call.head.uri, route)?;
+    if name.is_empty() { Err(Failure::bad_request("Missing node name")) } else { Ok(name) }
+}
+
+/// What a blocking query for a node and its services waits for.
+fn on_node(name: &str) -> Scope {
+    match first_id(name) {
+        // Another node can get this id, so the query waits for all nodes.
+        Some(_) => Scope::Prefix(Subject::NodeServices, "".into()),
+        None => Scope::Key(Subject::NodeServices, Key::from(&*name.to_ascii_lowercase())),
+    }
+}
+
+/// What a blocking query for a service waits for.
+pub fn of_service(name: &str) -> Scope {
+    Scope::Prefix(Subject::Service, watch_key(name, "", ""))
+}
+
+/// `PUT /v1/catalog/register`
+pub async fn register(call: Call, body: Body) -> Outcome {
+    let body = read(&call, body).await?;
+    let registration = body::json(&call, &body, Unknown::Refused)?;
+    let datacenter = &call.edge.identity.datacenter;
+    // Consul answers 500 to an invalid registration.
+    let mut registration = to_state::registration(registration, datacenter).map_err(Failure::internal)?;
+    if registration.skip_node {
+        // `SkipNodeUpdate` does not change an existing node, but creates a missing one.
+        let there = |state: &State| state.catalog().node(&registration.node.name).is_some();
+        let there = call.edge.store().glance(&ReadOptions::default(), there).await?.value;
+        registration.skip_node = there == Some(true);
+    }
+    write(&call, Command::Register(registration.into())).await
+}
+
+/// `PUT /v1/catalog/deregister`
+pub async fn deregister(call: Call, body: Body) -> Outcome {
+    let body = read(&call, body).await?;
+    let Deregistration { node, service_id, check_id, .. } = body::json(&call, &body, Unknown::Refused)?;
+    if node.is_empty() {
+        return Err(Failure::internal("Must provide node"));
+    }
+    let filled = |text: String| Some(text).filter(|text| !text.is_empty());
+    let service = filled(service_id);
+    // If both are given, only the service is deregistered, as in Consul.
+    let check = filled(check_id).filter(|_| service.is_none());
+    write(&call, Command::Deregister { node, service, check }).await
+}
+
+async fn read(call: &Call, body: Body) -> Result<bytes::Bytes, Failure> {
+    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    body::read(&call.edge.world, &call.head.headers, body, &limit).await
+}
+
+async fn write(call: &Call, command: Command) -> Outcome {
+    let Some(command) = call.catalog_command(command).await? else { return Ok(reply::done(true)) };
+    match call.write(command).await? {
+        // Consul answers 500 to an invalid registration.
+        Reply::Refused(text) => Err(Failure::internal(text)),
+        reply => super::kv::done(reply),
+    }
+}
+
+/// Selects instances by tags, and by the metadata of their nodes. Each given tag and pair must be there.
+pub struct Wanted {
+    tags: Vec<String>,
+    meta: Vec<(String, String)>,
+}
+
+impl Wanted {
+    /// Reads `node-meta`, which can be repeated.
+    pub fn on_nodes(query: &Query) -> Self {
+        let pair = |text: String| match text.split_once(':') {
+            Some((key, value)) => (key.to_string(), value.to_string()),
+            None => (text, String::new()),
+        };
+        Wanted { tags: Vec::new(), meta: query.texts("node-meta").map(pair).collect() }
+    }
+
+    /// Reads `node-meta` and `tag`, which can be repeated.
+    pub fn tagged(query: &Query) -> Self {
+        let tags = query.texts("tag").map(|tag| tag.to_lowercase()).collect();
+        Wanted { tags, ..Wanted::on_nodes(query) }
+    }
+
+    /// Whether an instance is selected.
+    pub fn has(&self, catalog: &Catalog, row: &ServiceRow) -> bool {
+        let tagged = |tag: &String| row.service.tags.iter().any(|own| own.to_lowercase() == *tag);
+        self.tags.iter().all(tagged) && self.has_node(catalog, row)
+    }
+
+    fn has_node(&self, catalog: &Catalog, row: &ServiceRow) -> bool {
+        self.meta.is_empty() || catalog.node(&row.node_name).is_some_and(|row| self.has_meta(&row.node.meta))
+    }
+
+    /// Whether a node with this metadata is selected.
+    pub fn has_meta(&self, meta: &BTreeMap<String, String>) -> bool {
+        self.meta.iter().all(|(key, value)| meta.get(key) == Some(value))
+    }
+}

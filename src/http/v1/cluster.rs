@@ -1,0 +1,45 @@
+//! `/v1/operator/cluster`: the cluster version, and the settings of the cluster as a whole.
+
+use axum_core::body::Body;
+use http::HeaderMap;
+
+use super::kv;
+use crate::api::autopilot::time;
+use crate::api::cluster::{ClusterSettings, ClusterStatus, ServerVersion};
+use crate::api::decode::Unknown;
+use crate::api::json;
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::sight::Sight;
+use crate::http::{Call, Outcome};
+use crate::state::{ClusterChange, Command, SETTINGS_VERSION, State};
+
+/// `GET /v1/operator/cluster`
+pub async fn status(call: Call) -> Outcome {
+    let options = call.query.freshness()?;
+    let servers = call.edge.store().supported_versions().await;
+    let status = |state: &State, _: &Sight| {
+        let servers = servers.iter().map(|(server, version)| ServerVersion {
+            id: server.id,
+            node: server.member.name.clone(),
+            supported_version: *version,
+        });
+        Ok(ClusterStatus {
+            version: state.cluster_version(),
+            enforce_agent_tokens: state.cluster_version() >= SETTINGS_VERSION && state.enforces_agent_tokens(),
+            lock_delay: state.lock_delay().into(),
+            servers: servers.collect(),
+        })
+    };
+    let answer = call.glance(&options, status).await?;
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&answer.value, call.style())))
+}
+
+/// `PUT /v1/operator/cluster`
+pub async fn configure(call: Call, body: Body) -> Outcome {
+    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
+    let ClusterSettings { enforce_agent_tokens, lock_delay } = body::json(&call, &body, Unknown::Refused)?;
+    let lock_delay = lock_delay.map(|delay| time("LockDelay", delay)).transpose().map_err(Failure::bad_request)?;
+    kv::done(call.write(Command::Cluster(ClusterChange::Configure { enforce_agent_tokens, lock_delay })).await?)
+}

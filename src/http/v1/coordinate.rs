@@ -1,0 +1,114 @@
+//! `/v1/coordinate`: the positions of nodes in the network.
+
+use axum_core::body::Body;
+use http::{HeaderMap, StatusCode};
+
+use crate::acl;
+use crate::acl::{Access, Resource, Rights};
+use crate::api::coordinate::{Datacenter, Place, Update};
+use crate::api::decode::Unknown;
+use crate::api::json;
+use crate::coordinate::Coordinate;
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::sight::Sight;
+use crate::http::{Call, Outcome, extract};
+use crate::state::{Key, State, Subject};
+use crate::store::{Found, Scope};
+
+const NODE: &str = "/v1/coordinate/node/";
+
+/// All servers are instances of this service.
+const SERVERS: &str = "consul";
+
+/// `GET /v1/coordinate/datacenters`
+pub async fn datacenters(call: Call) -> Outcome {
+    check_on(&call)?;
+    let datacenter = call.edge.identity.datacenter.clone();
+    let look = |state: &State, sight: &Sight| {
+        let catalog = state.catalog();
+        // There is only one datacenter, so distances within it are right.
+        let place = |node: &str| {
+            let at = catalog.place(node).map_or_else(Coordinate::default, |at| **at);
+            shown(node, &at)
+        };
+        let servers = catalog.instances(SERVERS).filter(|row| sight.node(&row.node_name));
+        Ok(servers.map(|row| place(&row.node_name)).collect())
+    };
+    let coordinates: Option<Vec<Place>> = call.glance(&call.query.freshness()?, look).await?.value;
+    let all = [Datacenter { datacenter, area_id: "wan".into(), coordinates: coordinates.unwrap_or_default() }];
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&all, call.style())))
+}
+
+/// `GET /v1/coordinate/nodes`
+pub async fn nodes(call: Call) -> Outcome {
+    check_on(&call)?;
+    let here = is_of_this_segment(&call);
+    let nodes = |state: &State, sight: &Sight| {
+        let all = state.catalog().places().filter(|(node, _)| here && sight.node(node));
+        Some(all.map(|(node, at)| shown(node, at)).collect::<Vec<_>>())
+    };
+    call.answer_subject(Scope::Prefix(Subject::Place, "".into()), nodes).await
+}
+
+/// `GET /v1/coordinate/node/:node`
+pub async fn node(call: Call) -> Outcome {
+    check_on(&call)?;
+    let name = extract::rest(&call.head.uri, NODE)?;
+    let here = is_of_this_segment(&call);
+    let look = |state: &State, sight: &Sight| {
+        sight.demand(Resource::Node, &name, Access::Read)?;
+        let catalog = state.catalog();
+        let at = catalog
+            .node(&name)
+            .filter(|row| here && sight.node(&row.node.name))
+            .and_then(|row| Some((&row.node.name, catalog.place(&name)?)));
+        Ok(Found { value: at.map(|(node, at)| [shown(node, at)]), index: state.index_of(Subject::Place) })
+    };
+    let scope = Scope::Key(Subject::Place, Key::from(&*name.to_ascii_lowercase()));
+    let answer = call.read(&call.query.read_options()?, scope, look).await?;
+    let unknown = || Failure::new(StatusCode::NOT_FOUND, format!("The node {name:?} has no coordinate"));
+    let found = answer.value.as_ref().ok_or_else(unknown)?;
+    Ok(reply::json(&call.head.headers, reply::indexed(&answer), json::to_vec(found, call.style())))
+}
+
+/// `PUT /v1/coordinate/update`
+pub async fn update(call: Call, body: Body) -> Outcome {
+    check_on(&call)?;
+    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
+    let Update { node, segment, coord, .. } = body::json(&call, &body, Unknown::Refused)?;
+    if node.is_empty() {
+        return Err(Failure::bad_request("Node is missing"));
+    }
+    if !segment.is_empty() {
+        return Err(Failure::bad_request("Segment must be empty: there are no network segments"));
+    }
+    // Consul answers 500 here.
+    let at = Coordinate::try_from(coord).map_err(|why| Failure::internal(format!("Invalid coordinate: {why}")))?;
+    let authorize = |state: &State, sight: &Sight| {
+        let permit = |rights: &Rights| acl::permit_on_node(state.catalog(), rights, Resource::Node, &node);
+        call.warn_if_exempt(state, permit);
+        Ok(permit(sight.rights())?)
+    };
+    if call.edge.access.is_on() {
+        call.judge(true, authorize).await?;
+    }
+    call.edge.store().place(node, at).await?;
+    Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
+}
+
+fn shown(node: &str, at: &Coordinate) -> Place {
+    Place { node: node.into(), segment: String::new(), coord: at.into() }
+}
+
+/// There are no network segments, so a named segment has no nodes.
+fn is_of_this_segment(call: &Call) -> bool {
+    call.query.text("segment").is_none_or(|segment| segment.is_empty())
+}
+
+fn check_on(call: &Call) -> Result<(), Failure> {
+    let off =
+        || Failure::new(StatusCode::UNAUTHORIZED, "Coordinates are turned off on this server (disable_coordinates)");
+    if call.edge.config.coordinates { Ok(()) } else { Err(off()) }
+}

@@ -1,0 +1,92 @@
+//! `/v1/event`: sends short messages to all agents, and lists those that this agent has received.
+
+use axum_core::body::Body;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::HeaderMap;
+
+use crate::acl::{Access, Resource};
+use crate::agent::pattern;
+use crate::api::event::UserEvent;
+use crate::api::exec::EVENT;
+use crate::api::json;
+use crate::gossip::Event;
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Call, Outcome, extract};
+use crate::limits;
+
+/// `PUT /v1/event/fire/:name`
+pub async fn fire(call: Call, body: Body) -> Outcome {
+    let name = extract::rest(&call.head.uri, "/v1/event/fire/")?;
+    if name.is_empty() {
+        return Err(Failure::bad_request("Missing name"));
+    }
+    call.query.check_datacenter(&call.edge.identity.datacenter)?;
+    let known = call.edge.checks_tokens().await || call.edge.enforcement.get().is_some();
+    call.demand(|sight| sight.demand(Resource::Event, &name, Access::Write)).await?;
+    // No server sees an event before it spreads.
+    if !known {
+        let why = "No known servers: this agent cannot tell yet whether events need a token; repeat the request";
+        return Err(Failure::internal(why));
+    }
+    let filter = |name: &str| call.query.text(name).unwrap_or_default().into_owned();
+    let (node, service, tag) = (filter("node"), filter("service"), filter("tag"));
+    if !tag.is_empty() && service.is_empty() {
+        return Err(Failure::internal("A tag needs a service: name the service as well"));
+    }
+    for (what, text) in [("node", &node), ("service", &service), ("tag", &tag)] {
+        pattern(text).map_err(|error| Failure::internal(format!("Invalid pattern for the {what}: {error}")))?;
+    }
+    let limit = Limit::new("Payload", limits::EVENT_BYTES, "a datagram takes no more");
+    let payload = body::read(&call.edge.world, &call.head.headers, body, &limit).await?.to_vec();
+    let gossip = call.edge.gossip.as_ref();
+    let gossip = gossip.ok_or_else(|| Failure::internal("This agent does not gossip (ports.serf_lan is -1)"))?;
+    let id = call.edge.world.entropy.uuid();
+    let event = Event { id, time: gossip.events().next_time(), name, payload, node, service, tag };
+    gossip.fire(event.clone()).await?;
+    let shown = UserEvent { time: 0, ..shown(&event) };
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&shown, call.style())))
+}
+
+/// `GET /v1/event/list`
+pub async fn list(call: Call) -> Outcome {
+    let options = call.query.read_options()?;
+    let name = call.query.text("name").filter(|name| !name.is_empty());
+    let wait = options.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
+    let until = call.edge.world.clock.now() + wait;
+    let sight = call.demand(|_| Ok(())).await?;
+    let mut events = call.edge.agent.events();
+    loop {
+        let heard = events.borrow_and_update().clone();
+        // Internal messages of `quorate exec` are not shown.
+        let wanted = |event: &Event| event.name != EVENT && name.as_ref().is_none_or(|name| event.name == *name);
+        let found = heard.iter().filter(|event| wanted(event) && sight.event(&event.name));
+        let found: Vec<UserEvent> = found.map(|event| shown(event)).collect();
+        // Agents receive different events, so the index comes from the newest event of this agent.
+        let index = found.last().map_or(1, |event| (event.id.as_u128() as u64 >> 12).max(1));
+        let left = until.since(call.edge.world.clock.now());
+        if options.index != index || left.is_zero() {
+            let headers = HeaderMap::from_iter([(reply::INDEX, index.into())]);
+            return Ok(reply::json(&call.head.headers, headers, json::to_vec(&found, call.style())));
+        }
+        tokio::select! {
+            _ = call.edge.world.timeout(left, events.changed()) => {}
+            () = call.edge.stopped() => return Err(Failure::internal("This agent is shutting down")),
+        }
+    }
+}
+
+fn shown(event: &Event) -> UserEvent {
+    let Event { id, time, name, payload, node, service, tag } = event.clone();
+    UserEvent {
+        id,
+        name,
+        payload: (!payload.is_empty()).then(|| STANDARD.encode(payload)),
+        node_filter: node,
+        service_filter: service,
+        tag_filter: tag,
+        version: 1,
+        time,
+    }
+}

@@ -1,0 +1,99 @@
+//! `/v1/health`: checks, and instances with their checks.
+
+use super::catalog::{Instances, Wanted, of_service};
+use crate::convert::to_api;
+use crate::http::extract;
+use crate::http::server::reply::Failure;
+use crate::http::sight::Sight;
+use crate::http::{Call, Outcome};
+use crate::state::catalog::{CheckRow, Status, watch_node};
+use crate::state::{State, Subject};
+use crate::store::Scope;
+
+const NODE: &str = "/v1/health/node/";
+const CHECKS: &str = "/v1/health/checks/";
+const SERVICE: &str = "/v1/health/service/";
+const CONNECT: &str = "/v1/health/connect/";
+const STATE: &str = "/v1/health/state/";
+
+/// `GET /v1/health/node/:node`
+pub async fn node(call: Call) -> Outcome {
+    let name = named(&call, NODE, "Missing node name")?;
+    let filter = call.query.filter()?;
+    let checks = |state: &State, sight: &Sight| {
+        let checks = state.catalog().checks_on(&name).filter(|row| sight.check(row));
+        Some(filter.of(to_api::all(checks, to_api::check)))
+    };
+    call.answer_subject(Scope::Prefix(Subject::Check, watch_node(&name)), checks).await
+}
+
+/// `GET /v1/health/checks/:service`
+pub async fn checks(call: Call) -> Outcome {
+    let name = named(&call, CHECKS, "Missing service name")?;
+    let (wanted, filter, near) = (Wanted::on_nodes(&call.query), call.query.filter()?, call.near());
+    let checks = |state: &State, sight: &Sight| {
+        let catalog = state.catalog();
+        let rows = catalog.instances(&name).filter(|row| wanted.has(catalog, row) && sight.instance(row));
+        let own = rows.flat_map(|row| {
+            let of_it = |check: &&std::sync::Arc<CheckRow>| !check.check.service_id.is_empty();
+            catalog.checks_of(&row.node_name, &row.service.id).filter(of_it)
+        });
+        Some(filter.of(to_api::all(near.sorted(catalog, own, |row| &row.node_name), to_api::check)))
+    };
+    call.answer_subject(of_service(&name), checks).await
+}
+
+/// `GET /v1/health/service/:service`
+pub async fn service(call: Call) -> Outcome {
+    let name = extract::rest(&call.head.uri, SERVICE)?;
+    instances(&call, Instances::Of(name)).await
+}
+
+/// `GET /v1/health/connect/:service`
+pub async fn connect(call: Call) -> Outcome {
+    let name = extract::rest(&call.head.uri, CONNECT)?;
+    instances(&call, Instances::InMeshFor(name)).await
+}
+
+async fn instances(call: &Call, which: Instances) -> Outcome {
+    let query = &call.query;
+    let (scope, wanted, filter, near) = (which.scope()?, Wanted::tagged(query), query.filter()?, call.near());
+    // Without a value, or with a Boolean, as in Consul.
+    let passing = match query.text("passing").as_deref() {
+        None | Some("false" | "0" | "f" | "F" | "FALSE" | "False") => false,
+        Some("" | "true" | "1" | "t" | "T" | "TRUE" | "True") => true,
+        Some(_) => return Err(Failure::bad_request("Invalid value for ?passing")),
+    };
+    let instances = |state: &State, sight: &Sight| {
+        let catalog = state.catalog();
+        let well = |row: &crate::state::catalog::ServiceRow| {
+            !passing
+                || catalog.checks_of(&row.node_name, &row.service.id).all(|row| row.check.status == Status::Passing)
+        };
+        let rows = which.rows(catalog).filter(|row| wanted.has(catalog, row) && well(row) && sight.instance(row));
+        let rows = near.sorted(catalog, rows, |row| &row.node_name);
+        Some(filter.of(rows.filter_map(|row| to_api::service_entry(catalog, row)).collect()))
+    };
+    call.answer_subject(scope, instances).await
+}
+
+/// `GET /v1/health/state/:state`
+pub async fn state(call: Call) -> Outcome {
+    let name = named(&call, STATE, "Missing check state")?;
+    let (wanted, filter, near) = (Wanted::on_nodes(&call.query), call.query.filter()?, call.near());
+    let status = to_api::status_named(&name);
+    let checks = |state: &State, sight: &Sight| {
+        let catalog = state.catalog();
+        let on = |row: &CheckRow| catalog.node(&row.node_name).is_some_and(|node| wanted.has_meta(&node.node.meta));
+        // An unknown state gives an empty list: some programs ask for Consul's "maintenance".
+        let in_state = |row: &CheckRow| name == "any" || status == Some(row.check.status);
+        let rows = catalog.checks().filter(|row| in_state(row) && on(row) && sight.check(row));
+        Some(filter.of(to_api::all(near.sorted(catalog, rows, |row| &row.node_name), to_api::check)))
+    };
+    call.answer_subject(Scope::Prefix(Subject::Check, "".into()), checks).await
+}
+
+fn named(call: &Call, route: &str, missing: &'static str) -> Result<String, Failure> {
+    let name = extract::rest(&call.head.uri, route)?;
+    if name.is_empty() { Err(Failure::bad_request(missing)) } else { Ok(name) }
+}

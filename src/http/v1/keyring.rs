@@ -1,0 +1,81 @@
+//! `/v1/operator/keyring`: the keys that encrypt the traffic between agents.
+
+use std::collections::BTreeMap;
+
+use axum_core::body::Body;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::{HeaderMap, StatusCode};
+
+use crate::api::decode::Unknown;
+use crate::api::json;
+use crate::api::operator::{Key, Keyring};
+use crate::gossip::{Gossip, Held, KeyStep, Member};
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Call, Outcome};
+
+/// `GET /v1/operator/keyring`
+pub async fn list(call: Call) -> Outcome {
+    check(&call)?;
+    let held = gossip(&call)?.keys().await;
+    if let Some((member, Err(error))) = held.iter().find(|(_, held)| held.is_err()) {
+        return Err(Failure::internal(format!("{} does not list its keys: {error}", member.name)));
+    }
+    if held.iter().all(|(_, held)| held.as_ref().is_ok_and(Vec::is_empty)) {
+        return Err(Failure::internal(
+            "There are no keys: the traffic between these agents is not encrypted (encrypt)",
+        ));
+    }
+    let datacenter = &call.edge.identity.datacenter;
+    // Consul lists the servers a second time, for the traffic between datacenters. It uses the same keys here.
+    let wide = counted(datacenter, true, held.iter().filter(|(member, _)| member.server_port.is_some()));
+    let near = counted(datacenter, false, held.iter());
+    let rings = if call.query.switch("local-only")? { vec![near] } else { vec![wide, near] };
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&rings, call.style())))
+}
+
+/// Counts how many of these members have each key.
+fn counted<'a>(datacenter: &str, wan: bool, members: impl Iterator<Item = &'a (Member, Held)>) -> Keyring {
+    let (mut keys, mut primary_keys, mut num_nodes) = (BTreeMap::new(), BTreeMap::new(), 0);
+    for (_, held) in members {
+        num_nodes += 1;
+        for (place, key) in held.iter().flatten().enumerate() {
+            let key = STANDARD.encode(key);
+            if place == 0 {
+                *primary_keys.entry(key.clone()).or_default() += 1;
+            }
+            *keys.entry(key).or_default() += 1;
+        }
+    }
+    Keyring { wan, datacenter: datacenter.into(), segment: String::new(), keys, primary_keys, num_nodes }
+}
+
+/// `POST`, `PUT` and `DELETE /v1/operator/keyring`
+pub async fn change(call: Call, step: KeyStep, body: Body) -> Outcome {
+    check(&call)?;
+    if call.query.switch("local-only")? {
+        return Err(Failure::bad_request("local-only is only for reading: a change affects all agents"));
+    }
+    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
+    let Key { key } = body::json(&call, &body, Unknown::Ignored)?;
+    let key = STANDARD.decode(key).map_err(|_| Failure::internal("The key is not written in base64"))?;
+    // Consul answers 500 to any error with a key.
+    gossip(&call)?.change_keys(step, &key).await.map_err(|error| Failure::internal(error.to_string()))?;
+    Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
+}
+
+fn gossip(call: &Call) -> Result<&Gossip, Failure> {
+    let gossip = call.edge.gossip.as_ref();
+    gossip.ok_or_else(|| Failure::internal("This agent does not gossip (ports.serf_lan is -1)"))
+}
+
+/// Checks `relay-factor`. Consul can ask through other members. Here every member is asked directly, so the parameter
+/// has no effect.
+fn check(call: &Call) -> Result<(), Failure> {
+    match call.query.text("relay-factor").as_deref().map(str::parse::<u8>) {
+        None | Some(Ok(0..=5)) => Ok(()),
+        Some(_) => Err(Failure::bad_request("Invalid relay-factor: a number from 0 to 5 is expected")),
+    }
+}

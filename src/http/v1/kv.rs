@@ -1,0 +1,277 @@
+//! `/v1/kv`: reads, writes and deletes keys.
+
+use axum_core::body::Body;
+use http::{HeaderValue, StatusCode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
+use uuid::Uuid;
+
+use super::listing::{self, Listing, Selection, Shape};
+use crate::acl::{Access, Resource};
+use crate::api::json::{self, Writer};
+use crate::http::extract::{self, Query};
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::sight::Sight;
+use crate::http::{Call, Outcome};
+use crate::limits;
+use crate::state::txn::KvVerb;
+use crate::state::{Command, Key, KvTable, Reply, Subject};
+use crate::store::{Answer, Found, Scope};
+
+/// The characters to escape in `X-Quorate-Next`, so that a client can append the value to `?start_after=` unchanged.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
+
+/// `GET /v1/kv/:key`
+pub async fn get(call: Call) -> Outcome {
+    let query = &call.query;
+    let key = extract::key(&call.head.uri)?;
+    if query.has("keys") {
+        let separator = query.bytes("separator").or_else(|| query.bytes("seperator")).unwrap_or_default();
+        return list(&call, key, Shape::Names { separator: separator.to_vec() }).await;
+    }
+    if query.has("recurse") {
+        return list(&call, key, Shape::Entries).await;
+    }
+    check_named(&key)?;
+    one(&call, key).await
+}
+
+/// Reads one key.
+async fn one(call: &Call, key: Key) -> Outcome {
+    let options = call.query.read_options()?;
+    let answer = match past(call, &key).await? {
+        Some((then, sight)) => {
+            sight.demand(Resource::Key, key.as_bytes(), Access::Read)?;
+            then.map(|table| table.get(key.as_bytes()).cloned())
+        }
+        None => {
+            let reading = call.read(&options, Scope::Key(Subject::Kv, key.clone()), |state, sight| {
+                sight.demand(Resource::Key, key.as_bytes(), Access::Read)?;
+                let row = state.kv().get(key.as_bytes());
+                let index = row.map_or_else(|| state.kv().index(), |row| row.modify_index);
+                Ok(Found { value: row.cloned(), index })
+            });
+            reading.await?
+        }
+    };
+    let mut headers = reply::indexed(&answer);
+    let Some(row) = answer.value else { return Ok(reply::empty(StatusCode::NOT_FOUND, headers)) };
+    if let Some(holder) = row.holder {
+        headers.insert(reply::FENCE, holder.fence.into());
+    }
+    if call.query.has("raw") {
+        return Ok(reply::raw(&call.head.headers, headers, row.value.clone()));
+    }
+    let mut writer = Writer::new(call.style());
+    writer.begin(b'[');
+    writer.element();
+    listing::entry(key.as_bytes(), &row).write(&mut writer);
+    writer.end(b']');
+    Ok(reply::json(&call.head.headers, headers, writer.take()))
+}
+
+/// Lists the keys with a prefix. A blocking query waits for the index of the prefix. The body is written only once, at
+/// the end, from the snapshot in the answer.
+async fn list(call: &Call, prefix: Key, shape: Shape) -> Outcome {
+    let query = &call.query;
+    let options = query.read_options()?;
+    let limit = page_limit(query)?;
+    let start_after = query.bytes("start_after").map(<[u8]>::to_vec);
+    // Consul answers `?keys` on an empty store with an empty list, and all other listings without a result with 404.
+    let never_missing = matches!(shape, Shape::Names { .. }) && prefix.as_bytes().is_empty();
+    let lists_only = call.edge.access.key_lists;
+    let selected = |table: &KvTable, sight: &Sight| {
+        if lists_only {
+            sight.demand(Resource::Key, prefix.as_bytes(), Access::List)?;
+        }
+        let (prefix, shape, start_after) = (prefix.clone(), shape.clone(), start_after.clone());
+        let selection = Selection { prefix, shape, start_after, sight: sight.clone() };
+        Ok::<_, Failure>((!selection.is_empty(table)).then(|| (table.clone(), selection)))
+    };
+    let answer = match past(call, &prefix).await? {
+        Some((then, sight)) => {
+            let found = then.value.as_ref().map_or(Ok(None), |table| selected(table, &sight))?;
+            then.map(|_| found)
+        }
+        None => {
+            let reading = call.read(&options, Scope::Prefix(Subject::Kv, prefix.clone()), |state, sight| {
+                let table = state.kv();
+                Ok(Found { value: selected(table, sight)?, index: table.prefix_index(prefix.as_bytes()) })
+            });
+            reading.await?
+        }
+    };
+    let mut headers = reply::indexed(&answer);
+    let (table, selection) = match answer.value {
+        Some(found) => found,
+        None if never_missing => {
+            return Ok(reply::json(&call.head.headers, headers, json::to_vec(&[(); 0], call.style())));
+        }
+        None => return Ok(reply::empty(StatusCode::NOT_FOUND, headers)),
+    };
+    let end = limit.and_then(|limit| selection.page_end(&table, limit));
+    if let Some(end) = &end {
+        let next = HeaderValue::try_from(percent_encode(end, ESCAPED).to_string());
+        headers.insert(reply::NEXT, next.expect("percent-encoding is ASCII"));
+    }
+    let listing =
+        Listing::new(selection, table, end, call.style(), call.edge.world.entropy.portion(limits::LIST_CHUNK));
+    Ok(reply::json_chunks(&call.edge.offload, &call.head.headers, headers, listing))
+}
+
+/// The keys under a prefix as they were at `?at=`, and what the client may see of them now. `None` without `?at=`.
+async fn past(call: &Call, prefix: &Key) -> Result<Option<(Answer<KvTable>, Sight)>, Failure> {
+    let query = &call.query;
+    query.check_exclusive(&["at", "index"])?;
+    let Some(at) = query.index("at")? else { return Ok(None) };
+    let then = call.edge.store().past(&query.read_options()?, prefix.clone(), at).await?;
+    let sight = call.glance(&query.freshness()?, |_, sight| Ok(sight.clone())).await?.value;
+    let sight = sight.ok_or_else(|| Failure::internal("bug: a glance shows something"))?;
+    then.map(|then| Some((then, sight))).map_err(Failure::gone)
+}
+
+/// `PUT /v1/kv/:key`
+pub async fn put(call: Call, body: Body) -> Outcome {
+    let query = &call.query;
+    let key = extract::key(&call.head.uri)?;
+    check_named(&key)?;
+    query.check_exclusive(&["cas", "acquire", "release"])?;
+    query.check_exclusive(&["lock", "acquire", "release"])?;
+    let flags = query.number("flags")?.unwrap_or_default();
+    let cas = query.number("cas")?;
+    let lock = Lock::of(query)?;
+    let under = match lock {
+        // Here `fence` belongs to the lock that is released.
+        Some(Lock::Release(..) | Lock::ReleaseNothing) => None,
+        _ => Under::of(query)?,
+    };
+
+    let max_value = call.edge.config.max_value;
+    let limit = Limit::new("Value", max_value, "limits.kv_max_value_size");
+    let store = call.edge.store();
+    let value = body::read(store.world(), &call.head.headers, body, &limit).await?;
+    let command = match lock {
+        None => match under {
+            None => Command::KvSet { key, value, flags, cas },
+            Some(under) => {
+                let verb = match cas {
+                    None => KvVerb::Set { value, flags },
+                    Some(index) => KvVerb::Cas { value, flags, index },
+                };
+                under.does(key, verb)
+            }
+        },
+        Some(Lock::Acquire(session)) => Command::KvAcquire { key, value, flags, session },
+        Some(Lock::Release(session, fence)) => Command::KvRelease { key, value, flags, session, fence },
+        // No session has such an id, so none holds the key.
+        Some(Lock::ReleaseNothing) => return Ok(reply::done(false)),
+    };
+    match call.write(command).await? {
+        // Consul answers 500 for a session that does not exist.
+        Reply::Refused(text) if matches!(lock, Some(Lock::Acquire(_))) => Err(Failure::internal(text)),
+        reply => done(reply),
+    }
+}
+
+/// The lock operation of a write.
+#[derive(Clone, Copy)]
+enum Lock {
+    Acquire(Uuid),
+    /// With a fence, only if the lock is held with this fence (G5).
+    Release(Uuid, Option<u64>),
+    ReleaseNothing,
+}
+
+impl Lock {
+    fn of(query: &Query) -> Result<Option<Lock>, Failure> {
+        let fence = query.number("fence")?;
+        let acquires = query.has("acquire");
+        let Some(session) = query.text(if acquires { "acquire" } else { "release" }) else { return Ok(None) };
+        match (Uuid::try_parse(&session), acquires) {
+            // For example from a script with an empty variable.
+            _ if session.is_empty() => Err(Failure::internal("missing session")),
+            (Ok(id), true) => Ok(Some(Lock::Acquire(id))),
+            (Err(_), true) => Err(Failure::internal(format!("invalid session {session:?}"))),
+            (Ok(id), false) => Ok(Some(Lock::Release(id, fence))),
+            (Err(_), false) => Ok(Some(Lock::ReleaseNothing)),
+        }
+    }
+}
+
+/// The lock and the fence that a write needs (G3).
+struct Under {
+    lock: Key,
+    fence: u64,
+}
+
+impl Under {
+    fn of(query: &Query) -> Result<Option<Under>, Failure> {
+        match (query.bytes("lock"), query.number("fence")?) {
+            (Some(b""), _) => Err(Failure::bad_request("Missing key name: ?lock= names the lock that is held")),
+            (Some(lock), Some(fence)) => Ok(Some(Under { lock: Key::from(lock), fence })),
+            (Some(_), None) => {
+                Err(Failure::bad_request("Missing fence: ?lock= needs the &fence= that it is held under"))
+            }
+            // Refused, because an unfenced write could do harm.
+            (None, Some(_)) => {
+                Err(Failure::bad_request("Missing lock: ?fence= needs the &lock= that it belongs to, or &release="))
+            }
+            (None, None) => Ok(None),
+        }
+    }
+
+    fn does(self, key: Key, verb: KvVerb) -> Command {
+        Command::KvFenced { lock: self.lock, fence: self.fence, key, verb }
+    }
+}
+
+/// `DELETE /v1/kv/:key`
+pub async fn delete(call: Call) -> Outcome {
+    let query = &call.query;
+    let key = extract::key(&call.head.uri)?;
+    query.check_exclusive(&["recurse", "cas"])?;
+    let cas = query.number("cas")?;
+    let whole = query.has("recurse");
+    if !whole {
+        check_named(&key)?;
+    }
+    let command = match Under::of(query)? {
+        None if whole => Command::KvDeleteTree { prefix: key },
+        None => Command::KvDelete { key, cas },
+        Some(under) if whole => under.does(key, KvVerb::DeleteTree),
+        Some(under) => under.does(key, cas.map_or(KvVerb::Delete, KvVerb::DeleteCas)),
+    };
+    done(call.write(command).await?)
+}
+
+/// Turns the result of a write into an answer.
+pub fn done(reply: Reply) -> Outcome {
+    match reply {
+        Reply::Done(done) => Ok(reply::done(done)),
+        Reply::Granted { fence } => Ok(reply::fenced(reply::done(true), fence)),
+        Reply::FencedOff { current } => Ok(reply::fenced_off(current)),
+        Reply::Queued { .. }
+        | Reply::Session(_)
+        | Reply::Query(_)
+        | Reply::Committed(_)
+        | Reply::RolledBack(_)
+        | Reply::RightsChanged => Err(Failure::internal("bug: the answer to another kind of write")),
+        Reply::Refused(text) => Err(Failure::bad_request(text)),
+        Reply::Forgotten => Err(Failure::internal(
+            "Unknown outcome: the request id is too old to be remembered. An earlier attempt may have been applied; this \
+             one was not",
+        )),
+    }
+}
+
+fn check_named(key: &Key) -> Result<(), Failure> {
+    if key.as_bytes().is_empty() { Err(Failure::bad_request("Missing key name")) } else { Ok(()) }
+}
+
+/// The size of a page, from `?limit=`.
+pub fn page_limit(query: &Query) -> Result<Option<usize>, Failure> {
+    let Some(text) = query.text("limit") else { return Ok(None) };
+    let limit = text.parse().ok().filter(|limit| (1..=limits::MAX_PAGE).contains(limit));
+    let most = limits::MAX_PAGE;
+    limit.map(Some).ok_or_else(|| Failure::bad_request(format!("Invalid limit {text:?}: expected 1 to {most}")))
+}

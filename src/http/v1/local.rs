@@ -1,0 +1,343 @@
+//! `/v1/agent/service`, `check`, `health` and `maintenance`: the services and checks of this node.
+
+use std::collections::BTreeMap;
+
+use axum_core::body::Body;
+use http::header::{ACCEPT, CONTENT_TYPE};
+use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
+use serde::de::DeserializeOwned;
+use twox_hash::XxHash3_128;
+
+use super::local_rights::Authorizer;
+use crate::acl::{Access, Denied, Resource};
+use crate::agent::local::{Local, NODE_MAINTENANCE, OwnCheck, OwnService, Refused, SERVICE_MAINTENANCE};
+use crate::api::agent::{AgentCheck, AgentService, CheckUpdate, ServiceHealth};
+use crate::api::catalog as api;
+use crate::api::decode::Unknown;
+use crate::api::definition::{CheckDefinition, ServiceDefinition};
+use crate::api::json;
+use crate::convert::to_api;
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Call, Outcome, extract};
+use crate::limits;
+use crate::state::catalog::Status;
+
+const CONTENT_HASH: HeaderName = HeaderName::from_static("x-consul-contenthash");
+const REASON: HeaderName = HeaderName::from_static("x-consul-reason");
+
+/// `GET /v1/agent/services`
+pub async fn services(call: Call) -> Outcome {
+    let query = &call.query;
+    let filter = query.filter()?;
+    let sight = call.demand(|_| Ok(())).await?;
+    let services = call.edge.agent.look(|local| {
+        let seen = local.services().filter(|own| sight.service(&own.service.name));
+        seen.map(|own| service_of(&call, own)).collect()
+    });
+    let services: BTreeMap<String, AgentService> =
+        filter.of(services).into_iter().map(|service| (service.id.clone(), service)).collect();
+    let body = json::to_vec(&services, call.style());
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), body))
+}
+
+/// `GET /v1/agent/checks`
+pub async fn checks(call: Call) -> Outcome {
+    let (query, edge) = (&call.query, &call.edge);
+    let (filter, counted, now) = (query.filter::<api::Check>()?, query.has("changes"), edge.world.clock.now());
+    let sight = call.demand(|_| Ok(())).await?;
+    let seen = |own: &&OwnCheck| match &own.check.service_name {
+        node if node.is_empty() => sight.node(&edge.identity.name),
+        service => sight.service(service),
+    };
+    let shown = |own: &OwnCheck| {
+        let check = to_api::check_on(&edge.identity.name, &own.check);
+        AgentCheck { check, changes: counted.then(|| Local::turns(own, now)) }
+    };
+    let checks: BTreeMap<String, AgentCheck> = call.edge.agent.look(|local| {
+        let wanted = local.checks().filter(seen).map(shown).filter(|own| filter.wants(&own.check));
+        wanted.map(|own| (own.check.check_id.clone(), own)).collect()
+    });
+    let body = json::to_vec(&checks, call.style());
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), body))
+}
+
+/// `GET /v1/agent/service/:id`. With `hash`, it waits until the service has another hash.
+pub async fn service(call: Call) -> Outcome {
+    let (query, id) = (&call.query, named(&call, "/v1/agent/service/", "service ID")?);
+    let known = query.text("hash");
+    let wait = query.read_options()?.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
+    let until = call.edge.world.clock.now() + wait;
+    demand(&call, Owner::Service(&id), Access::Read).await?;
+    loop {
+        let (found, seen) =
+            call.edge.agent.look(|local| (local.service(&id).map(|own| service_of(&call, own)), local.changes()));
+        let mut service =
+            found.ok_or_else(|| Failure::new(StatusCode::NOT_FOUND, format!("unknown service ID: {id}")))?;
+        let text = json::to_vec(&service, json::Style::Compact);
+        let hash = format!("{:016x}", XxHash3_128::oneshot(&text) as u64);
+        let left = until.since(call.edge.world.clock.now());
+        if known.as_deref() != Some(&hash) || left.is_zero() {
+            let headers = HeaderMap::from_iter([(CONTENT_HASH, HeaderValue::try_from(&hash).expect("hex digits"))]);
+            service.content_hash = Some(hash);
+            return Ok(reply::json(&call.head.headers, headers, json::to_vec(&service, call.style())));
+        }
+        tokio::select! {
+            () = call.edge.agent.changed(seen, left) => {}
+            () = call.edge.stopped() => return Err(Failure::internal("This agent is shutting down")),
+        }
+    }
+}
+
+/// `PUT /v1/agent/service/register`
+pub async fn register(call: Call, body: Body) -> Outcome {
+    let replace = call.query.switch("replace-existing-checks")?;
+    let mut definition: ServiceDefinition = read(&call, body).await?;
+    authorize(&call, |authorizer| authorizer.service(&definition)).await?;
+    definition.token.clone_from(&call.token);
+    // The checks get the token of their service.
+    definition.check.iter_mut().chain(&mut definition.checks).for_each(|check| check.token.clear());
+    done(call.edge.agent.register(definition, replace).await)
+}
+
+/// `PUT /v1/agent/service/deregister/:id`
+pub async fn deregister(call: Call) -> Outcome {
+    let id = named(&call, "/v1/agent/service/deregister/", "service ID")?;
+    demand(&call, Owner::Service(&id), Access::Write).await?;
+    done(call.edge.agent.deregister(&id).await)
+}
+
+/// `PUT /v1/agent/service/maintenance/:id`
+pub async fn service_maintenance(call: Call) -> Outcome {
+    let id = named(&call, "/v1/agent/service/maintenance/", "service ID")?;
+    maintain(&call, Some(&id)).await
+}
+
+/// `PUT /v1/agent/maintenance`
+pub async fn node_maintenance(call: Call) -> Outcome {
+    maintain(&call, None).await
+}
+
+async fn maintain(call: &Call, service: Option<&str>) -> Outcome {
+    let query = &call.query;
+    if !query.has("enable") {
+        return Err(Failure::bad_request("Missing value for enable: use true or false"));
+    }
+    demand(call, service.map_or(Owner::Node, Owner::Service), Access::Write).await?;
+    let reason = query.text("reason").unwrap_or_default();
+    let reason = query.switch("enable")?.then_some(&*reason);
+    done(call.edge.agent.maintain_with(service, reason, call.token.clone()).await)
+}
+
+/// `PUT /v1/agent/check/register`
+pub async fn register_check(call: Call, body: Body) -> Outcome {
+    let mut definition: CheckDefinition = read(&call, body).await?;
+    authorize(&call, |authorizer| authorizer.check(&definition, None)).await?;
+    definition.token.clone_from(&call.token);
+    done(call.edge.agent.register_check(definition).await)
+}
+
+/// `PUT /v1/agent/check/deregister/:id`
+pub async fn deregister_check(call: Call) -> Outcome {
+    let id = named(&call, "/v1/agent/check/deregister/", "check ID")?;
+    demand(&call, Owner::Check(&id), Access::Write).await?;
+    done(call.edge.agent.deregister_check(&id).await)
+}
+
+/// `PUT /v1/agent/check/pass/:id`
+pub async fn pass(call: Call) -> Outcome {
+    report(&call, "/v1/agent/check/pass/", Status::Passing).await
+}
+
+/// `PUT /v1/agent/check/warn/:id`
+pub async fn warn(call: Call) -> Outcome {
+    report(&call, "/v1/agent/check/warn/", Status::Warning).await
+}
+
+/// `PUT /v1/agent/check/fail/:id`
+pub async fn fail(call: Call) -> Outcome {
+    report(&call, "/v1/agent/check/fail/", Status::Critical).await
+}
+
+async fn report(call: &Call, route: &str, status: Status) -> Outcome {
+    let (query, id) = (&call.query, named(call, route, "check ID")?);
+    demand(call, Owner::Check(&id), Access::Write).await?;
+    let note = query.text("note").unwrap_or_default();
+    done(call.edge.agent.report(&id, status, &note).await)
+}
+
+/// `PUT /v1/agent/check/update/:id`
+pub async fn update(call: Call, body: Body) -> Outcome {
+    let id = named(&call, "/v1/agent/check/update/", "check ID")?;
+    let CheckUpdate { status, output } = read(&call, body).await?;
+    demand(&call, Owner::Check(&id), Access::Write).await?;
+    let known = to_api::status_named(&status);
+    let status = known.ok_or_else(|| {
+        Failure::bad_request(format!("Invalid check status {status:?}: use passing, warning or critical"))
+    })?;
+    done(call.edge.agent.report(&id, status, &output).await)
+}
+
+/// `GET /v1/agent/health/service/id/:id`
+pub async fn health_by_id(call: Call) -> Outcome {
+    let id = named_or(&call, "/v1/agent/health/service/id/", || Failure::internal("Missing service ID"))?;
+    demand(&call, Owner::Service(&id), Access::Read).await?;
+    let health = call.edge.agent.look(|local| local.service(&id).map(|own| health(&call, local, own)));
+    match health {
+        Some(health) => healthy(&call, health.aggregated_status, &health),
+        None => {
+            let none = ServiceHealth { aggregated_status: "critical", checks: None, service: None };
+            unknown(&call, format!("ServiceId {id} not found"), &none)
+        }
+    }
+}
+
+/// `GET /v1/agent/health/service/name/:name`
+pub async fn health_by_name(call: Call) -> Outcome {
+    let name = named_or(&call, "/v1/agent/health/service/name/", || Failure::internal("Missing service name"))?;
+    let sight = call.demand(|sight| sight.demand(Resource::Service, &name, Access::Read)).await?;
+    let all: Vec<ServiceHealth> = call.edge.agent.look(|local| {
+        let of_it = local.services().filter(|own| own.service.name.eq_ignore_ascii_case(&name));
+        of_it.filter(|own| sight.service(&own.service.name)).map(|own| health(&call, local, own)).collect()
+    });
+    match all.iter().map(|health| health.aggregated_status).max_by_key(|status| rank(status)) {
+        Some(worst) => healthy(&call, worst, &all),
+        None => unknown(&call, format!("ServiceName {name} Not Found"), &all),
+    }
+}
+
+/// The aggregated statuses, best first, with the HTTP status for load balancers that look only at that.
+const AGGREGATED: [(&str, StatusCode); 4] = [
+    ("passing", StatusCode::OK),
+    ("warning", StatusCode::TOO_MANY_REQUESTS),
+    ("critical", StatusCode::SERVICE_UNAVAILABLE),
+    ("maintenance", StatusCode::SERVICE_UNAVAILABLE),
+];
+
+fn rank(status: &str) -> Option<usize> {
+    AGGREGATED.iter().position(|(word, _)| *word == status)
+}
+
+fn health(call: &Call, local: &Local, own: &OwnService) -> ServiceHealth {
+    let (id, node) = (&own.service.id, &call.edge.identity.name);
+    let maintained = |id: &str| id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE);
+    let status = match local.checks_of(id).map(|check| check.status).max() {
+        _ if local.checks_of(id).any(|check| maintained(&check.id)) => "maintenance",
+        worst => to_api::status(worst.unwrap_or(Status::Passing)),
+    };
+    let checks = local.checks_of(id).filter(|check| !check.service_id.is_empty());
+    ServiceHealth {
+        aggregated_status: status,
+        checks: Some(checks.map(|check| to_api::check_on(node, check)).collect()),
+        service: Some(service_of(call, own)),
+    }
+}
+
+fn healthy(call: &Call, status: &'static str, body: &impl serde::Serialize) -> Outcome {
+    let code = rank(status).map_or(StatusCode::SERVICE_UNAVAILABLE, |rank| AGGREGATED[rank].1);
+    health_answer(call, code, status.into(), body)
+}
+
+fn unknown(call: &Call, why: String, body: &impl serde::Serialize) -> Outcome {
+    health_answer(call, StatusCode::NOT_FOUND, why, body)
+}
+
+/// Answers with JSON, or with the reason alone if the client wants text.
+fn health_answer(call: &Call, status: StatusCode, reason: String, body: &impl serde::Serialize) -> Outcome {
+    let query = &call.query;
+    let accepts = call.head.headers.get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default();
+    let text = query.text("format").is_some_and(|format| format == "text") || accepts.starts_with("text/plain");
+    let header = HeaderValue::try_from(&reason).unwrap_or_else(|_| HeaderValue::from_static("unknown"));
+    let mut response = match text {
+        true => reply::text(status, reason),
+        false => reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(body, call.style())),
+    };
+    *response.status_mut() = status;
+    response.headers_mut().insert(REASON, header);
+    if text {
+        // Load balancers compare the whole header.
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain"));
+    }
+    Ok(response)
+}
+
+/// A service of this node as the API shows it.
+fn service_of(call: &Call, own: &OwnService) -> AgentService {
+    let api::Service { kind, id, service, tags, address, tagged_addresses, meta, port, weights, socket_path, .. } =
+        to_api::instance(&own.service);
+    AgentService {
+        kind,
+        id,
+        service,
+        tags,
+        meta,
+        port,
+        address,
+        socket_path,
+        tagged_addresses,
+        weights,
+        enable_tag_override: own.service.enable_tag_override,
+        proxy: own.definition.proxy.clone(),
+        connect: own.definition.connect,
+        locality: own.definition.locality.clone(),
+        datacenter: call.edge.identity.datacenter.clone(),
+        content_hash: None,
+    }
+}
+
+/// Whose right a client needs to see or change something of this node.
+#[derive(Clone, Copy)]
+enum Owner<'a> {
+    /// That of the node.
+    Node,
+    /// That of the service with this id.
+    Service(&'a str),
+    /// That of the check's service, or of the node if the check has no service.
+    Check(&'a str),
+}
+
+/// Checks the client's right. If the service or the check does not exist, the handler says so.
+async fn demand(call: &Call, owner: Owner<'_>, wanted: Access) -> Result<(), Failure> {
+    let node = (Resource::Node, call.edge.identity.name.clone());
+    let owner = call.edge.agent.look(|local| match owner {
+        Owner::Node => Some(node),
+        Owner::Service(id) => local.service(id).map(|own| (Resource::Service, own.service.name.clone())),
+        Owner::Check(id) => local.check(id).map(|own| match &own.check.service_name {
+            name if name.is_empty() => node,
+            name => (Resource::Service, name.clone()),
+        }),
+    });
+    let Some((resource, name)) = owner else { return call.demand(|_| Ok(())).await.map(drop) };
+    call.demand(|sight| sight.demand(resource, &name, wanted)).await.map(drop)
+}
+
+/// Checks the client's rights for a registration.
+async fn authorize(call: &Call, check: impl Fn(&Authorizer<'_>) -> Result<(), Denied>) -> Result<(), Failure> {
+    let (agent, node) = (&call.edge.agent, &call.edge.identity);
+    call.demand(|sight| agent.look(|local| check(&Authorizer { rights: sight.rights(), node, local }))).await.map(drop)
+}
+
+async fn read<T: DeserializeOwned>(call: &Call, body: Body) -> Result<T, Failure> {
+    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
+    body::json(call, &body, Unknown::Refused)
+}
+
+fn named(call: &Call, route: &str, what: &str) -> Result<String, Failure> {
+    named_or(call, route, || Failure::bad_request(format!("Missing {what}")))
+}
+
+fn named_or(call: &Call, route: &str, missing: impl FnOnce() -> Failure) -> Result<String, Failure> {
+    let name = extract::rest(&call.head.uri, route)?;
+    if name.is_empty() { Err(missing()) } else { Ok(name) }
+}
+
+fn done(done: Result<(), Refused>) -> Outcome {
+    let status = match &done {
+        Ok(()) => return Ok(reply::empty(StatusCode::OK, HeaderMap::new())),
+        Err(Refused::Invalid(_)) => StatusCode::BAD_REQUEST,
+        Err(Refused::Missing(_)) => StatusCode::NOT_FOUND,
+        Err(Refused::Denied(_)) => StatusCode::INTERNAL_SERVER_ERROR,
+    };
+    Err(Failure::new(status, done.map_or_else(|refused| refused.text().to_string(), |()| String::new())))
+}

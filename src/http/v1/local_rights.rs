@@ -1,0 +1,72 @@
+//! The rights that a registration with this agent needs: for what it creates, for what it replaces, and for what its
+//! alias checks read. A server authorizes the sync again, against the catalog.
+
+use crate::acl::Access::{self, Read, Write};
+use crate::acl::{self, PROXY};
+use crate::acl::{Denied, Resource, Rights};
+use crate::agent::local::{self, Local};
+use crate::api::definition::{CheckDefinition, ServiceDefinition};
+use crate::identity::Identity;
+
+/// The id and the name of the service that the leader registers on each server.
+const SERVERS: &str = "consul";
+
+pub(crate) struct Authorizer<'a> {
+    pub rights: &'a Rights,
+    pub node: &'a Identity,
+    pub local: &'a Local,
+}
+
+impl Authorizer<'_> {
+    pub fn service(&self, service: &ServiceDefinition) -> Result<(), Denied> {
+        self.rights.demand(Resource::Service, &service.name, Write)?;
+        if let Some(replaced) = self.name_of(service.own_id(), None) {
+            self.rights.demand(Resource::Service, replaced, Write)?;
+        }
+        if service.kind == PROXY {
+            self.rights.demand(Resource::Service, &service.proxy.destination_service_name, Write)?;
+        }
+        local::take_checks(&mut service.clone()).iter().try_for_each(|check| self.check(check, Some(service)))
+    }
+
+    /// `beside` is a service that the same request registers.
+    pub fn check(&self, check: &CheckDefinition, beside: Option<&ServiceDefinition>) -> Result<(), Denied> {
+        let id = local::own_id(check);
+        // If the service does not exist, the agent says so.
+        if check.service_id.is_empty() || self.name_of(&check.service_id, beside).is_some() {
+            self.owner(self.name_of(&check.service_id, beside), Write)?;
+        }
+        if let Some(replaced) = self.local.check(&id) {
+            self.owner(self.name_of(&replaced.check.service_id, None), Write)?;
+        }
+        if let Some(service) = acl::reserved_for(&id) {
+            self.owner(self.name_of(service, beside), Write)?;
+        }
+        match (check.alias_node.as_str(), check.alias_service.as_str()) {
+            ("", "") => Ok(()),
+            // Only the servers know the services there. They check the token on each read.
+            (node, _) if !node.is_empty() && !node.eq_ignore_ascii_case(&self.node.name) => {
+                self.rights.demand(Resource::Node, node, Read)
+            }
+            (_, "") => self.owner(None, Read),
+            // The service can be registered later, and then its id is its name by default.
+            (_, id) => self.owner(self.name_of(id, beside).or(Some(id)), Read),
+        }
+    }
+
+    /// Checks the right for a service, or else for this node.
+    fn owner(&self, service: Option<&str>, wanted: Access) -> Result<(), Denied> {
+        match service {
+            Some(name) => self.rights.demand(Resource::Service, name, wanted),
+            None => self.rights.demand(Resource::Node, &self.node.name, wanted),
+        }
+    }
+
+    /// The name of the service with this id on this node.
+    fn name_of<'a>(&'a self, id: &str, beside: Option<&'a ServiceDefinition>) -> Option<&'a str> {
+        let beside = beside.filter(|service| service.own_id().eq_ignore_ascii_case(id));
+        let service = beside.or_else(|| self.local.service(id).map(|own| &own.definition));
+        let servers = (self.node.server && id.eq_ignore_ascii_case(SERVERS)).then_some(SERVERS);
+        service.map(|service| service.name.as_str()).or(servers)
+    }
+}

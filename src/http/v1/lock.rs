@@ -1,0 +1,115 @@
+//! `/v1/lock`: locks with queues (guarantees.md G6).
+//!
+//! Lock K is key K. So `?acquire=`, `?release=` and `DELETE` of the key affect the lock too, and writes can be fenced
+//! by it.
+
+use std::time::Duration;
+
+use http::StatusCode;
+use uuid::Uuid;
+
+use crate::acl::{Access, Resource};
+use crate::api::duration::GoDuration;
+use crate::api::json;
+use crate::api::lock::{Granted, Lock, Waiting};
+use crate::error::Error;
+use crate::http::extract::{self, Query};
+use crate::http::server::reply::{self, Failure};
+use crate::http::sight::Sight;
+use crate::http::{Call, Outcome};
+use crate::limits;
+use crate::state::{Command, Key, State, Subject};
+use crate::store::{Found, Scope};
+
+/// The beginning of the path. The rest is the key.
+const ROUTE: &str = "/v1/lock/";
+
+/// `GET /v1/lock/:key`
+pub async fn get(call: Call) -> Outcome {
+    let query = &call.query;
+    let key = named(&call)?;
+    let options = query.read_options()?;
+    let scope = Scope::Key(Subject::Lock, key.clone());
+    let look = |state: &State, sight: &Sight| {
+        sight.demand(Resource::Key, key.as_bytes(), Access::Read)?;
+        Ok(Found { value: shown(state, &key), index: state.index_of(Subject::Lock) })
+    };
+    let answer = call.read(&options, scope, look).await?;
+    let headers = reply::indexed(&answer);
+    match answer.value {
+        Some(lock) => Ok(reply::json(&call.head.headers, headers, json::to_vec(&lock, call.style()))),
+        None => Ok(reply::empty(StatusCode::NOT_FOUND, headers)),
+    }
+}
+
+/// `PUT /v1/lock/:key`
+pub async fn put(call: Call) -> Outcome {
+    let query = &call.query;
+    let style = call.style();
+    let key = named(&call)?;
+    let session = session(query)?;
+    let wait = wait(query)?;
+    let store = call.edge.store();
+    let asked = Command::LockQueue { lock: key.clone(), session, wait: Duration::ZERO };
+    let origin = call.origin(&asked, false).await?;
+    let fence = store.lock(origin, key.clone(), session, wait, call.edge.stopped()).await.map_err(not_granted)?;
+    let headers = http::HeaderMap::new();
+    if let Some(fence) = fence {
+        let granted = json::to_vec(&Granted { fence, index: fence }, style);
+        return Ok(reply::fenced(reply::json(&call.head.headers, headers, granted), fence));
+    }
+    let look = store.glance(&Default::default(), |state| shown(state, &key)).await?;
+    let free = Lock { key: key.to_string(), session: None, fence: 0, queue: Vec::new() };
+    let lock = look.value.flatten().unwrap_or(free);
+    let mut answer = reply::json(&call.head.headers, headers, json::to_vec(&lock, style));
+    *answer.status_mut() = StatusCode::LOCKED;
+    Ok(answer)
+}
+
+/// `DELETE /v1/lock/:key`
+pub async fn delete(call: Call) -> Outcome {
+    let query = &call.query;
+    let key = named(&call)?;
+    let (session, fence) = (session(query)?, query.number("fence")?);
+    super::kv::done(call.write(Command::LockRelease { lock: key, session, fence }).await?)
+}
+
+/// Answers 500 if the session does not exist, as `?acquire=` does.
+fn not_granted(error: Error) -> Failure {
+    match error {
+        Error::Request(text) => Failure::internal(text),
+        error => error.into(),
+    }
+}
+
+fn shown(state: &State, key: &Key) -> Option<Lock> {
+    let holder = state.kv().get(key.as_bytes()).and_then(|row| row.holder);
+    let waiting = state.queues().of(key).take(limits::MAX_PAGE);
+    let queue: Vec<Waiting> = waiting.map(|(place, waiter)| Waiting { session: waiter.session, place }).collect();
+    (holder.is_some() || !queue.is_empty()).then(|| Lock {
+        key: key.to_string(),
+        session: holder.map(|holder| holder.session),
+        fence: holder.map_or(0, |holder| holder.fence),
+        queue,
+    })
+}
+
+fn named(call: &Call) -> Result<Key, Failure> {
+    let key = extract::key_after(&call.head.uri, ROUTE)?;
+    if key.as_bytes().is_empty() { Err(Failure::bad_request("Missing key name")) } else { Ok(key) }
+}
+
+fn session(query: &Query) -> Result<Uuid, Failure> {
+    match query.text("session").as_deref() {
+        None | Some("") => {
+            Err(Failure::bad_request("Missing session: name the session that wants the lock, ?session="))
+        }
+        Some(text) => Uuid::try_parse(text).map_err(|_| Failure::internal(format!("invalid session {text:?}"))),
+    }
+}
+
+fn wait(query: &Query) -> Result<Option<Duration>, Failure> {
+    let Some(text) = query.text("wait").filter(|text| !text.is_empty()) else { return Ok(None) };
+    let wait = text.parse::<GoDuration>().ok().and_then(GoDuration::to_std);
+    wait.map(Some).ok_or_else(|| Failure::bad_request(format!("Invalid wait {text:?}: expected a time such as 60s")))
+}

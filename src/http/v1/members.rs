@@ -1,0 +1,160 @@
+//! `/v1/agent/members`, `join`, `leave` and `force-leave`: the nodes of the datacenter, as this node sees them.
+
+use std::collections::BTreeMap;
+
+use http::{HeaderMap, StatusCode};
+use tokio::sync::oneshot;
+
+use crate::api::agent::{Member, Protocol};
+use crate::api::{json, operator};
+use crate::error::Error;
+use crate::gossip::{self, Gossip, Life};
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Ask, Call, Edge, Outcome, extract};
+
+/// `GET /v1/agent/members`
+pub async fn members(call: Call) -> Outcome {
+    let (query, edge) = (&call.query, &call.edge);
+    let wide = query.switch("wan").unwrap_or(true);
+    let filter = query.filter()?;
+    if wide && !edge.identity.server {
+        // Client agents do not know other datacenters.
+        return Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&(), call.style())));
+    }
+    let members = match &edge.gossip {
+        Some(gossip) => (*gossip.members()).clone(),
+        None => edge.store().members().await,
+    };
+    let sight = call.demand(|_| Ok(())).await?;
+    // There is only one datacenter, so the list for the wide area has its servers.
+    let members =
+        current(&members).filter(|member| (!wide || member.server_port.is_some()) && sight.node(&member.name));
+    let members = members.map(|member| {
+        let name = if wide { format!("{}.{}", member.name, member.datacenter) } else { member.name.clone() };
+        Member { name, ..shown(member) }
+    });
+    let members = filter.of(members.collect());
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&members, call.style())))
+}
+
+/// This node as a member.
+pub async fn own(edge: &Edge) -> Member {
+    let members = match &edge.gossip {
+        Some(gossip) => (*gossip.members()).clone(),
+        None => vec![edge.store().member()],
+    };
+    let own = members.iter().find(|member| member.id == edge.identity.id);
+    own.map(shown).expect("a node is a member")
+}
+
+/// One member for each name, because the old id of a rebuilt host is still remembered. If several of them are alive, the operator
+/// must see them all.
+fn current(members: &[gossip::Member]) -> impl Iterator<Item = &gossip::Member> {
+    members.chunk_by(|one, other| one.name == other.name).flat_map(|same| {
+        let one_lives = same.iter().any(|member| member.life == Life::Alive);
+        let shown = if one_lives { same } else { &same[same.len() - 1..] };
+        shown.iter().filter(move |member| !one_lives || member.life == Life::Alive)
+    })
+}
+
+/// A member with Consul's names and tags.
+fn shown(member: &gossip::Member) -> Member {
+    // Consul's clients recognize a server by this role.
+    let role = if member.server_port.is_some() { "consul" } else { "node" };
+    let mut tags = BTreeMap::from([
+        ("build", member.version.clone()),
+        ("dc", member.datacenter.clone()),
+        ("id", member.id.to_string()),
+        ("role", role.into()),
+        ("segment", String::new()),
+        ("vsn", "2".into()),
+        ("vsn_max", "3".into()),
+        ("vsn_min", "2".into()),
+    ]);
+    if let Some(port) = member.server_port {
+        let more = [("acls", "0".into()), ("port", port.to_string()), ("raft_vsn", operator::PROTOCOL.to_string())];
+        tags.extend(more);
+    }
+    Member {
+        name: member.name.clone(),
+        addr: member.address.ip(),
+        port: member.address.port(),
+        tags: tags.into_iter().map(|(name, value)| (name.to_string(), value)).collect(),
+        status: match member.life {
+            Life::Unknown => 0,
+            Life::Alive => 1,
+            Life::Left => 3,
+            Life::Failed => 4,
+        },
+        protocol: Protocol::default(),
+    }
+}
+
+fn gossip(call: &Call) -> Result<&Gossip, Failure> {
+    let gossip = call.edge.gossip.as_ref();
+    gossip.ok_or_else(|| Failure::internal("This agent does not gossip (ports.serf_lan is -1)"))
+}
+
+fn done() -> Outcome {
+    Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
+}
+
+/// `PUT /v1/agent/join/:address`
+pub async fn join(call: Call) -> Outcome {
+    let address = extract::rest(&call.head.uri, "/v1/agent/join/")?;
+    if call.query.switch("wan")? {
+        return Err(Failure::internal("Other datacenters cannot be joined yet"));
+    }
+    match gossip(&call)?.join(&[address]).await {
+        Ok(_) => done(),
+        Err(error) => Err(Failure::internal(error.to_string())),
+    }
+}
+
+/// `PUT /v1/agent/force-leave/:node`
+pub async fn force_leave(call: Call) -> Outcome {
+    let node = extract::rest(&call.head.uri, "/v1/agent/force-leave/")?;
+    match gossip(&call)?.dismiss(&node, call.query.has("prune")).await {
+        Ok(()) => done(),
+        Err(Error::Request(text)) => Err(Failure::internal(text)),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// `PUT /v1/agent/leave`
+pub async fn leave(call: Call) -> Outcome {
+    let (answer, left) = oneshot::channel();
+    let asked = call.edge.asks.send(Ask::Leave(answer)).await.is_ok();
+    match left.await {
+        Ok(left) if asked => left.map_err(Failure::from).and_then(|()| done()),
+        _ => Err(Failure::internal("This agent runs inside another program, which decides when it ends")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use uuid::Uuid;
+
+    use super::*;
+
+    #[test]
+    fn a_host_that_was_built_anew_is_listed_once() {
+        let listed = |all: &[(&str, Life)]| {
+            let member = |(id, (name, life)): (u128, &(&str, Life))| gossip::Member {
+                id: Uuid::from_u128(id),
+                name: (*name).into(),
+                address: "10.0.0.1:8301".parse().unwrap(),
+                server_port: None,
+                datacenter: "dc1".into(),
+                version: "1.0.0".into(),
+                life: *life,
+            };
+            let all: Vec<_> = (0..).zip(all).map(member).collect();
+            current(&all).map(|member| member.id.as_u128()).collect::<Vec<_>>()
+        };
+        use Life::{Alive, Failed, Left};
+        assert_eq!(listed(&[("a", Failed), ("b", Failed), ("b", Alive), ("b", Left), ("c", Alive)]), [0, 2, 4]);
+        assert_eq!(listed(&[("a", Failed), ("a", Left)]), [1]);
+        assert_eq!(listed(&[("a", Alive), ("a", Alive)]), [0, 1], "two hosts have one name by mistake");
+    }
+}

@@ -1,0 +1,32 @@
+//! The endpoints below `/v1`, a file for each family.
+
+pub(super) mod acl;
+pub(super) mod activity;
+pub(super) mod agent;
+pub(super) mod authority;
+pub(super) mod autopilot;
+pub(super) mod catalog;
+pub(super) mod cluster;
+pub(super) mod coordinate;
+pub(super) mod event;
+pub(super) mod health;
+pub(super) mod host;
+pub(super) mod keyring;
+pub(super) mod kv;
+pub(super) mod listing;
+pub(super) mod local;
+pub(super) mod local_rights;
+pub(super) mod lock;
+pub(super) mod members;
+pub(super) mod metrics;
+pub(super) mod monitor;
+pub(super) mod near;
+pub(super) mod openapi;
+pub(super) mod operator;
+pub(super) mod query;
+pub(super) mod session;
+pub(super) mod snapshot;
+pub(super) mod status;
+pub(super) mod stream;
+pub(super) mod summary;
+pub(super) mod txn;

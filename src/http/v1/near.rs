@@ -1,0 +1,49 @@
+//! `?near=`: sorts lists by distance.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use http::HeaderName;
+
+use crate::http::{Call, extract};
+use crate::prepared_query::near::{Asking, sort};
+use crate::state::Catalog;
+
+/// The address of the client. Proxies and client agents add it.
+pub const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
+
+/// How to sort a list.
+pub struct Near<'a> {
+    /// See [`sort`]. Empty for the usual order.
+    pub node: String,
+    /// Decides what `_agent` and `_ip` mean.
+    pub asking: Asking<'a>,
+}
+
+impl Near<'_> {
+    /// Sorts rows.
+    pub fn sorted<'a, R>(
+        &self,
+        catalog: &Catalog,
+        rows: impl Iterator<Item = &'a Arc<R>>,
+        node: fn(&R) -> &str,
+    ) -> std::vec::IntoIter<&'a Arc<R>> {
+        let mut rows: Vec<&Arc<R>> = rows.collect();
+        sort(catalog, &self.node, self.asking, &mut rows, |row| node(row));
+        rows.into_iter()
+    }
+}
+
+impl Call {
+    /// Reads `?near=`.
+    pub fn near(&self) -> Near<'_> {
+        Near { node: self.query.text("near").unwrap_or_default().into_owned(), asking: self.asking() }
+    }
+
+    /// The client of the request. A proxy names its own client.
+    pub fn asking(&self) -> Asking<'_> {
+        let first = extract::listed(&self.head.headers, FORWARDED_FOR).next();
+        let said: Option<IpAddr> = first.and_then(|address| address.trim().parse().ok());
+        Asking { agent: self.asked(), client: said.or(self.peer) }
+    }
+}

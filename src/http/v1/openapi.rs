@@ -1,0 +1,130 @@
+//! `GET /v1/openapi.json`: the OpenAPI document, made from the table of routes.
+
+use http::HeaderMap;
+use serde_json::{Map, Value, json};
+
+use crate::api::json;
+use crate::http::parameters::{COMMON, Kind, Parameter};
+use crate::http::routes::{self, Content, Route};
+use crate::http::server::reply;
+use crate::http::{Call, Outcome};
+
+/// `GET /v1/openapi.json`
+pub async fn get(call: Call) -> Outcome {
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&document(), call.style())))
+}
+
+fn document() -> Value {
+    let mut paths: Map<String, Value> = Map::new();
+    for route in routes::all() {
+        let path = paths.entry(route.path.replace("{*", "{")).or_insert_with(|| json!({}));
+        path[route.method.as_str().to_lowercase()] = operation(route);
+    }
+    let common: Map<String, Value> = COMMON.iter().map(|one| (one.name.into(), parameter(one))).collect();
+    json!({
+        "openapi": "3.0.3",
+        "info": {
+            "title": "quorate",
+            "version": env!("CARGO_PKG_VERSION"),
+            "license": {"name": "Apache-2.0"},
+        },
+        "paths": paths,
+        "components": {"parameters": common},
+    })
+}
+
+fn operation(route: &Route) -> Value {
+    let words = route.path.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+    let words: Vec<&str> = words.skip_while(|word| *word == "v1").collect();
+    let mut parameters: Vec<Value> = name(route)
+        .into_iter()
+        .map(|name| {
+            json!({
+                "name": name, "in": "path", "required": true, "schema": {"type": "string"},
+                "description": "This part of the path.",
+            })
+        })
+        .collect();
+    parameters.extend(route.parameters.iter().copied().flatten().map(parameter));
+    parameters.extend(COMMON.iter().map(|one| json!({"$ref": format!("#/components/parameters/{}", one.name)})));
+    let mut operation = json!({
+        "operationId": format!("{}_{}", route.method.as_str().to_lowercase(), words.join("_")),
+        "tags": [words.first().copied().unwrap_or("agent")],
+        "summary": route.docs,
+        "parameters": parameters,
+        "responses": {
+            "200": {"description": "Success."},
+            "default": {
+                "description": "An error message.",
+                "content": {"text/plain": {"schema": {"type": "string"}}},
+            },
+        },
+        "x-needs": route.needs.iter().map(|right| format!("{right:?}")).collect::<Vec<_>>(),
+        "x-answered-by": format!("{:?}", route.by),
+    });
+    let (kind, schema, docs) = match route.body {
+        Content::Nothing => return operation,
+        Content::Json(docs) => ("application/json", json!({}), docs),
+        Content::Bytes(docs) => ("application/octet-stream", json!({"type": "string", "format": "binary"}), docs),
+    };
+    operation["requestBody"] = json!({"description": docs, "content": {kind: {"schema": schema}}});
+    operation
+}
+
+/// The name of the variable part of the path. A star means that it can contain slashes.
+fn name(route: &Route) -> Option<&'static str> {
+    route.path.split(['{', '}']).nth(1).map(|name| name.trim_start_matches('*'))
+}
+
+fn parameter(parameter: &Parameter) -> Value {
+    let schema = match parameter.kind {
+        Kind::Flag => json!({"type": "boolean"}),
+        Kind::Number => json!({"type": "integer", "format": "int64", "minimum": 0}),
+        Kind::Text => json!({"type": "string"}),
+        Kind::Texts => json!({"type": "array", "items": {"type": "string"}}),
+        Kind::Duration => json!({"type": "string", "example": "10s"}),
+    };
+    let mut shown = json!({"name": parameter.name, "in": "query", "description": parameter.docs, "schema": schema});
+    if parameter.kind == Kind::Flag {
+        shown["allowEmptyValue"] = true.into();
+    }
+    shown
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn every_route_is_an_operation_with_a_name_of_its_own() {
+        let document = document();
+        let paths = document["paths"].as_object().unwrap();
+        let mut ids = BTreeSet::new();
+        for (path, methods) in paths {
+            for (method, operation) in methods.as_object().unwrap() {
+                let id = operation["operationId"].as_str().unwrap();
+                assert!(ids.insert(id), "{method} {path}: another operation is called {id}");
+                let parameters = operation["parameters"].as_array().unwrap();
+                let in_path: Vec<_> =
+                    parameters.iter().filter(|one| one["in"] == "path").map(|one| &one["name"]).collect();
+                let braces: Vec<_> = path.split(['{', '}']).skip(1).step_by(2).collect();
+                assert_eq!(in_path, braces, "{method} {path}");
+            }
+        }
+        assert_eq!(ids.len(), routes::all().count());
+    }
+
+    #[test]
+    fn an_operation_says_what_its_row_says() {
+        let document = document();
+        let put = &document["paths"]["/v1/kv/{key}"]["put"];
+        assert_eq!(put["operationId"], "put_kv_key");
+        assert_eq!(put["x-needs"], json!(["Key(Write)"]));
+        assert_eq!(put["requestBody"]["content"]["application/octet-stream"]["schema"]["format"], "binary");
+        let names: Vec<_> =
+            put["parameters"].as_array().unwrap().iter().filter_map(|one| one["name"].as_str()).collect();
+        assert_eq!(names, ["key", "lock", "fence", "flags", "cas", "acquire", "release"]);
+    }
+}

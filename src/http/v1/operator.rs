@@ -1,0 +1,126 @@
+//! `/v1/operator`: the servers of the cluster, changes of their roles, and the number of services.
+
+use std::collections::BTreeMap;
+
+use http::{HeaderMap, StatusCode};
+use uuid::Uuid;
+
+use crate::api::json;
+use crate::api::operator::{CONNECT, Counts, PROTOCOL, RaftConfiguration, RaftServer, TransferLeader, Usage};
+use crate::convert::to_api;
+use crate::http::server::reply;
+use crate::http::server::reply::Failure;
+use crate::http::sight::Sight;
+use crate::http::{Call, Outcome};
+use crate::state::{State, Subject};
+use crate::store::{Found, Scope, Server};
+
+/// `GET /v1/operator/raft/configuration`
+pub async fn configuration(call: Call) -> Outcome {
+    let query = &call.query;
+    let (style, stale) = (call.style(), query.has("stale"));
+    let mut servers = call.edge.store().servers(stale).await?;
+    servers.sort_by(|a, b| (&a.member.name, a.id).cmp(&(&b.member.name, b.id)));
+    let index = servers.iter().map(|server| server.last_index).max().unwrap_or(0);
+    let body = RaftConfiguration { servers: servers.into_iter().map(server).collect(), index };
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, style)))
+}
+
+fn server(server: Server) -> RaftServer {
+    RaftServer {
+        id: server.id,
+        node: server.member.name,
+        address: server.member.address,
+        leader: server.leader,
+        protocol_version: PROTOCOL.into(),
+        voter: server.voter,
+        last_index: server.last_index,
+    }
+}
+
+/// `DELETE /v1/operator/raft/peer`
+pub async fn remove_peer(call: Call) -> Outcome {
+    let query = &call.query;
+    let filled = |name| query.text(name).filter(|text| !text.is_empty());
+    let id = match (filled("id"), filled("address")) {
+        (Some(id), None) => server_id(&id)?,
+        (None, Some(address)) => {
+            let servers = call.edge.store().servers(false).await?;
+            let mut at = servers.iter().filter(|server| server.member.address == address);
+            match (at.next(), at.next()) {
+                (Some(server), None) => server.id,
+                (None, _) => return Err(Failure::bad_request(format!("No server has the address {address:?}"))),
+                _ => return Err(Failure::bad_request("Several servers have that address: remove one by its ?id=")),
+            }
+        }
+        (Some(_), Some(_)) => return Err(Failure::bad_request("Must specify only one of ?id= and ?address=")),
+        (None, None) => {
+            return Err(Failure::bad_request(
+                "Must specify either ?id= with the server's ID or ?address= with IP:port of peer to remove",
+            ));
+        }
+    };
+    call.edge.store().remove_server(id).await?;
+    Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
+}
+
+/// `POST /v1/operator/raft/transfer-leader`
+pub async fn transfer_leader(call: Call) -> Outcome {
+    let query = &call.query;
+    let style = call.style();
+    let to = match query.text("id").filter(|id| !id.is_empty()) {
+        None => None,
+        Some(id) => {
+            let id = server_id(&id)?;
+            let servers = call.edge.store().servers(false).await?;
+            match servers.iter().find(|server| server.id == id && server.voter) {
+                Some(server) if server.leader => {
+                    return Err(Failure::internal(format!("Server {} leads already", server.member.name)));
+                }
+                Some(_) => Some(id),
+                None => return Err(Failure::new(StatusCode::NOT_FOUND, format!("No voting server has the id {id}"))),
+            }
+        }
+    };
+    call.edge.store().hand_over(to).await?;
+    let body = TransferLeader { success: true };
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, style)))
+}
+
+/// `GET /v1/operator/usage`
+pub async fn usage(call: Call) -> Outcome {
+    let look =
+        |state: &State, _: &Sight| Ok(Found { value: Some(counts(state)), index: state.index_of(Subject::Service) });
+    let answer = call.read(&call.query.read_options()?, Scope::Prefix(Subject::Service, "".into()), look).await?;
+    let (origin, headers) = (super::query::origin(&answer), reply::discovered(&answer));
+    let usage = BTreeMap::from([(call.edge.identity.datacenter.clone(), answer.value.unwrap_or_default())]);
+    Ok(reply::json(&call.head.headers, headers, json::to_vec(&Usage { usage, origin }, call.style())))
+}
+
+fn counts(state: &State) -> Counts {
+    let catalog = state.catalog();
+    let mut in_mesh = BTreeMap::from(CONNECT.map(|kind| (kind.to_string(), 0)));
+    let mut billable = 0;
+    for service in catalog.all_services().map(|row| &row.service) {
+        let kind = if to_api::is_native(service) { "connect-native" } else { &service.kind };
+        match in_mesh.get_mut(kind) {
+            Some(count) => *count += 1,
+            None => billable += usize::from(service.name != SERVERS),
+        }
+    }
+    let all = catalog.counts();
+    Counts {
+        nodes: all.nodes,
+        services: catalog.services().len(),
+        service_instances: all.instances,
+        connect_service_instances: in_mesh,
+        billable_service_instances: billable,
+    }
+}
+
+/// All servers are instances of this service.
+const SERVERS: &str = "consul";
+
+fn server_id(text: &str) -> Result<Uuid, Failure> {
+    Uuid::try_parse(text).map_err(|_| Failure::bad_request(format!("Invalid server id {text:?}: expected a UUID")))
+}

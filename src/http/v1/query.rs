@@ -1,0 +1,196 @@
+//! `/v1/query`: prepared queries.
+
+use axum_core::body::Body;
+use http::{HeaderMap, StatusCode};
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+use uuid::Uuid;
+
+use super::acl;
+use crate::acl::{Access, Resource};
+use crate::api::decode::Unknown;
+use crate::api::json;
+use crate::api::query::{Created, Execution, Explanation, Origin, Query};
+use crate::convert::to_api;
+use crate::http::extract;
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::sight::Sight;
+use crate::http::{Call, Outcome};
+use crate::prepared_query;
+use crate::state::{Command, Key, QueryRow, Reply, State, Subject};
+use crate::store::{Answer, Found, Scope};
+
+/// The beginning of the paths. The rest is an id or a name.
+const QUERY: &str = "/v1/query/";
+
+/// `GET /v1/query`
+pub async fn all(call: Call) -> Outcome {
+    let all = |state: &State, sight: &Sight| {
+        let rows = state.queries().iter().filter(|(_, row)| sight.query(&row.query.name, row.query.template));
+        Some(rows.map(|(id, row)| shown_to(sight, id, row)).collect::<Vec<_>>())
+    };
+    call.answer_subject(Scope::Prefix(Subject::Query, "".into()), all).await
+}
+
+/// `POST /v1/query`
+pub async fn create(call: Call, body: Body) -> Outcome {
+    let query = read(&call, body).await?;
+    if !query.id.is_empty() {
+        return Err(Failure::internal("A new query gets its ID from the cluster: leave it out"));
+    }
+    let id = store(&call, call.edge.world.entropy.uuid(), true, query).await?;
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&Created { id }, call.style())))
+}
+
+/// `GET /v1/query/:id`
+pub async fn get(call: Call) -> Outcome {
+    let id = id(&call)?;
+    let one = |state: &State, sight: &Sight| {
+        let row = state.queries().get(id);
+        row.map_or(Ok(()), |row| readable(sight, &row.query.name, row.query.template))?;
+        Ok(Found { value: row.map(|row| [shown_to(sight, id, row)]), index: state.index_of(Subject::Query) })
+    };
+    let scope = Scope::Key(Subject::Query, Key::from(&id.as_bytes()[..]));
+    let answer = call.read(&call.query.read_options()?, scope, one).await?;
+    let Some(query) = &answer.value else { return Err(unknown()) };
+    Ok(reply::json(&call.head.headers, reply::discovered(&answer), json::to_vec(query, call.style())))
+}
+
+/// `PUT /v1/query/:id`
+pub async fn update(call: Call, body: Body) -> Outcome {
+    let id = id(&call)?;
+    let query = read(&call, body).await?;
+    store(&call, id, false, query).await?;
+    Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
+}
+
+/// `DELETE /v1/query/:id`
+pub async fn delete(call: Call) -> Outcome {
+    let id = id(&call)?;
+    match call.write(Command::QueryDelete { id }).await? {
+        Reply::Done(true) => Ok(reply::empty(StatusCode::OK, HeaderMap::new())),
+        // Consul answers 500 here.
+        Reply::Done(false) => Err(Failure::internal(format!("There is no query {id} to delete"))),
+        reply => super::kv::done(reply),
+    }
+}
+
+/// `GET /v1/query/:name/execute`
+pub async fn execute(call: Call) -> Outcome {
+    let limit = call.query.number("limit")?.filter(|limit| *limit > 0);
+    let limit = limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
+    let asked_near = call.query.text("near").filter(|near| !near.is_empty()).map(|near| near.into_owned());
+    let (identity, seed) = (&call.edge.identity, call.edge.world.entropy.u64());
+    let (origin, headers, mut execution) = resolved(&call, "/execute", |state, sight, query| {
+        // A query can have its own token, which decides what it finds.
+        let own = (!query.token.is_empty()).then(|| call.sight_of_token(state, &query.token)).transpose()?;
+        let sight = own.as_ref().unwrap_or(sight);
+        let mut service = query.service;
+        service.near = asked_near.clone().unwrap_or(service.near);
+        let catalog = state.catalog();
+        let found = prepared_query::find(catalog, &service, call.asking(), &mut StdRng::seed_from_u64(seed));
+        let found = found.into_iter().filter(|row| sight.instance(row));
+        let nodes = found.take(limit).filter_map(|row| to_api::service_entry(catalog, row)).collect();
+        let datacenter = identity.datacenter.clone();
+        Ok(Execution { service: service.service, nodes, dns: query.dns, datacenter, ..Execution::default() })
+    })
+    .await?;
+    execution.origin = Origin { results_filtered_by_acls: call.left_out()(), ..origin };
+    Ok(reply::json(&call.head.headers, headers, json::to_vec(&execution, call.style())))
+}
+
+/// `GET /v1/query/:name/explain`
+pub async fn explain(call: Call) -> Outcome {
+    let (origin, headers, query) = resolved(&call, "/explain", |_, sight, query| {
+        readable(sight, &query.name, !query.template.kind.is_empty())?;
+        Ok(Query { token: hidden(sight, query.token), ..query })
+    })
+    .await?;
+    Ok(reply::json(&call.head.headers, headers, json::to_vec(&Explanation { query, origin }, call.style())))
+}
+
+/// Finds the query for the name in the path, and describes how fresh the answer is.
+async fn resolved<T>(
+    call: &Call,
+    end: &str,
+    look: impl Fn(&State, &Sight, Query) -> Result<T, Failure>,
+) -> Result<(Origin, HeaderMap, T), Failure> {
+    let name = extract::rest(&call.head.uri, QUERY)?;
+    let name = name.strip_suffix(end).unwrap_or(&name);
+    let resolve = |state: &State, sight: &Sight| {
+        let query = prepared_query::resolve(state, name).map_err(Failure::internal)?.ok_or_else(unknown)?;
+        look(state, sight, query)
+    };
+    let answer = call.glance(&call.query.freshness()?, resolve).await?;
+    // This is no blocking query, so the index is always 1.
+    let answer = Answer { index: 1, ..answer };
+    let origin = origin(&answer);
+    let headers = reply::discovered(&answer);
+    Ok((origin, headers, answer.value.ok_or_else(unknown)?))
+}
+
+/// How fresh an answer is, for bodies that repeat their headers.
+pub fn origin<T>(answer: &Answer<T>) -> Origin {
+    Origin {
+        consistency_level: reply::freshness(answer.consistency).into(),
+        index: answer.index,
+        known_leader: answer.known_leader,
+        last_contact: i64::try_from(answer.last_contact.as_nanos()).unwrap_or(i64::MAX).unsigned_abs(),
+        ..Origin::default()
+    }
+}
+
+/// Checks the right to read a query. A query without a name needs none, because only those who have its id know it.
+fn readable(sight: &Sight, name: &str, template: bool) -> Result<(), Failure> {
+    let named = !name.is_empty() || template;
+    if named {
+        sight.demand(Resource::Query, name, Access::Read)?;
+    }
+    Ok(())
+}
+
+/// A query, without its token if the client may not see it.
+fn shown_to(sight: &Sight, id: Uuid, row: &QueryRow) -> Query {
+    let query = prepared_query::shown(id, row);
+    Query { token: hidden(sight, query.token), ..query }
+}
+
+/// The token of a query. Only clients that may see all tokens get it.
+fn hidden(sight: &Sight, token: String) -> String {
+    let shown = token.is_empty() || sight.rights().allows(Resource::Acl, "", Access::Write);
+    if shown { token } else { acl::HIDDEN.into() }
+}
+
+fn unknown() -> Failure {
+    Failure::new(StatusCode::NOT_FOUND, "Query not found")
+}
+
+/// The id in the path.
+fn id(call: &Call) -> Result<Uuid, Failure> {
+    let text = extract::rest(&call.head.uri, QUERY)?;
+    // Consul answers 500 here.
+    prepared_query::id(&text)
+        .ok_or_else(|| Failure::internal(format!("{text:?} is not an id: GET /v1/query shows all ids")))
+}
+
+async fn read(call: &Call, body: Body) -> Result<Query, Failure> {
+    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
+    body::json(call, &body, Unknown::Refused)
+}
+
+/// Stores a query and returns its id. If the request is a repeat, that is the id from the first time.
+async fn store(call: &Call, id: Uuid, new: bool, query: Query) -> Result<Uuid, Failure> {
+    acl::check_not_hidden(&query.token)?;
+    // Consul answers 500 to an invalid query.
+    let wrong = |why: String| Failure::internal(format!("Invalid prepared query: {why}"));
+    let query = Box::new(prepared_query::checked(query).map_err(wrong)?);
+    match call.write(Command::QuerySet { id, new, query }).await? {
+        Reply::Query(id) => Ok(id),
+        Reply::Refused(why) => Err(wrong(why)),
+        reply => {
+            super::kv::done(reply).and_then(|_| Err(Failure::internal("bug: the answer to another kind of write")))
+        }
+    }
+}

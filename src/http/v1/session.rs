@@ -1,0 +1,134 @@
+//! `/v1/session`: sessions and their leases (G1).
+
+use axum_core::body::Body;
+use http::StatusCode;
+use uuid::Uuid;
+
+use crate::api::decode::Unknown;
+use crate::api::json;
+use crate::api::session::{Created, NewSession, Session};
+use crate::convert::to_api;
+use crate::error::Error;
+use crate::http::extract;
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::sight::Sight;
+use crate::http::{Call, Outcome};
+use crate::state::{self, Command, Key, Quota, State, Subject};
+use crate::store::Scope;
+
+/// The beginnings of the paths. The rest is an id or the name of a node.
+const DESTROY: &str = "/v1/session/destroy/";
+const RENEW: &str = "/v1/session/renew/";
+const INFO: &str = "/v1/session/info/";
+const NODE: &str = "/v1/session/node/";
+
+/// `PUT /v1/session/create`
+pub async fn create(call: Call, body: Body) -> Outcome {
+    let query = &call.query;
+    let style = call.style();
+    let store = call.edge.store();
+    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let body = body::read(store.world(), &call.head.headers, body, &limit).await?;
+    // An empty body means all defaults.
+    let new = if body.is_empty() { NewSession::default() } else { body::json(&call, &body, Unknown::Ignored)? };
+    let node = if new.node.is_empty() { call.asked().into() } else { new.node };
+    let new = NewSession { exact: query.has("exact"), node, ..new };
+    let session = state::Session { node: new.node.clone(), ..Default::default() };
+    let origin = call.origin(&Command::SessionCreate { id: Uuid::nil(), session }, false).await?;
+    let alive = store.create_session(origin, new, quota(&call)).await.map_err(not_created)?;
+    let alive = alive.ok_or_else(|| {
+        let text = "Too many sessions of this client (limits.sessions_per_client): destroy one, or wait until one ends";
+        Failure::new(StatusCode::TOO_MANY_REQUESTS, text)
+    })?;
+    let created = Created { id: alive.id };
+    Ok(reply::json(&call.head.headers, reply::leased(alive.lease), json::to_vec(&created, style)))
+}
+
+/// The client's limit, if the operator has set one. Every host has the loopback addresses, so the programs that use
+/// them count under the name of their agent.
+fn quota(call: &Call) -> Option<Quota> {
+    let sessions = call.edge.config.sessions_per_client?;
+    let address = call.client().filter(|address| !address.is_loopback());
+    Some(Quota { client: address.map_or_else(|| call.asked().into(), |address| address.to_string()), sessions })
+}
+
+/// Consul answers 500 to an invalid session.
+fn not_created(error: Error) -> Failure {
+    match error {
+        Error::Request(text) => Failure::internal(text),
+        error => error.into(),
+    }
+}
+
+/// `PUT /v1/session/destroy/:id`
+pub async fn destroy(call: Call) -> Outcome {
+    // An invalid id names no session, and destroying a missing session succeeds.
+    let Some(id) = named(&call, DESTROY)? else { return Ok(reply::done(true)) };
+    super::kv::done(call.write(Command::SessionDestroy { id }).await?)
+}
+
+/// `PUT /v1/session/renew/:id`
+pub async fn renew(call: Call) -> Outcome {
+    let style = call.style();
+    let alive = match named(&call, RENEW)? {
+        Some(id) => {
+            // Renewing needs the same right as destroying.
+            call.origin(&Command::SessionDestroy { id }, false).await?;
+            call.edge.store().renew_session(id).await?
+        }
+        None => None,
+    };
+    let Some(alive) = alive else {
+        let asked = extract::rest(&call.head.uri, RENEW)?;
+        return Ok(reply::text(StatusCode::NOT_FOUND, format!("Session id '{asked}' not found")));
+    };
+    let body = json::to_vec(&[to_api::session(alive.id, &alive.row)], style);
+    Ok(reply::json(&call.head.headers, reply::leased(alive.lease), body))
+}
+
+/// `GET /v1/session/info/:id`
+pub async fn info(call: Call) -> Outcome {
+    let id = named(&call, INFO)?.unwrap_or_default();
+    let scope = Scope::Key(Subject::Session, Key::from(&id.as_bytes()[..]));
+    let one = move |state: &State, sight: &Sight| {
+        let row = state.sessions().get(id).filter(|row| sight.session(row));
+        row.map(|row| to_api::session(id, row)).into_iter().collect()
+    };
+    list(call, scope, one).await
+}
+
+/// `GET /v1/session/node/:node`
+pub async fn node(call: Call) -> Outcome {
+    let node = extract::rest(&call.head.uri, NODE)?;
+    if node.is_empty() {
+        return Err(Failure::bad_request("Missing node name"));
+    }
+    let on_node = move |state: &State, sight: &Sight| {
+        let rows = state.sessions().on_node(&node).filter(|(_, row)| sight.session(row));
+        rows.map(|(id, row)| to_api::session(id, row)).collect()
+    };
+    list(call, Scope::Prefix(Subject::Session, "".into()), on_node).await
+}
+
+/// `GET /v1/session/list`
+pub async fn all(call: Call) -> Outcome {
+    let all = |state: &State, sight: &Sight| {
+        let rows = state.sessions().iter().filter(|(_, row)| sight.session(row));
+        rows.map(|(id, row)| to_api::session(id, row)).collect()
+    };
+    list(call, Scope::Prefix(Subject::Session, "".into()), all).await
+}
+
+async fn list(call: Call, scope: Scope, of: impl Fn(&State, &Sight) -> Vec<Session>) -> Outcome {
+    call.answer_subject(scope, |state, sight| Some(of(state, sight))).await
+}
+
+/// The session in the path, or `None` if the id is invalid.
+fn named(call: &Call, route: &str) -> Result<Option<Uuid>, Failure> {
+    let text = extract::rest(&call.head.uri, route)?;
+    if text.is_empty() {
+        return Err(Failure::bad_request("Missing session"));
+    }
+    Ok(Uuid::try_parse(&text).ok())
+}

@@ -1,0 +1,141 @@
+//! `/v1/snapshot`: saves and restores a backup of everything (guarantees.md R4).
+//!
+//! A backup is compressed in memory, so that a failure is an error and not half a file. Therefore a node saves only one
+//! backup at a time, and restores only one at a time. A client that reads slowly never delays the saving.
+
+use std::io::{self, Write};
+use std::sync::Arc;
+
+use axum_core::body::Body;
+use bytes::Bytes;
+use http::header::{CACHE_CONTROL, CONTENT_TYPE};
+use http::{HeaderMap, HeaderValue, StatusCode};
+use tokio::sync::{Mutex, OwnedMutexGuard};
+
+use crate::archive;
+use crate::error::{Error, Result};
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply;
+use crate::http::{Call, Outcome};
+use crate::limits;
+use crate::store::Backup;
+use crate::world::World;
+
+/// Allows one backup and one restore at a time.
+#[derive(Default)]
+pub(crate) struct Turns {
+    save: Arc<Mutex<()>>,
+    restore: Arc<Mutex<()>>,
+}
+
+/// Waits for a turn, which lasts until the guard is dropped.
+async fn turn(world: &World, turns: &Arc<Mutex<()>>) -> Result<OwnedMutexGuard<()>> {
+    world.timeout(limits::SNAPSHOT_TURN, turns.clone().lock_owned()).await.ok_or_else(|| {
+        Error::Busy("This server is busy with another backup; repeat the request later, or at another server".into())
+    })
+}
+
+/// `GET /v1/snapshot`
+pub async fn save(call: Call) -> Outcome {
+    let options = call.query.freshness()?;
+    let (store, backups) = (call.edge.store(), &call.edge.backups);
+    // The state is read after the wait, so it is not older than needed.
+    let turn = turn(store.world(), &backups.save).await?;
+    let answer = store.backup(&options).await?;
+    // Rights can have been removed during the wait.
+    call.sight_here()?;
+    let mut headers = reply::indexed(&answer);
+    let Backup { state, origin } = answer.value.ok_or_else(|| Error::Bug("a backup without a state".into()))?;
+    // The work continues if the client leaves, so it holds the turn.
+    let packing = move || {
+        let mut packed = Packed { bytes: Vec::new(), most: limits::MAX_SNAPSHOT_UPLOAD, full: false };
+        match archive::write(&state, &origin, &mut packed) {
+            Err(_) if packed.full => Err(too_large()),
+            outcome => outcome.map(|()| (Bytes::from(packed.bytes), turn)),
+        }
+    };
+    // The turn lasts until there is room for this backup, so that no second one waits in memory.
+    let (packed, _turn) = store.world().blocking(packing).await.map_err(|error| Error::Retry(error.to_string()))??;
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-gzip"));
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    call.edge.held.keep(store.world(), reply::streamed(headers, Body::from(packed))).await
+}
+
+/// `PUT /v1/snapshot`
+pub async fn restore(call: Call, body: Body) -> Outcome {
+    let store = call.edge.store();
+    let limit = Limit {
+        name: "Backup",
+        bytes: limits::MAX_SNAPSHOT_UPLOAD,
+        key: "this limit is fixed",
+        time: limits::SNAPSHOT_TIME,
+    };
+    let turn = turn(store.world(), &call.edge.backups.restore).await?;
+    let packed = body::read(store.world(), &call.head.headers, body, &limit).await?;
+    let unpacking = move || archive::read(&mut &packed[..]).map(|archive| (archive, turn));
+    let (archive, _turn) =
+        store.world().blocking(unpacking).await.map_err(|error| Error::Retry(error.to_string()))??;
+    let revision = store.restore(archive).await?;
+    let headers = HeaderMap::from_iter([(reply::INDEX, revision.into())]);
+    Ok(reply::empty(StatusCode::OK, headers))
+}
+
+/// A backup in memory. It may not be larger than one that can be restored.
+struct Packed {
+    bytes: Vec<u8>,
+    most: usize,
+    full: bool,
+}
+
+impl Write for Packed {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.bytes.len() + bytes.len() > self.most {
+            self.full = true;
+            return Err(io::ErrorKind::FileTooLarge.into());
+        }
+        self.bytes.extend_from_slice(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+fn too_large() -> Error {
+    let most = limits::MAX_SNAPSHOT_UPLOAD / limits::MIB;
+    Error::Operator(format!(
+        "The backup is larger than {most} MiB, and could not be restored: delete what is not needed"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+    use crate::http::testing::test_world;
+
+    #[test]
+    fn a_backup_waits_its_turn_and_not_for_ever() {
+        let (world, clock) = test_world();
+        let turns = Turns::default();
+        let first = turn(&world, &turns.save).now_or_never().unwrap().unwrap();
+        let mut second = Box::pin(turn(&world, &turns.save));
+        let mut third = Box::pin(turn(&world, &turns.save));
+        assert!(second.as_mut().now_or_never().is_none() && third.as_mut().now_or_never().is_none());
+        assert!(turn(&world, &turns.restore).now_or_never().is_some(), "saving does not wait for a slow upload");
+        drop(first);
+        let _second = second.now_or_never().expect("it is its turn").unwrap();
+        clock.advance(limits::SNAPSHOT_TURN);
+        let refused = third.now_or_never().expect("it has waited long enough").unwrap_err();
+        assert!(matches!(refused, Error::Busy(_)), "{refused}");
+    }
+
+    #[test]
+    fn what_could_not_be_given_back_is_not_given() {
+        let mut packed = Packed { bytes: Vec::new(), full: false, most: 10 };
+        assert!(packed.write_all(&[0; 10]).is_ok() && !packed.full);
+        assert!(packed.write_all(&[0]).is_err() && packed.full);
+    }
+}

@@ -1,0 +1,22 @@
+//! `/v1/status`: the leader and the voters, as this server sees them.
+
+use http::HeaderMap;
+
+use crate::api::json;
+use crate::http::server::reply;
+use crate::http::{Call, Outcome};
+
+/// `GET /v1/status/leader`
+pub async fn leader(call: Call) -> Outcome {
+    let style = call.style();
+    let store = call.edge.store();
+    // A server without a majority is no leader.
+    let leader = store.leader().filter(|_| store.figures().raft.knows_leader).unwrap_or_default();
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&leader, style)))
+}
+
+/// `GET /v1/status/peers`
+pub async fn peers(call: Call) -> Outcome {
+    let style = call.style();
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&call.edge.store().peers(), style)))
+}

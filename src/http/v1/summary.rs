@@ -1,0 +1,414 @@
+//! `/v1/summary` and `/v1/versions`: lists for people.
+//!
+//! People look at fifty of a hundred thousand rows, want to know the total, and search for a part of a name. So each
+//! answer counts all rows and has a part of them. This takes time in proportion to the list, so another thread does it.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use http::HeaderMap;
+use serde::Serialize;
+use uuid::Uuid;
+
+use super::kv;
+use super::listing::{Selection, Shape};
+use crate::acl::{Access, Resource};
+use crate::api::json;
+use crate::api::summary::{self as api, Health, List};
+use crate::convert::to_api;
+use crate::http::extract::{self, Query};
+use crate::http::server::reply::{self, Failure};
+use crate::http::sight::Sight;
+use crate::http::{Call, Outcome};
+use crate::limits;
+use crate::state::catalog::{CheckRow, ServiceRow, Status};
+use crate::state::{Catalog, Key, KvRow, State, Subject};
+use crate::store::{Found, Scope};
+
+const VERSIONS: &str = "/v1/versions/";
+
+/// `GET /v1/summary`
+pub async fn overview(call: Call) -> Outcome {
+    let limit = kv::page_limit(&call.query)?.unwrap_or(limits::SUMMARY_ROWS);
+    let listing = KeyListing::new(&call, "".into());
+    let overview = move |state: &State, sight: &Sight| {
+        let catalog = state.catalog();
+        let offers = offers(catalog, |row| sight.instance(row));
+        let mut failing: Vec<_> = {
+            let failing = catalog.checks().filter(|row| row.check.status != Status::Passing && sight.check(row));
+            failing.collect()
+        };
+        failing.sort_by_key(|row| Reverse(row.modify_index));
+        let nodes = catalog.nodes().filter(|row| sight.node(&row.node.name));
+        let keys = state.kv().prefix(b"").filter(|(key, _)| listing.shows(sight, key));
+        let waited = state.queues().locks().filter(|key| listing.shows(sight, key));
+        api::Overview {
+            services: health(offers.values().map(Offer::status)),
+            instances: offers.values().map(|offer| offer.instances).sum(),
+            nodes: health(nodes.map(|row| status_of(catalog, &row.node.name, ""))),
+            checks: health(catalog.checks().filter(|row| sight.check(row)).map(|row| row.check.status)),
+            keys: if sight.is_open() { state.kv().len() } else { keys.count() },
+            sessions: state.sessions().iter().filter(|(_, row)| sight.session(row)).count(),
+            locks: state.kv().holds().filter(|(_, key)| listing.shows(sight, key)).count(),
+            waiting: waited.map(|key| state.queues().of(&key).count()).sum(),
+            failing: failing.into_iter().take(limit).map(|row| failing_check(row)).collect(),
+        }
+    };
+    let (headers, found) = look(&call, Scope::Prefix(Subject::Check, "".into()), overview).await?;
+    Ok(answer(&call, headers, &found))
+}
+
+/// `GET /v1/summary/services`
+pub async fn services(call: Call) -> Outcome {
+    let (part, filter) = (Part::of(&call.query)?, call.query.filter()?);
+    let only_failing = call.query.has("failing");
+    let services = move |state: &State, sight: &Sight| {
+        let catalog = state.catalog();
+        let fits = |row: &ServiceRow| {
+            filter.wants_all() || to_api::catalog_service(catalog, row).is_some_and(|row| filter.wants(&row))
+        };
+        let found = offers(catalog, |row| sight.instance(row) && fits(row));
+        let wanted =
+            found.into_iter().filter(|(name, offer)| part.has(name) || offer.tags.iter().any(|tag| part.has(tag)));
+        part.judged(only_failing, wanted.map(|(name, offer)| (offer.status(), (name, offer))), |(name, offer)| {
+            api::Service {
+                name: name.into(),
+                status: to_api::status(offer.status()),
+                instances: offer.instances,
+                tags: offer.tags.into_iter().map(String::from).collect(),
+            }
+        })
+    };
+    let (headers, list) = look(&call, Scope::Prefix(Subject::Service, "".into()), services).await?;
+    Ok(answer(&call, headers, &list))
+}
+
+/// `GET /v1/summary/nodes`
+pub async fn nodes(call: Call) -> Outcome {
+    let (part, filter) = (Part::of(&call.query)?, call.query.filter()?);
+    let only_failing = call.query.has("failing");
+    let nodes = move |state: &State, sight: &Sight| {
+        let catalog = state.catalog();
+        let wanted = catalog.nodes().filter(|row| {
+            sight.node(&row.node.name)
+                && (part.has(&row.node.name) || part.has(&row.node.address))
+                && (filter.wants_all() || filter.wants(&to_api::node(row)))
+        });
+        let judged = wanted.map(|row| (status_of(catalog, &row.node.name, ""), row));
+        part.judged(only_failing, judged, |row| {
+            let name = &row.node.name;
+            let services = catalog.services_on(name).filter(|row| sight.service(&row.service.name));
+            let instances = health(services.map(|row| status_of(catalog, name, &row.service.id)));
+            let status = to_api::status(status_of(catalog, name, ""));
+            api::Node { node: name.clone(), address: row.node.address.clone(), status, instances }
+        })
+    };
+    let (headers, list) = look(&call, Scope::Prefix(Subject::Check, "".into()), nodes).await?;
+    Ok(answer(&call, headers, &list))
+}
+
+/// `GET /v1/summary/keys`
+pub async fn keys(call: Call) -> Outcome {
+    let (query, part) = (&call.query, Part::of(&call.query)?);
+    let prefix = extract::bounded(query.bytes("prefix").unwrap_or_default())?;
+    let shape = Shape::Names { separator: query.bytes("separator").unwrap_or_default().to_vec() };
+    let below = prefix.clone();
+    let keys = move |state: &State, sight: &Sight| {
+        let selection = Selection { prefix: below, shape, start_after: None, sight: sight.clone() };
+        let (table, beyond) = (state.kv(), selection.prefix.as_bytes().len());
+        let elements = selection.elements(table, None);
+        let wanted = elements.filter(|element| part.has(&String::from_utf8_lossy(&element.name[beyond..])));
+        part.list(wanted, |element| {
+            let (key, folder) = (String::from_utf8_lossy(element.name).into_owned(), element.cut);
+            match folder {
+                true => {
+                    api::Key { key, folder, size: 0, session: None, modify_index: table.prefix_index(element.name) }
+                }
+                false => {
+                    let KvRow { value, holder, modify_index, .. } = element.row;
+                    let session = holder.map(|holder| holder.session);
+                    api::Key { key, folder, size: value.len(), session, modify_index: *modify_index }
+                }
+            }
+        })
+    };
+    let (headers, list) = look(&call, Scope::Prefix(Subject::Kv, prefix), keys).await?;
+    Ok(answer(&call, headers, &list))
+}
+
+/// `GET /v1/summary/locks`
+pub async fn locks(call: Call) -> Outcome {
+    let part = Part::of(&call.query)?;
+    let prefix = extract::bounded(call.query.bytes("prefix").unwrap_or_default())?;
+    let listing = KeyListing::new(&call, prefix.clone());
+    let locks = move |state: &State, sight: &Sight| {
+        let held = state.kv().holds().map(|(_, key)| key.clone());
+        let all: BTreeSet<Key> = held.chain(state.queues().locks()).collect();
+        let holder = |key: &Key| state.kv().get(key.as_bytes()).and_then(|row| row.holder);
+        let all = all.iter();
+        let all = all.filter(|key| key.as_bytes().starts_with(prefix.as_bytes()) && listing.shows(sight, key));
+        let wanted = all.filter(|key| {
+            part.has(&key.to_string())
+                || holder(key).is_some_and(|holder| part.has_session(state, sight, holder.session))
+        });
+        part.list(wanted, |key| {
+            let queue = state.queues().of(key).map(|(_, waiter)| waiter.session);
+            api::Lock {
+                key: key.to_string(),
+                fence: holder(key).map_or(0, |holder| holder.fence),
+                holder: holder(key).and_then(|holder| session(state, sight, &listing, holder.session)),
+                waiting: state.queues().of(key).count(),
+                queue: queue.filter_map(|id| session(state, sight, &listing, id)).take(limits::SUMMARY_NAMES).collect(),
+            }
+        })
+    };
+    let (headers, mut list) = look(&call, Scope::Prefix(Subject::Lock, "".into()), locks).await?;
+    let sessions = list.rows.iter_mut().flat_map(|lock| lock.holder.iter_mut().chain(&mut lock.queue));
+    with_leases(&call, sessions.collect()).await;
+    Ok(answer(&call, headers, &list))
+}
+
+/// `GET /v1/summary/sessions`
+pub async fn sessions(call: Call) -> Outcome {
+    let part = Part::of(&call.query)?;
+    let listing = KeyListing::new(&call, "".into());
+    let sessions = move |state: &State, sight: &Sight| {
+        let wanted = state.sessions().iter();
+        let wanted = wanted.filter(|(id, _)| part.has_session(state, sight, *id));
+        let List { total, failing, rows } = part.list(wanted, |(id, _)| session(state, sight, &listing, id));
+        List { total, failing, rows: rows.into_iter().flatten().collect() }
+    };
+    let (headers, mut list) = look(&call, Scope::Prefix(Subject::Session, "".into()), sessions).await?;
+    with_leases(&call, list.rows.iter_mut().collect()).await;
+    Ok(answer(&call, headers, &list))
+}
+
+/// `GET /v1/versions/:key`
+pub async fn versions(call: Call) -> Outcome {
+    let part = Part::of(&call.query)?;
+    let key = extract::key_after(&call.head.uri, VERSIONS)?;
+    if key.as_bytes().is_empty() {
+        return Err(Failure::bad_request("Missing key name"));
+    }
+    let scope = Scope::Key(Subject::Kv, key.clone());
+    let versions = move |state: &State, sight: &Sight| {
+        if !sight.key(key.as_bytes()) {
+            return part.list(std::iter::empty(), |version: api::Version| version);
+        }
+        let history = state.kv().history();
+        let mut changes = history.after(history.floor()).filter(|change| change.key == key).peekable();
+        let first = match changes.peek() {
+            Some(change) => change.before.as_ref(),
+            None => state.kv().get(key.as_bytes()),
+        };
+        let version = |row: Option<&KvRow>, changed: u64| api::Version {
+            index: changed.max(history.floor()),
+            modify_index: changed,
+            exists: row.is_some(),
+            size: row.map_or(0, |row| row.value.len()),
+            session: row.and_then(|row| row.holder).map(|holder| holder.session),
+        };
+        // If a revision changed the key twice, only the last version counts.
+        let mut found: BTreeMap<u64, api::Version> =
+            first.map(|row| (row.modify_index, version(Some(row), row.modify_index))).into_iter().collect();
+        found.extend(changes.map(|change| (change.revision, version(change.after.as_deref(), change.revision))));
+        part.list(found.into_values().rev(), |version| version)
+    };
+    let (headers, list) = look(&call, scope, versions).await?;
+    Ok(answer(&call, headers, &list))
+}
+
+/// Reads a state, after a wait if the client asks for one, and evaluates it on another thread.
+async fn look<T: Send + 'static>(
+    call: &Call,
+    scope: Scope,
+    look: impl FnOnce(&State, &Sight) -> T + Send + 'static,
+) -> Result<(HeaderMap, T), Failure> {
+    let options = call.query.read_options()?;
+    let index = |state: &State| match &scope {
+        Scope::Prefix(Subject::Kv, prefix) => state.kv().prefix_index(prefix.as_bytes()),
+        Scope::Key(Subject::Kv, key) => state.kv().key_index(key.as_bytes()),
+        other => state.index_of(other.subject()),
+    };
+    let found = |state: &State, sight: &Sight| {
+        if let Scope::Prefix(Subject::Kv, prefix) = &scope {
+            authorize_listing(call, sight, prefix)?;
+        }
+        Ok(Found { value: Some((state.clone(), sight.clone())), index: index(state) })
+    };
+    let answer = call.read(&options, scope.clone(), found).await?;
+    let headers = reply::indexed(&answer);
+    let (state, sight) = answer.value.ok_or_else(|| Failure::internal("bug: a state is always there"))?;
+    let seen = call.edge.offload.run(move || look(&state, &sight)).await;
+    Ok((headers, seen.map_err(|lost| Failure::internal(lost.to_string()))?))
+}
+
+fn answer(call: &Call, headers: HeaderMap, body: &impl Serialize) -> reply::Response {
+    reply::json(&call.head.headers, headers, json::to_vec(body, call.style()))
+}
+
+/// With `acl.enable_key_list_policy`, asking for the keys with a prefix needs the right `list` to it.
+pub(crate) fn authorize_listing(call: &Call, sight: &Sight, prefix: &Key) -> Result<(), Failure> {
+    if call.edge.access.key_lists {
+        sight.demand(Resource::Key, prefix.as_bytes(), Access::List)?;
+    }
+    Ok(())
+}
+
+/// Decides which keys a summary of other things may name or count.
+struct KeyListing {
+    /// `acl.enable_key_list_policy`
+    needs_list: bool,
+    /// What the client has named itself.
+    prefix: Key,
+}
+
+impl KeyListing {
+    fn new(call: &Call, prefix: Key) -> KeyListing {
+        KeyListing { needs_list: call.edge.access.key_lists, prefix }
+    }
+
+    fn shows(&self, sight: &Sight, key: &Key) -> bool {
+        let may_list = || sight.rights().allows(Resource::Key, key.as_bytes(), Access::List);
+        sight.key(key.as_bytes()) && (!self.needs_list || *key == self.prefix || may_list())
+    }
+}
+
+/// The part of the rows that the client wants.
+struct Part {
+    /// Only rows with this text in a name. In lower case.
+    contains: String,
+    /// The number of rows to skip.
+    offset: usize,
+    /// The largest number of rows.
+    limit: usize,
+}
+
+impl Part {
+    fn of(query: &Query) -> Result<Part, Failure> {
+        Ok(Part {
+            contains: query.text("contains").unwrap_or_default().to_lowercase(),
+            offset: usize::try_from(query.index("offset")?.unwrap_or(0)).unwrap_or(usize::MAX),
+            limit: kv::page_limit(query)?.unwrap_or(limits::SUMMARY_ROWS),
+        })
+    }
+
+    fn has(&self, name: &str) -> bool {
+        self.contains.is_empty() || name.to_lowercase().contains(&self.contains)
+    }
+
+    fn has_session(&self, state: &State, sight: &Sight, id: Uuid) -> bool {
+        let named = |row: &crate::state::SessionRow| self.has(&row.session.name) || self.has(&row.session.node);
+        state.sessions().get(id).is_some_and(|row| sight.session(row) && (self.has(&id.to_string()) || named(row)))
+    }
+
+    /// Counts all rows and converts those of the wanted part.
+    fn list<R, T>(&self, rows: impl Iterator<Item = R>, make: impl Fn(R) -> T) -> List<T> {
+        let (mut total, mut made) = (0, Vec::new());
+        for row in rows {
+            if total >= self.offset && made.len() < self.limit {
+                made.push(make(row));
+            }
+            total += 1;
+        }
+        List { total, failing: None, rows: made }
+    }
+
+    /// The same for rows with a status: also counts those that are not passing.
+    fn judged<R, T>(
+        &self,
+        only_failing: bool,
+        rows: impl Iterator<Item = (Status, R)>,
+        make: impl Fn(R) -> T,
+    ) -> List<T> {
+        let (mut total, mut failing) = (0, 0);
+        let wanted = rows.filter(|(status, _)| {
+            let fails = *status != Status::Passing;
+            total += 1;
+            failing += usize::from(fails);
+            fails || !only_failing
+        });
+        let rows = self.list(wanted, |(_, row)| make(row)).rows;
+        List { total, failing: Some(failing), rows }
+    }
+}
+
+/// The instances of a service taken together.
+#[derive(Default)]
+struct Offer<'a> {
+    instances: Health,
+    tags: BTreeSet<&'a str>,
+}
+
+impl Offer<'_> {
+    /// A service is critical only if all its instances are.
+    fn status(&self) -> Status {
+        match self.instances {
+            Health { warning: 0, critical: 0, .. } => Status::Passing,
+            Health { passing: 0, warning: 0, .. } => Status::Critical,
+            _ => Status::Warning,
+        }
+    }
+}
+
+/// The services with wanted instances, by name.
+fn offers(catalog: &Catalog, wanted: impl Fn(&ServiceRow) -> bool) -> BTreeMap<&str, Offer<'_>> {
+    let mut found: BTreeMap<&str, Offer<'_>> = BTreeMap::new();
+    for row in catalog.all_services().filter(|row| wanted(row)) {
+        let offer = found.entry(&row.service.name).or_default();
+        count(&mut offer.instances, status_of(catalog, &row.node_name, &row.service.id));
+        offer.tags.extend(row.service.tags.iter().map(String::as_str));
+    }
+    found
+}
+
+/// The worst status of all checks that affect an instance, or a node if the id is empty.
+fn status_of(catalog: &Catalog, node: &str, service_id: &str) -> Status {
+    catalog.checks_of(node, service_id).map(|row| row.check.status).max().unwrap_or(Status::Passing)
+}
+
+fn health(all: impl Iterator<Item = Status>) -> Health {
+    let mut health = Health::default();
+    all.for_each(|status| count(&mut health, status));
+    health
+}
+
+fn count(health: &mut Health, status: Status) {
+    *match status {
+        Status::Passing => &mut health.passing,
+        Status::Warning => &mut health.warning,
+        Status::Critical => &mut health.critical,
+    } += 1;
+}
+
+fn failing_check(row: &CheckRow) -> api::Failing {
+    let check = &row.check;
+    api::Failing {
+        node: row.node_name.clone(),
+        check_id: check.id.clone(),
+        name: check.name.clone(),
+        status: to_api::status(check.status),
+        output: check.output.chars().take(limits::SUMMARY_OUTPUT).collect(),
+        service_id: check.service_id.clone(),
+        service_name: check.service_name.clone(),
+        modify_index: row.modify_index,
+    }
+}
+
+/// A session and its locks, as far as the client may see them.
+fn session(state: &State, sight: &Sight, listing: &KeyListing, id: Uuid) -> Option<api::Session> {
+    let session = to_api::session(id, state.sessions().get(id).filter(|row| sight.session(row))?);
+    let mut held = state.kv().held_by(id);
+    held.retain(|key| listing.shows(sight, key));
+    let locks = held.iter().take(limits::SUMMARY_NAMES).map(Key::to_string).collect();
+    Some(api::Session { session, lease_ms: None, holds: held.len(), locks })
+}
+
+/// Asks the leader how much of each lease is left, because only it knows.
+async fn with_leases(call: &Call, sessions: Vec<&mut api::Session>) {
+    let left = call.edge.store().leases(sessions.iter().map(|session| session.session.id).collect()).await;
+    for (session, left) in sessions.into_iter().zip(left) {
+        session.lease_ms = left.map(|left: Duration| u64::try_from(left.as_millis()).unwrap_or(u64::MAX));
+    }
+}

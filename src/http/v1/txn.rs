@@ -1,0 +1,225 @@
+//! `PUT /v1/txn`: executes several operations, all or none.
+
+use std::sync::atomic::Ordering;
+
+use axum_core::body::Body;
+use bytes::Bytes;
+use http::{HeaderMap, StatusCode};
+use uuid::Uuid;
+
+use crate::api::decode::Unknown;
+use crate::api::json;
+use crate::api::kv::KvEntry;
+use crate::api::txn::{
+    self as api, CheckOperation, KvOperation, NodeOperation, ServiceOperation, SessionOperation, TxnAnswer, TxnError,
+    TxnResult,
+};
+use crate::convert::to_api;
+use crate::convert::to_state;
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Call, Outcome};
+use crate::limits::{self, MAX_TXN_OPERATIONS};
+use crate::state::txn::{self, CatalogVerb, Given, KvVerb, Operation};
+use crate::state::{Command, Key, KvRow, Reply, State};
+use crate::store::{Consistency, ReadOptions};
+
+/// `PUT /v1/txn`
+pub async fn put(call: Call, body: Body) -> Outcome {
+    let style = call.style();
+    let store = call.edge.store();
+    // Base64 makes a value larger by a third. The size of each value is checked later.
+    let bytes = call.edge.config.max_body.max(call.edge.config.max_value);
+    let limit = Limit::new("Request body", bytes, "limits.txn_max_req_len");
+    let body = body::read(store.world(), &call.head.headers, body, &limit).await?;
+    let asked: Vec<api::Operation> = body::json(&call, &body, Unknown::Refused)?;
+    if asked.len() > MAX_TXN_OPERATIONS {
+        let text = format!("Transaction contains too many operations ({} > {MAX_TXN_OPERATIONS})", asked.len());
+        return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+    }
+    let operations = match translated(&call, asked)? {
+        Ok(operations) => operations,
+        Err(failures) => return Ok(answer(&call, HeaderMap::new(), Err(failures), style)),
+    };
+    let refused = call.refused_parts(&operations).await?;
+    if !refused.is_empty() {
+        return Ok(answer(&call, HeaderMap::new(), Err(refused), style));
+    }
+    // Checked before the transaction: many operations that each read a large tree would not fit into memory.
+    let large = |state: &State| state.returned_bytes(&operations, limits::MAX_TXN_ANSWER) > limits::MAX_TXN_ANSWER;
+    let newest = ReadOptions { consistency: Consistency::Stale, ..ReadOptions::default() };
+    if store.glance(&newest, large).await?.value == Some(true) {
+        let most = limits::MAX_TXN_ANSWER / limits::MIB;
+        let text = format!("The keys that this transaction reads have more than {most} MiB: read them in parts");
+        return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+    }
+    if operations.iter().all(Operation::only_reads) {
+        let options = call.query.freshness()?;
+        let read = call.glance(&options, |state, sight| Ok((state.clone(), sight.clone()))).await?;
+        let mut headers = reply::indexed(&read);
+        // Consul does not send this header here.
+        headers.remove(reply::INDEX);
+        let given = || {
+            let Some((state, sight)) = &read.value else { return Ok(Vec::new()) };
+            let mut given = state.read_transaction(&operations)?;
+            given.retain(|given| sight.given(given));
+            Ok(given)
+        };
+        let shown = || answer(&call, headers.clone(), given(), style);
+        return call.edge.held.make(store.world(), shown).await;
+    }
+    match call.write(Command::Txn(operations)).await? {
+        // The transaction is done. An error because other clients read slowly would be wrong.
+        Reply::Committed(mut given) => {
+            match call.sight_here() {
+                Ok(sight) => given.retain(|given| sight.given(given)),
+                // The token was deleted since. Its owner may see nothing, but must learn that the transaction is done.
+                Err(_) => given.clear(),
+            }
+            Ok(answer(&call, HeaderMap::new(), Ok(given), style))
+        }
+        Reply::RolledBack(failures) => Ok(answer(&call, HeaderMap::new(), Err(failures), style)),
+        reply => super::kv::done(reply),
+    }
+}
+
+fn answer(
+    call: &Call,
+    headers: HeaderMap,
+    outcome: Result<Vec<Given>, Vec<txn::Failure>>,
+    style: json::Style,
+) -> reply::Response {
+    let error = |failure: txn::Failure| TxnError { op_index: failure.operation as usize, what: failure.why };
+    let only_read = call.edge.access.is_on() && headers.contains_key(reply::KNOWN_LEADER);
+    // The body says it, so the header is not needed.
+    let filtered = only_read.then(|| call.hidden.swap(false, Ordering::Relaxed));
+    let (status, body) = match outcome {
+        Ok(given) => {
+            let results = given.into_iter().map(result).collect();
+            (StatusCode::OK, TxnAnswer { results: Some(results), errors: None, filtered })
+        }
+        Err(failures) => {
+            let errors = failures.into_iter().map(error).collect();
+            (StatusCode::CONFLICT, TxnAnswer { results: None, errors: Some(errors), filtered })
+        }
+    };
+    let mut response = reply::json(&call.head.headers, headers, json::to_vec(&body, style));
+    *response.status_mut() = status;
+    response
+}
+
+fn result(given: Given) -> TxnResult {
+    match given {
+        Given::Kv(key, row) => TxnResult::Kv(entry(&key, row)),
+        Given::Node(row) => TxnResult::Node(to_api::node(&row)),
+        Given::Service(row) => TxnResult::Service(to_api::service(&row).into()),
+        Given::Check(row) => TxnResult::Check(to_api::check(&row).into()),
+    }
+}
+
+fn entry(key: &Key, row: KvRow) -> KvEntry {
+    KvEntry {
+        lock_index: row.lock_index,
+        key: String::from_utf8_lossy(key.as_bytes()).into_owned(),
+        flags: row.flags,
+        value: row.value.to_vec(),
+        session: row.holder.map(|holder| holder.session),
+        create_index: row.create_index,
+        modify_index: row.modify_index,
+    }
+}
+
+/// Converts the operations for the state, or says for each invalid one what is wrong with it.
+fn translated(call: &Call, asked: Vec<api::Operation>) -> Result<Result<Vec<Operation>, Vec<txn::Failure>>, Failure> {
+    let (mut operations, mut failures) = (Vec::new(), Vec::new());
+    for (operation, number) in asked.into_iter().zip(0..) {
+        if let api::Operation::Kv(KvOperation { key, value, .. }) = &operation {
+            check_size(key, value.len(), call.edge.config.max_value)?;
+        }
+        match meant(operation, &call.edge.identity.datacenter) {
+            Ok(operation) => operations.push(operation),
+            Err(why) => failures.push(txn::Failure { operation: number, why }),
+        }
+    }
+    Ok(if failures.is_empty() { Ok(operations) } else { Err(failures) })
+}
+
+fn check_size(key: &str, size: usize, most: usize) -> Result<(), Failure> {
+    if size <= most {
+        return Ok(());
+    }
+    let text = format!("Value for key {key:?} is too large ({size} > {most} bytes)");
+    Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text))
+}
+
+fn meant(operation: api::Operation, datacenter: &str) -> Result<Operation, String> {
+    Ok(match operation {
+        api::Operation::Kv(operation) => Operation::Kv { key: Key::from(&*operation.key), verb: kv_verb(operation)? },
+        api::Operation::Session(SessionOperation { verb, id }) => match verb.as_str() {
+            // An invalid id names no session, and deleting a missing session succeeds.
+            "delete" => Operation::SessionDelete(Uuid::try_parse(&id).unwrap_or_default()),
+            other => return Err(format!("unknown session verb {other:?}: there is delete")),
+        },
+        api::Operation::Node(NodeOperation { verb, node }) => {
+            let verb = catalog_verb("node", &verb, node.modify_index)?;
+            Operation::Node { node: to_state::node(node, datacenter)?, verb }
+        }
+        api::Operation::Service(operation) => {
+            let ServiceOperation { verb, node, service } = *operation;
+            let verb = catalog_verb("service", &verb, service.modify_index)?;
+            Operation::Service { node, service: to_state::service(service)?, verb }
+        }
+        api::Operation::Check(CheckOperation { verb, check }) => {
+            let (verb, node) = (catalog_verb("check", &verb, check.modify_index)?, check.node.clone());
+            Operation::Check { node, check: to_state::check(check), verb }
+        }
+    })
+}
+
+fn kv_verb(operation: KvOperation) -> Result<KvVerb, String> {
+    let KvOperation { verb, key, value, flags, index, session } = operation;
+    let (value, at) = (Bytes::from(value), index.unwrap_or_default());
+    // An empty id names no session. The transaction fails later, together with its other errors.
+    let session_id = || if session.is_empty() { Ok(Uuid::nil()) } else { Uuid::try_parse(&session) };
+    Ok(match verb.as_str() {
+        "set" => KvVerb::Set { value, flags },
+        "cas" => KvVerb::Cas { value, flags, index: at },
+        "lock" => {
+            let session =
+                session_id().map_err(|_| format!("failed to lock key {key:?}, invalid session {session:?}"))?;
+            KvVerb::Lock { value, flags, session }
+        }
+        "unlock" => {
+            let session =
+                session_id().map_err(|_| format!("failed to unlock key {key:?}, invalid session {session:?}"))?;
+            // Clients written for Consul send an index of 0, which is not a fence.
+            KvVerb::Unlock { value, flags, session, fence: index.filter(|index| *index > 0) }
+        }
+        "get" => KvVerb::Get,
+        "get-or-empty" => KvVerb::GetOrEmpty,
+        "get-tree" => KvVerb::GetTree,
+        "delete" => KvVerb::Delete,
+        "delete-cas" => KvVerb::DeleteCas(at),
+        "delete-tree" => KvVerb::DeleteTree,
+        "check-session" => KvVerb::CheckSession(match session.as_str() {
+            "" => None,
+            // No session has an invalid id, so none with it holds the key.
+            _ => Some(session_id().unwrap_or_default()),
+        }),
+        "check-index" => KvVerb::CheckIndex(at),
+        "check-not-exists" => KvVerb::CheckNotExists,
+        "check-fence" => KvVerb::CheckFence(at),
+        other => return Err(format!("unknown KV verb {other:?}")),
+    })
+}
+
+fn catalog_verb(kind: &str, verb: &str, index: u64) -> Result<CatalogVerb, String> {
+    Ok(match verb {
+        "set" => CatalogVerb::Set,
+        "cas" => CatalogVerb::Cas(index),
+        "get" => CatalogVerb::Get,
+        "delete" => CatalogVerb::Delete,
+        "delete-cas" => CatalogVerb::DeleteAt(index),
+        other => return Err(format!("unknown {kind} verb {other:?}")),
+    })
+}
