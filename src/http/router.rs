@@ -4,8 +4,8 @@ use std::future::ready;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use axum_core::body::Body;
-use axum_core::extract::Request;
+use axum::body::Body;
+use axum::extract::Request;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use http::header::{ALLOW, LOCATION};

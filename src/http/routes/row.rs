@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::pin::Pin;
 
-use axum_core::body::Body;
+use axum::body::Body;
 use http::Method;
 
 use super::super::Call;
@@ -13,6 +13,9 @@ use crate::http::server::reply::Response;
 
 /// The future of a handler's answer.
 pub(in crate::http) type Answering = Pin<Box<dyn Future<Output = Response> + Send>>;
+
+/// Starts the work of an endpoint.
+pub(in crate::http) type Handler = fn(Call, Body) -> Answering;
 
 /// An endpoint: one method on one path.
 pub struct Route {
@@ -30,17 +33,17 @@ pub struct Route {
     pub needs: &'static [Right],
     /// Who may answer.
     pub by: By,
-    pub(in crate::http) handler: fn(Call, Body) -> Answering,
+    pub(in crate::http) handler: Handler,
 }
 
 impl Route {
     /// A list for people, which any server can answer.
-    pub(super) const fn summary(
+    pub(in crate::http) const fn summary(
         path: &'static str,
         docs: &'static str,
         parameters: &'static [&'static [Parameter]],
         needs: &'static [Right],
-        handler: fn(Call, Body) -> Answering,
+        handler: Handler,
     ) -> Route {
         Route { method: Method::GET, path, docs, parameters, body: Content::Nothing, needs, by: By::Server, handler }
     }

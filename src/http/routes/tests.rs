@@ -1,8 +1,11 @@
 //! Tests of the table of endpoints.
 
-use super::super::parameters::COMMON;
-use http::Method;
+use std::path::Path;
 
+use http::Method;
+use regex::Regex;
+
+use super::super::parameters::COMMON;
 use super::*;
 
 #[test]
@@ -24,35 +27,25 @@ fn no_method_is_listed_twice_and_the_methods_of_a_path_stand_together() {
 
 #[test]
 fn no_parameter_is_listed_twice_and_each_is_read_somewhere() {
-    let handlers = [
-        include_str!("../v1/acl.rs"),
-        include_str!("../v1/activity.rs"),
-        include_str!("../v1/agent.rs"),
-        include_str!("../v1/catalog.rs"),
-        include_str!("../v1/event.rs"),
-        include_str!("../extract.rs"),
-        include_str!("../middleware/gate.rs"),
-        include_str!("../v1/health.rs"),
-        include_str!("../v1/keyring.rs"),
-        include_str!("../v1/kv.rs"),
-        include_str!("../v1/local.rs"),
-        include_str!("../v1/members.rs"),
-        include_str!("../v1/metrics.rs"),
-        include_str!("../v1/monitor.rs"),
-        include_str!("../v1/lock.rs"),
-        include_str!("../mod.rs"),
-        include_str!("../v1/operator.rs"),
-        include_str!("../v1/query.rs"),
-        include_str!("../v1/session.rs"),
-        include_str!("../v1/stream.rs"),
-        include_str!("../v1/summary.rs"),
-    ];
+    let declaration = Regex::new(r#"[^.]\b(flag|number|texts?|duration)\(\s*"[^"]*","#).unwrap();
+    let sources = sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src/http"));
+    let code = declaration.replace_all(&sources, "");
     for Route { method, path, parameters, .. } in all() {
         let names: Vec<&str> = [COMMON].iter().chain(*parameters).copied().flatten().map(|one| one.name).collect();
         for (at, name) in names.iter().enumerate() {
             assert!(!names[..at].contains(name), "{method} {path}: {name} is there twice");
-            let read = handlers.iter().any(|text| text.contains(&format!("\"{name}\"")));
-            assert!(read, "{method} {path}: nobody reads {name}");
+            assert!(code.contains(&format!("\"{name}\"")), "{method} {path}: nobody reads {name}");
         }
     }
+}
+
+/// The Rust code below a directory, without its tests.
+fn sources(path: &Path) -> String {
+    if path.is_dir() {
+        return std::fs::read_dir(path).unwrap().map(|entry| sources(&entry.unwrap().path())).collect();
+    }
+    if path.extension().is_none_or(|extension| extension != "rs") || path.ends_with("tests.rs") {
+        return String::new();
+    }
+    std::fs::read_to_string(path).unwrap().split("mod tests {").next().unwrap().to_string()
 }

@@ -3,7 +3,7 @@
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
-use axum_core::body::Body;
+use axum::body::Body;
 use bytes::Bytes;
 use futures_util::future::poll_immediate;
 use http::header::EXPECT;

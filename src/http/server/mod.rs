@@ -19,7 +19,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use axum_core::body::Body;
+use axum::body::Body;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use hyper::server::conn::http1;

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use axum_core::body::Body;
+use axum::body::Body;
 use futures_util::stream;
 use tokio::sync::Mutex;
 

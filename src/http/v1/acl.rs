@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use axum_core::body::Body;
-use http::{HeaderMap, StatusCode};
+use axum::body::Body;
+use http::{HeaderMap, Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use twox_hash::XxHash3_128;
@@ -17,6 +17,8 @@ use crate::api::acl as api;
 use crate::api::decode::Unknown;
 use crate::api::{json, time};
 use crate::error::Error;
+use crate::http::parameters::{FRESH, Parameter, WAIT, flag, text};
+use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::sight::Sight;
@@ -30,6 +32,147 @@ use crate::state::{Acl, Command, Reply, Response, State, Subject};
 use crate::store::{Found, ReadOptions, Scope};
 use crate::telemetry::log::timestamp;
 use crate::world::WallTime;
+
+const WITH_POLICY: Parameter = text("policy", "Only those with the policy of this id.");
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::PUT,
+        path: "/v1/acl/bootstrap",
+        docs: "Creates the first token, which has all rights.",
+        parameters: &[],
+        body: Content::Json("The secret of the token (`BootstrapSecret`). Can be empty."),
+        needs: &[],
+        by: By::Server,
+        handler: |call, body| boxed(bootstrap(call, body)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/acl/replication",
+        docs: "Shows that tokens are not replicated from another datacenter.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[],
+        by: By::Server,
+        handler: |call, _| boxed(replication(call)),
+    },
+    read_route(
+        "/v1/acl/tokens",
+        "Lists the tokens (blocking).",
+        &[
+            FRESH,
+            WAIT,
+            &[
+                WITH_POLICY,
+                text("role", "Only those with the role of this id."),
+                text("servicename", "Only those with the identity of this service."),
+                text("authmethod", "Only tokens of a login. There are none."),
+            ],
+        ],
+        &[Right::Acl(Access::Read)],
+        |call, _| boxed(tokens(call)),
+    ),
+    write_route("/v1/acl/token", "Creates a token.", Content::Json("Its policies and roles."), |call, body| {
+        boxed(set_token(call, body))
+    }),
+    read_route("/v1/acl/token/self", "Shows the token of the request (blocking).", &[FRESH, WAIT], &[], |call, _| {
+        boxed(own_token(call))
+    }),
+    read_route(
+        "/v1/acl/token/{*accessor}",
+        "Shows a token (blocking), with its policies and roles in full if asked to (`expanded`).",
+        &[FRESH, WAIT, &[flag("expanded", "Adds its policies and roles in full.")]],
+        &[Right::Acl(Access::Read)],
+        |call, _| boxed(token(call)),
+    ),
+    write_route(
+        "/v1/acl/token/{*accessor}",
+        "Replaces a token, or with `/clone` at the end creates another one with the same rights.",
+        Content::Json("The whole token."),
+        |call, body| boxed(set_token(call, body)),
+    ),
+    delete_route("/v1/acl/token/{*accessor}", "Deletes a token.", |call, _| boxed(delete_token(call))),
+    read_route(
+        "/v1/acl/policies",
+        "Lists the policies, without their rules (blocking).",
+        &[FRESH, WAIT],
+        &[Right::Acl(Access::Read)],
+        |call, _| boxed(policies(call)),
+    ),
+    write_route("/v1/acl/policy", "Creates a policy.", Content::Json("Its `Name` and `Rules`."), |call, body| {
+        boxed(set_policy(call, body))
+    }),
+    read_route(
+        "/v1/acl/policy/{*id}",
+        "Shows a policy, by its id, or by its name after `name/` (blocking).",
+        &[FRESH, WAIT],
+        &[Right::Acl(Access::Read)],
+        |call, _| boxed(policy(call)),
+    ),
+    write_route("/v1/acl/policy/{*id}", "Replaces a policy.", Content::Json("The whole policy."), |call, body| {
+        boxed(set_policy(call, body))
+    }),
+    delete_route("/v1/acl/policy/{*id}", "Deletes a policy.", |call, _| boxed(delete_policy(call))),
+    read_route(
+        "/v1/acl/roles",
+        "Lists the roles (blocking).",
+        &[FRESH, WAIT, &[WITH_POLICY]],
+        &[Right::Acl(Access::Read)],
+        |call, _| boxed(roles(call)),
+    ),
+    write_route("/v1/acl/role", "Creates a role.", Content::Json("Its `Name` and its policies."), |call, body| {
+        boxed(set_role(call, body))
+    }),
+    read_route(
+        "/v1/acl/role/{*id}",
+        "Shows a role, by its id, or by its name after `name/` (blocking).",
+        &[FRESH, WAIT],
+        &[Right::Acl(Access::Read)],
+        |call, _| boxed(role(call)),
+    ),
+    write_route("/v1/acl/role/{*id}", "Replaces a role.", Content::Json("The whole role."), |call, body| {
+        boxed(set_role(call, body))
+    }),
+    delete_route("/v1/acl/role/{*id}", "Deletes a role.", |call, _| boxed(delete_role(call))),
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/token/{*kind}",
+        docs: "Sets a token of this agent, such as the one for requests without a token (`default`).",
+        parameters: &[],
+        body: Content::Json("The secret, as `Token`. An empty one removes it."),
+        needs: &[Right::Agent(Access::Write)],
+        by: By::Node,
+        handler: |call, body| boxed(agent_token(call, body)),
+    },
+];
+
+const fn read_route(
+    path: &'static str,
+    docs: &'static str,
+    parameters: &'static [&'static [Parameter]],
+    needs: &'static [Right],
+    handler: Handler,
+) -> Route {
+    Route { method: Method::GET, path, docs, parameters, body: Content::Nothing, needs, by: By::Server, handler }
+}
+
+const fn write_route(path: &'static str, docs: &'static str, body: Content, handler: Handler) -> Route {
+    Route {
+        method: Method::PUT,
+        path,
+        docs,
+        parameters: &[],
+        body,
+        needs: &[Right::Acl(Access::Write)],
+        by: By::Server,
+        handler,
+    }
+}
+
+const fn delete_route(path: &'static str, docs: &'static str, handler: Handler) -> Route {
+    let (method, body) = (Method::DELETE, Content::Nothing);
+    Route { method, path, docs, parameters: &[], body, needs: &[Right::Acl(Access::Write)], by: By::Server, handler }
+}
 
 const TOKEN: &str = "/v1/acl/token/";
 const POLICY: &str = "/v1/acl/policy/";

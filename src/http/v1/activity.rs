@@ -2,13 +2,26 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use http::HeaderMap;
+use http::{HeaderMap, Method};
 
 use crate::api::json;
 use crate::api::summary::Moment;
+use crate::http::parameters::number;
+use crate::http::routes::{Access, By, Content, Right, Route, boxed};
 use crate::http::server::reply;
 use crate::http::{Call, Edge, Outcome};
 use crate::limits::{ACTIVITY_INTERVAL, ACTIVITY_MOMENTS};
+
+pub static ROUTES: &[Route] = &[Route {
+    method: Method::GET,
+    path: "/v1/agent/activity",
+    docs: "Lists the number of reads and writes at moments in the past, and the newest index at each.",
+    parameters: &[&[number("since", "Only moments after this one, in milliseconds since 1970.")]],
+    body: Content::Nothing,
+    needs: &[Right::Agent(Access::Read)],
+    by: By::Server,
+    handler: |call, _| boxed(get(call)),
+}];
 
 /// The remembered moments, oldest first. Older moments are thinned out.
 #[derive(Default)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use http::{HeaderMap, StatusCode};
+use http::{HeaderMap, Method, StatusCode};
 use tokio::sync::oneshot;
 
 use super::members;
@@ -12,9 +12,53 @@ use crate::api::coordinate::Coord;
 use crate::api::json;
 use crate::forward::Data;
 use crate::gossip::{Gossip, Life};
+use crate::http::routes::{Access, By, Content, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::ui;
 use crate::http::{Ask, Call, Edge, Outcome};
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/agent/self",
+        docs: "Describes this node: its configuration, its membership and its metrics.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[Right::Agent(Access::Read)],
+        by: By::Node,
+        handler: |call, _| boxed(own(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/reload",
+        docs: "Reads the configuration again: services, checks and the log level take effect at once.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[Right::Agent(Access::Write)],
+        by: By::Node,
+        handler: |call, _| boxed(reload(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/agent/version",
+        docs: "Shows this program's version.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[],
+        by: By::Node,
+        handler: |call, _| boxed(version(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/",
+        docs: "Redirects to the web page, or names this program.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[],
+        by: By::Node,
+        handler: |call, _| boxed(root(call)),
+    },
+];
 
 /// `GET /v1/agent/self`
 pub async fn own(call: Call) -> Outcome {

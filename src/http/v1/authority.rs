@@ -1,12 +1,26 @@
 //! `/v1/agent/connect/ca/roots`: the one root certificate.
 
+use http::Method;
 use time::OffsetDateTime;
 
 use crate::api::authority::{Root, Roots};
+use crate::http::parameters::{FRESH, WAIT};
+use crate::http::routes::{By, Content, Route, boxed};
 use crate::http::sight::Sight;
 use crate::http::{Call, Outcome};
 use crate::state::{RootRow, State, Subject};
 use crate::store::Scope;
+
+pub static ROUTES: &[Route] = &[Route {
+    method: Method::GET,
+    path: "/v1/agent/connect/ca/roots",
+    docs: "Shows the root certificate that was made when the cluster began (blocking).",
+    parameters: &[FRESH, WAIT],
+    body: Content::Nothing,
+    needs: &[],
+    by: By::Server,
+    handler: |call, _| boxed(roots(call)),
+}];
 
 /// `GET /v1/agent/connect/ca/roots`
 pub async fn roots(call: Call) -> Outcome {

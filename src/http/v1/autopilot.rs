@@ -1,13 +1,15 @@
 //! `/v1/operator/autopilot`: the settings of autopilot, and the health of the servers.
 
-use axum_core::body::Body;
-use http::{HeaderMap, StatusCode};
+use axum::body::Body;
+use http::{HeaderMap, Method, StatusCode};
 
 use super::authority::date;
 use super::kv;
 use crate::api::autopilot::{Configuration, Health, ServerHealth, ServerState, State, time};
 use crate::api::decode::Unknown;
 use crate::api::json;
+use crate::http::parameters::{FRESH, number};
+use crate::http::routes::{Access, By, Content, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::sight::Sight;
@@ -16,6 +18,49 @@ use crate::limits;
 use crate::state::catalog::Node;
 use crate::state::{AutopilotConfig, AutopilotRow, Command, State as Data};
 use crate::store::Condition;
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/operator/autopilot/configuration",
+        docs: "Shows the settings of autopilot: when servers get a vote, and when dead servers are removed.",
+        parameters: &[FRESH],
+        body: Content::Nothing,
+        needs: &[Right::Operator(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(configuration(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/operator/autopilot/configuration",
+        docs: "Replaces the settings of autopilot.",
+        parameters: &[&[number("cas", "Replaces them only if their ModifyIndex is this.")]],
+        body: Content::Json("All settings. A missing setting gets its default value."),
+        needs: &[Right::Operator(Access::Write)],
+        by: By::Server,
+        handler: |call, body| boxed(configure(call, body)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/operator/autopilot/health",
+        docs: "Shows the health of each server, with status 429 if one is not healthy.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[Right::Operator(Access::Read)],
+        by: By::Leader,
+        handler: |call, _| boxed(health(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/operator/autopilot/state",
+        docs: "Shows the health of each server, the voters, and how many of them can fail.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[Right::Operator(Access::Read)],
+        by: By::Leader,
+        handler: |call, _| boxed(state(call)),
+    },
+];
 
 /// `GET /v1/operator/autopilot/configuration`
 pub async fn configuration(call: Call) -> Outcome {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use axum_core::body::Body;
-use http::HeaderMap;
+use axum::body::Body;
+use http::{HeaderMap, Method};
 
 use crate::acl::{Access, Resource};
 use crate::api::catalog::{Node, NodeServiceList, NodeServices};
@@ -14,6 +14,8 @@ use crate::api::register::Deregistration;
 use crate::convert::to_api;
 use crate::convert::to_state;
 use crate::http::extract::{self, Query};
+use crate::http::parameters::{CACHED, FILTER, FRESH, NEAR, NODE_META, TAG, WAIT};
+use crate::http::routes::{By, Content, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::sight::Sight;
@@ -21,6 +23,99 @@ use crate::http::{Call, Outcome};
 use crate::state::catalog::{ServiceRow, first_id, watch_key};
 use crate::state::{Catalog, Command, Key, Reply, State, Subject};
 use crate::store::{ReadOptions, Scope};
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/catalog/datacenters",
+        docs: "Lists the datacenters.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[],
+        by: By::Server,
+        handler: |call, _| boxed(datacenters(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/catalog/nodes",
+        docs: "Lists the nodes (blocking).",
+        parameters: &[FRESH, WAIT, &[NODE_META, NEAR, FILTER]],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(nodes(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/catalog/services",
+        docs: "Lists the services with their tags (blocking).",
+        parameters: &[FRESH, WAIT, &[CACHED, NODE_META, FILTER]],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(services(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/catalog/service/{*name}",
+        docs: "Lists the instances of a service with their nodes (blocking).",
+        parameters: &[FRESH, WAIT, &[CACHED, TAG, NODE_META, NEAR, FILTER]],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(service(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/catalog/connect/{*name}",
+        docs: "Lists the proxies of a service in a service mesh, and the instances that need no proxy (blocking).",
+        parameters: &[FRESH, WAIT, &[CACHED, TAG, NODE_META, NEAR, FILTER]],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(connect(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/catalog/node/{*node}",
+        docs: "Shows a node with its services (blocking).",
+        parameters: &[FRESH, WAIT, &[FILTER]],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(node(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/catalog/node-services/{*node}",
+        docs: "Shows a node with its services as a list (blocking).",
+        parameters: &[FRESH, WAIT, &[FILTER]],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(node_services(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/catalog/register",
+        docs: "Registers a node, a service and checks.",
+        parameters: &[],
+        body: Content::Json("A node, and a service and checks on it."),
+        needs: &[Right::Node(Access::Write), Right::Service(Access::Write)],
+        by: By::Server,
+        handler: |call, body| boxed(register(call, body)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/catalog/deregister",
+        docs: "Deregisters a node, a service or a check.",
+        parameters: &[],
+        body: Content::Json("A node, or what is on it."),
+        needs: &[Right::Node(Access::Write), Right::Service(Access::Write)],
+        by: By::Server,
+        handler: |call, body| boxed(deregister(call, body)),
+    },
+];
 
 const SERVICE: &str = "/v1/catalog/service/";
 const CONNECT: &str = "/v1/catalog/connect/";

@@ -1,18 +1,45 @@
 //! `/v1/operator/cluster`: the cluster version, and the settings of the cluster as a whole.
 
-use axum_core::body::Body;
-use http::HeaderMap;
+use axum::body::Body;
+use http::{HeaderMap, Method};
 
 use super::kv;
 use crate::api::autopilot::time;
 use crate::api::cluster::{ClusterSettings, ClusterStatus, ServerVersion};
 use crate::api::decode::Unknown;
 use crate::api::json;
+use crate::http::parameters::FRESH;
+use crate::http::routes::{Access, By, Content, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::sight::Sight;
 use crate::http::{Call, Outcome};
 use crate::state::{ClusterChange, Command, SETTINGS_VERSION, State};
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/operator/cluster",
+        docs: "Shows the cluster version, the versions that the servers support, and the settings of the cluster.",
+        parameters: &[FRESH],
+        body: Content::Nothing,
+        needs: &[Right::Operator(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(status(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/operator/cluster",
+        docs: "Changes settings of the cluster.",
+        parameters: &[],
+        body: Content::Json(
+            "EnforceAgentTokens, which also needs acl:write, and LockDelay. A missing setting keeps its value.",
+        ),
+        needs: &[Right::Operator(Access::Write)],
+        by: By::Server,
+        handler: |call, body| boxed(configure(call, body)),
+    },
+];
 
 /// `GET /v1/operator/cluster`
 pub async fn status(call: Call) -> Outcome {

@@ -1,7 +1,7 @@
 //! `/v1/coordinate`: the positions of nodes in the network.
 
-use axum_core::body::Body;
-use http::{HeaderMap, StatusCode};
+use axum::body::Body;
+use http::{HeaderMap, Method, StatusCode};
 
 use crate::acl;
 use crate::acl::{Access, Resource, Rights};
@@ -9,12 +9,57 @@ use crate::api::coordinate::{Datacenter, Place, Update};
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::coordinate::Coordinate;
+use crate::http::parameters::{FRESH, SEGMENT, WAIT};
+use crate::http::routes::{By, Content, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::sight::Sight;
 use crate::http::{Call, Outcome, extract};
 use crate::state::{Key, State, Subject};
 use crate::store::{Found, Scope};
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/coordinate/datacenters",
+        docs: "Lists where the servers of each datacenter are in the network.",
+        parameters: &[FRESH],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(datacenters(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/coordinate/nodes",
+        docs: "Lists where the nodes are in the network (blocking).",
+        parameters: &[FRESH, WAIT, &[SEGMENT]],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(nodes(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/coordinate/node/{*node}",
+        docs: "Shows where a node is in the network (blocking).",
+        parameters: &[FRESH, WAIT, &[SEGMENT]],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(node(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/coordinate/update",
+        docs: "Notes within some seconds where a node is in the network.",
+        parameters: &[],
+        body: Content::Json("A `Node` and its `Coord`."),
+        needs: &[Right::Node(Access::Write)],
+        by: By::Server,
+        handler: |call, body| boxed(update(call, body)),
+    },
+];
 
 const NODE: &str = "/v1/coordinate/node/";
 

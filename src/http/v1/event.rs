@@ -1,9 +1,9 @@
 //! `/v1/event`: sends short messages to all agents, and lists those that this agent has received.
 
-use axum_core::body::Body;
+use axum::body::Body;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use http::HeaderMap;
+use http::{HeaderMap, Method};
 
 use crate::acl::{Access, Resource};
 use crate::agent::pattern;
@@ -11,10 +11,39 @@ use crate::api::event::UserEvent;
 use crate::api::exec::EVENT;
 use crate::api::json;
 use crate::gossip::Event;
+use crate::http::parameters::{FRESH, WAIT, text};
+use crate::http::routes::{By, Content, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, extract};
 use crate::limits;
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::PUT,
+        path: "/v1/event/fire/{*name}",
+        docs: "Sends a short message to all agents, or to some.",
+        parameters: &[&[
+            text("node", "Only nodes whose names match this regular expression."),
+            text("service", "Only nodes with a service whose name matches this regular expression."),
+            text("tag", "With `service`: only if it has a tag that matches this regular expression."),
+        ]],
+        body: Content::Bytes("What it says."),
+        needs: &[Right::Event(Access::Write)],
+        by: By::Node,
+        handler: |call, body| boxed(fire(call, body)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/event/list",
+        docs: "Lists the messages that this agent has received (blocking).",
+        parameters: &[FRESH, WAIT, &[text("name", "Only messages with this name.")]],
+        body: Content::Nothing,
+        needs: &[Right::Event(Access::Read)],
+        by: By::Node,
+        handler: |call, _| boxed(list(call)),
+    },
+];
 
 /// `PUT /v1/event/fire/:name`
 pub async fn fire(call: Call, body: Body) -> Outcome {

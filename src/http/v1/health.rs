@@ -1,14 +1,79 @@
 //! `/v1/health`: checks, and instances with their checks.
 
+use http::Method;
+
 use super::catalog::{Instances, Wanted, of_service};
 use crate::convert::to_api;
 use crate::http::extract;
+use crate::http::parameters::{CACHED, FILTER, FRESH, NEAR, NODE_META, TAG, WAIT, flag};
+use crate::http::routes::{Access, By, Content, Right, Route, boxed};
 use crate::http::server::reply::Failure;
 use crate::http::sight::Sight;
 use crate::http::{Call, Outcome};
 use crate::state::catalog::{CheckRow, Status, watch_node};
 use crate::state::{State, Subject};
 use crate::store::Scope;
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/health/node/{*node}",
+        docs: "Lists the checks on a node (blocking).",
+        parameters: &[FRESH, WAIT, &[FILTER]],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(node(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/health/checks/{*service}",
+        docs: "Lists the checks of a service (blocking).",
+        parameters: &[FRESH, WAIT, &[NODE_META, NEAR, FILTER]],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(checks(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/health/service/{*service}",
+        docs: "Lists the instances of a service with their checks (blocking), only those that pass (`passing`) if asked to.",
+        parameters: &[
+            FRESH,
+            WAIT,
+            &[CACHED, flag("passing", "Only instances whose checks all pass."), TAG, NODE_META, NEAR, FILTER],
+        ],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(service(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/health/connect/{*service}",
+        docs: "Lists the proxies of a service in a service mesh, and the instances that need no proxy, with their checks (blocking).",
+        parameters: &[
+            FRESH,
+            WAIT,
+            &[CACHED, flag("passing", "Only instances whose checks all pass."), TAG, NODE_META, NEAR, FILTER],
+        ],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(connect(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/health/state/{*state}",
+        docs: "Lists the checks in a state (blocking).",
+        parameters: &[FRESH, WAIT, &[NODE_META, NEAR, FILTER]],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(state(call)),
+    },
+];
 
 const NODE: &str = "/v1/health/node/";
 const CHECKS: &str = "/v1/health/checks/";

@@ -3,13 +3,25 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use http::HeaderMap;
+use http::{HeaderMap, Method};
 
 use crate::api::host::{Cpu, Disk, Host, Memory, System};
 use crate::api::json;
+use crate::http::routes::{Access, By, Content, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome};
 use crate::world::Machine;
+
+pub static ROUTES: &[Route] = &[Route {
+    method: Method::GET,
+    path: "/v1/agent/host",
+    docs: "Describes the machine: its memory, processors, system, and the disk of the data directory.",
+    parameters: &[],
+    body: Content::Nothing,
+    needs: &[Right::Operator(Access::Read)],
+    by: By::Node,
+    handler: |call, _| boxed(get(call)),
+}];
 
 /// `GET /v1/agent/host`
 pub async fn get(call: Call) -> Outcome {

@@ -2,18 +2,69 @@
 
 use std::collections::BTreeMap;
 
-use axum_core::body::Body;
+use axum::body::Body;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use http::{HeaderMap, StatusCode};
+use http::{HeaderMap, Method, StatusCode};
 
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::api::operator::{Key, Keyring};
 use crate::gossip::{Gossip, Held, KeyStep, Member};
+use crate::http::parameters::{Parameter, flag, text};
+use crate::http::routes::{Access, By, Content, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome};
+
+/// Parameters of requests about keys of the keyring.
+const KEYRING: &[Parameter] = &[
+    flag("local-only", "Leaves out the servers as other datacenters see them."),
+    text("relay-factor", "From 0 to 5. It changes nothing: every agent is asked directly."),
+];
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/operator/keyring",
+        docs: "Lists the encryption keys of the agents, and how many agents have each.",
+        parameters: &[KEYRING],
+        body: Content::Nothing,
+        needs: &[Right::Keyring(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(list(call)),
+    },
+    Route {
+        method: Method::POST,
+        path: "/v1/operator/keyring",
+        docs: "Installs another key.",
+        parameters: &[KEYRING],
+        body: Content::Json("The key."),
+        needs: &[Right::Keyring(Access::Write)],
+        by: By::Server,
+        handler: |call, body| boxed(change(call, KeyStep::Install, body)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/operator/keyring",
+        docs: "Uses an installed key from now on.",
+        parameters: &[KEYRING],
+        body: Content::Json("The key."),
+        needs: &[Right::Keyring(Access::Write)],
+        by: By::Server,
+        handler: |call, body| boxed(change(call, KeyStep::Use, body)),
+    },
+    Route {
+        method: Method::DELETE,
+        path: "/v1/operator/keyring",
+        docs: "Removes a key that is not in use.",
+        parameters: &[KEYRING],
+        body: Content::Json("The key."),
+        needs: &[Right::Keyring(Access::Write)],
+        by: By::Server,
+        handler: |call, body| boxed(change(call, KeyStep::Remove, body)),
+    },
+];
 
 /// `GET /v1/operator/keyring`
 pub async fn list(call: Call) -> Outcome {

@@ -1,7 +1,7 @@
 //! `/v1/kv`: reads, writes and deletes keys.
 
-use axum_core::body::Body;
-use http::{HeaderValue, StatusCode};
+use axum::body::Body;
+use http::{HeaderValue, Method, StatusCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use uuid::Uuid;
 
@@ -9,6 +9,8 @@ use super::listing::{self, Listing, Selection, Shape};
 use crate::acl::{Access, Resource};
 use crate::api::json::{self, Writer};
 use crate::http::extract::{self, Query};
+use crate::http::parameters::{FRESH, UNDER, WAIT, flag, number, text};
+use crate::http::routes::{By, Content, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::sight::Sight;
@@ -17,6 +19,67 @@ use crate::limits;
 use crate::state::txn::KvVerb;
 use crate::state::{Command, Key, KvTable, Reply, Subject};
 use crate::store::{Answer, Found, Scope};
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/kv/{*key}",
+        docs: "Reads a key (`raw`: its bare value), all keys with a prefix (`recurse`), or their names (`keys`, \
+               `separator`), in pages (`limit`, `start_after`), after a change (`index`) or in an old state (`at`).",
+        parameters: &[
+            FRESH,
+            WAIT,
+            &[
+                flag("raw", "Answers with the bare value."),
+                flag("recurse", "Every key that begins with this one."),
+                flag("keys", "The names of every key that begins with this one."),
+                text("separator", "With `keys`: cuts names after this text. Each name comes once."),
+                text("seperator", "An old spelling of `separator`."),
+                number("limit", "The largest number of keys. `X-Quorate-Next` is the start of the next page."),
+                text("start_after", "Only keys after this one."),
+                number("at", "Shows the keys as they were at this index."),
+            ],
+        ],
+        body: Content::Nothing,
+        needs: &[Right::Key(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(get(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/kv/{*key}",
+        docs: "Writes a key: always, only at a given index (`cas`), or with its lock (`acquire`, `release`).",
+        parameters: &[
+            UNDER,
+            &[
+                number("flags", "A number to store with the value."),
+                number("cas", "Writes only if this is still the key's index. 0 writes only a new key."),
+                text("acquire", "Takes the lock of the key for this session."),
+                text("release", "Releases the lock that this session holds."),
+            ],
+        ],
+        body: Content::Bytes("The value."),
+        needs: &[Right::Key(Access::Write)],
+        by: By::Server,
+        handler: |call, body| boxed(put(call, body)),
+    },
+    Route {
+        method: Method::DELETE,
+        path: "/v1/kv/{*key}",
+        docs: "Deletes a key: always, only at a given index (`cas`), or with all keys that begin with it (`recurse`).",
+        parameters: &[
+            UNDER,
+            &[
+                flag("recurse", "Every key that begins with this one."),
+                number("cas", "Deletes only if this is still the key's index."),
+            ],
+        ],
+        body: Content::Nothing,
+        needs: &[Right::Key(Access::Write)],
+        by: By::Server,
+        handler: |call, _| boxed(delete(call)),
+    },
+];
 
 /// The characters to escape in `X-Quorate-Next`, so that a client can append the value to `?start_after=` unchanged.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');

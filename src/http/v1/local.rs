@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use axum_core::body::Body;
+use axum::body::Body;
 use http::header::{ACCEPT, CONTENT_TYPE};
-use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use serde::de::DeserializeOwned;
 use twox_hash::XxHash3_128;
 
@@ -17,11 +17,172 @@ use crate::api::decode::Unknown;
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::json;
 use crate::convert::to_api;
+use crate::http::parameters::{FILTER, FORMAT, FRESH, MAINTENANCE, NOTE, WAIT, flag, text};
+use crate::http::routes::{By, Content, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, extract};
 use crate::limits;
 use crate::state::catalog::Status;
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/agent/services",
+        docs: "Lists the services of this node.",
+        parameters: &[&[FILTER]],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Read)],
+        by: By::Node,
+        handler: |call, _| boxed(services(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/agent/checks",
+        docs: "Lists the checks of this node, and with `changes` how often the status of each has changed within the last hour.",
+        parameters: &[&[
+            flag("changes", "Adds the number of changes to each check. A check with many changes flaps."),
+            FILTER,
+        ]],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Read)],
+        by: By::Node,
+        handler: |call, _| boxed(checks(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/service/register",
+        docs: "Registers a service of this node with its checks.",
+        parameters: &[&[flag(
+            "replace-existing-checks",
+            "Removes the old checks of the service that the body does not contain.",
+        )]],
+        body: Content::Json("A service, with its `Check` or `Checks`."),
+        needs: &[Right::Service(Access::Write)],
+        by: By::Node,
+        handler: |call, body| boxed(register(call, body)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/service/deregister/{*id}",
+        docs: "Removes a service of this node with its checks.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Write)],
+        by: By::Node,
+        handler: |call, _| boxed(deregister(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/service/maintenance/{*id}",
+        docs: "Starts or ends maintenance of a service.",
+        parameters: &[MAINTENANCE],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Write)],
+        by: By::Node,
+        handler: |call, _| boxed(service_maintenance(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/agent/service/{*id}",
+        docs: "Shows a service of this node, or waits until it changes.",
+        parameters: &[FRESH, WAIT, &[text("hash", "Waits until `ContentHash` differs from this one.")]],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Read)],
+        by: By::Node,
+        handler: |call, _| boxed(service(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/maintenance",
+        docs: "Starts or ends maintenance of this node.",
+        parameters: &[MAINTENANCE],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Write)],
+        by: By::Node,
+        handler: |call, _| boxed(node_maintenance(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/check/register",
+        docs: "Registers a check of this node, or of a service on it.",
+        parameters: &[],
+        body: Content::Json("The definition of the check."),
+        needs: &[Right::Service(Access::Write)],
+        by: By::Node,
+        handler: |call, body| boxed(register_check(call, body)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/check/deregister/{*id}",
+        docs: "Removes a check.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Write)],
+        by: By::Node,
+        handler: |call, _| boxed(deregister_check(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/check/pass/{*id}",
+        docs: "Reports that a check passes.",
+        parameters: &[&[NOTE]],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Write)],
+        by: By::Node,
+        handler: |call, _| boxed(pass(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/check/warn/{*id}",
+        docs: "Reports a warning.",
+        parameters: &[&[NOTE]],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Write)],
+        by: By::Node,
+        handler: |call, _| boxed(warn(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/check/fail/{*id}",
+        docs: "Reports that a check is critical.",
+        parameters: &[&[NOTE]],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Write)],
+        by: By::Node,
+        handler: |call, _| boxed(fail(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/check/update/{*id}",
+        docs: "Reports the status of a check, with an output.",
+        parameters: &[],
+        body: Content::Json("`Status` and `Output`."),
+        needs: &[Right::Service(Access::Write)],
+        by: By::Node,
+        handler: |call, body| boxed(update(call, body)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/agent/health/service/id/{*id}",
+        docs: "Shows the health of a service of this node, with status 200, 429 for a warning, or 503.",
+        parameters: &[&[FORMAT]],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Read)],
+        by: By::Node,
+        handler: |call, _| boxed(health_by_id(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/agent/health/service/name/{*name}",
+        docs: "Shows the health of all instances of a service on this node together.",
+        parameters: &[&[FORMAT]],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Read)],
+        by: By::Node,
+        handler: |call, _| boxed(health_by_name(call)),
+    },
+];
 
 const CONTENT_HASH: HeaderName = HeaderName::from_static("x-consul-contenthash");
 const REASON: HeaderName = HeaderName::from_static("x-consul-reason");

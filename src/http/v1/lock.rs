@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use http::StatusCode;
+use http::{Method, StatusCode};
 use uuid::Uuid;
 
 use crate::acl::{Access, Resource};
@@ -14,12 +14,47 @@ use crate::api::json;
 use crate::api::lock::{Granted, Lock, Waiting};
 use crate::error::Error;
 use crate::http::extract::{self, Query};
+use crate::http::parameters::{FRESH, SESSION, WAIT, duration, number};
+use crate::http::routes::{By, Content, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::sight::Sight;
 use crate::http::{Call, Outcome};
 use crate::limits;
 use crate::state::{Command, Key, State, Subject};
 use crate::store::{Found, Scope};
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/lock/{*key}",
+        docs: "Shows who holds a lock and who waits for it (blocking).",
+        parameters: &[FRESH, WAIT],
+        body: Content::Nothing,
+        needs: &[Right::Key(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(get(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/lock/{*key}",
+        docs: "Waits for a lock, first come, first served.",
+        parameters: &[&[SESSION, duration("wait", "How long to wait in the queue.")]],
+        body: Content::Nothing,
+        needs: &[Right::Key(Access::Write), Right::Session(Access::Write)],
+        by: By::Server,
+        handler: |call, _| boxed(put(call)),
+    },
+    Route {
+        method: Method::DELETE,
+        path: "/v1/lock/{*key}",
+        docs: "Releases a lock and keeps its value.",
+        parameters: &[&[SESSION, number("fence", "Releases the lock only if it is held with this fence.")]],
+        body: Content::Nothing,
+        needs: &[Right::Key(Access::Write), Right::Session(Access::Write)],
+        by: By::Server,
+        handler: |call, _| boxed(delete(call)),
+    },
+];
 
 /// The beginning of the path. The rest is the key.
 const ROUTE: &str = "/v1/lock/";

@@ -2,15 +2,60 @@
 
 use std::collections::BTreeMap;
 
-use http::{HeaderMap, StatusCode};
+use http::{HeaderMap, Method, StatusCode};
 use tokio::sync::oneshot;
 
 use crate::api::agent::{Member, Protocol};
 use crate::api::{json, operator};
 use crate::error::Error;
 use crate::gossip::{self, Gossip, Life};
+use crate::http::parameters::{FILTER, flag};
+use crate::http::routes::{Access, By, Content, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Ask, Call, Edge, Outcome, extract};
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/agent/members",
+        docs: "Lists the members of the datacenter with their status.",
+        parameters: &[&[flag("wan", "Only servers, of all datacenters."), FILTER]],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read)],
+        by: By::Node,
+        handler: |call, _| boxed(members(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/join/{*address}",
+        docs: "Joins the node at an address, and all nodes that it knows.",
+        parameters: &[&[flag("wan", "Joins another datacenter. Not supported yet.")]],
+        body: Content::Nothing,
+        needs: &[Right::Agent(Access::Write)],
+        by: By::Node,
+        handler: |call, _| boxed(join(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/leave",
+        docs: "Removes this node and its services from the datacenter, and stops its agent.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[Right::Agent(Access::Write)],
+        by: By::Node,
+        handler: |call, _| boxed(leave(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/force-leave/{*node}",
+        docs: "Marks a failed node as left.",
+        parameters: &[&[flag("prune", "Also removes it from the list of members.")]],
+        body: Content::Nothing,
+        needs: &[Right::Operator(Access::Write)],
+        by: By::Node,
+        handler: |call, _| boxed(force_leave(call)),
+    },
+];
 
 /// `GET /v1/agent/members`
 pub async fn members(call: Call) -> Outcome {

@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 
 use http::header::{ACCEPT, CONTENT_TYPE};
-use http::{HeaderMap, HeaderValue};
+use http::{HeaderMap, HeaderValue, Method};
 
 use crate::agent::local::Local;
 use crate::api::json;
 use crate::api::metrics::{self, Family, Figure, Labels, Metrics};
 use crate::convert::to_api;
 use crate::forward::Data;
+use crate::http::parameters::text;
+use crate::http::routes::{Access, By, Content, Right, Route, boxed};
 use crate::http::server::reply;
 use crate::http::{Call, Edge, Outcome, extract};
 use crate::state::catalog::Status;
@@ -18,6 +20,20 @@ use crate::telemetry::log;
 use crate::tls::expiry::Role;
 
 use Figure::{Age, Counter, Gauge, Time};
+
+pub static ROUTES: &[Route] = &[Route {
+    method: Method::GET,
+    path: "/v1/agent/metrics",
+    docs: "Shows the metrics of this node, as JSON or in the format of Prometheus.",
+    parameters: &[&[text(
+        "format",
+        "`prometheus` for its text format. By default, the client's `Accept` header decides.",
+    )]],
+    body: Content::Nothing,
+    needs: &[Right::Agent(Access::Read)],
+    by: By::Node,
+    handler: |call, _| boxed(get(call)),
+}];
 
 /// `GET /v1/agent/metrics`
 pub async fn get(call: Call) -> Outcome {

@@ -2,17 +2,33 @@
 
 use std::convert::Infallible;
 
-use axum_core::body::Body;
+use axum::body::Body;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
-use http::{HeaderMap, HeaderValue};
+use http::{HeaderMap, HeaderValue, Method};
 use tokio::sync::oneshot;
 
+use crate::http::parameters::{flag, text};
+use crate::http::routes::{Access, By, Content, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Ask, Call, Outcome};
 use crate::limits;
 use crate::telemetry::log;
 
 pub const ROUTE: &str = "/v1/agent/monitor";
+
+pub static ROUTES: &[Route] = &[Route {
+    method: Method::GET,
+    path: ROUTE,
+    docs: "Streams the log of this node.",
+    parameters: &[&[
+        text("loglevel", "The lowest level to show: `trace`, `debug`, `info`, `warn` or `error`."),
+        flag("logjson", "Lines of JSON."),
+    ]],
+    body: Content::Nothing,
+    needs: &[Right::Agent(Access::Read)],
+    by: By::Node,
+    handler: |call, _| boxed(get(call)),
+}];
 
 /// `GET /v1/agent/monitor`
 pub async fn get(call: Call) -> Outcome {

@@ -1,13 +1,24 @@
 //! `GET /v1/openapi.json`: the OpenAPI document, made from the table of routes.
 
-use http::HeaderMap;
+use http::{HeaderMap, Method};
 use serde_json::{Map, Value, json};
 
 use crate::api::json;
 use crate::http::parameters::{COMMON, Kind, Parameter};
-use crate::http::routes::{self, Content, Route};
+use crate::http::routes::{self, By, Content, Route, boxed};
 use crate::http::server::reply;
 use crate::http::{Call, Outcome};
+
+pub static ROUTES: &[Route] = &[Route {
+    method: Method::GET,
+    path: "/v1/openapi.json",
+    docs: "Describes this API, as an OpenAPI document.",
+    parameters: &[],
+    body: Content::Nothing,
+    needs: &[],
+    by: By::Node,
+    handler: |call, _| boxed(get(call)),
+}];
 
 /// `GET /v1/openapi.json`
 pub async fn get(call: Call) -> Outcome {

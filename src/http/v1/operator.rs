@@ -2,18 +2,66 @@
 
 use std::collections::BTreeMap;
 
-use http::{HeaderMap, StatusCode};
+use http::{HeaderMap, Method, StatusCode};
 use uuid::Uuid;
 
 use crate::api::json;
 use crate::api::operator::{CONNECT, Counts, PROTOCOL, RaftConfiguration, RaftServer, TransferLeader, Usage};
 use crate::convert::to_api;
+use crate::http::parameters::{FRESH, WAIT, flag, text};
+use crate::http::routes::{Access, By, Content, Right, Route, boxed};
 use crate::http::server::reply;
 use crate::http::server::reply::Failure;
 use crate::http::sight::Sight;
 use crate::http::{Call, Outcome};
 use crate::state::{State, Subject};
 use crate::store::{Found, Scope, Server};
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/operator/raft/configuration",
+        docs: "Lists the servers of the cluster as its leader knows them (`stale`: as this server does).",
+        parameters: &[&[flag("stale", "Lists them as the answering server knows them.")]],
+        body: Content::Nothing,
+        needs: &[Right::Operator(Access::Read)],
+        by: By::Leader,
+        handler: |call, _| boxed(configuration(call)),
+    },
+    Route {
+        method: Method::DELETE,
+        path: "/v1/operator/raft/peer",
+        docs: "Removes a server from the cluster, by its `id` or its `address`.",
+        parameters: &[&[
+            text("id", "The server's id."),
+            text("address", "The server's address and port, instead of its id."),
+        ]],
+        body: Content::Nothing,
+        needs: &[Right::Operator(Access::Write)],
+        by: By::Leader,
+        handler: |call, _| boxed(remove_peer(call)),
+    },
+    Route {
+        method: Method::POST,
+        path: "/v1/operator/raft/transfer-leader",
+        docs: "Makes another server the leader: the one with this `id`, or the one with the most complete log.",
+        parameters: &[&[text("id", "The new leader.")]],
+        body: Content::Nothing,
+        needs: &[Right::Operator(Access::Write)],
+        by: By::Leader,
+        handler: |call, _| boxed(transfer_leader(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/operator/usage",
+        docs: "Counts nodes, services and their instances (blocking).",
+        parameters: &[FRESH, WAIT],
+        body: Content::Nothing,
+        needs: &[Right::Operator(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(usage(call)),
+    },
+];
 
 /// `GET /v1/operator/raft/configuration`
 pub async fn configuration(call: Call) -> Outcome {

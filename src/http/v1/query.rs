@@ -1,7 +1,7 @@
 //! `/v1/query`: prepared queries.
 
-use axum_core::body::Body;
-use http::{HeaderMap, StatusCode};
+use axum::body::Body;
+use http::{HeaderMap, Method, StatusCode};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use uuid::Uuid;
@@ -13,6 +13,8 @@ use crate::api::json;
 use crate::api::query::{Created, Execution, Explanation, Origin, Query};
 use crate::convert::to_api;
 use crate::http::extract;
+use crate::http::parameters::{CACHED, FRESH, NEAR, WAIT, number};
+use crate::http::routes::{By, Content, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::sight::Sight;
@@ -20,6 +22,79 @@ use crate::http::{Call, Outcome};
 use crate::prepared_query;
 use crate::state::{Command, Key, QueryRow, Reply, State, Subject};
 use crate::store::{Answer, Found, Scope};
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/query",
+        docs: "Lists the prepared queries (blocking).",
+        parameters: &[FRESH, WAIT],
+        body: Content::Nothing,
+        needs: &[Right::Query(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(all(call)),
+    },
+    Route {
+        method: Method::POST,
+        path: "/v1/query",
+        docs: "Creates a prepared query and returns its id.",
+        parameters: &[],
+        body: Content::Json("The query: its `Name`, and the `Service` that it asks for."),
+        needs: &[Right::Query(Access::Write)],
+        by: By::Server,
+        handler: |call, body| boxed(create(call, body)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/query/{id}",
+        docs: "Shows a prepared query (blocking).",
+        parameters: &[FRESH, WAIT],
+        body: Content::Nothing,
+        needs: &[Right::Query(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(get(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/query/{id}",
+        docs: "Replaces a prepared query.",
+        parameters: &[],
+        body: Content::Json("The whole query."),
+        needs: &[Right::Query(Access::Write)],
+        by: By::Server,
+        handler: |call, body| boxed(update(call, body)),
+    },
+    Route {
+        method: Method::DELETE,
+        path: "/v1/query/{id}",
+        docs: "Deletes a prepared query.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[Right::Query(Access::Write)],
+        by: By::Server,
+        handler: |call, _| boxed(delete(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/query/{name}/execute",
+        docs: "Lists the instances that a prepared query finds, in the order in which clients should try them.",
+        parameters: &[FRESH, &[CACHED, NEAR, number("limit", "At most so many.")]],
+        body: Content::Nothing,
+        needs: &[Right::Query(Access::Read), Right::Node(Access::Read), Right::Service(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(execute(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/query/{name}/explain",
+        docs: "Shows the query that answers for a name, with the name filled in.",
+        parameters: &[FRESH],
+        body: Content::Nothing,
+        needs: &[Right::Query(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(explain(call)),
+    },
+];
 
 /// The beginning of the paths. The rest is an id or a name.
 const QUERY: &str = "/v1/query/";

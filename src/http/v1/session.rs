@@ -1,7 +1,7 @@
 //! `/v1/session`: sessions and their leases (G1).
 
-use axum_core::body::Body;
-use http::StatusCode;
+use axum::body::Body;
+use http::{Method, StatusCode};
 use uuid::Uuid;
 
 use crate::api::decode::Unknown;
@@ -10,12 +10,77 @@ use crate::api::session::{Created, NewSession, Session};
 use crate::convert::to_api;
 use crate::error::Error;
 use crate::http::extract;
+use crate::http::parameters::{FRESH, WAIT, flag};
+use crate::http::routes::{Access, By, Content, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::sight::Sight;
 use crate::http::{Call, Outcome};
 use crate::state::{self, Command, Key, Quota, State, Subject};
 use crate::store::Scope;
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/session/list",
+        docs: "Lists the sessions (blocking).",
+        parameters: &[FRESH, WAIT],
+        body: Content::Nothing,
+        needs: &[Right::Session(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(all(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/session/info/{*id}",
+        docs: "Shows a session, or an empty list (blocking).",
+        parameters: &[FRESH, WAIT],
+        body: Content::Nothing,
+        needs: &[Right::Session(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(info(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/session/node/{*node}",
+        docs: "Lists the sessions of a node (blocking).",
+        parameters: &[FRESH, WAIT],
+        body: Content::Nothing,
+        needs: &[Right::Session(Access::Read)],
+        by: By::Server,
+        handler: |call, _| boxed(node(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/session/create",
+        docs: "Creates a session, which can hold locks.",
+        parameters: &[&[flag("exact", "The session ends after one TTL, not after two.")]],
+        body: Content::Json("The properties of the session. Can be empty."),
+        needs: &[Right::Session(Access::Write)],
+        by: By::Server,
+        handler: |call, body| boxed(create(call, body)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/session/destroy/{*id}",
+        docs: "Ends a session and frees its locks.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[Right::Session(Access::Write)],
+        by: By::Server,
+        handler: |call, _| boxed(destroy(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/session/renew/{*id}",
+        docs: "Renews a session, and says how long its client may rely on it.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[Right::Session(Access::Write)],
+        by: By::Leader,
+        handler: |call, _| boxed(renew(call)),
+    },
+];
 
 /// The beginnings of the paths. The rest is an id or the name of a node.
 const DESTROY: &str = "/v1/session/destroy/";

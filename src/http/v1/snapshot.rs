@@ -6,20 +6,45 @@
 use std::io::{self, Write};
 use std::sync::Arc;
 
-use axum_core::body::Body;
+use axum::body::Body;
 use bytes::Bytes;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
-use http::{HeaderMap, HeaderValue, StatusCode};
+use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use crate::archive;
 use crate::error::{Error, Result};
+use crate::http::parameters::FRESH;
+use crate::http::routes::{By, Content, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply;
 use crate::http::{Call, Outcome};
 use crate::limits;
 use crate::store::Backup;
 use crate::world::World;
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/snapshot",
+        docs: "Returns a backup of the whole cluster, as one file.",
+        parameters: &[FRESH],
+        body: Content::Nothing,
+        needs: &[Right::Everything],
+        by: By::Server,
+        handler: |call, _| boxed(save(call)),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/snapshot",
+        docs: "Replaces the content of the cluster with a backup, ends all sessions, and lets no index go back.",
+        parameters: &[],
+        body: Content::Bytes("A backup."),
+        needs: &[Right::Everything],
+        by: By::Server,
+        handler: |call, body| boxed(restore(call, body)),
+    },
+];
 
 /// Allows one backup and one restore at a time.
 #[derive(Default)]

@@ -1,10 +1,34 @@
 //! `/v1/status`: the leader and the voters, as this server sees them.
 
-use http::HeaderMap;
+use http::{HeaderMap, Method};
 
 use crate::api::json;
+use crate::http::routes::{By, Content, Route, boxed};
 use crate::http::server::reply;
 use crate::http::{Call, Outcome};
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/status/leader",
+        docs: "Shows the leader's address, or an empty string if there is none.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[],
+        by: By::Server,
+        handler: |call, _| boxed(leader(call)),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/status/peers",
+        docs: "Lists the addresses of the voting servers.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[],
+        by: By::Server,
+        handler: |call, _| boxed(peers(call)),
+    },
+];
 
 /// `GET /v1/status/leader`
 pub async fn leader(call: Call) -> Outcome {

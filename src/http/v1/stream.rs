@@ -6,14 +6,16 @@ use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use axum_core::body::Body;
+use axum::body::Body;
 use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE};
-use http::{HeaderMap, HeaderValue};
+use http::{HeaderMap, HeaderValue, Method};
 
 use super::listing;
 use super::summary::authorize_listing;
 use crate::api::json::{Style, Writer};
 use crate::http::extract::{self, Query};
+use crate::http::parameters::{FRESH, WAIT, flag, number, text};
+use crate::http::routes::{Access, By, Content, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome};
 use crate::limits;
@@ -21,6 +23,27 @@ use crate::state::{Change, Key, KvRow};
 use crate::store::{Event, Stream};
 
 pub const ROUTE: &str = "/v1/watch";
+
+pub static ROUTES: &[Route] = &[Route {
+    method: Method::GET,
+    path: ROUTE,
+    docs: "Streams every change of the keys with a `prefix`, from any index still kept (`since`), with what was there \
+           before (`prev`).",
+    parameters: &[
+        FRESH,
+        WAIT,
+        &[
+            text("prefix", "Only keys that begin with this."),
+            number("since", "Starts with the first change after this index."),
+            flag("prev", "Adds the old entry to each change."),
+        ],
+    ],
+    body: Content::Nothing,
+    needs: &[Right::Key(Access::Read)],
+    by: By::Server,
+    handler: |call, _| boxed(get(call)),
+}];
+
 /// The header with which a browser continues a stream.
 const LAST_EVENT_ID: &str = "last-event-id";
 

@@ -18,6 +18,8 @@ use crate::api::json;
 use crate::api::summary::{self as api, Health, List};
 use crate::convert::to_api;
 use crate::http::extract::{self, Query};
+use crate::http::parameters::{BELOW, FAILING, FILTER, FRESH, PART, WAIT, number, text};
+use crate::http::routes::{Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::sight::Sight;
 use crate::http::{Call, Outcome};
@@ -25,6 +27,63 @@ use crate::limits;
 use crate::state::catalog::{CheckRow, ServiceRow, Status};
 use crate::state::{Catalog, Key, KvRow, State, Subject};
 use crate::store::{Found, Scope};
+
+pub static ROUTES: &[Route] = &[
+    Route::summary(
+        "/v1/versions/{*key}",
+        "Lists the versions of a key that are still stored, newest first (blocking).",
+        &[FRESH, WAIT, PART],
+        &[Right::Key(Access::Read)],
+        |call, _| boxed(versions(call)),
+    ),
+    Route::summary(
+        "/v1/summary",
+        "Counts services, nodes, checks, keys and locks, and lists the checks that are not passing, newest first (blocking).",
+        &[FRESH, WAIT, &[number("limit", "The largest number of checks. The default is 100.")]],
+        &[
+            Right::Node(Access::Read),
+            Right::Service(Access::Read),
+            Right::Key(Access::Read),
+            Right::Session(Access::Read),
+        ],
+        |call, _| boxed(overview(call)),
+    ),
+    Route::summary(
+        "/v1/summary/services",
+        "Counts services and lists a part of them, with the health of their instances (blocking).",
+        &[FRESH, WAIT, PART, &[FAILING, FILTER]],
+        &[Right::Node(Access::Read), Right::Service(Access::Read)],
+        |call, _| boxed(services(call)),
+    ),
+    Route::summary(
+        "/v1/summary/nodes",
+        "Counts nodes and lists a part of them, with their health and that of the services on them (blocking).",
+        &[FRESH, WAIT, PART, &[FAILING, FILTER]],
+        &[Right::Node(Access::Read), Right::Service(Access::Read)],
+        |call, _| boxed(nodes(call)),
+    ),
+    Route::summary(
+        "/v1/summary/keys",
+        "Counts the keys with a `prefix` and lists a part of them, without their values (blocking).",
+        &[FRESH, WAIT, PART, &[BELOW, text("separator", "Cuts names after this text. Each name comes once.")]],
+        &[Right::Key(Access::Read)],
+        |call, _| boxed(keys(call)),
+    ),
+    Route::summary(
+        "/v1/summary/locks",
+        "Counts locks and lists a part of them, with their holders and queues (blocking).",
+        &[FRESH, WAIT, PART, &[BELOW]],
+        &[Right::Key(Access::Read), Right::Session(Access::Read)],
+        |call, _| boxed(locks(call)),
+    ),
+    Route::summary(
+        "/v1/summary/sessions",
+        "Counts sessions and lists a part of them, with their locks and leases (blocking).",
+        &[FRESH, WAIT, PART],
+        &[Right::Key(Access::Read), Right::Session(Access::Read)],
+        |call, _| boxed(sessions(call)),
+    ),
+];
 
 const VERSIONS: &str = "/v1/versions/";
 

@@ -2,9 +2,9 @@
 
 use std::sync::atomic::Ordering;
 
-use axum_core::body::Body;
+use axum::body::Body;
 use bytes::Bytes;
-use http::{HeaderMap, StatusCode};
+use http::{HeaderMap, Method, StatusCode};
 use uuid::Uuid;
 
 use crate::api::decode::Unknown;
@@ -16,6 +16,8 @@ use crate::api::txn::{
 };
 use crate::convert::to_api;
 use crate::convert::to_state;
+use crate::http::parameters::FRESH;
+use crate::http::routes::{By, Content, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome};
@@ -23,6 +25,17 @@ use crate::limits::{self, MAX_TXN_OPERATIONS};
 use crate::state::txn::{self, CatalogVerb, Given, KvVerb, Operation};
 use crate::state::{Command, Key, KvRow, Reply, State};
 use crate::store::{Consistency, ReadOptions};
+
+pub static ROUTES: &[Route] = &[Route {
+    method: Method::PUT,
+    path: "/v1/txn",
+    docs: "Executes several operations, all or none.",
+    parameters: &[FRESH],
+    body: Content::Json("A list of operations."),
+    needs: &[Right::EachOperation],
+    by: By::Server,
+    handler: |call, body| boxed(put(call, body)),
+}];
 
 /// `PUT /v1/txn`
 pub async fn put(call: Call, body: Body) -> Outcome {
