@@ -13,17 +13,26 @@ use super::question::{Question, Way};
 use super::settings::Settings;
 use super::wire::{Name, Record};
 use crate::acl::AccessControl;
-use crate::codec::{self, Grown, Stored};
+use crate::codec::{Grown, Stored};
 use crate::config::Dns;
 use crate::error::{Error, Result};
-use crate::forward::Carrier;
+use crate::forward::{Forwarder, Retry};
 use crate::limits;
+use crate::rpc::{Call, CallKind};
 use crate::secret::Secret;
 use crate::state::State;
 use crate::store::{ReadOptions, Store};
 
 /// The number of this call in [`rpc`](crate::rpc).
-pub const CALL: u8 = 65;
+pub const CALL: u8 = CallKind::Dns.number();
+
+struct DnsCall;
+
+impl Call for DnsCall {
+    const KIND: CallKind = CallKind::Dns;
+    type Request = Ask;
+    type Response = EncodedReply;
+}
 
 /// A question, with everything but the state that its answer depends on.
 #[derive(Debug, Serialize, Deserialize)]
@@ -85,7 +94,7 @@ fn written(all: &[Record]) -> Vec<u8> {
 }
 
 pub async fn ask(
-    carrier: &Carrier,
+    forwarder: &Forwarder,
     settings: &Settings,
     (message, way, client): (&[u8], Way, IpAddr),
     (node, seed, now): (&str, u64, u64),
@@ -104,9 +113,8 @@ pub async fn ask(
         token: Secret(token),
         client: Some(client),
     };
-    let ask = codec::seal(&ask).map_err(unreadable)?;
-    let said = carrier.call(CALL, ask.into(), limits::DNS_LOOK).await?;
-    let EncodedReply { alone, foreign, aliases } = codec::open(&said).map_err(unreadable)?;
+    let EncodedReply { alone, foreign, aliases } =
+        forwarder.request::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await?;
     let better = match foreign {
         true => Better::All,
         false if aliases.is_empty() => Better::Nothing,
@@ -120,8 +128,7 @@ pub async fn ask(
 /// # Errors
 /// If the question is invalid, or this server cannot answer it.
 pub async fn look(store: &Store, access: &AccessControl, body: &[u8]) -> Result<Bytes> {
-    let Ask { message, tcp, dns, datacenter, node, seed, now, aliases, token, client } =
-        codec::open(body).map_err(unreadable)?;
+    let Ask { message, tcp, dns, datacenter, node, seed, now, aliases, token, client } = DnsCall::decode_request(body)?;
     let options = super::server::freshness(&dns);
     let settings = Settings::new(dns, &datacenter)?;
     let way = if tcp { Way::Tcp } else { Way::Udp };
@@ -141,7 +148,5 @@ pub async fn look(store: &Store, access: &AccessControl, body: &[u8]) -> Result<
         Better::Nothing => (false, Vec::new()),
         Better::Aliases(names) => (false, names.iter().map(|name| name.as_slice().to_vec()).collect()),
     };
-    codec::seal(&EncodedReply { alone, foreign, aliases })
-        .map(Bytes::from)
-        .map_err(|error| Error::TooLarge(error.to_string()))
+    DnsCall::encode_response(&EncodedReply { alone, foreign, aliases })
 }

@@ -19,7 +19,7 @@ use http_body_util::{BodyExt, Limited};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use super::question::{Question, question, with};
-use super::{Carrier, Content};
+use super::{Content, Forwarder};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::sync::{Mutex, MutexGuard, PoisonError};
@@ -127,23 +127,23 @@ impl AnswerCache {
     /// `wait`.
     ///
     /// # Errors
-    /// Those of [`Carrier::send`].
+    /// Those of [`Forwarder::send`].
     pub async fn ask(
         &self,
-        carrier: &Carrier,
+        forwarder: &Forwarder,
         head: Parts,
         age: Age,
         (index, wait): (u64, Duration),
     ) -> Result<Response<Body>> {
-        let until = carrier.now() + wait;
-        let mut known = self.inner.follow(carrier, &head);
+        let until = forwarder.now() + wait;
+        let mut known = self.inner.follow(forwarder, &head);
         let there = match &*known.borrow() {
             Known::Answer(answer, lost) => Some((answer.clone(), *lost)),
             _ => None,
         };
-        let old = || there.as_ref().map(|(answer, lost)| answer.age(*lost, carrier.now()));
+        let old = || there.as_ref().map(|(answer, lost)| answer.age(*lost, forwarder.now()));
         if age.most.is_some_and(|most| most.is_zero() || old().is_some_and(|old| old > most)) {
-            let fresh = carrier.send(head, Content::nothing()).await;
+            let fresh = forwarder.send(head, Content::nothing()).await;
             let failed = fresh.as_ref().map_or(true, |fresh| fresh.status().is_server_error());
             let good = old().filter(|old| failed && age.without_server.is_some_and(|most| *old <= most));
             return match (&there, good) {
@@ -157,12 +157,12 @@ impl AnswerCache {
             Known::Failed(_) | Known::TooLarge => true,
         };
         // After the wait, the newest answer counts, even if it has not changed.
-        let _ = carrier.world().timeout(until.since(carrier.now()), known.wait_for(newer)).await;
+        let _ = forwarder.world().timeout(until.since(forwarder.now()), known.wait_for(newer)).await;
         let found = known.borrow().clone();
         match found {
-            Known::Answer(answer, lost) => Ok(answer.given(there.is_some().then(|| answer.age(lost, carrier.now())))),
+            Known::Answer(answer, lost) => Ok(answer.given(there.is_some().then(|| answer.age(lost, forwarder.now())))),
             Known::Failed(refusal) => refusal.map(|refusal| refusal.given(None)),
-            Known::Nothing | Known::TooLarge => carrier.send(head, Content::nothing()).await.map(missed),
+            Known::Nothing | Known::TooLarge => forwarder.send(head, Content::nothing()).await.map(missed),
         }
     }
 }
@@ -173,11 +173,11 @@ impl Inner {
     }
 
     /// What the cache knows about a question. If the question is new, a task begins to keep its answer up to date.
-    fn follow(self: &Arc<Self>, carrier: &Carrier, head: &Parts) -> watch::Receiver<Known> {
+    fn follow(self: &Arc<Self>, forwarder: &Forwarder, head: &Parts) -> watch::Receiver<Known> {
         let question = question(head, &ASIDE);
         let mut entries = self.entries();
         if let Some(entry) = entries.get_mut(&question) {
-            entry.asked = carrier.now();
+            entry.asked = forwarder.now();
             return entry.known.clone();
         }
         if entries.len() >= limits::KEPT_ANSWERS
@@ -187,9 +187,14 @@ impl Inner {
             entries.remove(&oldest);
         }
         let (send, known) = watch::channel(Known::Nothing);
-        let keeper =
-            carrier.world().spawn(keep(Arc::downgrade(self), carrier.clone(), question.clone(), head.clone(), send));
-        entries.insert(question, Entry { known: known.clone(), asked: carrier.now(), keeper });
+        let keeper = forwarder.world().spawn(keep(
+            Arc::downgrade(self),
+            forwarder.clone(),
+            question.clone(),
+            head.clone(),
+            send,
+        ));
+        entries.insert(question, Entry { known: known.clone(), asked: forwarder.now(), keeper });
         known
     }
 
@@ -200,12 +205,12 @@ impl Inner {
 }
 
 /// Keeps an answer up to date until clients no longer ask for it, or a server refuses it.
-async fn keep(inner: Weak<Inner>, carrier: Carrier, question: Question, head: Parts, known: watch::Sender<Known>) {
+async fn keep(inner: Weak<Inner>, forwarder: Forwarder, question: Question, head: Parts, known: watch::Sender<Known>) {
     // After a failure the query does not wait, to notice soon when a server answers again.
     let mut index = 0;
     while let Some(here) = inner.upgrade() {
         let lost = matches!(&*known.borrow(), Known::Answer(_, Some(_)));
-        if !lost && !here.is_wanted(&question, carrier.now()) {
+        if !lost && !here.is_wanted(&question, forwarder.now()) {
             break;
         }
         let room = here.room.clone();
@@ -213,7 +218,7 @@ async fn keep(inner: Weak<Inner>, carrier: Carrier, question: Question, head: Pa
         let wait = limits::KEPT_LOOK.as_secs();
         let Some(request) = with(&head, &format!("index={index}&wait={wait}s")) else { break };
         let before = known.borrow().clone();
-        let pause = match (read(&carrier, &room, request).await, before) {
+        let pause = match (read(&forwarder, &room, request).await, before) {
             (Known::Answer(answer, lost), _) => {
                 // An index of 1 means that a query cannot wait for this answer.
                 index = if answer.index > 1 { answer.index } else { 0 };
@@ -221,7 +226,7 @@ async fn keep(inner: Weak<Inner>, carrier: Carrier, question: Question, head: Pa
                 if index == 0 { limits::KEPT_AGAIN } else { Duration::ZERO }
             }
             (Known::Failed(why), Known::Answer(answer, lost)) if why.as_ref().map_or(true, |why| why.is_passing()) => {
-                known.send_replace(Known::Answer(answer, lost.or(Some(carrier.now()))));
+                known.send_replace(Known::Answer(answer, lost.or(Some(forwarder.now()))));
                 index = 0;
                 limits::TELL_AGAIN
             }
@@ -234,7 +239,7 @@ async fn keep(inner: Weak<Inner>, carrier: Carrier, question: Question, head: Pa
                 break;
             }
         };
-        carrier.world().sleep(pause).await;
+        forwarder.world().sleep(pause).await;
     }
     if let Some(inner) = inner.upgrade() {
         // Dropping the entry also ends this task.
@@ -243,8 +248,8 @@ async fn keep(inner: Weak<Inner>, carrier: Carrier, question: Question, head: Pa
     }
 }
 
-async fn read(carrier: &Carrier, room: &Arc<Semaphore>, request: Parts) -> Known {
-    let (head, body) = match carrier.send(request, Content::nothing()).await {
+async fn read(forwarder: &Forwarder, room: &Arc<Semaphore>, request: Parts) -> Known {
+    let (head, body) = match forwarder.send(request, Content::nothing()).await {
         Ok(answer) => answer.into_parts(),
         Err(error) => return Known::Failed(Err(error)),
     };
@@ -256,7 +261,7 @@ async fn read(carrier: &Carrier, room: &Arc<Semaphore>, request: Parts) -> Known
     let index = head.headers.get(INDEX).and_then(|index| index.to_str().ok()?.parse().ok()).unwrap_or(0);
     let size = u32::try_from(body.len() / 1024 + 1).unwrap_or(u32::MAX);
     let place = head.status.is_success().then(|| room.clone().try_acquire_many_owned(size));
-    let answer = |room| Arc::new(Answer { head, body, index, read: carrier.now(), _room: room });
+    let answer = |room| Arc::new(Answer { head, body, index, read: forwarder.now(), _room: room });
     match place {
         None => Known::Failed(Ok(answer(None))),
         Some(Ok(place)) => Known::Answer(answer(Some(place)), None),

@@ -1,19 +1,22 @@
-//! Sends whole HTTP requests from a client agent to a server.
+//! The one way from a client agent to a server, for whole HTTP requests and for calls.
 //!
 //! A client agent has no data. It sends requests as HTTP/2 over a stream of [`rpc`], and the answers come back the same
-//! way, also if they wait or never end. One connection to each server carries all requests. [`Carrier`] chooses a
-//! server, and another one if that fails or is cut off (`health.rs`, `attempts.rs`). Of a request, this module only
-//! knows whether it may be repeated.
+//! way, also if they wait or never end. One connection to each server carries all requests, and another one all calls.
+//! [`Forwarder`] chooses a server, and another one if that fails or is cut off (`health.rs`, `attempts.rs`). Any server
+//! takes any request, so it never looks for the leader. Of a request, this module only knows whether it may be repeated
+//! (`retry.rs`): a call has that in its row of the table, and an HTTP request in its method and path.
 //!
-//! Start with [`Carrier::send`], and on the server with [`Streams::serve`]. [`SharedQueries`] combines equal blocking
-//! queries of a host. [`AnswerCache`] caches answers for clients that allow it.
+//! Start with [`Forwarder::send`] and [`Forwarder::request`], and on the server with [`Streams::serve`].
+//! [`SharedQueries`] combines equal blocking queries of a host. [`AnswerCache`] caches answers for clients that allow it.
 
 mod attempts;
 mod cache;
+mod calls;
 mod health;
 mod pipe;
 mod question;
 mod request_ids;
+mod retry;
 mod shared_queries;
 mod streams;
 #[cfg(test)]
@@ -23,7 +26,6 @@ use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum_core::body::Body;
 use bytes::Bytes;
@@ -40,23 +42,24 @@ use uuid::Uuid;
 use crate::error::{Error, Result};
 use crate::gossip::{Gossip, Members};
 use crate::limits;
-use crate::rpc::{self, Pool};
+use crate::rpc::{self, Pool, StreamKind};
 use crate::store::Store;
 use crate::sync::{Mutex, PoisonError};
 use crate::world::{Instant, Task, World};
 
-use attempts::Attempts;
 use health::{Health, Status};
-use request_ids::RequestIds;
+use request_ids::{OpenWrite, RequestIds};
+use retry::{Outcome, Rule};
 
 pub use cache::{Age, AnswerCache};
 pub(crate) use health::probe_response;
 pub(crate) use question::with as with_parameters;
+pub(crate) use retry::Retry;
 pub use shared_queries::SharedQueries;
 pub use streams::Streams;
 
 /// The kind of the [`rpc`] stream that carries requests.
-pub const STREAM: u8 = 64;
+pub const STREAM: u8 = StreamKind::Http.number();
 /// The header with the name of the agent that the client asked.
 pub const AGENT: HeaderName = HeaderName::from_static("x-quorate-agent");
 /// The header with the address of the client, as this agent sees it.
@@ -68,12 +71,15 @@ pub const ELSEWHERE: HeaderName = HeaderName::from_static("x-quorate-elsewhere")
 
 /// The way to the servers. Cloning it returns another handle.
 #[derive(Clone)]
-pub struct Carrier {
+pub struct Forwarder {
     inner: Arc<Inner>,
     _monitor: Arc<Monitor>,
 }
 
-/// The task that probes the servers. It ends with the last [`Carrier`].
+/// The released name of [`Forwarder`].
+pub type Carrier = Forwarder;
+
+/// The task that probes the servers. It ends with the last [`Forwarder`].
 struct Monitor(Task<()>);
 
 impl Drop for Monitor {
@@ -106,7 +112,7 @@ pub enum Data {
     /// On this node, which is a server.
     Here(Store),
     /// On the servers. This node is a client agent.
-    Elsewhere(Carrier),
+    Elsewhere(Forwarder),
 }
 
 pub enum Content {
@@ -141,13 +147,13 @@ struct Lost {
     undone: bool,
 }
 
-impl Carrier {
+impl Forwarder {
     /// Creates the way from this node to the servers among the members.
-    pub fn new(world: &World, identity: &rpc::Identity, name: &str, gossip: &Gossip) -> Carrier {
-        Carrier::following(world, identity, name, gossip.follow())
+    pub fn new(world: &World, identity: &rpc::Identity, name: &str, gossip: &Gossip) -> Forwarder {
+        Forwarder::following(world, identity, name, gossip.follow())
     }
 
-    fn following(world: &World, identity: &rpc::Identity, name: &str, members: watch::Receiver<Members>) -> Carrier {
+    fn following(world: &World, identity: &rpc::Identity, name: &str, members: watch::Receiver<Members>) -> Forwarder {
         let inner = Arc::new(Inner {
             world: world.clone(),
             identity: identity.clone(),
@@ -158,7 +164,7 @@ impl Carrier {
             health: Health::default(),
             request_ids: RequestIds::default(),
         });
-        Carrier { _monitor: Arc::new(Monitor(world.spawn(health::monitor(inner.clone())))), inner }
+        Forwarder { _monitor: Arc::new(Monitor(world.spawn(health::monitor(inner.clone())))), inner }
     }
 
     /// Sends a request to a server and returns its answer. Tries other servers if nothing was done, or if a second copy
@@ -172,48 +178,24 @@ impl Carrier {
         let begun = self.inner.world.clock.now();
         let harmless = harmless || head.uri.path().starts_with("/v1/session/renew/");
         let (inner, whole) = (&*self.inner, matches!(content, Content::Whole(_)));
-        let id = (whole && !harmless && inner.known().len() > 1)
-            .then(|| inner.request_ids.assign(&inner.world, &mut head))
-            .flatten();
-        let repeatable = whole && (harmless || id.is_some());
-        // The outcome of a copy that may have been applied. Only the success of another copy overrides it, because a
-        // server can refuse a copy before it looks at its id.
-        let mut unknown = None;
-        loop {
-            let mut attempts = Attempts::new(inner, repeatable);
-            let (mut last, mut retry) = (Err(nobody()), true);
-            while let Some(outcome) = match retry {
-                true => attempts.next(|server| inner.ask(server, content.request(&head), whole)).await,
-                false => attempts.next_open().await,
-            } {
-                match outcome {
-                    Ok(refusal) if refusal.headers().contains_key(&ELSEWHERE) => {
-                        last = if retry { Ok(refusal) } else { last };
-                    }
-                    Ok(answer) if harmless || answer.status().is_success() => return Ok(answer),
-                    Ok(answer) if answer.status() == StatusCode::GATEWAY_TIMEOUT => {
-                        (unknown, retry) = (Some(Ok(answer)), false);
-                    }
-                    Ok(refusal) => (last, retry) = (Ok(refusal), false),
-                    Err(Lost { why, undone }) if undone || harmless => {
-                        last = if retry { Err(Error::Retry(why)) } else { last };
-                    }
-                    Err(Lost { why, .. }) => {
-                        unknown = Some(Err(Error::Unknown(format!("{why}; it may have been done"))));
-                        retry &= repeatable;
-                    }
-                }
-                retry &= whole;
-            }
-            if !retry || self.now().since(begun) >= limits::LEADER_WAIT {
-                return unknown.unwrap_or(last);
-            }
-            inner.world.sleep(limits::FORWARD_RETRY).await;
-        }
+        let write = (whole && !harmless && request_ids::applies_to(&head)).then(|| inner.open_write()).flatten();
+        head.headers.extend(write.as_ref().map(OpenWrite::header));
+        let rule = Rule { harmless, has_id: write.is_some(), whole, retry: Retry::UntilLeaderWait, begun };
+        let attempt = |server| {
+            inner.ask(server, content.request(&head), whole).map(|outcome| match outcome {
+                Ok(refusal) if refusal.headers().contains_key(&ELSEWHERE) => Outcome::Elsewhere(Ok(refusal)),
+                Ok(answer) if harmless || answer.status().is_success() => Outcome::Done(answer),
+                Ok(answer) if answer.status() == StatusCode::GATEWAY_TIMEOUT => Outcome::Unknown(Ok(answer)),
+                Ok(refusal) => Outcome::Refused(Ok(refusal)),
+                Err(Lost { why, undone }) if undone || harmless => Outcome::Elsewhere(Err(Error::Retry(why))),
+                Err(Lost { why, .. }) => Outcome::Lost(Error::Unknown(format!("{why}; it may have been done"))),
+            })
+        };
+        rule.run(inner, attempt).await
     }
 }
 
-impl Carrier {
+impl Forwarder {
     fn world(&self) -> &World {
         &self.inner.world
     }
@@ -231,33 +213,14 @@ impl Carrier {
     pub(crate) fn is_cut_off(&self) -> bool {
         self.inner.known().into_iter().all(|server| self.inner.health.status(server) == Status::Down)
     }
-
-    /// Sends a call that changes nothing to a server, and returns its answer.
-    ///
-    /// # Errors
-    /// The error of the last server.
-    pub async fn call(&self, kind: u8, body: Bytes, deadline: Duration) -> Result<Bytes> {
-        let mut last = nobody();
-        let call = |(address, id): Server| {
-            let (client, body) = (self.inner.pool.get(address, Some(id)), body.clone());
-            async move { client.call(kind, body, deadline).await }
-        };
-        let mut attempts = Attempts::new(&self.inner, true);
-        while let Some(outcome) = attempts.next(call).await {
-            match outcome {
-                Ok(answer) => return Ok(answer),
-                Err(error) => last = error.into(),
-            }
-        }
-        Err(last)
-    }
-}
-
-fn nobody() -> Error {
-    Error::Retry("No known servers: this agent has found none, or all of them have failed".into())
 }
 
 impl Inner {
+    /// A request id for a write, if there is another server that a copy could go to.
+    fn open_write(&self) -> Option<OpenWrite<'_>> {
+        (self.known().len() > 1).then(|| self.request_ids.open(&self.world)).flatten()
+    }
+
     /// The known servers, the healthiest first.
     fn servers(&self) -> Vec<Server> {
         let mut servers = self.known();

@@ -11,6 +11,7 @@ use http::{HeaderName, HeaderValue};
 use uuid::Uuid;
 
 use crate::limits;
+use crate::state::RequestId;
 use crate::sync::{Mutex, MutexGuard, PoisonError};
 use crate::world::{Instant, World};
 
@@ -48,8 +49,20 @@ struct Incarnation {
 /// The servers remember the result of a write until this is dropped.
 pub(super) struct OpenWrite<'a> {
     ids: &'a RequestIds,
-    incarnation: Uuid,
-    sequence: u64,
+    pub id: RequestId,
+}
+
+/// Whether an HTTP request can get an id. A client that sends its own id repeats its writes itself.
+pub(super) fn applies_to(head: &Parts) -> bool {
+    !head.headers.contains_key(REQUEST_ID) && PATHS.iter().any(|path| head.uri.path().starts_with(path))
+}
+
+impl OpenWrite<'_> {
+    pub fn header(&self) -> (HeaderName, HeaderValue) {
+        let RequestId { incarnation, born, sequence, acknowledged_below } = self.id;
+        let id = HeaderValue::try_from(format!("{incarnation}/{sequence}/{acknowledged_below}/{born}"));
+        (REQUEST_ID, id.expect("a UUID and numbers are header text"))
+    }
 }
 
 impl RequestIds {
@@ -69,11 +82,8 @@ impl RequestIds {
         writer.observed = Some((entries, at));
     }
 
-    /// Adds an id to a write, if it can have one. A client that sends its own id repeats its writes itself.
-    pub fn assign(&self, world: &World, head: &mut Parts) -> Option<OpenWrite<'_>> {
-        if head.headers.contains_key(REQUEST_ID) || !PATHS.iter().any(|path| head.uri.path().starts_with(path)) {
-            return None;
-        }
+    /// The id for a new write, if it can have one.
+    pub fn open(&self, world: &World) -> Option<OpenWrite<'_>> {
         let (now, mut writer) = (world.clock.now(), self.writer());
         let (born, _) = writer.observed.filter(|(_, at)| now.since(*at) <= limits::ENTRIES_MAX_AGE)?;
         // Replaced before the state can forget it, even if none of its writes has reached the log.
@@ -90,18 +100,17 @@ impl RequestIds {
         if sequence - watermark >= limits::OPEN_REQUESTS as u64 {
             return None;
         }
-        let id = HeaderValue::try_from(format!("{}/{sequence}/{watermark}/{}", own.id, own.born)).ok()?;
-        head.headers.insert(REQUEST_ID, id);
+        let id = RequestId { incarnation: own.id, born: own.born, sequence, acknowledged_below: watermark };
         own.last = sequence;
         own.open.insert(sequence);
-        Some(OpenWrite { ids: self, incarnation: own.id, sequence })
+        Some(OpenWrite { ids: self, id })
     }
 }
 
 impl Drop for OpenWrite<'_> {
     fn drop(&mut self) {
-        if let Some(own) = self.ids.writer().incarnation.as_mut().filter(|own| own.id == self.incarnation) {
-            own.open.remove(&self.sequence);
+        if let Some(own) = self.ids.writer().incarnation.as_mut().filter(|own| own.id == self.id.incarnation) {
+            own.open.remove(&self.id.sequence);
         }
     }
 }

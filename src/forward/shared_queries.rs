@@ -18,7 +18,7 @@ use http_body_util::{BodyExt, Limited};
 use tokio::sync::oneshot;
 
 use super::question::{Question, question, with};
-use super::{Carrier, Content};
+use super::{Content, Forwarder};
 use crate::error::Result;
 use crate::limits;
 use crate::sync::{Mutex, PoisonError};
@@ -44,9 +44,9 @@ impl SharedQueries {
     /// Sends a blocking query to a server, alone or together with equal ones. `wait` is its longest wait.
     ///
     /// # Errors
-    /// Those of [`Carrier::send`].
-    pub async fn ask(&self, carrier: &Carrier, head: Parts, wait: Duration) -> Result<Response<Body>> {
-        let (question, until) = (question(&head, &[]), carrier.now() + wait);
+    /// Those of [`Forwarder::send`].
+    pub async fn ask(&self, forwarder: &Forwarder, head: Parts, wait: Duration) -> Result<Response<Body>> {
+        let (question, until) = (question(&head, &[]), forwarder.now() + wait);
         let (send, answer) = oneshot::channel();
         let waiting = Waiting { until, answer: send };
         let first = match self.lines.lock().unwrap_or_else(PoisonError::into_inner).entry(question.clone()) {
@@ -60,18 +60,18 @@ impl SharedQueries {
             }
         };
         if first {
-            let (lines, carrier, head) = (self.lines.clone(), carrier.clone(), head.clone());
-            carrier.world().spawn(serve(lines, carrier.clone(), question, head));
+            let (lines, forwarder, head) = (self.lines.clone(), forwarder.clone(), head.clone());
+            forwarder.world().spawn(serve(lines, forwarder.clone(), question, head));
         }
         match answer.await {
             Ok(Some(answer)) => answer,
-            Ok(None) | Err(_) => carrier.send(shortened(&head, until, carrier.now()), Content::nothing()).await,
+            Ok(None) | Err(_) => forwarder.send(shortened(&head, until, forwarder.now()), Content::nothing()).await,
         }
     }
 }
 
 /// Sends the equal queries of one question, until none is left.
-async fn serve(lines: Arc<Lines>, carrier: Carrier, question: Question, head: Parts) {
+async fn serve(lines: Arc<Lines>, forwarder: Forwarder, question: Question, head: Parts) {
     let mut first = true;
     loop {
         let mut group = {
@@ -86,10 +86,10 @@ async fn serve(lines: Arc<Lines>, carrier: Carrier, question: Question, head: Pa
         };
         let soonest = group.iter().map(|one| one.until).min().filter(|_| !first);
         // The time that a query has waited here counts.
-        let request = soonest.map_or_else(|| head.clone(), |until| shortened(&head, until, carrier.now()));
+        let request = soonest.map_or_else(|| head.clone(), |until| shortened(&head, until, forwarder.now()));
         first = false;
         let count = group.len();
-        let asked = async { copies(carrier.send(request, Content::nothing()).await, count).await };
+        let asked = async { copies(forwarder.send(request, Content::nothing()).await, count).await };
         let gone = async {
             for one in &mut group {
                 one.answer.closed().await;

@@ -1,6 +1,7 @@
 //! A client agent and its servers over real sockets.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
@@ -67,19 +68,19 @@ fn a_write_is_done_once_although_its_server_stops() {
         }
         let members: Members = Arc::new(servers.iter().map(|(id, (server, _))| member(*id, server)).collect());
         let identity = rpc::Identity::new(Uuid::from_u128(9));
-        let carrier = Carrier::following(&world, &identity, "agent", watch::channel(members).1);
+        let forwarder = Forwarder::following(&world, &identity, "agent", watch::channel(members).1);
         let write = async || {
             let mut acknowledged = 0;
             while !over.load(SeqCst) {
                 let (head, ()) = Request::put("/v1/kv/a").body(()).unwrap().into_parts();
-                carrier.send(head, Content::nothing()).await.unwrap();
+                forwarder.send(head, Content::nothing()).await.unwrap();
                 acknowledged += 1;
             }
             acknowledged
         };
         let stop = async {
             // The agent prefers the first server that is there.
-            for (_, id) in carrier.inner.servers().into_iter().take(4) {
+            for (_, id) in forwarder.inner.servers().into_iter().take(4) {
                 let enough = done.load(SeqCst) + 500;
                 while done.load(SeqCst) < enough {
                     world.sleep(Duration::from_millis(1)).await;
@@ -149,7 +150,7 @@ struct Script {
 }
 
 /// Runs a test with two servers, the agent's first choice first.
-fn with_two_servers(old: bool, test: impl AsyncFnOnce(&Carrier, Script, Script)) {
+fn with_two_servers(old: bool, test: impl AsyncFnOnce(&Forwarder, Script, Script)) {
     real::block_on(async |world| {
         let mut scripts = BTreeMap::new();
         for id in [1, 2].map(Uuid::from_u128) {
@@ -161,28 +162,28 @@ fn with_two_servers(old: bool, test: impl AsyncFnOnce(&Carrier, Script, Script))
         }
         let members: Members = Arc::new(scripts.iter().map(|(id, script)| member(*id, &script.server)).collect());
         let identity = rpc::Identity::new(Uuid::from_u128(9));
-        let carrier = Carrier::following(&world, &identity, "agent", watch::channel(members).1);
-        let known = carrier.inner.known();
+        let forwarder = Forwarder::following(&world, &identity, "agent", watch::channel(members).1);
+        let known = forwarder.inner.known();
         let [first, second] = [0, 1].map(|rank| scripts.remove(&known[rank].1).unwrap());
         let test = async {
-            while carrier.inner.health.status(known[0]) != Status::Healthy {
-                carrier.inner.health.changed().await;
+            while forwarder.inner.health.status(known[0]) != Status::Healthy {
+                forwarder.inner.health.changed().await;
             }
-            test(&carrier, first, second).await;
+            test(&forwarder, first, second).await;
         };
         world.timeout(Duration::from_secs(120), Box::pin(test)).await.expect("the test hangs");
     })
     .unwrap();
 }
 
-async fn status_of(carrier: &Carrier, method: &str, path: &str) -> Result<u16> {
+async fn status_of(forwarder: &Forwarder, method: &str, path: &str) -> Result<u16> {
     let (head, ()) = Request::builder().method(method).uri(path).body(()).unwrap().into_parts();
-    Ok(carrier.send(head, Content::nothing()).await?.status().as_u16())
+    Ok(forwarder.send(head, Content::nothing()).await?.status().as_u16())
 }
 
 #[test]
 fn queries_renewals_and_calls_leave_a_server_without_a_leader() {
-    with_two_servers(true, async |carrier, mut first, mut second| {
+    with_two_servers(true, async |forwarder, mut first, mut second| {
         let servers = async {
             let held = [first.requests.recv().await, first.requests.recv().await, first.requests.recv().await];
             first.has_leader.store(false, SeqCst);
@@ -192,9 +193,9 @@ fn queries_renewals_and_calls_leave_a_server_without_a_leader() {
             held
         };
         let (query, renewal, call, _held) = join!(
-            status_of(carrier, "GET", "/v1/kv/a?index=5"),
-            status_of(carrier, "PUT", "/v1/session/renew/s"),
-            carrier.call(1, "call".into(), Duration::from_secs(600)),
+            status_of(forwarder, "GET", "/v1/kv/a?index=5"),
+            status_of(forwarder, "PUT", "/v1/session/renew/s"),
+            forwarder.call(1, "call".into(), Duration::from_secs(600)),
             servers
         );
         assert_eq!((query, renewal, call), (Ok(200), Ok(200), Ok("call".into())));
@@ -204,20 +205,20 @@ fn queries_renewals_and_calls_leave_a_server_without_a_leader() {
 #[test]
 fn a_write_without_a_request_id_stays_at_its_server_while_new_ones_leave() {
     for (old, path) in [(true, "/v1/kv/a"), (false, "/v1/lock/a")] {
-        with_two_servers(old, async |carrier, mut first, mut second| {
+        with_two_servers(old, async |forwarder, mut first, mut second| {
             let servers = async {
                 let (_, respond) = first.requests.recv().await.unwrap();
                 first.has_leader.store(false, SeqCst);
-                carrier.inner.superseded(carrier.inner.known()[0]).await;
+                forwarder.inner.superseded(forwarder.inner.known()[0]).await;
                 let serve = async {
                     let (head, respond) = second.requests.recv().await.unwrap();
                     assert_eq!(head.uri.path(), "/v1/kv/next");
                     respond.send(200).unwrap();
                 };
-                assert_eq!(join!(status_of(carrier, "PUT", "/v1/kv/next"), serve).0, Ok(200));
+                assert_eq!(join!(status_of(forwarder, "PUT", "/v1/kv/next"), serve).0, Ok(200));
                 respond.send(200).unwrap();
             };
-            assert_eq!(join!(status_of(carrier, "PUT", path), servers).0, Ok(200));
+            assert_eq!(join!(status_of(forwarder, "PUT", path), servers).0, Ok(200));
             assert!(second.requests.is_empty());
         });
     }
@@ -226,7 +227,7 @@ fn a_write_without_a_request_id_stays_at_its_server_while_new_ones_leave() {
 #[test]
 fn copies_of_a_write_have_one_id_and_a_refusal_of_one_hides_nothing_about_the_other() {
     for (original, copy, expected) in [(200, 403, 200), (504, 403, 504), (504, 200, 200), (409, 409, 409)] {
-        with_two_servers(false, async |carrier, mut first, mut second| {
+        with_two_servers(false, async |forwarder, mut first, mut second| {
             let servers = async {
                 let one = first.requests.recv().await.unwrap();
                 first.has_leader.store(false, SeqCst);
@@ -236,7 +237,7 @@ fn copies_of_a_write_have_one_id_and_a_refusal_of_one_hides_nothing_about_the_ot
                 two.1.send(copy).unwrap();
                 one.1.send(original).unwrap();
             };
-            assert_eq!(join!(status_of(carrier, "PUT", "/v1/txn"), servers).0, Ok(expected));
+            assert_eq!(join!(status_of(forwarder, "PUT", "/v1/txn"), servers).0, Ok(expected));
         });
     }
 }

@@ -5,18 +5,33 @@ use serde::{Deserialize, Serialize};
 
 use super::{Edge, sight};
 use crate::acl::Rights;
-use crate::codec::{self, Stored};
+use crate::codec::Stored;
 use crate::error::{Error, Result};
-use crate::forward::Carrier;
+use crate::forward::{Forwarder, Retry};
 use crate::limits;
+use crate::rpc::{Call, CallKind};
 use crate::secret::Secret;
 use crate::state::State;
 use crate::store::ReadOptions;
 
 /// The number of the call that waits for a leader. Servers of all versions know it.
-pub const CALL: u8 = 66;
-/// The number of the call that never waits for a leader.
-pub(crate) const RESOLVE_TOKEN: u8 = 70;
+pub const CALL: u8 = CallKind::Rights.number();
+
+struct RightsCall;
+
+impl Call for RightsCall {
+    const KIND: CallKind = CallKind::Rights;
+    type Request = Question;
+    type Response = Answer;
+}
+
+struct ResolveToken;
+
+impl Call for ResolveToken {
+    const KIND: CallKind = CallKind::ResolveToken;
+    type Request = ResolveTokenRequest;
+    type Response = ResolveTokenResponse;
+}
 
 /// The secret of the token.
 #[derive(Debug, Serialize, Deserialize)]
@@ -63,16 +78,15 @@ impl Stored for ResolveTokenResponse {
 
 /// The rights of a token, or `None` if no token has the secret. A server without a leader is believed only if no other
 /// one has a leader, because it may be cut off and have missed a revocation.
-pub(super) async fn resolve(carrier: Carrier, secret: Secret) -> Result<Option<Rights>> {
+pub(super) async fn resolve(forwarder: Forwarder, secret: Secret) -> Result<Option<Rights>> {
     for stale in [false, true] {
-        if let Ok(response) = call(&carrier, secret.clone(), stale).await {
+        if let Ok(response) = call(&forwarder, secret.clone(), stale).await {
             return Ok(response.rights);
         }
     }
     // The servers are of an older version, slow, or still starting.
-    let question: Bytes = codec::seal(&Question(secret)).map_err(unreadable)?.into();
-    let said = carrier.call(CALL, question, limits::LEADER_WAIT).await?;
-    let Answer(rights) = codec::open(&said).map_err(unreadable)?;
+    let Answer(rights) =
+        forwarder.request::<RightsCall>(&Question(secret), limits::LEADER_WAIT, Retry::EachServerOnce).await?;
     Ok(rights)
 }
 
@@ -80,35 +94,26 @@ pub(super) async fn resolve(carrier: Carrier, secret: Secret) -> Result<Option<R
 ///
 /// # Errors
 /// [`Error::Request`] from a server that does not know the call.
-pub(super) async fn is_enforced(carrier: &Carrier) -> Result<bool> {
-    Ok(call(carrier, Secret::default(), true).await?.enforced)
+pub(super) async fn is_enforced(forwarder: &Forwarder) -> Result<bool> {
+    Ok(call(forwarder, Secret::default(), true).await?.enforced)
 }
 
-async fn call(carrier: &Carrier, secret: Secret, stale: bool) -> Result<ResolveTokenResponse> {
-    let request = codec::seal(&ResolveTokenRequest { secret, stale }).map_err(unreadable)?;
-    let response = carrier.call(RESOLVE_TOKEN, request.into(), limits::TOKEN_CALL_TIMEOUT).await?;
-    codec::open(&response).map_err(unreadable)
-}
-
-fn unreadable(error: impl std::fmt::Display) -> Error {
-    Error::Retry(format!("cannot ask a server for rights: {error}"))
-}
-
-fn malformed(error: impl std::fmt::Display) -> Error {
-    Error::Request(format!("cannot read a question for rights: {error}"))
+async fn call(forwarder: &Forwarder, secret: Secret, stale: bool) -> Result<ResolveTokenResponse> {
+    let request = ResolveTokenRequest { secret, stale };
+    forwarder.request::<ResolveToken>(&request, limits::TOKEN_CALL_TIMEOUT, Retry::EachServerOnce).await
 }
 
 /// Answers [`CALL`].
 pub(super) async fn answer(edge: &Edge, question: &[u8]) -> Result<Bytes> {
-    let Question(Secret(secret)) = codec::open(question).map_err(malformed)?;
+    let Question(Secret(secret)) = RightsCall::decode_request(question)?;
     edge.wait_for_acl().await?;
     let rights = edge.store().glance(&ReadOptions::default(), |state| edge.access.rights(state, &secret).ok()).await?;
-    codec::seal(&Answer(rights.value.flatten())).map(Bytes::from).map_err(malformed)
+    RightsCall::encode_response(&Answer(rights.value.flatten()))
 }
 
-/// Answers [`RESOLVE_TOKEN`].
+/// Answers [`CallKind::ResolveToken`].
 pub(super) async fn resolve_here(edge: &Edge, request: &[u8]) -> Result<Bytes> {
-    let ResolveTokenRequest { secret, stale } = codec::open(request).map_err(malformed)?;
+    let ResolveTokenRequest { secret, stale } = ResolveToken::decode_request(request)?;
     if !stale && !edge.catch_up().await {
         return Err(Error::Retry("No cluster leader".into()));
     }
@@ -119,5 +124,5 @@ pub(super) async fn resolve_here(edge: &Edge, request: &[u8]) -> Result<Bytes> {
         rights: edge.access.rights(state, &secret.0).ok(),
         enforced: edge.access.is_on() && state.enforces_agent_tokens(),
     });
-    codec::seal(&response).map(Bytes::from).map_err(malformed)
+    ResolveToken::encode_response(&response)
 }

@@ -11,9 +11,9 @@ use crate::dns;
 use crate::error::{Error, Result};
 use crate::forward::{self, Streams};
 use crate::gossip;
-use crate::http::{Carried, remote_rights};
+use crate::http::Carried;
 use crate::raft;
-use crate::rpc::{self, Peer, Receiver, Sender};
+use crate::rpc::{self, CallKind, Peer, Receiver, Sender, StreamKind};
 use crate::store::Store;
 use crate::world::World;
 
@@ -22,9 +22,16 @@ use crate::world::World;
 pub(super) struct Service {
     world: World,
     pub(super) raft: raft::Service,
-    edges: Arc<OnceLock<(Store, Arc<AccessControl>, Carried)>>,
+    edges: Arc<OnceLock<Edges>>,
     pub(super) streams: Streams,
     pub(super) gossip_port: Arc<OnceLock<u16>>,
+}
+
+/// What answers client agents.
+struct Edges {
+    store: Store,
+    access: Arc<AccessControl>,
+    http: Carried,
 }
 
 impl Service {
@@ -35,7 +42,11 @@ impl Service {
 
     /// Begins to answer client agents.
     pub(super) fn open(&self, store: Store, access: Arc<AccessControl>, http: Carried) {
-        let _ = self.edges.set((store, access, http));
+        let _ = self.edges.set(Edges { store, access, http });
+    }
+
+    fn edges(&self) -> Result<&Edges> {
+        self.edges.get().ok_or_else(|| Error::Retry("this server is starting; ask again".into()))
     }
 }
 
@@ -46,40 +57,53 @@ impl rpc::Service for Service {
     }
 
     async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
-        if kind == gossip::LOCATE {
-            return gossip::locate_response(self.gossip_port.get().copied());
-        }
-        if ![dns::CALL, remote_rights::CALL, remote_rights::RESOLVE_TOKEN].contains(&kind) {
-            return match peer.server {
-                true => self.raft.call(peer, kind, body).await,
-                false => Err(Error::Request("only a peer with the certificate of a server can send this".into())),
-            };
-        }
-        let edges = self.edges.get().ok_or_else(|| Error::Retry("this server is starting; ask again".into()))?;
-        let (store, access, http) = edges;
-        match kind {
-            remote_rights::CALL => http.rights(&body).await,
-            remote_rights::RESOLVE_TOKEN => http.resolve_token(&body).await,
-            _ => dns::look(store, access, &body).await,
+        match CallKind::admit(&peer, kind)? {
+            CallKind::Append
+            | CallKind::Vote
+            | CallKind::PreVote
+            | CallKind::Transfer
+            | CallKind::Write
+            | CallKind::Read
+            | CallKind::Greet
+            | CallKind::Join
+            | CallKind::Remove
+            | CallKind::HandOver
+            | CallKind::Servers
+            | CallKind::Ask
+            | CallKind::Recall
+            | CallKind::Version
+            | CallKind::Role
+            | CallKind::ClusterVersion
+            | CallKind::Recovery => self.raft.call(peer, kind, body).await,
+            CallKind::Dns => {
+                let Edges { store, access, .. } = self.edges()?;
+                dns::look(store, access, &body).await
+            }
+            CallKind::Rights => self.edges()?.http.rights(&body).await,
+            CallKind::ResolveToken => self.edges()?.http.resolve_token(&body).await,
+            CallKind::Locate => gossip::locate_response(self.gossip_port.get().copied()),
         }
     }
 
     async fn stream(&self, peer: Peer, kind: u8, incoming: Receiver, outgoing: Sender) {
-        if kind != forward::STREAM {
-            // Only servers take part in raft.
-            if peer.server {
-                self.raft.stream(peer, kind, incoming, outgoing).await;
-            }
-            return;
+        match StreamKind::admit(&peer, kind) {
+            Some(StreamKind::Append | StreamKind::Snapshot) => self.raft.stream(peer, kind, incoming, outgoing).await,
+            Some(StreamKind::Http) => self.serve_http(incoming, outgoing).await,
+            None => tracing::debug!(peer = %peer.node, kind, "refused a stream"),
         }
+    }
+}
+
+impl Service {
+    async fn serve_http(&self, incoming: Receiver, outgoing: Sender) {
         // A server that is starting refuses each request. If it only ended the stream, the agent would not know whether a
         // write was applied.
         let edges = self.edges.clone();
         let answer = move |request| {
-            let probed = edges.get().and_then(|(store, ..)| forward::probe_response(store, &request));
+            let probed = edges.get().and_then(|edges| forward::probe_response(&edges.store, &request));
             match probed {
                 Some(response) => Either::Left(ready(response)),
-                None => Either::Right(edges.get().map(|(_, _, http)| http.clone()).unwrap_or_default().answer(request)),
+                None => Either::Right(edges.get().map(|edges| edges.http.clone()).unwrap_or_default().answer(request)),
             }
         };
         self.streams.serve(&self.world, incoming, outgoing, answer).await;

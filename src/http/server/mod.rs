@@ -174,7 +174,7 @@ impl Carried {
         remote_rights::answer(&router.edge, question).await
     }
 
-    /// Answers [`remote_rights::RESOLVE_TOKEN`].
+    /// Answers the request to resolve a token.
     pub(crate) async fn resolve_token(&self, request: &[u8]) -> Result<Bytes> {
         let router = self.0.upgrade().ok_or_else(no_router)?;
         remote_rights::resolve_here(&router.edge, request).await

@@ -83,7 +83,7 @@ impl Inner {
 
     fn check_datacenter(&self, peer: &Card) -> Result<()> {
         let datacenter = self.core().swim.identity().datacenter.clone();
-        if peer.datacenter != datacenter {
+        if !self.identity.admission().admits_datacenter(&datacenter, &peer.datacenter) {
             return Err(Error::Operator(format!(
                 "{} is of datacenter {}, and this node of {datacenter}",
                 peer.name, peer.datacenter
@@ -102,7 +102,7 @@ impl Inner {
     /// The handshake has compared the clusters, but that of this node may have changed since.
     fn check_cluster(&self, cluster: Option<Uuid>) -> Result<()> {
         match cluster.zip(self.identity.cluster()) {
-            Some((theirs, ours)) if theirs != ours => {
+            Some((theirs, ours)) if !self.identity.admission().admits_cluster(Some(ours), Some(theirs)) => {
                 Err(Error::Operator(format!("the two nodes belong to different clusters: {theirs} and {ours}")))
             }
             _ => Ok(()),
@@ -127,7 +127,8 @@ impl Inner {
         let aged: BTreeSet<Uuid> = departed.iter().map(|(member, _)| member.id().id).collect();
         let others = members.into_iter().filter(|member| !aged.contains(&member.id().id));
         let mut updates: Vec<_> = others.map(|member| (member, Duration::ZERO)).chain(departed).collect();
-        updates.retain(|(member, _)| member.id().datacenter == peer.datacenter);
+        let admission = self.identity.admission();
+        updates.retain(|(member, _)| admission.admits_datacenter(&peer.datacenter, &member.id().datacenter));
         self.update(|core, now, wishes| {
             self.check_cluster(cluster)?;
             match core.standing {

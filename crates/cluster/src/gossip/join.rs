@@ -17,7 +17,7 @@ use crate::rpc::{self, Client, Refusal, RpcError};
 
 /// The call that asks for the gossip port of a node. Both of its ports answer it. It comes before the first exchange
 /// with a configured address, because the numbers of gossip's other calls are those of raft on the port for servers.
-pub const LOCATE: u8 = 96;
+pub const LOCATE: u8 = rpc::CallKind::Locate.number();
 
 /// The response to [`LOCATE`].
 pub fn locate_response(port: Option<u16>) -> Result<Bytes> {

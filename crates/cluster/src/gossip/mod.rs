@@ -249,7 +249,8 @@ impl Gossip {
         timing: GossipLan,
     ) -> Result<Gossip> {
         let (handle, rpc_identity) = (Arc::new(OnceLock::new()), identity.clone());
-        let identity = rpc::Identity { guard: keyring.guard(), ..identity.clone() };
+        let identity =
+            rpc::Identity { guard: keyring.guard(), ..identity.clone() }.with_admission(identity.admission());
         let (server, socket) = listen(world, settings.listen, &identity, &handle).await?;
         let run_id = world.entropy.u64();
         let card = Card {

@@ -44,7 +44,7 @@ impl Raft {
             let asked = match self.whereabouts() {
                 Some(Leader::Here) => self.answer(question.clone()).await.map_err(Failed::answered),
                 Some(Leader::There(id, member)) => {
-                    let asked = self.ask_leader((id, &member), call::ASK, &Question(question.clone())).await;
+                    let asked = self.ask_leader::<call::Ask>((id, &member), &Question(question.clone())).await;
                     asked.map(|Question(answer)| answer)
                 }
                 None => Err(no_leader().into()),

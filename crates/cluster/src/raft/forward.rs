@@ -16,9 +16,9 @@ use super::links::Failed;
 use super::message::{Write, call};
 use super::types::Member;
 use super::{Raft, no_leader, unknown};
-use crate::codec::Stored;
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::rpc::Call;
 use crate::state::{Command, Origin, Reply, RequestId, Response};
 use crate::world::Instant;
 
@@ -155,13 +155,12 @@ impl Raft {
     }
 
     /// Asks a leader on another server, until it answers or another server leads.
-    pub(super) async fn ask_leader<Q: Stored, A: Stored>(
+    pub(super) async fn ask_leader<C: Call>(
         &self,
         leader: (Uuid, &Member),
-        kind: u8,
-        question: &Q,
-    ) -> Result<A, Failed> {
-        let asking = self.inner.links.ask(leader, kind, question, limits::FORWARD_WAIT);
+        request: &C::Request,
+    ) -> Result<C::Response, Failed> {
+        let asking = self.inner.links.ask::<C>(leader, request, limits::FORWARD_WAIT);
         let from = Leader::There(leader.0, leader.1.clone());
         tokio::select! {
             biased;
@@ -225,7 +224,7 @@ impl Carrying<'_> {
                     None => self.own.insert(self.raft.inner.numbers.open(self.raft).await?).id,
                 };
                 let write = Write { request: Some(request), command: command.clone(), rights: self.origin.rights };
-                self.raft.ask_leader((*node, member), call::WRITE, &write).await
+                self.raft.ask_leader::<call::Write>((*node, member), &write).await
             }
         }
         .inspect(|_| self.copies += 1)

@@ -16,12 +16,10 @@ use uuid::Uuid;
 use super::contact::Contact;
 use super::integrity::terms::Terms;
 use super::membership::cluster::Cluster;
-use super::message;
 use super::types::{Member, Membership};
 use super::view::Published;
-use crate::codec::Stored;
 use crate::error::{Error, Result};
-use crate::rpc::{Client, Pool, RpcError};
+use crate::rpc::{Call, CallError, Client, Pool, RpcError};
 use crate::world::World;
 
 pub(super) struct Links {
@@ -72,6 +70,16 @@ impl From<RpcError> for Failed {
         match error {
             RpcError::Answered(error) => Failed::answered(error),
             error => Failed { nothing_was_done: error.nothing_was_done(), refused: false, error: error.into() },
+        }
+    }
+}
+
+impl From<CallError> for Failed {
+    fn from(error: CallError) -> Self {
+        match error {
+            CallError::Encode(error) => error.into(),
+            CallError::Rpc(error) => error.into(),
+            CallError::Decode(error) => Failed { error, nothing_was_done: false, refused: false },
         }
     }
 }
@@ -135,35 +143,24 @@ impl Links {
     }
 
     /// Sends a call to a member.
-    pub(super) async fn ask<Q: Stored, A: Stored>(
+    pub(super) async fn ask<C: Call>(
         &self,
         to: (Uuid, &Member),
-        kind: u8,
-        question: &Q,
+        request: &C::Request,
         deadline: Duration,
-    ) -> Result<A, Failed> {
-        let client = self.client(to.0, to.1)?;
-        call(&client, kind, question, deadline).await
+    ) -> Result<C::Response, Failed> {
+        Ok(self.client(to.0, to.1)?.request::<C>(request, deadline).await?)
     }
 
     /// Sends a call to the server at an address.
-    pub(super) async fn ask_at<Q: Stored, A: Stored>(
+    pub(super) async fn ask_at<C: Call>(
         &self,
         to: SocketAddr,
-        kind: u8,
-        question: &Q,
+        request: &C::Request,
         deadline: Duration,
-    ) -> Result<A, Failed> {
-        call(&self.pool.get(to, None), kind, question, deadline).await
+    ) -> Result<C::Response, Failed> {
+        Ok(self.pool.get(to, None).request::<C>(request, deadline).await?)
     }
-}
-
-async fn call<Q: Stored, A: Stored>(client: &Client, kind: u8, question: &Q, deadline: Duration) -> Result<A, Failed> {
-    let answer = client.call(kind, message::seal(question)?, deadline).await?;
-    // The call was executed, but its result cannot be read.
-    let unreadable =
-        |error: Error| Failed { error: Error::Unknown(error.to_string()), nothing_was_done: false, refused: false };
-    message::open(&answer).map_err(unreadable)
 }
 
 /// Members have their address as `ip:port`.

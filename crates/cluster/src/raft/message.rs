@@ -25,31 +25,39 @@ use crate::limits;
 use crate::state::{Command, RequestId};
 use crate::storage::wal::{EntryKind, LogEntry, Position};
 
-/// The numbers of the calls. A number is never used again for another call.
+/// Raft's rows of the table of calls, with their messages.
 pub(super) mod call {
-    pub const APPEND: u8 = 1;
-    pub const VOTE: u8 = 2;
-    pub const PRE_VOTE: u8 = 3;
-    pub const TRANSFER: u8 = 4;
-    pub const WRITE: u8 = 5;
-    pub const READ: u8 = 6;
-    pub const GREET: u8 = 7;
-    pub const JOIN: u8 = 8;
-    pub const REMOVE: u8 = 9;
-    pub const HAND_OVER: u8 = 10;
-    pub const SERVERS: u8 = 11;
-    pub const ASK: u8 = 12;
-    pub const RECALL: u8 = 13;
-    pub const VERSION: u8 = 14;
-    pub const ROLE: u8 = 15;
-    pub const CLUSTER_VERSION: u8 = 16;
-    pub const RECOVERY: u8 = 17;
-}
+    use crate::rpc::{Call, CallKind};
 
-/// The numbers of the streams.
-pub(super) mod stream {
-    pub const APPEND: u8 = 1;
-    pub const SNAPSHOT: u8 = 2;
+    macro_rules! calls {
+        ($($name:ident: $request:ty => $response:ty;)+) => {
+            $(pub(in crate::raft) struct $name;
+
+            impl Call for $name {
+                const KIND: CallKind = CallKind::$name;
+                type Request = $request;
+                type Response = $response;
+            })+
+        };
+    }
+
+    calls! {
+        Append: super::Append => super::Answered;
+        Vote: super::Ballot => super::Voted;
+        PreVote: super::Ballot => super::Voted;
+        Transfer: super::Transfer => super::Transferred;
+        Write: super::Write => crate::state::Response;
+        Read: super::Target => super::ReadIndex;
+        Greet: super::Greeting => super::Greeting;
+        Join: super::Join => super::Joined;
+        Remove: super::Target => super::Nothing;
+        HandOver: super::Target => super::Nothing;
+        Servers: super::Nothing => super::Servers;
+        Ask: super::Question => super::Question;
+        Version: super::Nothing => super::Version;
+        Role: super::Nothing => super::Role;
+        ClusterVersion: super::Nothing => super::ClusterVersionResponse;
+    }
 }
 
 /// Declares the name and the version of a message.

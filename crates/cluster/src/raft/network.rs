@@ -28,12 +28,11 @@ mod tests;
 use super::contact::Contact;
 use super::integrity::recall::Recall;
 use super::links::Links;
-use super::message::{self, Answered, Append, Ballot, Transfer, Transferred, Voted, call, stream};
+use super::message::{self, Answered, Append, Ballot, Transfer, Transferred, Voted, call};
 use super::snapshot;
 use super::types::{LogId, Member, TypeConfig};
-use crate::codec::Stored;
 use crate::limits;
-use crate::rpc::{Receiver, RpcError, Sender};
+use crate::rpc::{Call, Receiver, RpcError, Sender, StreamKind};
 use crate::state::State;
 use crate::world::World;
 
@@ -74,9 +73,9 @@ fn fault(why: impl ToString) -> Fault {
 }
 
 impl Connection {
-    async fn ask<Q: Stored, A: Stored>(&self, kind: u8, question: &Q, deadline: Duration) -> Result<A, Fault> {
+    async fn ask<C: Call>(&self, request: &C::Request, deadline: Duration) -> Result<C::Response, Fault> {
         self.recall.hear(self.target, &self.member).await.map_err(fault)?;
-        let answer = self.links.ask((self.target, &self.member), kind, question, deadline).await;
+        let answer = self.links.ask::<C>((self.target, &self.member), request, deadline).await;
         answer.map_err(|failed| fault(failed.error))
     }
 
@@ -90,7 +89,7 @@ impl Connection {
         // Without an answer, the follower can be another process the next time, with another clock.
         let news = self.links.contact.news(self.answered.swap(0, Ordering::Relaxed));
         let request = Append::of(request, news).map_err(fault)?;
-        let answer: Answered = self.ask(call::APPEND, &request, deadline).await?;
+        let answer: Answered = self.ask::<call::Append>(&request, deadline).await?;
         self.answered.store(answer.clock, Ordering::Relaxed);
         answer.appended.check(prev, last).map_err(fault)
     }
@@ -103,22 +102,21 @@ impl Connection {
         Ok(answer)
     }
 
-    async fn ask_to_vote(
+    async fn ask_to_vote<C: Call<Request = Ballot, Response = Voted>>(
         &self,
-        kind: u8,
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, Fault> {
-        let voted: Voted = self.ask(kind, &Ballot::of(&rpc), option.soft_ttl()).await?;
+        let voted: Voted = self.ask::<C>(&Ballot::of(&rpc), option.soft_ttl()).await?;
         let response = voted.response();
         self.links.terms.believe(&response.vote).map_err(fault)?;
         Ok(response)
     }
 
-    async fn open_stream(&self, kind: u8) -> Result<(Sender, Receiver), Fault> {
+    async fn open_stream(&self, kind: StreamKind) -> Result<(Sender, Receiver), Fault> {
         self.recall.hear(self.target, &self.member).await.map_err(fault)?;
         let client = self.links.client(self.target, &self.member).map_err(fault)?;
-        client.stream(kind).await.map_err(fault)
+        client.stream(kind.number()).await.map_err(fault)
     }
 }
 
@@ -165,7 +163,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                         Some(request) => break request,
                     }
                 };
-                let (sender, receiver) = connection.open_stream(stream::APPEND).await?;
+                let (sender, receiver) = connection.open_stream(StreamKind::Append).await?;
                 let input = futures_util::stream::once(std::future::ready(first)).chain(input);
                 pipeline(&connection.links.world, &connection.links.contact, sender, receiver, input, send).await
             };
@@ -180,7 +178,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, Fault> {
-        self.ask_to_vote(call::VOTE, rpc, option).await
+        self.ask_to_vote::<call::Vote>(rpc, option).await
     }
 
     async fn pre_vote(
@@ -188,7 +186,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, Fault> {
-        self.ask_to_vote(call::PRE_VOTE, rpc, option).await
+        self.ask_to_vote::<call::PreVote>(rpc, option).await
     }
 
     async fn full_snapshot(
@@ -200,7 +198,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         // openraft's deadline is for one chunk. A whole state can take longer, as long as it makes progress.
         let sending = async {
-            let (sender, receiver) = self.open_stream(stream::SNAPSHOT).await.map_err(StreamingError::from)?;
+            let (sender, receiver) = self.open_stream(StreamKind::Snapshot).await.map_err(StreamingError::from)?;
             let world = &self.links.world;
             let state = snapshot.snapshot.clone();
             let sent = snapshot::send(world, vote, snapshot, sender, receiver).await;
@@ -222,7 +220,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, Fault> {
         self.links.contact.hand_over(req.from_leader().leader_id.term);
-        let heard: Transferred = self.ask(call::TRANSFER, &Transfer::of(&req), option.soft_ttl()).await?;
+        let heard: Transferred = self.ask::<call::Transfer>(&Transfer::of(&req), option.soft_ttl()).await?;
         Ok(heard.result())
     }
 }

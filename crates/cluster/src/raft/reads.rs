@@ -107,7 +107,7 @@ async fn round(raft: &Raft) -> Result<Round> {
     match raft.whereabouts() {
         Some(Leader::Here) => here(&raft.inner.raft).await.map(|index| Round { index, led: true }),
         Some(Leader::There(id, member)) => {
-            let asked = raft.ask_leader((id, &member), call::READ, &Target(None)).await;
+            let asked = raft.ask_leader::<call::Read>((id, &member), &Target(None)).await;
             asked.map(|ReadIndex(index)| Round { index, led: false }).map_err(Failed::harmless)
         }
         None => Err(super::no_leader()),

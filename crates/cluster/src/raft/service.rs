@@ -14,16 +14,14 @@ use uuid::Uuid;
 
 use super::contact::News;
 use super::integrity::terms::Terms;
-use super::message::{
-    self, Answered, Append, Appended, Ballot, Joined, Nothing, Question, ReadIndex, Servers, Target, Transfer,
-};
-use super::message::{ClusterVersionResponse, Role, Transferred, Version, Voted, Write, call, stream};
+use super::message::{self, Answered, Append, Appended, Joined, Nothing, Question, ReadIndex, Servers, Target};
+use super::message::{ClusterVersionResponse, Role, Transferred, Version, Voted, Write, call};
 use super::recovery::RecoveryResponse;
 use super::types::{Member, TypeConfig};
 use super::{Raft, snapshot};
 use crate::error::{Error, Result};
 use crate::identity::VERSION;
-use crate::rpc::{self, Peer, Receiver, Sender};
+use crate::rpc::{self, Call, CallKind, Peer, Receiver, Sender, StreamKind, unknown_call};
 use crate::state::{Origin, STATE_FORMAT};
 use crate::sync::{Mutex, PoisonError};
 
@@ -60,11 +58,6 @@ impl Service {
     }
 }
 
-/// All versions answer this to an unknown call.
-pub(super) fn unknown_call(kind: u8) -> Error {
-    Error::Request(format!("this server knows no call of kind {kind}: upgrade it"))
-}
-
 fn stopped(error: impl std::fmt::Display) -> Error {
     Error::Retry(format!("this server takes no part now: {error}"))
 }
@@ -76,57 +69,83 @@ impl rpc::Service for Service {
     }
 
     async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
-        match kind {
-            call::APPEND | call::VOTE | call::PRE_VOTE | call::TRANSFER => {
-                self.in_agreement(&peer).await?.agree(peer.node, kind, &body).await
+        match CallKind::from_number(kind) {
+            Some(CallKind::Append) => self.in_agreement(&peer).await?.answer_append(peer.node, &body).await,
+            Some(CallKind::Vote) => {
+                let inner = &self.in_agreement(&peer).await?.inner;
+                let request = call::Vote::decode_request(&body)?.check(peer.node)?;
+                inner.links.terms.believe(&request.vote)?;
+                call::Vote::encode_response(&Voted::of(&inner.raft.vote(request).await.map_err(stopped)?))
             }
-            call::RECALL => self.among_members(&peer).await?.recall(peer.node, &body),
-            call::WRITE => {
-                let Write { request, command, rights } = message::open(&body)?;
-                message::seal(&self.raft()?.lead()?.propose_here(Origin { request, rights }, &command).await?)
+            Some(CallKind::PreVote) => {
+                let inner = &self.in_agreement(&peer).await?.inner;
+                let request = call::PreVote::decode_request(&body)?.check(peer.node)?;
+                inner.links.terms.believe(&request.vote)?;
+                call::PreVote::encode_response(&Voted::of(&inner.raft.pre_vote(request).await.map_err(stopped)?))
             }
-            call::READ => message::seal(&ReadIndex(self.raft()?.lead()?.inner.reads.index().await?)),
-            call::GREET => message::seal(&self.raft()?.greeted(message::open(&body)?)?),
-            call::JOIN => {
+            Some(CallKind::Transfer) => {
+                let inner = &self.in_agreement(&peer).await?.inner;
+                let request = call::Transfer::decode_request(&body)?.check(peer.node)?;
+                inner.links.terms.believe(request.from_leader())?;
+                let result = inner.raft.handle_transfer_leader(request).await.map_err(stopped)?;
+                call::Transfer::encode_response(&Transferred::of(&result))
+            }
+            Some(CallKind::Recall) => self.among_members(&peer).await?.recall(peer.node, &body),
+            Some(CallKind::Write) => {
+                let Write { request, command, rights } = call::Write::decode_request(&body)?;
+                let response = self.raft()?.lead()?.propose_here(Origin { request, rights }, &command).await?;
+                call::Write::encode_response(&response)
+            }
+            Some(CallKind::Read) => {
+                call::Read::encode_response(&ReadIndex(self.raft()?.lead()?.inner.reads.index().await?))
+            }
+            Some(CallKind::Greet) => {
+                call::Greet::encode_response(&self.raft()?.greeted(call::Greet::decode_request(&body)?)?)
+            }
+            Some(CallKind::Join) => {
                 let raft = self.raft()?;
-                raft.join(message::open(&body)?).await?;
+                raft.join(call::Join::decode_request(&body)?).await?;
                 let cluster = raft.inner.links.cluster.id();
-                message::seal(&Joined { cluster: cluster.ok_or_else(|| stopped("it has no cluster"))? })
+                call::Join::encode_response(&Joined { cluster: cluster.ok_or_else(|| stopped("it has no cluster"))? })
             }
-            call::REMOVE => {
-                let Target(id) = message::open(&body)?;
+            Some(CallKind::Remove) => {
+                let Target(id) = call::Remove::decode_request(&body)?;
                 let id = id.ok_or_else(|| Error::Request("remove which server?".into()))?;
                 self.raft()?.lead()?.remove_here(id).await?;
-                message::seal(&Nothing)
+                call::Remove::encode_response(&Nothing)
             }
-            call::HAND_OVER => {
-                let Target(to) = message::open(&body)?;
+            Some(CallKind::HandOver) => {
+                let Target(to) = call::HandOver::decode_request(&body)?;
                 self.raft()?.lead()?.hand_over_here(to).await?;
-                message::seal(&Nothing)
+                call::HandOver::encode_response(&Nothing)
             }
-            call::SERVERS => message::seal(&Servers(self.raft()?.lead()?.servers_agreed())),
-            call::ASK => {
-                let Question(question) = message::open(&body)?;
-                message::seal(&Question(self.raft()?.lead()?.answer(question).await?))
+            Some(CallKind::Servers) => call::Servers::encode_response(&Servers(self.raft()?.lead()?.servers_agreed())),
+            Some(CallKind::Ask) => {
+                let Question(question) = call::Ask::decode_request(&body)?;
+                call::Ask::encode_response(&Question(self.raft()?.lead()?.answer(question).await?))
             }
-            call::VERSION => message::seal(&Version(VERSION.into())),
-            call::ROLE => message::seal(&Role { read_replica: self.raft()?.inner.read_replica }),
-            call::CLUSTER_VERSION => message::seal(&ClusterVersionResponse(STATE_FORMAT)),
-            call::RECOVERY => message::seal(&RecoveryResponse::Running { cluster: self.raft()?.cluster() }),
-            kind => Err(unknown_call(kind)),
+            Some(CallKind::Version) => call::Version::encode_response(&Version(VERSION.into())),
+            Some(CallKind::Role) => {
+                call::Role::encode_response(&Role { read_replica: self.raft()?.inner.read_replica })
+            }
+            Some(CallKind::ClusterVersion) => {
+                call::ClusterVersion::encode_response(&ClusterVersionResponse(STATE_FORMAT))
+            }
+            Some(CallKind::Recovery) => message::seal(&RecoveryResponse::Running { cluster: self.raft()?.cluster() }),
+            _ => Err(unknown_call(kind)),
         }
     }
 
     async fn stream(&self, peer: Peer, kind: u8, incoming: Receiver, outgoing: Sender) {
         let served = async {
             let raft = self.in_agreement(&peer).await?;
-            match kind {
-                stream::APPEND => raft.follow(peer.node, incoming, outgoing).await,
-                stream::SNAPSHOT => {
+            match StreamKind::from_number(kind) {
+                Some(StreamKind::Append) => raft.follow(peer.node, incoming, outgoing).await,
+                Some(StreamKind::Snapshot) => {
                     let inner = &raft.inner;
                     snapshot::receive(&inner.links, &inner.raft, peer.node, incoming, outgoing).await
                 }
-                kind => Err(Error::Request(format!("no stream of kind {kind}"))),
+                _ => Err(Error::Request(format!("no stream of kind {kind}"))),
             }
         };
         if let Err(error) = served.await {
@@ -136,35 +155,15 @@ impl rpc::Service for Service {
 }
 
 impl Raft {
-    /// Answers one of openraft's messages.
-    async fn agree(&self, peer: Uuid, kind: u8, body: &[u8]) -> Result<Bytes> {
-        let (raft, terms) = (&self.inner.raft, &self.inner.links.terms);
-        match kind {
-            call::APPEND => {
-                let message = message::open::<Append>(body)?;
-                let news = message.news();
-                let request = message.check(peer)?;
-                terms.believe(&request.vote)?;
-                let mut answers = std::pin::pin!(raft.stream_append(futures_util::stream::iter([request])));
-                let answer = answers.next().await.ok_or_else(|| stopped("it ended"))?.map_err(stopped)?;
-                message::seal(&self.answered(Appended::of(&answer), news))
-            }
-            call::VOTE => {
-                let request = message::open::<Ballot>(body)?.check(peer)?;
-                terms.believe(&request.vote)?;
-                message::seal(&Voted::of(&raft.vote(request).await.map_err(stopped)?))
-            }
-            call::PRE_VOTE => {
-                let request = message::open::<Ballot>(body)?.check(peer)?;
-                terms.believe(&request.vote)?;
-                message::seal(&Voted::of(&raft.pre_vote(request).await.map_err(stopped)?))
-            }
-            _ => {
-                let request = message::open::<Transfer>(body)?.check(peer)?;
-                terms.believe(request.from_leader())?;
-                message::seal(&Transferred::of(&raft.handle_transfer_leader(request).await.map_err(stopped)?))
-            }
-        }
+    /// Receives entries that a leader has sent as a call.
+    async fn answer_append(&self, peer: Uuid, body: &[u8]) -> Result<Bytes> {
+        let message = call::Append::decode_request(body)?;
+        let news = message.news();
+        let request = message.check(peer)?;
+        self.inner.links.terms.believe(&request.vote)?;
+        let mut answers = std::pin::pin!(self.inner.raft.stream_append(futures_util::stream::iter([request])));
+        let answer = answers.next().await.ok_or_else(|| stopped("it ended"))?.map_err(stopped)?;
+        call::Append::encode_response(&self.answered(Appended::of(&answer), news))
     }
 
     /// Receives a leader's entries until the stream ends, and answers each message in order.

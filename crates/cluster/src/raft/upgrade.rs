@@ -8,10 +8,10 @@ use uuid::Uuid;
 
 use super::Raft;
 use super::message::{ClusterVersionResponse, Join, Nothing, call};
-use super::service::unknown_call;
 use super::types::Member;
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::rpc::CallKind;
 use crate::state::{BASE_VERSION, ClusterChange, Command, STATE_FORMAT, State};
 
 /// Refuses what needs a newer cluster version than this state has.
@@ -50,9 +50,9 @@ impl Raft {
         if id == self.inner.joining.id {
             return Ok(STATE_FORMAT);
         }
-        match self.inner.links.ask((id, member), call::CLUSTER_VERSION, &Nothing, limits::GREETING_WAIT).await {
+        match self.inner.links.ask::<call::ClusterVersion>((id, member), &Nothing, limits::GREETING_WAIT).await {
             Ok(ClusterVersionResponse(version)) => Ok(version),
-            Err(failed) if failed.error == unknown_call(call::CLUSTER_VERSION) => Ok(BASE_VERSION),
+            Err(failed) if CallKind::ClusterVersion.is_refused_as_unknown(&failed.error) => Ok(BASE_VERSION),
             Err(failed) => Err(Error::Retry(format!("server {} does not answer: {}", member.name, failed.error))),
         }
     }

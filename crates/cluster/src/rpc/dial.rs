@@ -53,7 +53,7 @@ impl Dialer {
             let stream = self.world.net.connect(self.peer).await.map_err(|e| self.not_sent(e.to_string()))?;
             let known = self.identity.guard.connect(&self.world, stream).await;
             let mut stream = known.map_err(|lost| self.not_sent(lost.to_string()))?;
-            greet(&mut stream, hello, self.peer).await?;
+            greet(&mut stream, hello, self.peer, self.identity.admission()).await?;
             Ok(stream)
         });
         let late = || Err(self.not_sent(format!("no connection within {:?}", limits::RPC_CONNECT)));

@@ -63,7 +63,7 @@ pub struct Own {
 
 /// Guards the connections of a node. The rules can change while it runs. Clones share them.
 #[derive(Clone, Default)]
-pub struct Guard(Arc<Inner>, pub(super) Arc<Mutex<Followed>>);
+pub struct Guard(Arc<Inner>, pub(super) Arc<Mutex<Followed>>, pub(super) super::Admission);
 
 /// The cluster that has replaced the first one of a client agent, and the number of such changes.
 #[derive(Default)]

@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use uuid::Uuid;
 
 use super::error::{Lost, Refusal, RpcError};
-use super::{Identity, strangers};
+use super::{Admission, Identity};
 use crate::world::BoxStream;
 
 /// The protocol versions of this program.
@@ -138,7 +138,7 @@ impl Hello {
             return Err(Refusal::Version { server, client });
         }
         if let (Some(server), Some(client)) = (identity.cluster(), self.cluster)
-            && server != client
+            && !identity.admission().admits_cluster(Some(server), Some(client))
         {
             return Err(Refusal::WrongCluster { server, client });
         }
@@ -188,7 +188,7 @@ impl Reply {
     }
 
     /// The server's decision. The client checks it again, because a wrong server could accept by mistake.
-    fn verdict(&self, hello: &Hello) -> Result<Result<(), Refusal>, Lost> {
+    fn verdict(&self, hello: &Hello, admission: Admission) -> Result<Result<(), Refusal>, Lost> {
         let wrong_cluster = || Refusal::WrongCluster {
             server: self.cluster.unwrap_or_default(),
             client: hello.cluster.unwrap_or_default(),
@@ -200,7 +200,7 @@ impl Reply {
             3 => wrong_node(),
             4 => Refusal::TooManyConnections,
             5 => Refusal::Open,
-            0 if strangers(self.cluster, hello.cluster) => wrong_cluster(),
+            0 if !admission.admits_cluster(hello.cluster, self.cluster) => wrong_cluster(),
             0 if hello.target.is_some_and(|target| target != self.node) => wrong_node(),
             0 if !(hello.versions.0..=hello.versions.1).contains(&self.version) => {
                 return Err(Lost::Protocol("it chose a version that was not offered"));
@@ -213,13 +213,18 @@ impl Reply {
 
 /// The client's side of the handshake. The caller limits the time. Errors other than refusals are
 /// [`RpcError::NotSent`].
-pub(super) async fn greet(stream: &mut BoxStream, hello: &Hello, peer: SocketAddr) -> Result<(), RpcError> {
+pub(super) async fn greet(
+    stream: &mut BoxStream,
+    hello: &Hello,
+    peer: SocketAddr,
+    admission: Admission,
+) -> Result<(), RpcError> {
     let said = async {
         stream.write_all(&hello.encode()).await?;
         stream.flush().await?;
         let mut reply = [0; REPLY];
         stream.read_exact(&mut reply).await?;
-        Reply::decode(&reply)?.verdict(hello)
+        Reply::decode(&reply)?.verdict(hello, admission)
     };
     match said.await {
         Ok(verdict) => verdict.map_err(|reason| RpcError::Refused { peer, reason }),
@@ -261,7 +266,7 @@ mod tests {
         assert_eq!(&heard, hello);
         let verdict = heard.judge(server);
         let reply = Reply::new(&heard, server, &verdict).encode();
-        (verdict, Reply::decode(reply.as_array().unwrap()).unwrap().verdict(hello))
+        (verdict, Reply::decode(reply.as_array().unwrap()).unwrap().verdict(hello, server.admission()))
     }
 
     #[test]
@@ -287,17 +292,26 @@ mod tests {
     }
 
     #[test]
+    fn a_pool_can_admit_other_clusters_if_both_sides_do() {
+        let admission = Admission { other_clusters: true, ..Admission::default() };
+        let (server, hello) = (in_cluster(7).with_admission(admission), Hello::new(&in_cluster(8), None, Lane::Calls));
+        assert_eq!(meet(&hello, &server), (Ok(()), Ok(Ok(()))));
+        let by_default = Reply::new(&hello, &server, &Ok(())).verdict(&hello, Admission::default());
+        assert!(matches!(by_default, Ok(Err(Refusal::WrongCluster { .. }))));
+    }
+
+    #[test]
     fn a_server_that_accepts_what_it_should_refuse_is_refused_by_the_client() {
         let server = in_cluster(7);
         for hello in [
             Hello::new(&in_cluster(8), None, Lane::Calls),
             Hello::new(&in_cluster(7), Some(Uuid::from_u128(9)), Lane::Calls),
         ] {
-            assert!(matches!(Reply::new(&hello, &server, &Ok(())).verdict(&hello), Ok(Err(_))));
+            assert!(matches!(Reply::new(&hello, &server, &Ok(())).verdict(&hello, Admission::default()), Ok(Err(_))));
         }
         let hello = Hello::new(&server, None, Lane::Calls);
         let reply = Reply { version: 3, ..Reply::new(&hello, &server, &Ok(())) };
-        assert!(matches!(reply.verdict(&hello), Err(Lost::Protocol(_))));
+        assert!(matches!(reply.verdict(&hello, Admission::default()), Err(Lost::Protocol(_))));
     }
 
     #[test]

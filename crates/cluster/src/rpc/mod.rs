@@ -3,7 +3,7 @@
 //! A client connects and says who it is, whom it expects and which *lane* it wants. The server agrees, or refuses with
 //! a reason ([`Refusal`]). A lane for calls carries many calls at once, which are answered in any order. A lane for a
 //! stream carries bodies in both directions, each in order and with backpressure. The `kind` of a call or stream tells
-//! the layer above what the bodies mean.
+//! the layer above what the bodies mean: `table.rs` lists the kinds, and [`Call`] binds one to its messages.
 //!
 //! ```text
 //! client                                   server            a frame, little-endian
@@ -32,11 +32,14 @@
 //!
 //! **Cluster ids.** A node that has not joined a cluster does not know its id, and talks to any node. When it learns
 //! the id, its client connections do the handshake again, and its server ends connections from other clusters.
+//! Whether other clusters are refused is a setting: [`Admission`].
 //!
-//! This module never repeats a call, never interprets or logs a body, and never resolves a name.
+//! This module never repeats a call, never acts on or logs a body, and never resolves a name.
 //!
 //! Start with [`Client::call`] and [`serve`]; then `frame`, `handshake`, `connection`.
 
+mod admission;
+mod call;
 mod client;
 mod connection;
 mod dial;
@@ -50,6 +53,7 @@ mod queue;
 mod server;
 mod share;
 mod stream;
+mod table;
 mod tasks;
 #[cfg(test)]
 mod tests;
@@ -59,6 +63,9 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use uuid::Uuid;
 
+pub use admission::Admission;
+pub use call::Call;
+pub(crate) use call::CallError;
 pub use client::Client;
 pub use error::{Refusal, RpcError};
 pub use guard::{Guard, Own, Rules};
@@ -66,6 +73,8 @@ pub(crate) use lineage::{successor, supersedes};
 pub use pool::Pool;
 pub use server::{Server, Service, serve};
 pub use stream::{Receiver, Sender};
+pub(crate) use table::unknown_call;
+pub use table::{CallKind, Repeat, StreamKind};
 
 /// What a node tells its peers about itself. Clones share the cluster id and the guard.
 #[derive(Debug, Clone)]
@@ -88,6 +97,17 @@ impl Identity {
     /// The cluster's id, if the node has one. The nil id means none, also in messages.
     pub fn cluster(&self) -> Option<Uuid> {
         hold(&self.guard.1).cluster.or(self.cluster.get().copied()).filter(|id| !id.is_nil())
+    }
+
+    /// The same node in a pool that admits these peers.
+    pub fn with_admission(mut self, admission: Admission) -> Identity {
+        self.guard.2 = admission;
+        self
+    }
+
+    /// The peers that this node's pool admits.
+    pub(crate) fn admission(&self) -> Admission {
+        self.guard.2
     }
 
     /// Changes the cluster of a client agent whose servers were replaced, for all identities with this guard.
@@ -114,11 +134,6 @@ pub struct Peer {
     pub address: SocketAddr,
     /// Whether its certificate allows it to be a server.
     pub server: bool,
-}
-
-/// Whether two nodes belong to different clusters. A node without a cluster can talk to all.
-fn strangers(one: Option<Uuid>, other: Option<Uuid>) -> bool {
-    matches!((one, other), (Some(one), Some(other)) if one != other)
 }
 
 /// Locks a mutex and ignores poisoning, because no panic can leave its value half changed.

@@ -21,7 +21,7 @@ use super::queue::{Push, Queued, queue};
 use super::share::{Seat, Shares};
 use super::stream::{Receiver, Sender, pair};
 use super::tasks::{StopOnDrop, Tasks};
-use super::{Identity, Peer, hold, strangers};
+use super::{Identity, Peer, hold};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::{BoxListener, BoxStream, Instant, Task, World};
@@ -198,7 +198,7 @@ impl Node {
 
     /// Whether a peer is still accepted. This node may have learned its cluster id since the handshake.
     fn welcome(&self, cluster: Option<Uuid>) -> bool {
-        !strangers(self.identity.cluster(), cluster)
+        self.identity.admission().admits_cluster(self.identity.cluster(), cluster)
     }
 
     async fn serve_calls(self: &Arc<Self>, seat: &Arc<Seat>, stream: BoxStream) -> Lost {

@@ -21,7 +21,7 @@ use uuid::Uuid;
 use super::error::Lost;
 use super::frame::{Frame, HEAD, What};
 use super::handshake::{HELLO, Hello, Lane, REPLY, answer, greet, hear};
-use super::{Client, Identity, Peer, Pool, Receiver, Refusal, RpcError, Sender, Server, Service, serve};
+use super::{Admission, Client, Identity, Peer, Pool, Receiver, Refusal, RpcError, Sender, Server, Service, serve};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::{BoxListener, BoxStream, Clock, Instant, Interface, Network, Sleep, WallTime, World, real};
@@ -158,7 +158,7 @@ async fn echo_again(world: &World, client: &Client) -> Result<Bytes, RpcError> {
 /// A client connection after the handshake, without a [`Client`].
 async fn raw(world: &World, server: &Server, lane: Lane) -> BoxStream {
     let mut stream = world.net.connect(server.addr).await.unwrap();
-    greet(&mut stream, &Hello::new(&me(9), None, lane), server.addr).await.unwrap();
+    greet(&mut stream, &Hello::new(&me(9), None, lane), server.addr, Admission::default()).await.unwrap();
     stream
 }
 
@@ -520,7 +520,7 @@ fn a_version_in_common_is_needed_and_the_reason_reaches_both() {
         let mut stream = world.net.connect(server.addr).await.unwrap();
         let hello = Hello { versions: (8, 9), ..Hello::new(&me(2), None, Lane::Calls) };
         let reason = Refusal::Version { server: (1, 1), client: (8, 9) };
-        let refused = greet(&mut stream, &hello, server.addr).await;
+        let refused = greet(&mut stream, &hello, server.addr, Admission::default()).await;
         assert_eq!(refused, Err(RpcError::Refused { peer: server.addr, reason }));
     });
 }

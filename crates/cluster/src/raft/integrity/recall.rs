@@ -31,11 +31,10 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::Raft;
 use crate::raft::links::Links;
-use crate::raft::message::{self, Ticket, call};
-use crate::raft::service::unknown_call;
+use crate::raft::message::Ticket;
 use crate::raft::types::{LogId, Member, Vote, to_vote};
 use crate::raft::view::Published;
-use crate::rpc::{Refusal, RpcError, supersedes};
+use crate::rpc::{Call, CallError, CallKind, Refusal, RpcError, supersedes};
 use crate::storage::{CURE, Wal, small};
 use crate::world::World;
 
@@ -76,6 +75,14 @@ struct Told {
     members: Vec<(Uuid, Progress)>,
     /// A digest of the sender's state. The answer contains the digest after the same entry, if it is known.
     state: Option<Fingerprint>,
+}
+
+struct RecallCall;
+
+impl Call for RecallCall {
+    const KIND: CallKind = CallKind::Recall;
+    type Request = Told;
+    type Response = Told;
 }
 
 impl Stored for Told {
@@ -252,17 +259,14 @@ impl Recall {
         deadline: Duration,
     ) -> Result<Option<Fingerprint>> {
         let client = self.links.client(peer, member)?;
-        match client.call(call::RECALL, message::seal(&self.tell(state))?, deadline).await {
-            Ok(told) => {
-                let Told { members, state } = message::open(&told)?;
-                self.take(peer, &members, true).map(|()| state)
-            }
+        match client.request::<RecallCall>(&self.tell(state), deadline).await {
+            Ok(Told { members, state }) => self.take(peer, &members, true).map(|()| state),
             // An older version does not know this call and has nothing to tell.
-            Err(RpcError::Answered(error)) if error == unknown_call(call::RECALL) => {
+            Err(CallError::Rpc(RpcError::Answered(error))) if CallKind::Recall.is_refused_as_unknown(&error) => {
                 hold(&self.heard).insert(peer);
                 Ok(None)
             }
-            Err(RpcError::Refused { peer, reason: Refusal::WrongCluster { server, client } })
+            Err(CallError::Rpc(RpcError::Refused { peer, reason: Refusal::WrongCluster { server, client } }))
                 if supersedes(server, client) =>
             {
                 Err(self.stop(format!(
@@ -298,11 +302,11 @@ impl Raft {
     /// Answers a server that tells what it knows.
     pub(crate) fn recall(&self, peer: Uuid, body: &[u8]) -> Result<bytes::Bytes> {
         let recall = &self.inner.recall;
-        let Told { members, state } = message::open(body)?;
+        let Told { members, state } = RecallCall::decode_request(body)?;
         recall.take(peer, &members, false)?;
         self.notice_followers();
         let asked = state.and_then(|state| recall.digests.like(&state, &recall.published.view()));
-        message::seal(&recall.tell(asked))
+        RecallCall::encode_response(&recall.tell(asked))
     }
 
     /// Notes how far the followers are, if this server leads.

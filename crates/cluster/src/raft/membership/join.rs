@@ -185,7 +185,7 @@ impl Raft {
     async fn greet(&self) -> Vec<(SocketAddr, Greeting)> {
         let own = self.greeting();
         let greet = async |address: SocketAddr| {
-            let answer = self.inner.links.ask_at(address, call::GREET, &own, limits::GREETING_WAIT).await;
+            let answer = self.inner.links.ask_at::<call::Greet>(address, &own, limits::GREETING_WAIT).await;
             match answer.map_err(|failed| failed.error).and_then(Greeting::check) {
                 Ok(greeting) => Some((address, greeting)),
                 Err(error) => {
@@ -215,7 +215,7 @@ impl Raft {
             true => Ok(own),
             false => {
                 let at = crate::raft::links::address(member)?;
-                self.inner.links.ask_at(at, call::GREET, &own, limits::GREETING_WAIT).await
+                self.inner.links.ask_at::<call::Greet>(at, &own, limits::GREETING_WAIT).await
             }
         };
         match answer.map_err(|failed| failed.error).and_then(Greeting::check) {
@@ -249,7 +249,7 @@ impl Raft {
         let joined: Joined = self
             .inner
             .links
-            .ask_at(at, call::JOIN, wish, limits::MEMBERSHIP_WAIT)
+            .ask_at::<call::Join>(at, wish, limits::MEMBERSHIP_WAIT)
             .await
             .map_err(|failed| failed.error)?;
         self.inner.links.cluster.adopt(joined.cluster).await?;

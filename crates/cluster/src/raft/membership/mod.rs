@@ -19,12 +19,12 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::forward::Leader;
-use super::message::{Join, Joined, Nothing, Servers, Target, Version, call};
+use super::message::{Join, Nothing, Servers, Target, Version, call};
 use super::types::{Member, Membership, TypeConfig};
 use super::{Raft, no_leader};
-use crate::codec::Stored;
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::rpc::Call;
 
 /// A server, as the leader knows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,7 +52,7 @@ impl Raft {
         let others = self.servers_here().into_iter().filter(|server| server.id != self.inner.joining.id);
         let ask = |Server { id, member, .. }: Server| {
             Box::pin(async move {
-                let asked = self.inner.links.ask((id, &member), call::SERVERS, &Nothing, limits::GREETING_WAIT);
+                let asked = self.inner.links.ask::<call::Servers>((id, &member), &Nothing, limits::GREETING_WAIT);
                 asked.await.map(|Servers(servers)| servers)
             })
         };
@@ -71,7 +71,7 @@ impl Raft {
         if self.lead().is_ok() {
             self.remove_here(id).await
         } else {
-            self.tell_leader(call::REMOVE, &Target(Some(id))).await
+            self.tell_leader::<call::Remove>(&Target(Some(id))).await
         }
     }
 
@@ -124,7 +124,7 @@ impl Raft {
             return self.hand_over_here(to).await;
         }
         let before = self.whereabouts();
-        let told = self.tell_leader(call::HAND_OVER, &Target(to)).await;
+        let told = self.tell_leader::<call::HandOver>(&Target(to)).await;
         // The new leader may be known before the old leader answers. Then the transfer has succeeded, too.
         let taken = match self.whereabouts() {
             Some(Leader::Here) => to.is_none_or(|to| to == self.inner.joining.id),
@@ -155,7 +155,7 @@ impl Raft {
                 self.join_here(join).await
             }
             Some(Leader::There(leader, at)) => {
-                let answer = self.ask_leader::<_, Joined>((leader, &at), call::JOIN, &join).await;
+                let answer = self.ask_leader::<call::Join>((leader, &at), &join).await;
                 // A request to join can be repeated safely.
                 answer.map(drop).map_err(|failed| Error::Retry(failed.error.to_string()))
             }
@@ -163,10 +163,10 @@ impl Raft {
         }
     }
 
-    async fn tell_leader<Q: Stored>(&self, kind: u8, question: &Q) -> Result<()> {
+    async fn tell_leader<C: Call>(&self, request: &C::Request) -> Result<()> {
         match self.whereabouts() {
             Some(Leader::There(id, member)) => {
-                let answer = self.ask_leader::<_, Nothing>((id, &member), kind, question).await;
+                let answer = self.ask_leader::<C>((id, &member), request).await;
                 answer.map(drop).map_err(|failed| failed.error)
             }
             _ => Err(no_leader()),
@@ -208,7 +208,7 @@ impl Raft {
     pub async fn versions(&self, servers: &[&Server]) -> Vec<(Uuid, Option<String>)> {
         let ask = async |server: &Server| {
             let to = (server.id, &server.member);
-            let answer = self.inner.links.ask(to, call::VERSION, &Nothing, limits::MEMBERS_WAIT).await;
+            let answer = self.inner.links.ask::<call::Version>(to, &Nothing, limits::MEMBERS_WAIT).await;
             let known = answer.ok().map(|Version(version)| version).filter(|text| text.len() <= limits::MEMBER_TEXT);
             (server.id, known)
         };

@@ -16,8 +16,8 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::Raft;
 use crate::raft::message::{Nothing, Role, call};
-use crate::raft::service::unknown_call;
 use crate::raft::types::LogId;
+use crate::rpc::CallKind;
 
 /// The servers of the committed membership, as the leader sees them.
 #[derive(Debug, Clone)]
@@ -120,10 +120,10 @@ impl Raft {
                 return Some((server.id, self.inner.read_replica));
             }
             let to = (server.id, &server.member);
-            match self.inner.links.ask(to, call::ROLE, &Nothing, limits::MEMBERS_WAIT).await {
+            match self.inner.links.ask::<call::Role>(to, &Nothing, limits::MEMBERS_WAIT).await {
                 Ok(Role { read_replica }) => Some((server.id, read_replica)),
                 // Older versions have no read replicas.
-                Err(failed) => (failed.error == unknown_call(call::ROLE)).then_some((server.id, false)),
+                Err(failed) => CallKind::Role.is_refused_as_unknown(&failed.error).then_some((server.id, false)),
             }
         };
         join_all(servers.iter().map(|server| ask(server))).await.into_iter().flatten().collect()

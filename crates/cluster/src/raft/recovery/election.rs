@@ -13,12 +13,12 @@ use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::super::message::{self, call};
+use super::super::message;
 use super::{Peers, Survivor};
 use crate::codec::Stored;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::rpc::{self, Pool, Receiver, RpcError, Sender, supersedes};
+use crate::rpc::{self, CallKind, Pool, Receiver, RpcError, Sender, supersedes};
 use crate::storage::wal::Position;
 use crate::world::World;
 
@@ -97,8 +97,8 @@ impl Candidate {
 #[async_trait]
 impl rpc::Service for Candidate {
     async fn call(&self, peer: rpc::Peer, kind: u8, _: Bytes) -> Result<Bytes> {
-        match kind {
-            call::RECOVERY if peer.server => message::seal(&RecoveryResponse::Waiting(self.clone())),
+        match CallKind::from_number(kind) {
+            Some(CallKind::Recovery) if peer.server => message::seal(&RecoveryResponse::Waiting(self.clone())),
             _ => Err(Error::Retry("No cluster leader: this server waits for a recovery".into())),
         }
     }
@@ -179,7 +179,12 @@ impl<'a> Election<'a> {
     async fn request(&self, id: Uuid, address: &str) -> Result<RecoveryResponse, String> {
         let mut failure = "its name has no address".to_string();
         for address in self.world.addresses(address, 0).await.map_err(|error| error.to_string())? {
-            match self.pool.get(address, Some(id)).call(call::RECOVERY, Bytes::new(), limits::GREETING_WAIT).await {
+            match self
+                .pool
+                .get(address, Some(id))
+                .call(CallKind::Recovery.number(), Bytes::new(), limits::GREETING_WAIT)
+                .await
+            {
                 Ok(body) => return message::open(&body).map_err(|error| error.to_string()),
                 // It is starting, or too old to know this call.
                 Err(RpcError::Answered(_)) => return Ok(RecoveryResponse::Running { cluster: Some(self.own.cluster) }),

@@ -12,9 +12,9 @@ use openraft::{ChangeMembers, EntryPayload, Membership};
 use super::*;
 use crate::identity::VERSION;
 use crate::raft::contact::News;
-use crate::raft::message::{self, Append, Ballot, Greeting, SnapshotHead, Transfer, call, log_id, stream};
+use crate::raft::message::{self, Append, Ballot, Greeting, SnapshotHead, Transfer, log_id};
 use crate::raft::types::{SnapshotMeta, StoredMembership, Vote};
-use crate::rpc;
+use crate::rpc::{self, CallKind, StreamKind};
 
 /// A server with its port.
 struct Server {
@@ -184,10 +184,10 @@ async fn lie(client: &rpc::Client, term: u64) {
     let append = AppendEntriesRequest { vote: leader, prev_log_id: None, leader_commit: None, entries: Vec::new() };
     let transfer = TransferLeaderRequest::new(leader, STRANGER, None);
     let said: [(u8, Bytes); 4] = [
-        (call::PRE_VOTE, message::seal(&Ballot::of(&ballot)).unwrap()),
-        (call::VOTE, message::seal(&Ballot::of(&ballot)).unwrap()),
-        (call::APPEND, message::seal(&Append::of(append.clone(), News::default()).unwrap()).unwrap()),
-        (call::TRANSFER, message::seal(&Transfer::of(&transfer)).unwrap()),
+        (CallKind::PreVote.number(), message::seal(&Ballot::of(&ballot)).unwrap()),
+        (CallKind::Vote.number(), message::seal(&Ballot::of(&ballot)).unwrap()),
+        (CallKind::Append.number(), message::seal(&Append::of(append.clone(), News::default()).unwrap()).unwrap()),
+        (CallKind::Transfer.number(), message::seal(&Transfer::of(&transfer)).unwrap()),
     ];
     for (kind, body) in said {
         let _ = client.call(kind, body, limits::GREETING_WAIT).await;
@@ -197,8 +197,8 @@ async fn lie(client: &rpc::Client, term: u64) {
     let head = SnapshotMeta { last_log_id: Some(log_id((term, 1))), last_membership: membership };
     let head = message::seal(&SnapshotHead::of(&leader, &head).unwrap()).unwrap();
     for (kind, body) in [
-        (stream::APPEND, message::seal(&Append::of(append, News::default()).unwrap()).unwrap()),
-        (stream::SNAPSHOT, head),
+        (StreamKind::Append.number(), message::seal(&Append::of(append, News::default()).unwrap()).unwrap()),
+        (StreamKind::Snapshot.number(), head),
     ] {
         let (sender, mut receiver) = client.stream(kind).await.unwrap();
         let _ = sender.send(body).await;
@@ -244,9 +244,12 @@ fn a_stranger_that_speaks_for_members_moves_none() {
             for Server { id, .. } in &servers {
                 let (id, member) = (*id, nowhere.clone());
                 let greeting = Greeting { id, member: member.clone(), initialized: true, expect: 0, sees: Vec::new() };
-                client.call(call::GREET, message::seal(&greeting).unwrap(), limits::GREETING_WAIT).await.unwrap();
+                client
+                    .call(CallKind::Greet.number(), message::seal(&greeting).unwrap(), limits::GREETING_WAIT)
+                    .await
+                    .unwrap();
                 let join = message::seal(&Join { id, member, moves: true }).unwrap();
-                client.call(call::JOIN, join, limits::MEMBERSHIP_WAIT).await.unwrap_err();
+                client.call(CallKind::Join.number(), join, limits::MEMBERSHIP_WAIT).await.unwrap_err();
             }
         }
         goes_on(&world, &servers).await;

@@ -7,8 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 use super::*;
-use crate::raft::message::call;
-use crate::rpc::{self, Peer, Receiver, Sender};
+use crate::rpc::{self, CallKind, Peer, Receiver, Sender};
 use crate::state::ClusterChange;
 
 struct Versioned {
@@ -19,8 +18,8 @@ struct Versioned {
 #[async_trait]
 impl rpc::Service for Versioned {
     async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
-        if kind == call::CLUSTER_VERSION && self.old.load(Ordering::Relaxed) {
-            return Err(service::unknown_call(kind));
+        if kind == CallKind::ClusterVersion.number() && self.old.load(Ordering::Relaxed) {
+            return Err(rpc::unknown_call(kind));
         }
         self.service.call(peer, kind, body).await
     }

@@ -1,0 +1,23 @@
+//! The setting of a pool of nodes that says which peers belong to it. The handshake and gossip both ask it.
+
+use uuid::Uuid;
+
+/// Which peers a pool admits. By default only those of its own cluster and datacenter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Admission {
+    /// Whether the handshake accepts another cluster id. Both sides must do so.
+    pub other_clusters: bool,
+    /// Whether gossip accepts members of another datacenter.
+    pub other_datacenters: bool,
+}
+
+impl Admission {
+    /// A node without a cluster can talk to all.
+    pub(crate) fn admits_cluster(self, own: Option<Uuid>, peer: Option<Uuid>) -> bool {
+        self.other_clusters || own.zip(peer).is_none_or(|(own, peer)| own == peer)
+    }
+
+    pub(crate) fn admits_datacenter(self, own: &str, peer: &str) -> bool {
+        self.other_datacenters || own == peer
+    }
+}

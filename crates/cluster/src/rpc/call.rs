@@ -1,0 +1,76 @@
+//! Typed calls: binds a row of the [table](super::table) to its messages, and encodes and decodes them.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::{CallKind, Client, RpcError};
+use crate::codec::{self, Stored};
+use crate::error::{Error, Result};
+
+/// A row of the table with its messages. The module that owns the messages implements it.
+pub trait Call {
+    const KIND: CallKind;
+    type Request: Stored;
+    type Response: Stored;
+
+    /// # Errors
+    /// [`Error::TooLarge`].
+    fn encode_request(request: &Self::Request) -> Result<Bytes> {
+        encode(request)
+    }
+
+    /// # Errors
+    /// [`Error::Request`] if the bytes are no such request.
+    fn decode_request(body: &[u8]) -> Result<Self::Request> {
+        codec::open(body).map_err(|error| Error::Request(format!("a node sent an invalid request: {error}")))
+    }
+
+    /// # Errors
+    /// [`Error::TooLarge`].
+    fn encode_response(response: &Self::Response) -> Result<Bytes> {
+        encode(response)
+    }
+
+    /// # Errors
+    /// [`Error::Unknown`] if the bytes are no such response, because the call was executed.
+    fn decode_response(body: &[u8]) -> Result<Self::Response> {
+        codec::open(body).map_err(|error| Error::Unknown(format!("a server sent an invalid response: {error}")))
+    }
+}
+
+fn encode(message: &impl Stored) -> Result<Bytes> {
+    codec::seal(message).map(Bytes::from).map_err(|error| Error::TooLarge(error.to_string()))
+}
+
+/// Why a typed call has no response.
+#[derive(Debug)]
+pub(crate) enum CallError {
+    /// The request cannot be encoded, so nothing was done.
+    Encode(Error),
+    Rpc(RpcError),
+    /// The call was executed, but its response cannot be decoded.
+    Decode(Error),
+}
+
+impl From<CallError> for Error {
+    fn from(error: CallError) -> Error {
+        match error {
+            CallError::Encode(error) | CallError::Decode(error) => error,
+            CallError::Rpc(error) => error.into(),
+        }
+    }
+}
+
+impl Client {
+    /// [`Client::call`] with the messages of a row.
+    pub(crate) async fn request<C: Call>(
+        &self,
+        request: &C::Request,
+        deadline: Duration,
+    ) -> Result<C::Response, CallError> {
+        let body = C::encode_request(request).map_err(CallError::Encode)?;
+        let response = self.call(C::KIND.number(), body, deadline).await.map_err(CallError::Rpc)?;
+        C::decode_response(&response).map_err(CallError::Decode)
+    }
+}

@@ -1,0 +1,201 @@
+//! The table of all calls and streams on the port for servers.
+//!
+//! To add a call, add a row, bind it to its messages where they are ([`Call`](super::Call)), and answer it in the
+//! `match` that no longer compiles. A number is never used again for another call. The port for gossip has its own
+//! numbers (`gossip/exchange.rs`).
+
+use super::Peer;
+use crate::error::{Error, Result};
+
+/// Who may send a call or open a stream.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Senders {
+    /// Peers whose certificate allows them to be a server.
+    Servers,
+    /// Every peer that may connect.
+    All,
+}
+
+/// Whether a request may be sent again if its outcome is unknown (R3).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Repeat {
+    /// A second copy does no harm.
+    Always,
+    /// Only if its copies have one request id, so that one of them is applied.
+    WithId,
+    Never,
+}
+
+/// Declares the rows as the variants of an enum, so that a number that is used twice does not compile.
+macro_rules! table {
+    ($(#[$doc:meta])* $table:ident {
+        $($(#[$row_doc:meta])* $number:literal $name:ident $senders:ident $repeat:ident $since:literal;)+
+    }) => {
+        $(#[$doc])*
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        #[repr(u8)]
+        pub enum $table {
+            $($(#[$row_doc])* $name = $number,)+
+        }
+
+        impl $table {
+            /// The row with this number.
+            pub const fn from_number(number: u8) -> Option<Self> {
+                match number {
+                    $($number => Some(Self::$name),)+
+                    _ => None,
+                }
+            }
+
+            /// Its `kind` in a frame or a handshake.
+            pub const fn number(self) -> u8 {
+                self as u8
+            }
+
+            const fn senders(self) -> Senders {
+                match self {
+                    $(Self::$name => Senders::$senders,)+
+                }
+            }
+
+            pub const fn repeat(self) -> Repeat {
+                match self {
+                    $(Self::$name => Repeat::$repeat,)+
+                }
+            }
+
+            /// The first cluster version whose servers all know it.
+            pub const fn since(self) -> u8 {
+                match self {
+                    $(Self::$name => $since,)+
+                }
+            }
+        }
+    };
+}
+
+table! {
+    /// The calls: number, name, who may send it, whether it may be repeated, first cluster version.
+    CallKind {
+        1  Append          Servers  Always  6;
+        2  Vote            Servers  Always  6;
+        3  PreVote         Servers  Always  6;
+        4  Transfer        Servers  Always  6;
+        5  Write           Servers  WithId  6;
+        6  Read            Servers  Always  6;
+        7  Greet           Servers  Always  6;
+        8  Join            Servers  Always  6;
+        9  Remove          Servers  Never   6;
+        10 HandOver        Servers  Never   6;
+        11 Servers         Servers  Always  6;
+        12 Ask             Servers  Always  6;
+        13 Recall          Servers  Always  7;
+        14 Version         Servers  Always  7;
+        15 Role            Servers  Always  7;
+        16 ClusterVersion  Servers  Always  8;
+        /// Its request has no bytes.
+        17 Recovery        Servers  Always  8;
+        65 Dns             All      Always  7;
+        /// Resolves a token, and waits for a leader to do so.
+        66 Rights          All      Always  7;
+        /// Resolves a token, and never waits for a leader.
+        70 ResolveToken    All      Always  8;
+        /// The port for gossip answers it too, so it has gossip's encoding.
+        96 Locate          All      Always  8;
+    }
+}
+
+table! {
+    /// The streams, with the columns of [`CallKind`].
+    StreamKind {
+        1  Append          Servers  Always  6;
+        2  Snapshot        Servers  Always  6;
+        /// HTTP/2 from a client agent. Each request in it says whether it may be repeated.
+        64 Http            All      Never   7;
+    }
+}
+
+impl CallKind {
+    /// The row of a call that this peer may send.
+    ///
+    /// # Errors
+    /// [`Error::Request`] if it may not, or if there is no such row.
+    pub fn admit(peer: &Peer, number: u8) -> Result<CallKind> {
+        match CallKind::from_number(number) {
+            Some(kind) if peer.server || kind.senders() == Senders::All => Ok(kind),
+            None if peer.server => Err(unknown_call(number)),
+            _ => Err(only_for_servers()),
+        }
+    }
+
+    /// Whether this is how a server refuses the call if its table lacks the row.
+    pub fn is_refused_as_unknown(self, error: &Error) -> bool {
+        *error == unknown_call(self.number()) || (self.senders() == Senders::All && *error == only_for_servers())
+    }
+}
+
+impl StreamKind {
+    /// The row of a stream, if this peer may open it.
+    pub fn admit(peer: &Peer, number: u8) -> Option<StreamKind> {
+        StreamKind::from_number(number).filter(|kind| peer.server || kind.senders() == Senders::All)
+    }
+}
+
+// Peers recognize these two errors by their texts, which are the same in all versions.
+
+pub(crate) fn unknown_call(number: u8) -> Error {
+    Error::Request(format!("this server knows no call of kind {number}: upgrade it"))
+}
+
+fn only_for_servers() -> Error {
+    Error::Request("only a peer with the certificate of a server can send this".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use uuid::Uuid;
+
+    use super::*;
+    use crate::state::{BASE_VERSION, STATE_FORMAT};
+
+    fn peer(server: bool) -> Peer {
+        Peer { node: Uuid::nil(), cluster: None, address: ([127, 0, 0, 1], 1).into(), server }
+    }
+
+    fn calls() -> impl Iterator<Item = CallKind> {
+        (0..=u8::MAX).filter_map(CallKind::from_number)
+    }
+
+    #[test]
+    fn the_rows_of_the_oldest_supported_release_keep_their_numbers() {
+        let released = calls().filter(|kind| kind.since() <= BASE_VERSION);
+        let released: Vec<_> = released.map(|kind| format!("{}:{kind:?}", kind.number())).collect();
+        assert_eq!(
+            released.join(" "),
+            "1:Append 2:Vote 3:PreVote 4:Transfer 5:Write 6:Read 7:Greet 8:Join 9:Remove 10:HandOver 11:Servers \
+             12:Ask 13:Recall 14:Version 15:Role 65:Dns 66:Rights"
+        );
+        assert_eq!([StreamKind::Append, StreamKind::Snapshot, StreamKind::Http].map(StreamKind::number), [1, 2, 64]);
+        assert!(calls().all(|kind| kind.since() <= STATE_FORMAT));
+    }
+
+    #[test]
+    fn only_servers_reach_raft() {
+        for kind in calls() {
+            assert_eq!(CallKind::admit(&peer(true), kind.number()), Ok(kind));
+            assert_eq!(CallKind::admit(&peer(false), kind.number()).is_ok(), kind.number() >= 64, "{kind:?}");
+        }
+        let streams = |server| (0..=u8::MAX).filter(move |number| StreamKind::admit(&peer(server), *number).is_some());
+        assert!(streams(true).eq([1, 2, 64]) && streams(false).eq([64]));
+    }
+
+    #[test]
+    fn an_unknown_number_gets_the_errors_of_earlier_releases() {
+        let [to_server, to_client] = [true, false].map(|server| CallKind::admit(&peer(server), 200).unwrap_err());
+        assert_eq!(to_server, Error::Request("this server knows no call of kind 200: upgrade it".into()));
+        assert_eq!(to_client, Error::Request("only a peer with the certificate of a server can send this".into()));
+        assert!(CallKind::ResolveToken.is_refused_as_unknown(&to_client));
+        assert!(!CallKind::ResolveToken.is_refused_as_unknown(&to_server), "that was another number");
+        assert!(!CallKind::Role.is_refused_as_unknown(&to_client), "every version says so to a client agent");
+    }
+}

@@ -1,0 +1,60 @@
+//! Sends calls to a server. The row of a call says whether it may be repeated.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::retry::{Outcome, Retry, Rule};
+use super::{Forwarder, Server};
+use crate::error::{Error, Result};
+use crate::rpc::{Call, Repeat, RpcError};
+
+impl Forwarder {
+    /// Sends a call to a server and returns its response. Each server has `timeout` for it.
+    ///
+    /// # Errors
+    /// [`Error::Unknown`] if a server may have executed it. Otherwise the error of the last server.
+    pub(crate) async fn request<C: Call>(
+        &self,
+        request: &C::Request,
+        timeout: Duration,
+        retry: Retry,
+    ) -> Result<C::Response> {
+        let rule = self.rule(C::KIND.repeat() == Repeat::Always, retry);
+        C::decode_response(&self.forward(C::KIND.number(), C::encode_request(request)?, timeout, rule).await?)
+    }
+
+    /// Sends a call that changes nothing to a server, and returns its answer.
+    ///
+    /// # Errors
+    /// The error of the last server.
+    pub async fn call(&self, kind: u8, body: Bytes, deadline: Duration) -> Result<Bytes> {
+        self.forward(kind, body, deadline, self.rule(true, Retry::EachServerOnce)).await
+    }
+
+    fn rule(&self, harmless: bool, retry: Retry) -> Rule {
+        Rule { harmless, has_id: false, whole: true, retry, begun: self.now() }
+    }
+
+    async fn forward(&self, kind: u8, body: Bytes, timeout: Duration, rule: Rule) -> Result<Bytes> {
+        let harmless = rule.harmless;
+        let attempt = |(address, id): Server| {
+            let (client, body) = (self.inner.pool.get(address, Some(id)), body.clone());
+            async move { outcome(client.call(kind, body, timeout).await, harmless) }
+        };
+        rule.run(&self.inner, attempt).await
+    }
+}
+
+fn outcome(response: Result<Bytes, RpcError>, harmless: bool) -> Outcome<Bytes> {
+    match response {
+        Ok(body) => Outcome::Done(body),
+        Err(RpcError::Answered(error @ Error::Retry(_))) => Outcome::Elsewhere(Err(error)),
+        Err(RpcError::Answered(error @ (Error::Unknown(_) | Error::Bug(_)))) if !harmless => {
+            Outcome::Unknown(Err(error))
+        }
+        Err(error @ (RpcError::Answered(_) | RpcError::TooLarge(_))) => Outcome::Refused(Err(error.into())),
+        Err(error) if harmless || error.nothing_was_done() => Outcome::Elsewhere(Err(error.into())),
+        Err(error) => Outcome::Lost(error.into()),
+    }
+}
