@@ -131,6 +131,27 @@ fn only_the_real_world_touches_the_operating_system() {
 }
 
 #[test]
+fn only_one_folder_knows_the_platform() {
+    let forbidden = ["rustix", "libc::", "std::os", "::unix::", "UnixStream", "UnixListener", "\"/proc", "\"/dev/"];
+    let (mut inside, mut wrong) = (0, Vec::new());
+    for (file, text) in product_files().iter().filter(|(file, _)| !file.contains("/tests")) {
+        // The tests at the end of a file may use the platform. `#[cfg(test)] mod tests;` at its top ends nothing.
+        let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or("");
+        for (number, line) in product.lines().enumerate() {
+            let code = line.split("//").next().unwrap_or("");
+            for name in forbidden.iter().filter(|name| code.contains(**name)) {
+                match file.starts_with("crates/world/src/world/real/linux/") {
+                    true => inside += 1,
+                    false => wrong.push(format!("{file}:{}: {name}", number + 1)),
+                }
+            }
+        }
+    }
+    assert!(inside > 0, "the folder has moved");
+    assert!(wrong.is_empty(), "move this to world/real/linux:\n{}", wrong.join("\n"));
+}
+
+#[test]
 fn every_file_says_what_it_is_and_stays_short() {
     let mut wrong = Vec::new();
     for dir in ["src", "crates", "tests", "benches", "sim", "jepsen"] {

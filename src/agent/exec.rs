@@ -28,6 +28,7 @@ use crate::client::http::Http;
 use crate::client::kv::{PutOptions, ReadOptions, When};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::world::real::shell::{SHELL, STDIN_PATH, shell_command};
 use crate::world::{Given, Program, Task, World};
 
 /// The exit code if the command could not run, or was killed by the agent.
@@ -112,20 +113,19 @@ async fn run_event(own: &Own, payload: &[u8]) -> Result<()> {
 
 /// The program with its arguments, and its standard input.
 fn words(job: &Job) -> Result<(Vec<String>, Bytes), String> {
-    let of = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
     if let Some(script) = job.script()? {
         // The first line can name the program that runs the script. The program reads the script as a file, and no file
         // is left behind.
         let first = script.strip_prefix(b"#!").and_then(|rest| rest.split(|byte| *byte == b'\n').next());
-        let program = String::from_utf8_lossy(first.unwrap_or(b"/bin/sh")).trim().to_owned();
+        let program = String::from_utf8_lossy(first.unwrap_or(SHELL.as_bytes())).trim().to_owned();
         let mut words: Vec<String> = program.splitn(2, char::is_whitespace).map(|word| word.trim().into()).collect();
-        words.push("/dev/stdin".into());
+        words.push(STDIN_PATH.into());
         return Ok((words, script.into()));
     }
     match &job.args {
         Some(words) if !words.is_empty() => Ok((words.clone(), Bytes::new())),
         _ if job.command.is_empty() => Err("the job has no command".into()),
-        _ => Ok((of(&["/bin/sh", "-c", &job.command]), Bytes::new())),
+        _ => Ok((shell_command(&job.command), Bytes::new())),
     }
 }
 

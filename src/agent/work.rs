@@ -8,6 +8,7 @@ use crate::api::definition::CheckDefinition;
 use crate::api::duration::GoDuration;
 use crate::config::CheckRules;
 use crate::limits;
+use crate::world::real::shell::shell_command;
 
 /// How a check gets its results.
 #[derive(Debug, Clone, PartialEq)]
@@ -146,6 +147,9 @@ fn command_line(check: &CheckDefinition) -> Vec<String> {
     if !check.args.is_empty() || check.script.is_empty() {
         return check.args.clone();
     }
-    let named = !check.docker_container_id.is_empty() && !check.shell.is_empty();
-    vec![if named { check.shell.clone() } else { "/bin/sh".into() }, "-c".into(), check.script.clone()]
+    if check.docker_container_id.is_empty() {
+        return shell_command(&check.script);
+    }
+    // The shell of a container does not depend on the platform of its host.
+    vec![if check.shell.is_empty() { "/bin/sh".into() } else { check.shell.clone() }, "-c".into(), check.script.clone()]
 }

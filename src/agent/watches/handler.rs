@@ -14,6 +14,7 @@ use crate::api::definition::{HttpHandler, WatchDefinition};
 use crate::api::duration::GoDuration;
 use crate::limits;
 use crate::state::catalog::Status;
+use crate::world::real::shell::shell_command;
 use crate::world::{Given, World};
 
 #[derive(Debug, Clone, PartialEq)]
@@ -62,7 +63,7 @@ impl Handler {
         }
         let words = match (args.as_slice(), line.as_str()) {
             ([], "") => bail!("the watch has no handler: name a program in args, or a URL in http_handler_config"),
-            ([], line) => ["/bin/sh", "-c", line].map(String::from).into(),
+            ([], line) => shell_command(line),
             (words, "") => words.to_vec(),
             _ => bail!("use args or handler, not both"),
         };

@@ -19,6 +19,7 @@ use super::argv::go_bool;
 use super::context::Context;
 use super::http_flags::HttpFlags;
 use crate::agent::watches::plan::{FLAG, Kind, Plan, Target};
+use crate::world::real::shell::SHELL;
 use handler::{Handler, Post, Script};
 
 /// Prints data, or runs a command each time the data changes
@@ -99,7 +100,7 @@ impl Watch {
         let script = match (self.shell, &self.command[..]) {
             (_, []) => None,
             (true, words) => {
-                let shell = (cx.var)("SHELL").unwrap_or_else(|| "/bin/sh".into());
+                let shell = (cx.var)("SHELL").unwrap_or_else(|| SHELL.into());
                 Some(Script::line(shell, words.join(" ")))
             }
             (false, words) => Script::words(words.to_vec()),

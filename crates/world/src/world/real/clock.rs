@@ -1,12 +1,11 @@
-//! CLOCK_BOOTTIME, the wall clock, and tokio's timer.
+//! The time since boot, the wall clock, and tokio's timer.
 //!
-//! CLOCK_BOOTTIME also counts while the machine is suspended. So a lease that ended in the meantime has ended. tokio's
-//! timer does not count then, so a sleep can end late. Code with a deadline must look at the clock again.
+//! The time since boot also counts while the machine is suspended. So a lease that ended in the meantime has ended.
+//! tokio's timer does not count then, so a sleep can end late. Code with a deadline must look at the clock again.
 
 use std::time::{Duration, SystemTime};
 
-use rustix::time::{ClockId, clock_gettime};
-
+use super::linux;
 use crate::world::{Clock, Instant, Sleep, WallTime};
 
 /// Counts from the start of the machine, so all its processes have the same clock.
@@ -16,7 +15,7 @@ pub struct RealClock;
 const HEAD_START: Duration = Duration::from_secs(60);
 
 impl RealClock {
-    /// The moment in CLOCK_BOOTTIME, for the kernel's timers.
+    /// The moment as a time since boot, for the kernel's timers.
     pub(super) fn boot_time(at: Instant) -> Duration {
         at.since(Instant::default() + HEAD_START)
     }
@@ -24,9 +23,7 @@ impl RealClock {
 
 impl Clock for RealClock {
     fn now(&self) -> Instant {
-        let time = clock_gettime(ClockId::Boottime);
-        let since_boot = Duration::new(time.tv_sec.unsigned_abs(), u32::try_from(time.tv_nsec).unwrap_or(0));
-        Instant::default() + HEAD_START + since_boot
+        Instant::default() + HEAD_START + linux::since_boot()
     }
 
     fn wall(&self) -> WallTime {

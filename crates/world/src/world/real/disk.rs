@@ -3,9 +3,8 @@
 //! With one client, a write consists mostly of the sync, so each change between threads counts. A thread for synced
 //! writes alone needs half as many wake-ups as the shared pool (docs/performance.md).
 
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 use std::sync::{Arc, mpsc};
 use std::time::UNIX_EPOCH;
@@ -13,14 +12,8 @@ use std::time::UNIX_EPOCH;
 use async_trait::async_trait;
 use tokio::sync::oneshot;
 
-use rustix::process::{Resource, getrlimit};
-
+use super::linux;
 use crate::world::{Disk, File, Lock, OpenMode, WallTime};
-
-/// The rights of all users but the owner.
-const OTHERS: u32 = 0o077;
-/// The sticky bit, which shared directories such as `/tmp` have.
-const SHARED: u32 = 0o1000;
 
 pub struct RealDisk {
     syncer: Syncer,
@@ -59,7 +52,7 @@ impl Syncer {
 
 impl Synced {
     fn run(self) {
-        let written = self.file.write_all_at(&self.bytes, self.offset).and_then(|()| self.file.sync_data());
+        let written = linux::write_all_at(&self.file, &self.bytes, self.offset).and_then(|()| self.file.sync_data());
         // The caller may be gone, but the write is done.
         let _ = self.done.send(written.map(|()| self.bytes));
     }
@@ -75,10 +68,9 @@ impl Disk for RealDisk {
     async fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
         let (path, syncer) = (path.to_path_buf(), self.syncer.clone());
         off_thread(move || {
-            let mut options = OpenOptions::new();
-            options.read(true).write(mode != OpenMode::Read).create_new(mode == OpenMode::Create);
             // Logs and backups contain all values, so only their owner may read them.
-            options.mode(0o600);
+            let mut options = linux::private_options();
+            options.read(true).write(mode != OpenMode::Read).create_new(mode == OpenMode::Create);
             let file = Arc::new(options.open(path)?);
             Ok(Arc::new(RealFile { file, syncer }) as Arc<dyn File>)
         })
@@ -100,7 +92,7 @@ impl Disk for RealDisk {
 
     async fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
         let dir = dir.to_path_buf();
-        off_thread(move || fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)).await
+        off_thread(move || linux::create_private_dirs(&dir)).await
     }
 
     async fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -115,18 +107,17 @@ impl Disk for RealDisk {
 
     async fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         let dir = dir.to_path_buf();
-        off_thread(move || fs::File::open(dir)?.sync_all()).await
+        off_thread(move || linux::sync_dir(&dir)).await
     }
 
     fn open_files(&self) -> usize {
-        let most = getrlimit(Resource::Nofile).current;
-        most.and_then(|most| usize::try_from(most).ok()).unwrap_or(usize::MAX)
+        linux::open_files()
     }
 
     async fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
         let path = path.to_path_buf();
         off_thread(move || {
-            let file = OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(path)?;
+            let file = linux::private_options().create(true).truncate(false).write(true).open(path)?;
             file.try_lock().map_err(io::Error::from)?;
             Ok(Box::new(RealLock(file)) as Box<dyn Lock>)
         })
@@ -146,15 +137,7 @@ impl Disk for RealDisk {
 
     async fn make_private(&self, path: &Path) -> io::Result<bool> {
         let path = path.to_path_buf();
-        off_thread(move || {
-            let mode = fs::metadata(&path)?.mode();
-            if mode & OTHERS == 0 || mode & SHARED != 0 {
-                return Ok(false);
-            }
-            fs::set_permissions(&path, fs::Permissions::from_mode(mode & !OTHERS & 0o7777))?;
-            Ok(true)
-        })
-        .await
+        off_thread(move || linux::make_private(&path)).await
     }
 }
 
@@ -180,7 +163,7 @@ impl File for RealFile {
             let mut bytes = vec![0; len];
             let mut filled = 0;
             while filled < len {
-                match file.read_at(&mut bytes[filled..], offset + filled as u64) {
+                match linux::read_at(&file, &mut bytes[filled..], offset + filled as u64) {
                     Ok(0) => break,
                     Ok(n) => filled += n,
                     Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
@@ -195,7 +178,7 @@ impl File for RealFile {
 
     async fn write_at(&self, offset: u64, bytes: Vec<u8>) -> io::Result<()> {
         let file = self.file.clone();
-        off_thread(move || file.write_all_at(&bytes, offset)).await
+        off_thread(move || linux::write_all_at(&file, &bytes, offset)).await
     }
 
     async fn sync(&self) -> io::Result<()> {

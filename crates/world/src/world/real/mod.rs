@@ -1,6 +1,7 @@
 //! The real world: this machine. Only this module uses the operating system.
 //!
-//! Each file implements one trait of [`crate::world`] with system calls, and decides nothing.
+//! Each file implements one trait of [`crate::world`] with system calls, and decides nothing. What differs between
+//! platforms is in the folder `linux`.
 
 // Clippy denies these calls in all other modules.
 #![allow(clippy::disallowed_methods)]
@@ -8,11 +9,11 @@
 pub mod child;
 mod clock;
 mod disk;
-mod machine;
+mod linux;
 mod net;
 pub mod owner;
 pub mod process;
-mod program;
+pub mod shell;
 pub mod supervise;
 
 use std::future::Future;
@@ -26,6 +27,7 @@ use super::{Abort, BoxTask, Entropy, Given, Machine, Program, Spawn, World};
 
 pub use clock::RealClock;
 pub use disk::RealDisk;
+pub use linux::Signals;
 pub use net::RealNetwork;
 
 pub fn world() -> World {
@@ -76,12 +78,12 @@ impl Spawn for RealSpawn {
     async fn program(&self, words: &[String], given: &Given) -> io::Result<Box<dyn Program>> {
         // Starting a program can block the thread for a millisecond.
         let (words, given) = (words.to_vec(), given.clone());
-        Ok(Box::new(tokio::task::spawn_blocking(move || program::Running::start(&words, &given)).await??))
+        Ok(Box::new(tokio::task::spawn_blocking(move || linux::Running::start(&words, &given)).await??))
     }
 
     async fn machine(&self, dir: &Path) -> io::Result<Machine> {
         let dir = dir.to_owned();
-        tokio::task::spawn_blocking(move || machine::describe(&dir)).await?
+        tokio::task::spawn_blocking(move || linux::describe(&dir)).await?
     }
 
     fn variable(&self, name: &str) -> Option<String> {
@@ -105,42 +107,4 @@ pub enum Signal {
     Terminate,
     /// `kill -HUP`: reload the configuration.
     Hangup,
-}
-
-/// The signals of this process since the creation of this value.
-pub struct Signals {
-    interrupt: tokio::signal::unix::Signal,
-    terminate: tokio::signal::unix::Signal,
-    hangup: tokio::signal::unix::Signal,
-}
-
-impl Signals {
-    /// Takes over the three signals.
-    ///
-    /// # Errors
-    /// If the operating system refuses.
-    pub fn new() -> io::Result<Self> {
-        use tokio::signal::unix::{SignalKind, signal};
-        Ok(Signals {
-            interrupt: signal(SignalKind::interrupt())?,
-            terminate: signal(SignalKind::terminate())?,
-            hangup: signal(SignalKind::hangup())?,
-        })
-    }
-
-    /// Waits for a signal that ends the process. A hangup stays for [`Signals::next`].
-    pub async fn next_stop(&mut self) -> Signal {
-        tokio::select! {
-            _ = self.interrupt.recv() => Signal::Interrupt,
-            _ = self.terminate.recv() => Signal::Terminate,
-        }
-    }
-
-    pub async fn next(&mut self) -> Signal {
-        tokio::select! {
-            _ = self.interrupt.recv() => Signal::Interrupt,
-            _ = self.terminate.recv() => Signal::Terminate,
-            _ = self.hangup.recv() => Signal::Hangup,
-        }
-    }
 }

@@ -9,8 +9,9 @@ use std::task::{Context, Poll, ready};
 use async_trait::async_trait;
 use rustls::RootCertStore;
 use tokio::io::{Interest, ReadBuf};
-use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket, UnixStream, lookup_host};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket, lookup_host};
 
+use super::linux;
 use crate::world::{BoxListener, BoxStream, Interface, Listener, Network, Socket};
 
 /// The length of the kernel's queue for new connections. A burst of clients must fit.
@@ -39,7 +40,7 @@ impl Network for RealNetwork {
     }
 
     async fn connect_path(&self, path: &Path) -> io::Result<BoxStream> {
-        Ok(Box::new(UnixStream::connect(path).await?))
+        linux::connect_path(path).await
     }
 
     async fn authorities(&self) -> io::Result<Arc<RootCertStore>> {
@@ -69,7 +70,7 @@ impl Network for RealNetwork {
     }
 
     fn host_name(&self) -> String {
-        rustix::system::uname().nodename().to_string_lossy().into_owned()
+        linux::host_name()
     }
 }
 

@@ -19,9 +19,10 @@ use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
 };
 
-use super::watchdog::{Step, Watchdog};
-use super::{CHILD, MAX_MESSAGE, Margins, OWN_PROGRAM, Program};
+use super::{CHILD, MAX_MESSAGE, OWN_PROGRAM, Program};
 use crate::world::real::RealClock;
+use crate::world::real::supervise::Margins;
+use crate::world::real::supervise::watchdog::{Step, Watchdog};
 use crate::world::{Clock, Instant};
 
 /// Runs until the job has ended. The owner gets the job's exit code in a message.

@@ -7,7 +7,9 @@ use std::process::{Command, ExitCode};
 
 use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 
-use super::{CANNOT_RUN, Program};
+use super::Program;
+use crate::world::real::shell::SHELL;
+use crate::world::real::supervise::CANNOT_RUN;
 
 /// Becomes the job. Returns only if this fails.
 pub fn main(args: &[OsString]) -> ExitCode {
@@ -31,7 +33,7 @@ fn exec(supervisor: Pid, program: &Program) -> io::Error {
         return io::Error::other("its supervisor is gone");
     }
     if program.shell {
-        let shell = std::env::var_os("SHELL").filter(|shell| !shell.is_empty()).unwrap_or("/bin/sh".into());
+        let shell = std::env::var_os("SHELL").filter(|shell| !shell.is_empty()).unwrap_or(SHELL.into());
         return Command::new(shell).arg("-c").arg(program.words.join(OsStr::new(" "))).exec();
     }
     let [name, args @ ..] = program.words.as_slice() else { return io::ErrorKind::InvalidInput.into() };

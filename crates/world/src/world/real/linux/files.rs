@@ -1,0 +1,59 @@
+//! The modes and owners of files, access at an offset, and the sync of a directory.
+
+use std::fs::{self, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::path::Path;
+
+use rustix::fs::Mode;
+
+/// The rights of all users but the owner.
+const OTHERS: u32 = 0o077;
+/// The sticky bit, which shared directories such as `/tmp` have.
+const SHARED: u32 = 0o1000;
+
+/// Options that create a file which only its owner can read.
+pub fn private_options() -> OpenOptions {
+    let mut options = OpenOptions::new();
+    options.mode(0o600);
+    options
+}
+
+/// Creates a directory and its parents. Only their owner can enter them.
+pub fn create_private_dirs(dir: &Path) -> io::Result<()> {
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)
+}
+
+/// From now on, only the owner can read the files that this process creates.
+pub fn create_private_files() {
+    rustix::process::umask(Mode::RWXG | Mode::RWXO);
+}
+
+/// Takes the rights of other users away, unless the path is a shared directory. Returns whether they had any.
+pub fn make_private(path: &Path) -> io::Result<bool> {
+    let mode = fs::metadata(path)?.mode();
+    if mode & OTHERS == 0 || mode & SHARED != 0 {
+        return Ok(false);
+    }
+    fs::set_permissions(path, fs::Permissions::from_mode(mode & !OTHERS & 0o7777))?;
+    Ok(true)
+}
+
+/// The id of the user who owns a file, if it exists and this process runs as another user.
+pub fn other_owner(path: &Path) -> Option<u32> {
+    let owner = std::fs::metadata(path).ok()?.uid();
+    (owner != rustix::process::geteuid().as_raw()).then_some(owner)
+}
+
+pub fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+    file.read_at(buffer, offset)
+}
+
+pub fn write_all_at(file: &File, bytes: &[u8], offset: u64) -> io::Result<()> {
+    file.write_all_at(bytes, offset)
+}
+
+/// Makes the names in a directory durable.
+pub fn sync_dir(dir: &Path) -> io::Result<()> {
+    File::open(dir)?.sync_all()
+}
