@@ -10,6 +10,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use serde_json::{Map, Value};
+use time::OffsetDateTime;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Metadata, Subscriber};
 use tracing_subscriber::filter::Targets;
@@ -221,24 +222,12 @@ impl Visit for Fields {
 
 /// `2006-01-02T15:04:05.000Z`.
 pub fn timestamp(time: WallTime) -> String {
-    let (seconds, millis) = (time.0 / 1000, time.0 % 1000);
-    let (days, second) = (seconds / 86_400, seconds % 86_400);
-    let (year, month, day) = civil(days);
-    let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
+    // The calendar of `time` ends with the year 9999, and a token can expire later. Dates repeat after 400 years.
+    const CYCLE: u64 = 146_097 * 86_400_000;
+    let moment = OffsetDateTime::UNIX_EPOCH + std::time::Duration::from_millis(time.0 % CYCLE);
+    let year = u64::from(moment.year().unsigned_abs()) + time.0 / CYCLE * 400;
+    let (month, day, (hour, minute, second, millis)) = (u8::from(moment.month()), moment.day(), moment.to_hms_milli());
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{millis:03}Z")
-}
-
-/// The year, month and day for a number of days since 1970-01-01. This is Howard Hinnant's algorithm
-/// (<https://howardhinnant.github.io/date_algorithms.html>). Its years begin in March, so that the leap day is the last
-/// day of a year.
-fn civil(days: u64) -> (u64, u64, u64) {
-    let days = days + 719_468;
-    let (era, day_of_era) = (days / 146_097, days % 146_097);
-    let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted = (5 * day_of_year + 2) / 153;
-    let month = if shifted < 10 { shifted + 3 } else { shifted - 9 };
-    (era * 400 + year_of_era + u64::from(month <= 2), month, day_of_year - (153 * shifted + 2) / 5 + 1)
 }
 
 #[cfg(test)]
@@ -342,9 +331,15 @@ pub(super) mod tests {
 
     #[test]
     fn dates_are_right_around_leap_days() {
-        for (days, date) in [(0, (1970, 1, 1)), (11_016, (2000, 2, 29)), (11_017, (2000, 3, 1)), (20_819, (2027, 1, 1))]
-        {
-            assert_eq!(civil(days), date);
+        for (millis, text) in [
+            (0, "1970-01-01T00:00:00.000Z"),
+            (951_868_799_990, "2000-02-29T23:59:59.990Z"),
+            (951_868_800_000, "2000-03-01T00:00:00.000Z"),
+            (1_798_761_600_000, "2027-01-01T00:00:00.000Z"),
+            (253_402_304_399_000, "10000-01-01T00:59:59.000Z"),
+            (u64::MAX, "584556019-04-03T14:25:51.615Z"),
+        ] {
+            assert_eq!(timestamp(WallTime(millis)), text);
         }
     }
 }
