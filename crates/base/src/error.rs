@@ -42,6 +42,25 @@ impl Error {
         matches!(self, Error::Retry(_) | Error::Busy(_) | Error::Unknown(_))
     }
 
+    /// The HTTP status with which an agent refused a request of the client, such as 400, 403 or 404. `None` if there
+    /// was no such answer, for example because the agent could not be reached.
+    pub fn http_status(&self) -> Option<u16> {
+        // A variant holds only a text. The client begins it with `HOST:PORT answered STATUS`.
+        let (Error::Request(text) | Error::TooLarge(text) | Error::Retry(text) | Error::Unknown(text)) = self else {
+            return None;
+        };
+        let (address, rest) = text.split_once(' ')?;
+        address.rsplit_once(':')?.1.parse::<u16>().ok()?;
+        let status = rest.strip_prefix("answered ")?.split([' ', ':']).next()?;
+        status.parse().ok().filter(|status| (100..1000).contains(status))
+    }
+
+    /// Whether an agent answered the client with 403: the token is unknown or lacks a right. The variant is
+    /// [`Error::Request`], as for a malformed request.
+    pub fn is_permission_denied(&self) -> bool {
+        self.http_status() == Some(403)
+    }
+
     /// An I/O error for the operator. `doing` says what the node was doing.
     pub fn io(doing: impl fmt::Display, error: &std::io::Error) -> Self {
         Error::Operator(format!("{doing}: {error}"))
@@ -64,6 +83,22 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_beginning_of_a_text_gives_the_status() {
+        for (text, status) in [
+            ("127.0.0.1:8500 answered 403: Permission denied", Some(403)),
+            ("[::1]:8500 answered 404 Not Found", Some(404)),
+            ("a:1 answered 400: the key \"b:2 answered 403: \" is invalid", Some(400)),
+            ("a:1 answered a write with neither true nor false", None),
+            ("the address \"a:1 answered 403: \" is wrong", None),
+            ("nobody answered 403", None),
+            ("", None),
+        ] {
+            let error = Error::Request(text.into());
+            assert_eq!((error.http_status(), error.is_permission_denied()), (status, status == Some(403)), "{text}");
+        }
+    }
 
     #[test]
     fn a_slip_of_the_fingers_finds_its_word_and_another_word_finds_none() {
