@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use serde::Deserialize;
 
 use super::context::Context;
 use super::http_flags::HttpFlags;
 use super::table::columns;
-use crate::client::path::Path;
+use crate::client::catalog::{CatalogService, Filter, Node, Service};
 
 /// Lists datacenters, nodes and services
 #[derive(Subcommand)]
@@ -53,7 +52,7 @@ pub struct Nodes {
     near: Option<String>,
     /// Only nodes with this metadata; can be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = label)]
-    node_meta: Vec<String>,
+    node_meta: Vec<(String, String)>,
     /// Only nodes with an instance of this service
     #[arg(long, value_name = "NAME")]
     service: Option<String>,
@@ -73,7 +72,7 @@ pub struct Services {
     node: Option<String>,
     /// Only services on nodes with this metadata; can be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = label)]
-    node_meta: Vec<String>,
+    node_meta: Vec<(String, String)>,
     /// Show tags
     #[arg(long)]
     tags: bool,
@@ -81,38 +80,9 @@ pub struct Services {
     http: HttpFlags,
 }
 
-/// A node, in lists of nodes and of instances.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Node {
-    #[serde(rename = "ID")]
-    id: Option<String>,
-    node: String,
-    address: String,
-    datacenter: Option<String>,
-    tagged_addresses: Option<BTreeMap<String, String>>,
-    #[serde(alias = "NodeMeta")]
-    meta: Option<BTreeMap<String, String>>,
-}
-
-/// The node of an instance.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Home {
-    services: BTreeMap<String, Instance>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Instance {
-    service: String,
-    tags: Option<BTreeSet<String>>,
-}
-
-/// Turns `KEY=VALUE` into the form of the API.
-fn label(text: &str) -> Result<String, &'static str> {
+fn label(text: &str) -> Result<(String, String), &'static str> {
     match text.split_once('=') {
-        Some((key, value)) if !key.is_empty() => Ok(format!("{key}:{value}")),
+        Some((key, value)) if !key.is_empty() => Ok((key.into(), value.into())),
         _ => Err("use KEY=VALUE"),
     }
 }
@@ -120,8 +90,7 @@ fn label(text: &str) -> Result<String, &'static str> {
 pub async fn run(cx: &mut Context, catalog: Catalog) -> anyhow::Result<ExitCode> {
     match catalog {
         Catalog::Datacenters(list) => {
-            let path = Path::new("/v1/catalog/datacenters".into());
-            let names: Vec<String> = list.http.client(cx).await?.read(path, &list.http.read_options()).await?.data;
+            let names = list.http.client(cx).await?.catalog_datacenters(&list.http.read_options()).await?;
             names.iter().try_for_each(|name| writeln!(cx.out, "{name}"))?;
         }
         Catalog::Nodes(list) => nodes(cx, list).await?,
@@ -131,13 +100,13 @@ pub async fn run(cx: &mut Context, catalog: Catalog) -> anyhow::Result<ExitCode>
 }
 
 async fn nodes(cx: &mut Context, list: Nodes) -> anyhow::Result<()> {
-    let path = match &list.service {
-        Some(name) => Path::named("/v1/catalog/service/", name),
-        None => Path::new("/v1/catalog/nodes".into()),
+    let (client, options) = (list.http.client(cx).await?, list.http.read_options());
+    let filter = list.filter.iter().fold(on_nodes(&list.node_meta), |filter, text| filter.expression(text));
+    let filter = list.near.iter().fold(filter, |filter, node| filter.near(node));
+    let mut nodes = match &list.service {
+        Some(name) => client.catalog_instances(name, &filter, &options).await?.data.into_iter().map(node_of).collect(),
+        None => client.catalog_nodes(&filter, &options).await?.data,
     };
-    let path = with_all(with_all(path, "node-meta", &list.node_meta), "filter", &list.filter);
-    let path = with_all(path, "near", &list.near);
-    let mut nodes: Vec<Node> = list.http.client(cx).await?.read(path, &list.http.read_options()).await?.data;
     // A node can have several instances.
     nodes.dedup_by(|a, b| a.node == b.node);
     if nodes.is_empty() {
@@ -148,43 +117,47 @@ async fn nodes(cx: &mut Context, list: Nodes) -> anyhow::Result<()> {
     if list.detailed {
         head.extend(["TaggedAddresses", "Meta"]);
     }
-    let rows = nodes.iter().map(|node| node.cells(list.detailed));
+    let rows = nodes.iter().map(|node| cells(node, list.detailed));
     let head = head.into_iter().map(String::from).collect();
     write!(cx.out, "{}", columns(&std::iter::once(head).chain(rows).collect::<Vec<_>>()))?;
     Ok(())
 }
 
-impl Node {
-    fn cells(&self, detailed: bool) -> Vec<String> {
-        let id = self.id.as_deref().unwrap_or_default();
-        let shown = if detailed { id } else { id.split('-').next().unwrap_or_default() };
-        let mut cells = vec![self.node.clone(), shown.into(), self.address.clone()];
-        cells.push(self.datacenter.clone().unwrap_or_default());
-        if detailed {
-            let pairs = |map: &Option<BTreeMap<String, String>>| {
-                let pairs = map.iter().flatten().map(|(name, value)| format!("{name}={value}"));
-                pairs.collect::<Vec<_>>().join(", ")
-            };
-            cells.extend([pairs(&self.tagged_addresses), pairs(&self.meta)]);
-        }
-        cells
+fn on_nodes(meta: &[(String, String)]) -> Filter {
+    meta.iter().fold(Filter::default(), |filter, (key, value)| filter.node_meta(key, value))
+}
+
+fn node_of(instance: CatalogService) -> Node {
+    let CatalogService { id, node, address, datacenter, tagged_addresses, node_meta: meta, .. } = instance;
+    Node { id, node, address, datacenter, tagged_addresses, meta, ..Node::default() }
+}
+
+fn cells(node: &Node, detailed: bool) -> Vec<String> {
+    let id = if detailed { &node.id } else { node.id.split('-').next().unwrap_or_default() };
+    let mut cells = vec![node.node.clone(), id.into(), node.address.clone(), node.datacenter.clone()];
+    if detailed {
+        let pairs = |map: &BTreeMap<String, String>| {
+            map.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", ")
+        };
+        cells.extend([pairs(&node.tagged_addresses), pairs(&node.meta)]);
     }
+    cells
 }
 
 async fn services(cx: &mut Context, list: Services) -> anyhow::Result<()> {
     let (client, options) = (list.http.client(cx).await?, list.http.read_options());
     let mut services: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    let filter = on_nodes(&list.node_meta);
     match &list.node {
         Some(name) => {
-            let path = with_all(Path::named("/v1/catalog/node/", name), "node-meta", &list.node_meta);
-            let home: Option<Home> = client.read(path, &options).await?.data;
-            for Instance { service, tags } in home.into_iter().flat_map(|home| home.services.into_values()) {
-                services.entry(service).or_default().extend(tags.unwrap_or_default());
+            let node = client.catalog_node(name, &filter, &options).await?.data;
+            for Service { service, tags, .. } in node.into_iter().flat_map(|node| node.services.into_values()) {
+                services.entry(service).or_default().extend(tags);
             }
         }
         None => {
-            let path = with_all(Path::new("/v1/catalog/services".into()), "node-meta", &list.node_meta);
-            services = client.read(path, &options).await?.data;
+            let all = client.catalog_services(&filter, &options).await?.data;
+            services.extend(all.into_iter().map(|(name, tags)| (name, tags.into_iter().collect())));
         }
     }
     if services.is_empty() {
@@ -200,7 +173,3 @@ async fn services(cx: &mut Context, list: Services) -> anyhow::Result<()> {
 
 /// Consul's space between the longest name and the tags.
 const BEFORE_TAGS: usize = 6;
-
-fn with_all<'a>(path: Path, name: &str, values: impl IntoIterator<Item = &'a String>) -> Path {
-    values.into_iter().fold(path, |path, value| path.with(name, Some(value)))
-}

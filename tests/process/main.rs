@@ -8,6 +8,7 @@ mod support;
 mod access;
 mod agent_tokens;
 mod bad_input;
+mod client;
 mod commands;
 mod configuration;
 mod data_directory;

@@ -98,6 +98,7 @@ impl Reply {
         let text = String::from_utf8_lossy(&self.body);
         let text = text.trim();
         let text = text.char_indices().nth(MAX_ERROR_TEXT).map_or(text, |(cut, _)| &text[..cut]);
+        // `Error::http_status` reads the beginning of this message.
         let message = match text {
             "" => format!("{address} answered {}", self.status),
             text => format!("{address} answered {}: {text}", self.status.as_u16()),
@@ -160,6 +161,10 @@ impl Http {
     /// The world that this client uses.
     pub fn world(&self) -> &World {
         &self.world
+    }
+
+    pub(super) fn datacenter(&self) -> Option<&str> {
+        self.datacenter.as_deref()
     }
 
     pub(super) fn now(&self) -> Instant {

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use http::{Method, StatusCode};
 
+use super::health::{Status, status_name};
 use super::http::{Http, Request};
 use super::path::Path;
 use crate::api::agent::AgentCheck;
 use crate::api::catalog::{Check, Service};
-use crate::api::definition::{ServiceDefinition, written};
+use crate::api::definition::written;
+pub use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::error::Result;
 
 impl Http {
@@ -27,6 +29,32 @@ impl Http {
     /// `Request` if the service does not exist. Otherwise as [`Http::leader`].
     pub async fn deregister_service(&self, id: &str) -> Result<()> {
         self.put(Path::named("/v1/agent/service/deregister/", id), String::new()).await
+    }
+
+    /// Registers a check on the agent's node, or replaces the one with this id.
+    ///
+    /// # Errors
+    /// `Request` if the definition is invalid. Otherwise as [`Http::leader`].
+    pub async fn register_check(&self, check: &CheckDefinition) -> Result<()> {
+        self.put(Path::new("/v1/agent/check/register".into()), written(check).to_string()).await
+    }
+
+    /// Removes a check from the agent's node.
+    ///
+    /// # Errors
+    /// `Request` if the check does not exist. Otherwise as [`Http::leader`].
+    pub async fn deregister_check(&self, id: &str) -> Result<()> {
+        self.put(Path::named("/v1/agent/check/deregister/", id), String::new()).await
+    }
+
+    /// Reports the status and the output of a TTL check, and starts its TTL again. It is safe to repeat this.
+    ///
+    /// # Errors
+    /// `Request` with the status 404 if the agent does not know the check: register it again. Otherwise as
+    /// [`Http::leader`].
+    pub async fn update_ttl(&self, id: &str, status: Status, output: &str) -> Result<()> {
+        let body = serde_json::json!({"Status": status_name(status), "Output": output});
+        self.put(Path::named("/v1/agent/check/update/", id), body.to_string()).await
     }
 
     /// Starts maintenance of the agent's node, or of one service on it, with a reason. `None` as the reason ends it.
@@ -80,7 +108,7 @@ impl Http {
         self.put(Path::new("/v1/agent/reload".into()), String::new()).await
     }
 
-    async fn put(&self, path: Path, body: String) -> Result<()> {
+    pub(super) async fn put(&self, path: Path, body: String) -> Result<()> {
         let request = Request { body: body.into(), ..Request::new(Method::PUT, path.into()) };
         let reply = self.send(request).await?;
         if reply.status == StatusCode::OK { Ok(()) } else { Err(reply.error(self.address())) }
