@@ -169,8 +169,10 @@ pub const HANDLER_PATIENCE: Duration = Duration::from_secs(10);
 pub const WATCH_PROGRAM: Duration = Duration::from_secs(10 * 60);
 /// Bytes of a failed handler's output in the log.
 pub const HANDLER_OUTPUT: usize = 512;
-/// Watches of one agent. Each has a connection to the agent, which accepts 200 from one address.
+/// Watches of one agent. Each has a connection inside the process, and can run a program.
 pub const WATCHES: usize = 100;
+/// Bytes in each direction of a connection inside the process that the reader has not taken yet. The writer then waits.
+pub(crate) const IN_PROCESS_BUFFER: usize = 64 * KIB;
 /// Shortest interval of a check. A shorter one in a definition counts as this.
 pub const PROBE_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// How long one run of a check may take, if the check names no time.

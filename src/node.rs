@@ -26,7 +26,6 @@ use crate::agent::exec::{self, Exec};
 use crate::agent::tokens::Tokens;
 use crate::agent::watches::{self, Watches};
 use crate::agent::{Agent, Defined};
-use crate::client::address::Address;
 use crate::config::Config;
 use crate::dns;
 use crate::error::{Error, Result};
@@ -210,15 +209,10 @@ async fn edges(
     if let Some(server) = &server {
         server.open(access, carried);
     }
-    let watches = Watches::new(world, http.addrs());
+    let (inside, own) = http.in_process(world);
+    let watches = Watches::through(world, &inside, own.clone());
     watches.run(watches::read(&config.watches)?);
-    let own = http.addrs().first().filter(|_| config.remote_exec).map(Address::of);
-    if config.remote_exec && own.is_none() {
-        tracing::warn!(
-            "disable_remote_exec=false has no effect: remote commands need the agent's own HTTP port (ports.http)"
-        );
-    }
-    let exec = own.map(|own| exec::serve(world, &config.node_name, own, tokens.clone(), agent.events()));
+    let exec = config.remote_exec.then(|| exec::serve(&inside, &config.node_name, own, tokens.clone(), agent.events()));
     Ok(Node { id, server, gossip, agent, tokens, http, dns, watches, protection, exec, asks, _lock: lock })
 }
 

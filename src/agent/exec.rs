@@ -45,7 +45,7 @@ impl Drop for Exec {
     }
 }
 
-/// Starts running commands. `agent` is the address of this agent's own HTTP API.
+/// Starts running commands. `agent` is the address of this agent's own HTTP API in the network of `world`.
 pub fn serve(world: &World, node: &str, agent: Address, tokens: Arc<Tokens>, events: watch::Receiver<Events>) -> Exec {
     let own = Own { world: world.clone(), node: node.to_owned(), agent, tokens };
     Exec(world.spawn(async move { follow_events(&own, events).await }))

@@ -22,7 +22,7 @@ use super::meant::{
 use super::merge::{Merged, Setting};
 use super::{acl, address, audit, certificates, dns};
 use crate::api::decode::{self, Unknown};
-use crate::api::definition::{ServiceDefinition, WatchDefinition};
+use crate::api::definition::ServiceDefinition;
 use crate::api::duration::GoDuration;
 use crate::error::{Error, Result};
 use crate::gossip::{Encrypt, Secret};
@@ -130,7 +130,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         remote_exec: !read.flag("disable_remote_exec", true),
         services: definitions(&read, "services")?,
         checks: definitions(&read, "checks")?,
-        watches: watches(&read)?,
+        watches: definitions(&read, "watches")?,
         check_rules: check_rules(&read)?,
         warnings,
         written: merged.values(),
@@ -165,14 +165,6 @@ pub fn services(merged: &Merged, net: &dyn Network) -> Result<Vec<ServiceDefinit
 fn definitions<T: DeserializeOwned>(read: &Read, key: &str) -> Result<Vec<T>> {
     let list = read.value(key).cloned().unwrap_or_default();
     decode::from_value(list, Unknown::Refused).map_err(|why| read.wrong(key, why))
-}
-
-fn watches(read: &Read) -> Result<Vec<WatchDefinition>> {
-    let watches: Vec<WatchDefinition> = definitions(read, "watches")?;
-    if !watches.is_empty() && read.port("ports.http", Some(HTTP_PORT))?.is_none() {
-        return Err(read.wrong("watches", "they need HTTP, and ports.http turns it off"));
-    }
-    Ok(watches)
 }
 
 fn check_rules(read: &Read) -> Result<CheckRules> {

@@ -486,10 +486,6 @@ fn each_bad_input_is_told_with_its_source_key_and_cure() {
             r#"{"server": true, "bootstrap": true, "read_replica": true}"#,
             "/a.json: read_replica: a cluster cannot begin with a server that has no vote",
         ),
-        (
-            r#"{"ports": {"http": -1}, "watches": {"type": "nodes", "args": ["true"]}}"#,
-            "/a.json: watches: they need HTTP, and ports.http turns it off",
-        ),
         ("[]", "/a.json: a configuration is an object: { \"key\": value }"),
         ("{\"a\"", "/a.json: not JSON: EOF while parsing an object at line 1 column 4"),
     ] {

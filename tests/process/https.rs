@@ -11,8 +11,9 @@ use std::thread;
 use std::time::Duration;
 
 use quorate::tls::issue::{Wanted, authority};
+use serde_json::json;
 
-use crate::support::{Agent, HANG, free_port, program, stderr, stdout, wait_until};
+use crate::support::{Agent, HANG, free_port, program, stderr, stdout, value_of, wait_until};
 
 /// A directory with an authority, and with certificates for a server and for people.
 fn certificates() -> tempfile::TempDir {
@@ -251,4 +252,76 @@ fn certificates_that_expire_are_in_the_log_and_in_the_metrics() {
     assert_eq!(agent.put("/v1/agent/reload", "").status, 200);
     wait_until("the error", || logged(&["ERROR", "a CA certificate has expired", &ca]));
     assert_eq!((days("ca"), days("cert")), (0.0, 90.0));
+}
+
+#[test]
+fn watches_and_remote_commands_need_no_http_port_and_get_no_more_rights() {
+    const ROOT: &str = "10000000-0000-4000-8000-000000000001";
+    let (dir, gossip) = (certificates(), free_port());
+    let file = |name: &str| path(dir.path(), name);
+    let start = |name: &str, server: bool| {
+        let port = free_port();
+        let watch = |key: &str, token: Option<&str>| {
+            let line = format!("cat >> {}", file(&format!("{name}-{key}")));
+            json!({"type": "key", "key": key, "token": token, "handler": line})
+        };
+        let mut config = json!({
+            "node_name": name, "data_dir": file(name), "bind_addr": "127.0.0.1",
+            "ports": {"http": -1, "https": port},
+            "tls": {"https": {"ca_file": file(CA), "cert_file": file("dc1-server-consul-0.pem"),
+                "key_file": file("dc1-server-consul-0-key.pem"), "verify_incoming": true}},
+            "acl": {"enabled": true, "default_policy": "deny", "tokens": {"agent": ROOT}},
+            "http_config": {"block_endpoints": ["/v1/kv/blocked"]},
+            "disable_remote_exec": false,
+            "watches": [watch("open", Some(ROOT)), watch("blocked", Some(ROOT)), watch("secret", None)],
+        });
+        if server {
+            (config["server"], config["bootstrap"]) = (true.into(), true.into());
+            config["acl"]["tokens"]["initial_management"] = ROOT.into();
+        } else {
+            config["retry_join"] = json!([format!("127.0.0.1:{gossip}")]);
+        }
+        let config_file = file(&format!("{name}.json"));
+        fs::write(&config_file, config.to_string()).unwrap();
+        let serf = format!("-serf-lan-port={}", if server { gossip } else { 0 });
+        Agent::spawn_on(&["agent".into(), format!("-config-file={config_file}"), serf], port)
+    };
+    let command = |agent: &Agent, args: &[&str]| {
+        let variables = [
+            ("CONSUL_HTTP_ADDR", &*format!("https://{}", agent.http)),
+            ("CONSUL_HTTP_TOKEN", ROOT),
+            ("CONSUL_CACERT", &file(CA)),
+            ("CONSUL_CLIENT_CERT", &file("dc1-cli-consul-0.pem")),
+            ("CONSUL_CLIENT_KEY", &file("dc1-cli-consul-0-key.pem")),
+        ];
+        run(&variables, args)
+    };
+    let server = start("s1", true);
+    wait_until("the server", || command(&server, &["kv", "put", "secret", "1"]).status.success());
+    let mut client = start("c1", false);
+    wait_until("the client agent", || command(&client, &["kv", "put", "open", "1"]).status.success());
+
+    for (name, agent) in [("s1", &server), ("c1", &client)] {
+        // A query that has failed during the start is repeated at once.
+        assert!(command(agent, &["reload"]).status.success());
+        let last = || {
+            let results = fs::read_to_string(file(&format!("{name}-open"))).unwrap_or_default();
+            results.lines().last().and_then(|line| serde_json::from_str(line).ok()).map(|pair| value_of(&pair))
+        };
+        wait_until("the first result", || last().is_some());
+        assert!(command(agent, &["kv", "put", "open", name]).status.success());
+        wait_until("the change", || last() == Some(name.into()));
+        for (key, why) in [("blocked", "block_endpoints"), ("secret", "Permission denied")] {
+            let refused = |line: &str| line.contains("a watch gets no answer") && line.contains(why);
+            wait_until(why, || agent.log().lines().any(refused));
+            assert!(!Path::new(&file(&format!("{name}-{key}"))).exists(), "{name} has read {key}");
+        }
+    }
+    wait_until("both agents to run a command", || {
+        let printed = stdout(&command(&server, &["exec", "-wait=2s", "echo here"]));
+        printed.contains("s1: here") && printed.contains("c1: here")
+    });
+    // The open queries of the watches do not hold up the end.
+    client.signal("TERM");
+    assert_eq!(client.wait(), Some(0));
 }

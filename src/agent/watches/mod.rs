@@ -2,7 +2,7 @@
 //!
 //! [`plan`] turns flags or configuration keys into a query, [`query`] sends it, and [`result`] converts the answers.
 //! `quorate watch` has one watch. [`Watches`] are those in an agent's configuration. They send their queries to their
-//! own agent by HTTP, and [`handler`] runs the programs and URLs.
+//! own agent inside the process, and [`handler`] runs the programs and URLs.
 
 mod handler;
 pub mod plan;
@@ -32,8 +32,8 @@ use query::{News, Query};
 /// The watches of an agent. If this is dropped, each watch ends after its current handler.
 pub struct Watches {
     world: World,
-    /// The HTTP address of the agent. `None` if it does not answer HTTP. Then the configuration cannot have watches.
-    agent: Option<Address>,
+    /// The world for queries, and the address of the agent in it. Without them, no watch runs.
+    agent: Option<(World, Address)>,
     running: Mutex<Vec<Running>>,
 }
 
@@ -72,7 +72,13 @@ pub fn read(definitions: &[WatchDefinition]) -> Result<Vec<Watch>> {
 impl Watches {
     /// Starts without watches. `agent` has the HTTP addresses of the agent.
     pub fn new(world: &World, agent: &[SocketAddr]) -> Watches {
-        Watches { world: world.clone(), agent: agent.first().map(Address::of), running: Mutex::default() }
+        let agent = agent.first().map(|agent| (world.clone(), Address::of(agent)));
+        Watches { world: world.clone(), agent, running: Mutex::default() }
+    }
+
+    /// Starts without watches. Queries reach the agent through the network of `queries`, and handlers use `world`.
+    pub(crate) fn through(world: &World, queries: &World, agent: Address) -> Watches {
+        Watches { world: world.clone(), agent: Some((queries.clone(), agent)), running: Mutex::default() }
     }
 
     /// Replaces the running watches. An unchanged watch continues, and runs its handler again only if the handler had
@@ -109,9 +115,9 @@ impl Watch {
     }
 
     /// Passes each new result to the handler, one after the other, until the watch is removed.
-    async fn follow(self, world: World, agent: Address, mut reloads: watch::Receiver<()>) {
+    async fn follow(self, world: World, (queries, agent): (World, Address), mut reloads: watch::Receiver<()>) {
         let WatchDefinition { kind, token, datacenter, stale, .. } = &self.definition;
-        let http = match Http::new(world.clone(), agent, token.as_deref()) {
+        let http = match Http::new(queries, agent, token.as_deref()) {
             Ok(http) => http,
             Err(error) => return tracing::error!(%error, watch = kind, "a watch cannot run"),
         };

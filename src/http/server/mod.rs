@@ -5,6 +5,7 @@
 
 pub(super) mod body;
 pub(super) mod held;
+mod in_process;
 pub(super) mod offload;
 pub(super) mod patience;
 pub(super) mod rendered;
