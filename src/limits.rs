@@ -139,6 +139,13 @@ pub const LOG_READER_LINES: usize = 512;
 /// After this time without a log line, the reader gets a line that says so. Shorter than the idle timeouts of proxies.
 pub const LOG_SILENCE: Duration = Duration::from_secs(45);
 
+// --- Metrics ---------------------------------------------------------------------------------------------------------
+
+/// The upper bounds of the buckets of a histogram of times, in seconds: from a read in memory to a write that waits for
+/// an election. Each is one more series for every route that was used.
+pub(crate) const LATENCY_BUCKETS: [f64; 16] =
+    [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
+
 // --- The client and the command line ---------------------------------------------------------------------------------
 
 /// Largest standard input or file that a command reads as data. Only `kv import` needs more than the size of a value.

@@ -56,6 +56,7 @@ use crate::state::{State, Subject};
 use crate::store::{Answer, Consistency, Found, ReadOptions, Scope, Store};
 use crate::telemetry::audit::Audit;
 use crate::telemetry::log::Logs;
+use crate::telemetry::metrics::Registry;
 use crate::tls::Acceptor;
 use crate::world::World;
 
@@ -214,8 +215,7 @@ pub(crate) struct Edge {
     /// On a client agent: the reads that several clients share, and the cache.
     shared_queries: SharedQueries,
     cache: AnswerCache,
-    /// When the certificates of this node expire.
-    expiry: std::sync::OnceLock<Arc<crate::tls::expiry::ExpiryMonitor>>,
+    metrics: Registry,
 }
 
 impl std::ops::Deref for Edge {

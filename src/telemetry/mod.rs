@@ -1,5 +1,6 @@
-//! The logs of a node. `http/metrics.rs` has the metrics.
+//! The logs and the metrics of a node.
 
 pub mod audit;
 pub mod log;
+pub(crate) mod metrics;
 pub mod readers;

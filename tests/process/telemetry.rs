@@ -45,6 +45,9 @@ fn figures_follow_what_the_agent_does() {
     assert_eq!(after[&format!("quorate_http_requests_total{{{put},status=\"2xx\"}}")], 7.0);
     assert_eq!(after[&format!("quorate_http_requests_total{{{put},status=\"5xx\"}}")], 1.0);
     assert_eq!(after[&format!("quorate_http_request_seconds_count{{{put}}}")], 8.0);
+    let bucket = |bound: &str| after[&format!("quorate_http_request_seconds_bucket{{{put},le=\"{bound}\"}}")];
+    assert!(bucket("0.0001") <= bucket("10") && bucket("10") <= bucket("+Inf"));
+    assert_eq!(bucket("+Inf"), 8.0);
     let get = r#"method="GET",path="/v1/kv/:key""#;
     assert_eq!(after[&format!("quorate_http_requests_total{{{get},status=\"2xx\"}}")], 1.0);
     assert!(!after.contains_key(&format!("quorate_http_request_seconds_count{{{get}}}")), "it may have waited");
@@ -53,6 +56,9 @@ fn figures_follow_what_the_agent_does() {
     let gauges = json["Gauges"].as_array().unwrap();
     let keys = gauges.iter().find(|gauge| gauge["Name"] == "quorate_keys").unwrap();
     assert_eq!(keys["Value"], 7.0);
+    let labels = serde_json::json!({"method": "PUT", "path": "/v1/kv/:key"});
+    let writes = json["Samples"].as_array().unwrap().iter().find(|sample| sample["Labels"] == labels).unwrap();
+    assert_eq!((&writes["Name"], &writes["Count"]), (&"quorate_http_request_seconds".into(), &8.into()));
     assert!(json["Timestamp"].as_str().unwrap().ends_with(" +0000 UTC"), "{json}");
 }
 

@@ -1,13 +1,14 @@
 //! Counts the requests of each route, and measures how long their answers took.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use http::{Method, StatusCode};
 
-use crate::api::metrics::{Family, Figure, Labels};
+use crate::api::metrics::Labels;
 use crate::http::routes::{self, Route};
-use crate::meter::Meter;
+use crate::telemetry::metrics::{Latency, Metric, Value};
 
 /// The traffic of every route, in the order of [`routes::all`].
 pub struct Traffic(Vec<Answered>);
@@ -18,7 +19,7 @@ pub struct Answered {
     /// The number of answers by the first digit of the status, from 1.
     classes: [AtomicU64; 5],
     /// The time of the answers that did not wait.
-    prompt: Meter,
+    prompt: Arc<Latency>,
 }
 
 impl Answered {
@@ -29,7 +30,7 @@ impl Answered {
             class.fetch_add(1, Relaxed);
         }
         if let Some(took) = took {
-            self.prompt.add(took);
+            self.prompt.observe(took);
         }
     }
 }
@@ -52,7 +53,7 @@ impl Traffic {
     }
 
     /// The metrics of all routes that were used.
-    pub fn families(&self) -> [Family; 2] {
+    pub fn metrics(&self) -> [Metric; 2] {
         let (mut requests, mut times) = (Vec::new(), Vec::new());
         for (route, answered) in routes::all().zip(&self.0) {
             for (class, count) in answered.classes.iter().enumerate() {
@@ -60,24 +61,23 @@ impl Traffic {
                 if count > 0 {
                     let mut labels = labels(route);
                     labels.insert("status", format!("{}xx", class + 1));
-                    requests.push((labels, Figure::Counter(count)));
+                    requests.push((labels, Value::Counter(count)));
                 }
             }
-            let prompt = answered.prompt.read();
-            if prompt.times > 0 {
-                times.push((labels(route), Figure::Time(prompt)));
+            if answered.prompt.total().times > 0 {
+                times.push((labels(route), Value::Histogram(answered.prompt.clone())));
             }
         }
         [
-            Family {
+            Metric {
                 name: "quorate_http_requests_total",
                 help: "Requests answered, by route and class of status.",
-                figures: requests,
+                samples: requests,
             },
-            Family {
+            Metric {
                 name: "quorate_http_request_seconds",
                 help: "Time that answers took, without requests that may wait: blocking queries, streams, locks.",
-                figures: times,
+                samples: times,
             },
         ]
     }

@@ -36,12 +36,13 @@ use super::enforcement::{self, Enforcement};
 use super::middleware::traffic::Traffic;
 use super::remote_rights;
 use super::token_cache::TokenCache;
-use super::v1::activity;
+use super::v1::{activity, metrics};
 use super::{Edge, HttpConfig, Served, router, sight};
 use crate::error::{Error, Result};
 use crate::forward::{AnswerCache, Data, SharedQueries};
 use crate::limits;
 use crate::seats::{Admission, Seats, affordable};
+use crate::telemetry::metrics::certificates;
 use crate::tls;
 use crate::world::{BoxListener, BoxStream, World};
 
@@ -95,10 +96,11 @@ pub async fn serve(node: Served, config: HttpConfig) -> Result<(Server, Carried)
         held: Default::default(),
         shared_queries: SharedQueries::default(),
         cache: AnswerCache::new(),
-        expiry: Default::default(),
+        metrics: Default::default(),
         offload,
     };
     let edge = Arc::new(edge);
+    metrics::register(&edge);
     if matches!(edge.data, Data::Here(_)) {
         world.spawn(activity::note(edge.clone()));
         if edge.access.is_on() {
@@ -134,7 +136,8 @@ impl Server {
     /// Adds the certificates of this node to the metrics.
     pub(crate) fn report_expiry(&self, monitor: Arc<tls::expiry::ExpiryMonitor>) {
         if let Some(router) = &self.router {
-            router.edge.expiry.get_or_init(|| monitor);
+            let clock = router.edge.world.clock.clone();
+            router.edge.metrics.register(move || certificates::collect(&monitor.expiries(), clock.wall()));
         }
     }
 

@@ -1,0 +1,46 @@
+//! The metrics of a server: its log, its state and raft.
+
+use super::Metric;
+use super::Value::{Counter, Gauge, Seconds, Timer};
+use crate::store::Figures;
+
+pub fn collect(figures: &Figures) -> Vec<Metric> {
+    let (raft, catalog) = (&figures.raft, figures.catalog);
+    let mut metrics: Vec<Metric> = [
+        ("quorate_raft_leads", "1 if this server leads, else 0.", Gauge(raft.leads.into())),
+        (
+            "quorate_raft_knows_leader",
+            "1 if there is a leader that this server hears, else 0.",
+            Gauge(raft.knows_leader.into()),
+        ),
+        ("quorate_raft_term", "Raft's term.", Gauge(raft.term)),
+        ("quorate_raft_voters", "Servers that vote.", Gauge(raft.voters as u64)),
+        ("quorate_raft_committed_index", "The last entry that a majority has.", Gauge(raft.committed.index)),
+        ("quorate_raft_applied_index", "The last entry that is in this server's state.", Gauge(raft.applied.index)),
+        ("quorate_log_last_index", "The last entry of this server's log.", Gauge(raft.last.index)),
+        ("quorate_log_bytes", "Bytes of the entries in the log. A checkpoint removes them.", Gauge(raft.log_bytes)),
+        ("quorate_log_appended_bytes_total", "Bytes of all entries appended.", Counter(raft.appended_bytes)),
+        ("quorate_log_sync_seconds", "Time of the log's writes, each synced to the disk.", Timer(raft.syncs)),
+        ("quorate_checkpoint_index", "The last entry that the checkpoint on disk holds.", Gauge(raft.checkpoint.index)),
+        ("quorate_index", "The newest index that clients can see.", Gauge(figures.index)),
+        ("quorate_blocking_queries", "Blocking queries and streams that wait.", Gauge(figures.waiting as u64)),
+        ("quorate_keys", "Keys.", Gauge(figures.keys as u64)),
+        ("quorate_sessions", "Sessions.", Gauge(figures.sessions as u64)),
+        (
+            "quorate_leases",
+            "Leases of sessions that this server keeps: only a leader keeps any.",
+            Gauge(figures.leases as u64),
+        ),
+        ("quorate_lock_waiters", "Sessions that wait in the queues of locks.", Gauge(figures.lock_waiters as u64)),
+        ("quorate_catalog_nodes", "Nodes in the catalog.", Gauge(catalog.nodes as u64)),
+        ("quorate_catalog_instances", "Instances of services in the catalog.", Gauge(catalog.instances as u64)),
+        ("quorate_catalog_checks", "Checks in the catalog.", Gauge(catalog.checks as u64)),
+    ]
+    .map(|(name, help, value)| Metric::one(name, help, value))
+    .into();
+    if let Some(silence) = raft.last_contact {
+        let help = "How old the data of this server can be: 0 on a leader with a majority.";
+        metrics.push(Metric::one("quorate_raft_last_contact_seconds", help, Seconds(silence)));
+    }
+    metrics
+}

@@ -1,0 +1,65 @@
+//! Tests of the registry.
+
+use super::*;
+use crate::api::metrics::PROMETHEUS;
+
+#[test]
+fn prometheus_gets_each_metric_with_its_type_and_escaped_labels() {
+    let registry = Registry::default();
+    registry.register(|| {
+        let labels = |path: &str| Labels::from([("path", path.to_string()), ("method", "GET".to_string())]);
+        vec![
+            Metric::one("keys", "Keys.", Value::Gauge(7)),
+            Metric::one("silence", "Silence.", Value::Seconds(Duration::from_millis(250))),
+            Metric { name: "none", help: "Nothing yet.", samples: Vec::new() },
+            Metric {
+                name: "requests_total",
+                help: "Requests.",
+                samples: vec![(labels("/"), Value::Counter(1)), (labels("a\"b\\c\nd"), Value::Counter(2))],
+            },
+        ]
+    });
+    let time = Measured { times: 3, took: Duration::from_millis(1500) };
+    registry.register(move || vec![Metric::one("took", "Time.", Value::Timer(time))]);
+    let expected = r#"# HELP keys Keys.
+# TYPE keys gauge
+keys 7
+# HELP silence Silence.
+# TYPE silence gauge
+silence 0.25
+# HELP requests_total Requests.
+# TYPE requests_total counter
+requests_total{method="GET",path="/"} 1
+requests_total{method="GET",path="a\"b\\c\nd"} 2
+# HELP took Time.
+# TYPE took histogram
+took_bucket{le="+Inf"} 3
+took_sum 1.5
+took_count 3
+"#;
+    assert_eq!(registry.prometheus(), expected);
+    assert_eq!(prometheus_text::CONTENT_TYPE, PROMETHEUS);
+}
+
+#[test]
+fn a_histogram_has_buckets_for_prometheus_and_its_total_in_the_json() {
+    let (registry, latency) = (Registry::default(), Arc::<Latency>::default());
+    let shared = latency.clone();
+    registry.register(move || vec![Metric::one("took", "Time.", Value::Histogram(shared.clone()))]);
+    for millis in [250, 500, 60_000] {
+        latency.observe(Duration::from_millis(millis));
+    }
+    let text = registry.prometheus();
+    for line in [
+        r#"took_bucket{le="0.1"} 0"#,
+        r#"took_bucket{le="0.25"} 1"#,
+        r#"took_bucket{le="10"} 2"#,
+        r#"took_bucket{le="+Inf"} 3"#,
+        "took_sum 60.75",
+        "took_count 3",
+    ] {
+        assert!(text.lines().any(|written| written == line), "{line} is not in\n{text}");
+    }
+    let total = Measured { times: 3, took: Duration::from_millis(60_750) };
+    assert_eq!(registry.families(), [Family::one("took", "Time.", Figure::Time(total))]);
+}
