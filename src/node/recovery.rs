@@ -89,7 +89,11 @@ pub(super) async fn apply(
     let identity = rpc::Identity::new(data.id);
     let _protection = Protection::begin((world, world), config, dir, &identity.guard).await?;
     let election = Election::new(world, &identity, &peers, cluster, last);
-    match election.run(config.ports.server.map(|port| SocketAddr::new(server::listen(config), port))).await? {
+    let listener = match config.ports.server {
+        Some(port) => Some(election.listen(SocketAddr::new(server::listen(config), port)).await?),
+        None => None,
+    };
+    match election.outcome().await? {
         Outcome::Chosen => {
             let store = open_checkpoint(world.clone(), data::checkpoint(dir)).await?;
             let mut survivor = Survivor::load(world, &data.wal, store.clone()).await?;
@@ -115,6 +119,9 @@ pub(super) async fn apply(
     let failed = |error| Error::io(format!("cannot rename {}", path.display()), &error);
     world.disk.rename(&path, &dir.join(APPLIED)).await.map_err(failed)?;
     world.disk.sync_dir(&dir.join("raft")).await.map_err(failed)?;
+    if let Some(listener) = listener {
+        listener.shutdown().await;
+    }
     Ok(open_checkpoint)
 }
 

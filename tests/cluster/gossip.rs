@@ -197,3 +197,42 @@ fn a_wrong_key_of_gossip_lan_is_refused() {
         assert_eq!(validate(wrong), (false, true), "{wrong}");
     }
 }
+
+/// A server, and a host with a session that ends with its node.
+fn host_with_session() -> (Cluster, Agent, Vec<Value>) {
+    let cluster = Cluster::alone();
+    let host = cluster.host("host", &[]);
+    register(&host);
+    wait_until("a session", || host.put("/v1/session/create", "").status == 200);
+    let sessions = column(&host, "/v1/session/list", "ID");
+    (cluster, host, sessions)
+}
+
+/// Returns after the leader has compared the catalog with the members.
+fn wait_for_reconciliation(cluster: &Cluster, name: &str) {
+    let _late = cluster.host(name, &[]);
+    let path = format!("/v1/health/node/{name}");
+    wait_until("a new host to be registered", || !column(&cluster.agents[&0], &path, "CheckID").is_empty());
+}
+
+#[test]
+fn force_leave_ends_no_session_of_a_host_that_answers() {
+    let (cluster, _host, sessions) = host_with_session();
+    let server = &cluster.agents[&0];
+    assert!(server.run(&["force-leave", "host"]).status.success());
+    wait_for_reconciliation(&cluster, "late");
+    wait_until("the host to refute", || stdout(&server.run(&["members", "-status=alive"])).contains("host"));
+    assert_eq!(column(server, "/v1/session/list", "ID"), sessions);
+}
+
+#[test]
+fn a_service_with_the_name_of_the_servers_removes_no_node() {
+    let (cluster, host, sessions) = host_with_session();
+    let server = &cluster.agents[&0];
+    assert_eq!(host.put("/v1/agent/service/register", r#"{"Name": "consul", "Port": 8500}"#).status, 200);
+    let external = r#"{"Node": "db", "Address": "127.0.0.9", "Service": {"Service": "consul"}}"#;
+    assert_eq!(server.put("/v1/catalog/register", external).status, 200);
+    wait_for_reconciliation(&cluster, "late");
+    assert_eq!(column(server, "/v1/catalog/service/consul", "Node"), ["db", "host", "s0"]);
+    assert_eq!(column(server, "/v1/session/list", "ID"), sessions);
+}

@@ -134,3 +134,44 @@ fn a_peers_file_of_consul_recovers_only_when_the_other_servers_are_gone() {
     wait_until("the data", || get(cluster.http(0), "k").as_deref() == Some("kept"));
     assert_eq!(cluster.peers(), [address]);
 }
+
+#[test]
+fn of_two_survivors_that_each_name_only_themselves_at_most_one_recovers() {
+    let mut cluster = Cluster::found();
+    cluster.wait_for_one_truth();
+    cluster.kill_all();
+    for number in [0, 1] {
+        succeeds(recover(&cluster, number, &[&format!("-keep=s{number}")]));
+    }
+    cluster.start(0);
+    cluster.start(1);
+    let logged = |text: &str| cluster.agents.values().filter(|agent| agent.log().contains(text)).count();
+    let (recovered, refused) = ("recovered the cluster with this server's data", "nothing was recovered");
+    wait_until("both to decide", || logged(recovered) + logged(refused) == 2);
+    assert!(logged(recovered) < 2);
+}
+
+#[test]
+fn a_restarted_agent_does_not_return_to_the_lost_servers() {
+    let mut cluster = Cluster::found();
+    let mut host = cluster.host("host", &[]);
+    cluster.wait_for_one_truth();
+    cluster.kill_all();
+    succeeds(recover(&cluster, 0, &["-keep=s0"]));
+    cluster.start(0);
+    cluster.wait_for_leader();
+    let read = |dir: std::path::PathBuf, file| fs::read_to_string(dir.join(file)).unwrap_or_default();
+    let recovered = read(cluster.data(0), "cluster-id");
+    let dir = cluster.data(0).with_file_name("host");
+    wait_until("the agent to follow", || read(dir.clone(), "last-cluster-id").trim() == recovered.trim());
+    host.kill();
+    cluster.kill(0);
+
+    cluster.start(1);
+    cluster.start(2);
+    cluster.wait_for_leader();
+    let args = ["-bind=127.0.0.1", "-node=host", &format!("-data-dir={}", dir.display()), &cluster.joins()[1]];
+    let host = Agent::spawn(&args);
+    wait_until("a refusal", || host.log().contains("erase the lost servers"));
+    assert_eq!(host.get("/v1/agent/members").json().as_array().unwrap().len(), 1);
+}

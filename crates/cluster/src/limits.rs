@@ -193,6 +193,9 @@ pub const HAND_OVER_WAIT: Duration = Duration::from_secs(3);
 
 /// How long a server waits for the others in `peers.json`. An operator starts them one after the other.
 pub(crate) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+/// The pause between the two times that a recovery looks for the lost servers. One of them may have just recovered the
+/// cluster itself, and does not listen between that and its normal start.
+pub(crate) const RECOVERY_RECHECK: Duration = Duration::from_secs(2);
 
 // --- Between nodes ---------------------------------------------------------------------------------------------------
 

@@ -37,7 +37,7 @@ const TASKS_FOR_GOSSIP: usize = 10;
 const TASKS_FOR_SERVER: usize = 7;
 const TASKS_FOR_AGENT: usize = 4;
 /// Tasks of a client agent, and for each server that it has asked: one for the rpc stream, and two for HTTP/2.
-const TASKS_OF_AGENT: usize = 20;
+const TASKS_OF_AGENT: usize = 22;
 const TASKS_FOR_LINK: usize = 3;
 /// Tasks of a name server.
 const TASKS_FOR_NAMES: usize = 2;

@@ -28,7 +28,7 @@ pub(super) struct Detector {
     challengers: BTreeMap<Uuid, Challenger>,
     /// The same for the id of this node.
     twin: Option<Card>,
-    /// An unknown node that looks for an earlier run of this one.
+    /// A node to exchange with, such as an unknown one that looks for an earlier run of this one.
     caller: Option<Card>,
     /// The ids with a running probe.
     probing: BTreeSet<Uuid>,
@@ -112,7 +112,7 @@ impl Core {
         // A datagram names no cluster. But a peer only knows this run if an exchange has let this node in.
         if dst.run_id != self.swim.identity().run_id {
             if *message == Message::Announce && dst.id == self.swim.identity().id && self.held(src.id).is_none() {
-                (self.detector.caller, self.detector.changed) = (Some(src.clone()), true);
+                self.call_back(src.clone());
             }
             return Ok(());
         }
@@ -338,6 +338,11 @@ impl Core {
     pub(super) fn is_twin(&self, member: &Known) -> bool {
         let own = self.swim.identity();
         member.id().id == own.id && member.id().address != own.address && swim::lives(member)
+    }
+
+    /// Asks for an exchange with this node.
+    pub(super) fn call_back(&mut self, card: Card) {
+        (self.detector.caller, self.detector.changed) = (Some(card), true);
     }
 
     pub(super) fn check_twin(&mut self, card: Card) {

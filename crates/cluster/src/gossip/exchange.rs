@@ -93,10 +93,12 @@ impl Inner {
     }
 
     /// A client agent belongs to the first cluster that it meets. Servers learn the id when they join their cluster.
-    fn adopt(&self, cluster: Option<Uuid>) {
-        if let Some(cluster) = cluster.filter(|_| !self.server) {
+    fn adopt(&self, cluster: Option<Uuid>) -> Result<()> {
+        if let Some(cluster) = cluster.filter(|_| !self.server && self.identity.cluster().is_none()) {
+            self.refuse_ancestor(cluster)?;
             let _ = self.identity.cluster.set(cluster);
         }
+        Ok(())
     }
 
     /// The handshake has compared the clusters, but that of this node may have changed since.
@@ -115,7 +117,7 @@ impl Inner {
         if members.is_empty() || peer.run_id == self.run_id() {
             return Ok(());
         }
-        self.adopt(cluster);
+        self.adopt(cluster)?;
         self.check_cluster(cluster)?;
         self.admit(&peer).await?;
         if let Some(keys) = keys {
@@ -172,7 +174,7 @@ impl Inner {
         // A newcomer reads before it shows its card. So it displaces no host with its id, and enters only one cluster.
         if !matches!(self.core().standing, Standing::Joined(_)) || !(self.server || self.identity.cluster().is_some()) {
             let known = self.peek(with, self.identity.cluster()).await?;
-            self.adopt(known.cluster);
+            self.adopt(known.cluster).map_err(RpcError::Answered)?;
             self.check_id(&known.members).await.map_err(RpcError::Answered)?;
         }
         // If the other node thinks that this one has failed, this node learns so in the first exchange. It issues a new
@@ -213,6 +215,12 @@ pub(super) struct Service(pub(super) Arc<std::sync::OnceLock<Weak<Inner>>>);
 
 #[async_trait]
 impl rpc::Service for Service {
+    fn superseded(&self, peer: &Peer) {
+        if let Some(inner) = self.0.get().and_then(Weak::upgrade).filter(|inner| inner.hears(peer.address.ip())) {
+            inner.call_survivor(peer);
+        }
+    }
+
     async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
         let inner = self.0.get().and_then(Weak::upgrade);
         let inner = inner.ok_or_else(|| Error::Retry("this node is starting or stopping".into()))?;

@@ -1,10 +1,37 @@
-//! Stores the addresses of known members in a file, so that a node can join them again after a restart.
+//! Stores the addresses of known members in a file, so that a node can join them again after a restart. A client agent
+//! also stores the id of its cluster.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::{Inner, Life, Member};
+use uuid::Uuid;
+
+use super::{Inner, Life, Member, Settings};
 use crate::limits;
 use crate::storage::small;
+use crate::world::World;
+
+pub(super) fn cluster_file(settings: &Settings) -> Option<PathBuf> {
+    settings.known.as_ref().map(|file| file.with_file_name("last-cluster-id"))
+}
+
+/// The cluster of this client agent before the restart.
+pub(super) async fn load_cluster(world: &World, settings: &Settings) -> Option<Uuid> {
+    let file = cluster_file(settings)?;
+    let text = small::read(world, &file).await;
+    let text = text.inspect_err(|error| tracing::warn!(%error, file = %file.display(), "cannot read the cluster id"));
+    Uuid::try_parse_ascii(text.ok()??.trim_ascii()).ok()
+}
+
+/// Stores the cluster of a client agent, unless it is `stored` already.
+async fn store_cluster(inner: &Inner, stored: &mut Option<Uuid>) {
+    let cluster = inner.identity.cluster().filter(|cluster| !inner.server && *stored != Some(*cluster));
+    let Some((cluster, file)) = cluster.zip(cluster_file(&inner.settings)) else { return };
+    match small::replace(&inner.world, &file, |_| format!("{cluster}\n").into_bytes()).await {
+        Ok(()) => *stored = Some(cluster),
+        Err(error) => tracing::warn!(%error, file = %file.display(), "cannot store the cluster id"),
+    }
+}
 
 /// The addresses of the members from before the restart.
 pub(super) async fn load(inner: &Inner) -> Vec<String> {
@@ -22,9 +49,13 @@ pub(super) async fn load(inner: &Inner) -> Vec<String> {
 pub(super) async fn keep(inner: Arc<Inner>) {
     let Some(file) = &inner.settings.known else { return };
     let (mut members, mut kept) = (inner.members.subscribe(), String::new());
+    let mut cluster = inner.last_cluster;
     while members.changed().await.is_ok() {
+        store_cluster(&inner, &mut cluster).await;
         inner.world.sleep(limits::KNOWN_PAUSE).await;
         let (own, known) = (inner.id(), members.borrow_and_update().clone());
+        // The agent may have followed another cluster during the pause.
+        store_cluster(&inner, &mut cluster).await;
         let mut others: Vec<&Member> =
             known.iter().filter(|member| member.id != own && member.life == Life::Alive).collect();
         if !others.is_empty() && others.iter().all(|member| member.server_port.is_none()) {

@@ -153,6 +153,12 @@ impl Dismissals {
         confirmed
     }
 
+    /// Whether a member that is listed as left has really left. Any node can say so, with `force-leave`.
+    pub(crate) async fn confirm_leave(&self, id: Uuid) -> bool {
+        let Some(inner) = self.0.upgrade() else { return false };
+        inner.probe_leaver(id).await
+    }
+
     pub(crate) fn reconnect_timeout(&self) -> Option<Duration> {
         self.0.upgrade().map(|inner| inner.settings.reconnect)
     }
@@ -174,6 +180,8 @@ struct Inner {
     rpc_identity: rpc::Identity,
     /// Whether this node is a server.
     server: bool,
+    /// The cluster of a client agent before its restart.
+    last_cluster: Option<Uuid>,
     keyring: Keyring,
     seal: Mutex<Seal>,
     settings: Settings,
@@ -252,6 +260,7 @@ impl Gossip {
         let identity =
             rpc::Identity { guard: keyring.guard(), ..identity.clone() }.with_admission(identity.admission());
         let (server, socket) = listen(world, settings.listen, &identity, &handle).await?;
+        let last_cluster = if own.server { None } else { known::load_cluster(world, &settings).await };
         let run_id = world.entropy.u64();
         let card = Card {
             id: own.id,
@@ -273,6 +282,7 @@ impl Gossip {
             identity,
             rpc_identity,
             server: own.server,
+            last_cluster,
             keyring,
             seal: Mutex::new(Seal::new(&*world.entropy)),
             core: Mutex::new(Core::new(swim, timing, settings.reconnect)),
@@ -532,8 +542,9 @@ impl Inner {
     /// Marks a node as left. Returns false if there is no such node.
     async fn dismiss(&self, is: impl Fn(&Card) -> bool, gone: Gone) -> Result<bool> {
         let known = |swim: &Swim| {
-            let mut all = swim.iter_membership_state().map(|known| known.id());
-            all.find(|card| is(card) && card.gone <= gone).cloned()
+            // A host that was rebuilt has the name of its dead predecessor.
+            let all = swim.iter_membership_state().filter(|known| is(known.id()) && known.id().gone <= gone);
+            all.min_by_key(|known| (swim::lives(known), known.id().gone)).map(|known| known.id().clone())
         };
         let Some(card) = known(&self.core().swim) else { return Ok(false) };
         let card = Card { issue: card.issue + 1, gone, ..card };

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::Inner;
-use super::card::Card;
+use super::card::{Card, Gone};
 use super::conflict::{Claim, Standing};
 use super::detector::Probe;
 use super::exchange::{PROBE, read, write};
@@ -93,6 +93,27 @@ impl Inner {
         {
             self.reconnect(&[card.address]).await;
         }
+    }
+
+    /// Whether a member is silent, or says itself that it leaves. Otherwise an exchange lets it refute the news.
+    pub(super) async fn probe_leaver(&self, id: Uuid) -> bool {
+        let (card, sender) = {
+            let core = self.core();
+            (core.held(id).map(|held| held.id().clone()), core.claim())
+        };
+        let Some(card) = card else { return true };
+        let stays = match self.probe(&card, &ProbeRequest { sender, challenger: None }, limits::TCP_PROBE_TIMEOUT).await
+        {
+            Outcome::Answered(Some(claim)) => claim.card.gone == Gone::No && claim.standing != Standing::Withdrawn,
+            // An older version does not say whether it leaves. If it does, it will be silent soon.
+            Outcome::Answered(None) => true,
+            Outcome::Foreign(_) | Outcome::Silent => false,
+        };
+        if stays {
+            self.core().call_back(card);
+            self.suspected.notify_one();
+        }
+        !stays
     }
 
     pub(super) async fn probe(&self, card: &Card, request: &ProbeRequest, timeout: Duration) -> Outcome {

@@ -9,9 +9,11 @@ use std::net::SocketAddr;
 use futures_util::future::join_all;
 use uuid::Uuid;
 
+use super::card::Card;
 use super::conflict::Standing;
 use super::swim::{self, Known};
-use super::{Inner, Life, Member};
+use super::{Inner, Life, Member, known};
+use crate::error::{Error, Result};
 use crate::{limits, rpc};
 
 /// What a node remembers of the other servers.
@@ -43,6 +45,28 @@ impl Servers {
 }
 
 impl Inner {
+    /// A server has recovered the cluster, and may have a new address that only its connection shows.
+    pub(super) fn call_survivor(&self, peer: &rpc::Peer) {
+        let mut core = self.core();
+        let server = core.held(peer.node).map(Known::id).filter(|card| card.server_port.is_some() && !self.server);
+        if let Some(card) = server.cloned() {
+            core.call_back(Card { address: SocketAddr::new(peer.address.ip(), card.address.port()), ..card });
+            self.suspected.notify_one();
+        }
+    }
+
+    /// Refuses the lost servers of the cluster that this agent had before its restart. They would grant its locks again.
+    pub(super) fn refuse_ancestor(&self, cluster: Uuid) -> Result<()> {
+        match (self.last_cluster, known::cluster_file(&self.settings)) {
+            (Some(last), Some(file)) if rpc::supersedes(last, cluster) => Err(Error::Operator(format!(
+                "its cluster {cluster} was lost, and recovered as {last}: erase the lost servers. To join them all the \
+                 same, remove {} and restart this agent",
+                file.display()
+            ))),
+            _ => Ok(()),
+        }
+    }
+
     /// The node at an address has refused this one, because it belongs to `cluster`. Changes to that cluster if it has
     /// replaced ours, and returns whether this node belongs to it now. `configured` says that the operator has named
     /// the address.

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use super::registrar::{SERVICE, health};
+use super::registrar::{health, is_server};
 use crate::gossip::{Life, Member, Members};
 use crate::identity::Identity;
 use crate::limits;
@@ -37,8 +37,8 @@ impl Hosts {
         Hosts { reconnect, ..Hosts::default() }
     }
 
-    /// The commands that make the catalog equal to the members. `registrar.rs` registers the servers. A failure
-    /// ends sessions, so it only counts once it is `confirmed`.
+    /// The commands that make the catalog equal to the members. `registrar.rs` registers the servers. A failure or a
+    /// leave ends sessions, so it only counts once it is `confirmed`.
     pub(super) fn reconcile(
         &mut self,
         own: &Identity,
@@ -55,7 +55,7 @@ impl Hosts {
         for host in members.iter().filter(|one| one.server_port.is_none()) {
             let (command, failed) = (follow(own, host, catalog), host.life == Life::Failed);
             self.failed.remove(&host.id);
-            if failed && command.is_some() && !confirmed(host.id) {
+            if host.life != Life::Alive && command.is_some() && !confirmed(host.id) {
                 self.seen = None;
                 continue;
             }
@@ -66,7 +66,7 @@ impl Hosts {
         let by_id: BTreeMap<Uuid, &Member> = members.iter().map(|member| (member.id, member)).collect();
         let with_agent = |name: &str| {
             // Servers are left out, because raft's membership knows more about them.
-            catalog.check(name, SERF_HEALTH).is_some() && catalog.service(name, SERVICE).is_none()
+            catalog.check(name, SERF_HEALTH).is_some() && !is_server(catalog, name)
         };
         let unknown = catalog.nodes().map(|row| &row.node).filter(|node| with_agent(&node.name));
         let unknown: Vec<&Node> = unknown.filter(|node| node.id.is_none_or(|id| !by_id.contains_key(&id))).collect();
@@ -84,6 +84,12 @@ impl Hosts {
         }
         commands
     }
+}
+
+/// The hosts that are listed as left, and still have their node.
+pub(super) fn leavers<'a>(members: &'a [Member], catalog: &'a Catalog) -> impl Iterator<Item = Uuid> + 'a {
+    let left = members.iter().filter(|one| one.life == Life::Left && one.server_port.is_none());
+    left.map(|host| host.id).filter(|id| catalog.node_by_id(*id).is_some())
 }
 
 fn follow(own: &Identity, member: &Member, catalog: &Catalog) -> Option<Command> {

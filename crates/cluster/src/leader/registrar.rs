@@ -8,11 +8,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use futures_util::future::join_all;
 use uuid::Uuid;
 
-use super::hosts::Hosts;
+use super::hosts::{Hosts, leavers};
 use super::versions::Versions;
-use crate::gossip::{Dismissals, Members};
+use crate::gossip::{Dismissals, Life, Members};
 use crate::identity::Identity;
 use crate::limits;
 use crate::raft::{Raft, Server};
@@ -23,6 +24,8 @@ use crate::world::{Instant, World};
 
 /// The service of the servers.
 pub(super) const SERVICE: &str = "consul";
+/// A key in the metadata of their instances.
+const RAFT_VERSION: &str = "raft_version";
 
 /// What a leader remembers of the servers.
 #[derive(Default)]
@@ -71,7 +74,9 @@ impl Registrar {
         }
         let gone = catalog.instances(SERVICE).filter(|row| {
             let id = catalog.node(&row.node_name).and_then(|row| row.node.id);
-            row.service.id == SERVICE && !servers.iter().any(|server| Some(server.id) == id)
+            row.service.id == SERVICE
+                && is_server(catalog, &row.node_name)
+                && !servers.iter().any(|server| Some(server.id) == id)
         });
         commands.extend(gone.map(|row| Command::Deregister {
             node: row.node_name.clone(),
@@ -94,6 +99,12 @@ impl Registrar {
             self.refused.insert(id, (*registration, index));
         }
     }
+}
+
+/// Whether a leader has registered this node as a server. Programs register services of the same name, too.
+pub(super) fn is_server(catalog: &Catalog, node: &str) -> bool {
+    catalog.check(node, SERF_HEALTH).is_some()
+        && catalog.service(node, SERVICE).is_some_and(|row| row.service.meta.contains_key(RAFT_VERSION))
 }
 
 /// An index that rises with every change that can make a refused registration possible.
@@ -119,7 +130,7 @@ fn registration(
         _ => node,
     };
     let version = version.map(|version| ("version".to_string(), version));
-    let meta = [("raft_version".into(), crate::api::operator::PROTOCOL.into())].into_iter().chain(version);
+    let meta = [(RAFT_VERSION.into(), crate::api::operator::PROTOCOL.into())].into_iter().chain(version);
     let service = Service {
         id: SERVICE.into(),
         name: SERVICE.into(),
@@ -150,6 +161,15 @@ pub(super) fn health(lives: bool) -> Check {
 }
 
 impl Registrar {
+    /// Probes the hosts that are listed as left, and returns those that have left.
+    async fn confirm_leaves(&self, members: Option<&Members>, raft: &Raft) -> BTreeSet<Uuid> {
+        let Some(members) = members else { return BTreeSet::new() };
+        let ids: Vec<Uuid> = leavers(members, raft.view().state.catalog()).take(limits::TCP_PROBES).collect();
+        let Some(gossip) = &self.gossip else { return ids.into_iter().collect() };
+        let left = join_all(ids.iter().map(|id| gossip.confirm_leave(*id))).await;
+        ids.into_iter().zip(left).filter_map(|(id, left)| left.then_some(id)).collect()
+    }
+
     /// Compares the servers and the other hosts with the catalog, and proposes what is missing.
     pub(super) async fn look(
         &mut self,
@@ -162,12 +182,16 @@ impl Registrar {
         let servers = raft.servers(true).await.unwrap_or_default();
         let (now, alive) = (world.clock.now(), raft.alive());
         self.versions.look(raft, &servers, &alive, now).await;
+        let left = self.confirm_leaves(members.as_ref(), raft).await;
         let view = raft.view();
         let catalog = (view.state.catalog(), index(&view.state));
         let mut commands = self.reconcile(own, &servers, &alive, catalog, now);
         if let Some(members) = members {
-            // This server may have been cut off before its election, and then all hosts seemed to fail.
-            let confirmed = |id| self.gossip.as_ref().is_none_or(|gossip| gossip.confirm_failure(id, self.elected));
+            let confirmed = |id| match members.iter().any(|one| one.id == id && one.life == Life::Left) {
+                true => left.contains(&id),
+                // This server may have been cut off before its election, and then all hosts seemed to fail.
+                false => self.gossip.as_ref().is_none_or(|gossip| gossip.confirm_failure(id, self.elected)),
+            };
             let hosts = self.hosts.reconcile(own, (&members, confirmed), catalog, now);
             commands.extend(hosts.into_iter().filter(|command| !self.was_refused(command)));
         }

@@ -21,7 +21,7 @@ use super::queue::{Push, Queued, queue};
 use super::share::{Seat, Shares};
 use super::stream::{Receiver, Sender, pair};
 use super::tasks::{StopOnDrop, Tasks};
-use super::{Identity, Peer, hold};
+use super::{Identity, Peer, hold, supersedes};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::{BoxListener, BoxStream, Instant, Task, World};
@@ -33,6 +33,9 @@ pub trait Service: Send + Sync + 'static {
     fn is_member(&self, _peer: &Peer) -> bool {
         false
     }
+
+    /// Tells that a peer was refused whose cluster was recovered from this node's.
+    fn superseded(&self, _peer: &Peer) {}
 
     /// Answers a call, in its own task. The future is dropped if the caller gives up or is lost. If it panics, the
     /// caller gets [`Error::Unknown`].
@@ -181,6 +184,9 @@ impl Node {
             return Err(Lost::Protocol("it does not encrypt"));
         }
         let peer = Peer { node: hello.node, cluster: hello.cluster, address, server };
+        if peer.cluster.zip(self.identity.cluster()).is_some_and(|(theirs, ours)| supersedes(theirs, ours)) {
+            self.service.superseded(&peer);
+        }
         let seat = hello.judge(&self.identity).and_then(|()| Seat::take(&self.shares, peer));
         let (seat, verdict) = match seat {
             Ok(seat) => (Some(seat), Ok(())),

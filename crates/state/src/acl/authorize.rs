@@ -146,6 +146,10 @@ fn on_service(catalog: &Catalog, rights: &Rights, node: &str, service: &Service)
     if let Some(row) = catalog.service(node, &service.id) {
         rights.demand(Resource::Service, &row.service.name, Write)?;
     }
+    // This marks a server, and the leader removes the node of a server that raft does not know.
+    if service.id == "consul" && service.meta.contains_key("raft_version") {
+        permit_on_node(catalog, rights, Resource::Node, node)?;
+    }
     if service.kind == PROXY {
         let mesh: Mesh = serde_json::from_str(&service.mesh).unwrap_or_default();
         on_service_name(catalog, rights, &mesh.proxy.destination_service_name)?;
@@ -311,6 +315,16 @@ mod tests {
         assert!(!writes(node, check("more", "web")), "a new check of a service");
         assert!(writes(node, check("more", "")) && !writes(web, check("more", "")));
         assert!(writes(&format!("{web} {node}"), check("alive", "")));
+    }
+
+    #[test]
+    fn only_the_right_for_a_node_marks_it_as_a_server() {
+        let meta = [("raft_version".to_string(), "3".to_string())].into_iter().collect();
+        let service = Service { id: "consul".into(), name: "consul".into(), meta, ..Service::default() };
+        let command = Command::Txn(vec![Operation::Service { verb: CatalogVerb::Set, node: "a".into(), service }]);
+        let may = |rules: &str| permit(&state(), &rights(rules), &command).is_ok();
+        let services = "service_prefix \"\" { policy = \"write\" }";
+        assert!(!may(services) && may(&format!("{services} node \"a\" {{ policy = \"write\" }}")));
     }
 
     #[test]

@@ -122,19 +122,20 @@ impl<'a> Election<'a> {
         Election { world, identity, pool: Pool::new(world, identity), peers, own }
     }
 
-    /// Answers the other servers at `listen`, until the outcome is known.
+    /// Answers the other servers at this address. Keep the result until the recovery is stored: of two servers that
+    /// each think that they are alone, at least one then sees the other.
     ///
     /// # Errors
-    /// [`Error::Operator`] if the port is in use, or after [`limits::RECOVERY_TIMEOUT`].
-    pub async fn run(&self, listen: Option<SocketAddr>) -> Result<Outcome> {
-        let Some(listen) = listen else { return self.outcome().await };
-        let server = rpc::serve(self.world, listen, self.identity, Arc::new(self.own.clone())).await?;
-        let outcome = self.outcome().await;
-        server.shutdown().await;
-        outcome
+    /// [`Error::Operator`] if the port is in use.
+    pub async fn listen(&self, address: SocketAddr) -> Result<rpc::Server> {
+        rpc::serve(self.world, address, self.identity, Arc::new(self.own.clone())).await
     }
 
-    async fn outcome(&self) -> Result<Outcome> {
+    /// Asks the listed servers until the outcome is known.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] after `limits::RECOVERY_TIMEOUT`.
+    pub async fn outcome(&self) -> Result<Outcome> {
         let deadline = self.world.clock.now() + limits::RECOVERY_TIMEOUT;
         let others: Vec<_> = self.peers.iter().filter(|peer| peer.id != self.own.id).collect();
         let mut logged = String::new();
@@ -158,6 +159,12 @@ impl<'a> Election<'a> {
 
     /// Refuses a recovery while a server answers that the list calls lost. It could be part of a working majority.
     pub async fn check_lost(&self, survivor: &Survivor) -> Result<()> {
+        self.ask_lost(survivor).await?;
+        self.world.sleep(limits::RECOVERY_RECHECK).await;
+        self.ask_lost(survivor).await
+    }
+
+    async fn ask_lost(&self, survivor: &Survivor) -> Result<()> {
         let lost: Vec<_> = survivor.members().filter(|(id, _)| !self.own.roles.contains_key(id)).collect();
         let responses = join_all(lost.iter().map(|(id, member)| self.request(*id, &member.address))).await;
         for ((_, member), response) in lost.into_iter().zip(responses) {
