@@ -82,7 +82,7 @@ pub struct Node {
 ///
 /// # Errors
 /// [`Error::Operator`] with the cure, for example if another process uses the directory or a port.
-pub async fn start(world: World, config: Config) -> Result<Node> {
+pub fn start(world: World, config: Config) -> BoxFuture<'static, Result<Node>> {
     let open: OpenCheckpoint = if config.data_dir.is_some() {
         Box::new(|world, dir| {
             Box::pin(
@@ -92,14 +92,19 @@ pub async fn start(world: World, config: Config) -> Result<Node> {
     } else {
         Box::new(|_, _| Box::pin(async { Ok(Arc::new(MemoryCheckpoint::default()) as Arc<dyn CheckpointStore>) }))
     };
-    Box::pin(start_with(world, config, open)).await
+    start_with(world, config, open)
 }
 
-/// Like [`start`], with another checkpoint store.
+/// Like [`start`], with another checkpoint store. The future is boxed, because an `async fn` is compiled again in every
+/// crate that awaits it, and this one reaches the whole program.
 ///
 /// # Errors
 /// Those of [`start`].
-pub async fn start_with(mut world: World, mut config: Config, open_checkpoint: OpenCheckpoint) -> Result<Node> {
+pub fn start_with(world: World, config: Config, open_checkpoint: OpenCheckpoint) -> BoxFuture<'static, Result<Node>> {
+    Box::pin(launch(world, config, open_checkpoint))
+}
+
+async fn launch(mut world: World, mut config: Config, open_checkpoint: OpenCheckpoint) -> Result<Node> {
     // Reports mistakes in watches before anything is started.
     watches::read(&config.watches)?;
     // With the disk of the machine, even if the node's data is in memory.

@@ -66,7 +66,9 @@ pub async fn serve(node: Served, config: HttpConfig) -> Result<(Server, Carried)
     let (mut listeners, mut addrs, mut secure) = (Vec::new(), Vec::new(), Vec::new());
     let encrypted =
         config.secure.iter().flat_map(|secure| secure.listen.iter().map(|addr| (addr, Some(&secure.acceptor))));
-    for (addr, tls) in config.listen.iter().map(|addr| (addr, None)).chain(encrypted) {
+    // A closure that lives across an await would keep this future from being `Send`.
+    let wanted: Vec<_> = config.listen.iter().map(|addr| (addr, None)).chain(encrypted).collect();
+    for (addr, tls) in wanted {
         let name = if tls.is_some() { "HTTPS" } else { "HTTP" };
         let failed = |error| Error::io(format!("cannot listen on {addr} for {name}"), &error);
         let listener = world.net.listen(*addr).await.map_err(failed)?;

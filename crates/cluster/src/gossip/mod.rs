@@ -41,6 +41,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use foca::{Identity as _, Timer};
+use futures_util::future::BoxFuture;
 use ipnet::IpNet;
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -248,7 +249,18 @@ impl Gossip {
     }
 
     /// [`Gossip::start`] with the timing of `gossip_lan`.
-    pub async fn start_with(
+    pub fn start_with<'a>(
+        world: &'a World,
+        own: &'a Identity,
+        identity: &'a rpc::Identity,
+        keyring: Keyring,
+        settings: Settings,
+        timing: GossipLan,
+    ) -> BoxFuture<'a, Result<Gossip>> {
+        Box::pin(Self::launch(world, own, identity, keyring, settings, timing))
+    }
+
+    async fn launch(
         world: &World,
         own: &Identity,
         identity: &rpc::Identity,

@@ -47,6 +47,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, Fatal, InitializeError, RaftError};
 use openraft::{Config, SnapshotPolicy};
@@ -147,7 +148,17 @@ impl Raft {
     ///
     /// # Errors
     /// [`Error::Operator`] if the data is damaged, or if log and checkpoint do not belong together.
-    pub async fn start(
+    pub fn start(
+        world: &World,
+        options: Options,
+        wal: Wal,
+        store: Arc<dyn CheckpointStore>,
+        observers: Vec<Arc<dyn Observer>>,
+    ) -> BoxFuture<'_, Result<Raft>> {
+        Box::pin(Self::launch(world, options, wal, store, observers))
+    }
+
+    async fn launch(
         world: &World,
         options: Options,
         wal: Wal,

@@ -78,6 +78,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use tokio::sync::mpsc;
 
 use self::ledger::Ledger;
@@ -181,7 +182,11 @@ impl Wal {
     ///
     /// # Errors
     /// [`Error::Operator`] if the directory cannot be read or written, or if its content is damaged.
-    pub async fn open(world: &World, dir: &Path, segment_bytes: usize) -> Result<Wal> {
+    pub fn open<'a>(world: &'a World, dir: &'a Path, segment_bytes: usize) -> BoxFuture<'a, Result<Wal>> {
+        Box::pin(Self::recover_and_start(world, dir, segment_bytes))
+    }
+
+    async fn recover_and_start(world: &World, dir: &Path, segment_bytes: usize) -> Result<Wal> {
         let capacity = segment_bytes.clamp(MIN_CAPACITY as usize, limits::MAX_SEGMENT_BYTES) as u64;
         let doing = |error| Error::io(format!("the log's directory {}", dir.display()), &error);
         world.disk.create_dir_all(dir).await.map_err(doing)?;
