@@ -302,7 +302,8 @@ pub(crate) fn block_on<T>(test: impl Future<Output = T>) -> T {
 }
 
 /// A clock that advances while somebody waits. A sleep is polled once for each of its milliseconds, and all other tasks
-/// run in between. No task here needs as many turns as a time-out has milliseconds.
+/// run in between. No task here needs as many turns as a time-out has milliseconds. After two minutes, a turn is a
+/// second.
 #[derive(Default)]
 pub(crate) struct Turns(Arc<AtomicU64>);
 
@@ -314,7 +315,8 @@ impl Clock for Turns {
         WallTime(0)
     }
     fn sleep_until(&self, deadline: Instant) -> Sleep {
-        let mut left = deadline.since(self.now()).as_millis();
+        let millis = deadline.since(self.now()).as_millis();
+        let mut left = millis.min(120_000) + millis.saturating_sub(120_000) / 1000;
         let now = self.0.clone();
         Box::pin(std::future::poll_fn(move |cx| {
             if left == 0 {
