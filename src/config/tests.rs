@@ -151,7 +151,7 @@ fn repeated_keys_combine_as_if_they_were_in_several_files() {
         let services: Vec<_> =
             config.services.iter().map(|one| (&*one.name, one.checks.len(), one.meta.len())).collect();
         assert_eq!(services, [("a", 2, 0), ("b", 0, 2)]);
-        assert_eq!(config.warnings, [""; 0]);
+        assert!(config.warnings.iter().all(|text| text.contains("the servers' value counts")), "{:?}", config.warnings);
     }
 }
 

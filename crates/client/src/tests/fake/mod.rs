@@ -296,9 +296,9 @@ impl Network for Fake {
     }
 }
 
-/// Runs a test without real time and without sockets.
+/// Runs a test without real time and without sockets. Commands that listen for signals need I/O.
 pub(crate) fn block_on<T>(test: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(test)
+    tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap().block_on(test)
 }
 
 /// A clock that advances while somebody waits. A sleep is polled once for each of its milliseconds, and all other tasks
