@@ -106,8 +106,6 @@ pub const AUDIT_FILES: usize = 15;
 pub const MAX_ACL_NAME: usize = 128;
 /// Shortest lifetime of a token that expires. Consul's number.
 pub const TOKEN_LIFE_MIN: Duration = Duration::from_secs(60);
-/// How often a write checks its rights again, if they change while it runs.
-pub const RIGHTS_TRIES: usize = 4;
 
 // --- The log ---------------------------------------------------------------------------------------------------------
 
@@ -251,8 +249,6 @@ pub const HELD_WAIT: Duration = Duration::from_secs(10);
 
 // --- Tokens ----------------------------------------------------------------------------------------------------------
 
-/// How long a server tries to confirm rights with its leader, if its own state may answer as well.
-pub(crate) const TOKEN_CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a client agent waits for one server to resolve a token, before it asks the next one.
 pub(crate) const TOKEN_CALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long requests wait for the refresh of a token under `extend-cache`, before they use its expired rights.
@@ -266,10 +262,6 @@ pub(crate) const TOKEN_RESOLVE_TIMEOUT: Duration = Duration::from_secs(15);
 pub(crate) const ENFORCEMENT_POLL: Duration = Duration::from_secs(30);
 /// Pause before it asks again, if no server has answered.
 pub(crate) const ENFORCEMENT_RETRY: Duration = Duration::from_secs(1);
-/// How often the log repeats that a sync lacks a right.
-pub(crate) const SYNC_WARNING_INTERVAL: Duration = Duration::from_secs(5 * 60);
-/// Different warnings of this kind that a server writes in that time.
-pub(crate) const SYNC_WARNINGS: usize = 10_000;
 
 // --- Forwarding ------------------------------------------------------------------------------------------------------
 

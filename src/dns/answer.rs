@@ -17,7 +17,7 @@ use super::names::{self, Asked};
 use super::question::Question;
 use super::settings::Settings;
 use super::wire::{Answer, Data, Found, Name, Record, encode};
-use crate::acl::{Access, Resource, Rights};
+use crate::acl::{AccessControl, Authorizer, Filtered};
 use crate::limits;
 use crate::prepared_query::{self, near};
 use crate::state::catalog::{Node, ServiceRow, Status};
@@ -39,26 +39,10 @@ pub struct Facts<'a> {
     /// In seconds since 1970. It is the serial number of the zone.
     pub now: u64,
     pub aliases: &'a Aliases,
-    /// The rights of the client. It cannot see anything else.
-    pub rights: &'a Rights,
-    /// The rights of another token. A prepared query can have its own token, which decides what it finds.
-    pub rights_of: &'a (dyn Fn(&str) -> Rights + Sync),
-}
-
-impl Facts<'_> {
-    fn shows_node(&self, node: &str) -> bool {
-        self.rights.allows(Resource::Node, node, Access::Read)
-    }
-
-    fn shows(&self, row: &ServiceRow) -> bool {
-        shows(self.rights, row)
-    }
-}
-
-/// Whether these rights allow seeing an instance.
-fn shows(rights: &Rights, row: &ServiceRow) -> bool {
-    rights.allows(Resource::Node, &row.node_name, Access::Read)
-        && rights.allows(Resource::Service, &row.service.name, Access::Read)
+    /// What the client may see.
+    pub authorizer: &'a Authorizer,
+    /// Finds the rights of another token. A prepared query can have its own token, which decides what it finds.
+    pub access: &'a AccessControl,
 }
 
 /// An answer, and what other name servers could add to it.
@@ -158,7 +142,8 @@ impl<'a> Search<'a> {
 
     /// `NODE.node.consul`
     fn node(&mut self, name: &Name, kind: Rtype, node: &str) -> Option<Answer> {
-        let node = &self.facts.state.catalog().node(node).filter(|row| self.facts.shows_node(&row.node.name))?.node;
+        let node =
+            &self.facts.state.catalog().node(node).filter(|row| self.facts.authorizer.node(&row.node.name))?.node;
         let ttl = self.facts.settings.dns.node_ttl;
         let mut answer = ours(OptRcode::NOERROR);
         if matches!(kind, Rtype::A | Rtype::AAAA | Rtype::ANY) {
@@ -178,7 +163,7 @@ impl<'a> Search<'a> {
         let (service, tag) = asked;
         let (catalog, settings) = (self.facts.state.catalog(), self.facts.settings);
         let rows = catalog.instances(service).map(|row| &**row);
-        let mut rows: Vec<&ServiceRow> = rows.filter(|row| self.facts.shows(row)).collect();
+        let mut rows: Vec<&ServiceRow> = rows.filter(|row| self.facts.authorizer.instance(row)).collect();
         rows.shuffle(&mut self.luck);
         let tagged =
             |row: &&ServiceRow| tag.is_none_or(|tag| row.service.tags.iter().any(|own| own.eq_ignore_ascii_case(tag)));
@@ -198,8 +183,9 @@ impl<'a> Search<'a> {
         let found = prepared_query::find(state.catalog(), &query.service, self.asking, &mut self.luck);
         // The query has already decided which checks count.
         let facts = self.facts;
-        let own = (!query.token.is_empty()).then(|| (facts.rights_of)(&query.token));
-        let found = found.into_iter().filter(|row| shows(own.as_ref().unwrap_or(facts.rights), row));
+        let own = (!query.token.is_empty())
+            .then(|| facts.access.authorizer_or_deny(state, &query.token, &Filtered::default()));
+        let found = found.into_iter().filter(|row| own.as_ref().unwrap_or(facts.authorizer).instance(row));
         let instances = found.filter_map(|row| instance(state.catalog(), row, Status::Critical));
         self.instances(name, zone, kind, ttl, instances)
     }
@@ -320,13 +306,13 @@ impl<'a> Search<'a> {
         let node = || {
             catalog
                 .nodes()
-                .find(|row| has(&row.node.address) && self.facts.shows_node(&row.node.name))
+                .find(|row| has(&row.node.address) && self.facts.authorizer.node(&row.node.name))
                 .map(|row| (&row.node.name, "node"))
         };
         let service = || {
             catalog
                 .all_services()
-                .find(|row| has(&row.service.address) && self.facts.shows(row))
+                .find(|row| has(&row.service.address) && self.facts.authorizer.instance(row))
                 .map(|row| (&row.service.name, "service"))
         };
         let (owner, what) = node().or_else(service)?;
@@ -343,7 +329,7 @@ impl<'a> Search<'a> {
         };
         let mut servers: Vec<&ServiceRow> = {
             let servers = catalog.instances("consul").map(|row| &**row);
-            servers.filter(|row| well(row) && self.facts.shows(row)).collect()
+            servers.filter(|row| well(row) && self.facts.authorizer.instance(row)).collect()
         };
         servers.shuffle(&mut self.luck);
         let (mut names, mut addresses) = (Vec::new(), Vec::new());

@@ -12,7 +12,7 @@ use super::outside::records;
 use super::question::{Question, Way};
 use super::settings::Settings;
 use super::wire::{Name, Record};
-use crate::acl::AccessControl;
+use crate::acl::{AccessControl, Authorizer};
 use crate::codec::{Grown, Stored};
 use crate::config::Dns;
 use crate::error::{Error, Result};
@@ -21,7 +21,7 @@ use crate::limits;
 use crate::rpc::{Call, CallKind};
 use crate::secret::Secret;
 use crate::state::State;
-use crate::store::{ReadOptions, Store};
+use crate::store::{Caller, Store};
 
 /// The number of this call in [`rpc`](crate::rpc).
 pub const CALL: u8 = CallKind::Dns.number();
@@ -136,13 +136,12 @@ pub async fn look(store: &Store, access: &AccessControl, body: &[u8]) -> Result<
     let aliases = aliases.into_iter().take(limits::DNS_ALIAS_RECORDS);
     let aliases =
         aliases.map(|(of, all)| Ok((name(of)?, records(&all).unwrap_or_default()))).collect::<Result<Aliases>>()?;
-    let look = |state: &State| {
-        let rights_of = &|token: &str| super::server::known(access, state, token);
-        let (settings, node, aliases, rights) = (&settings, &node, &aliases, &rights_of(&token.0));
-        answer(&question, &Facts { settings, state, node, client, seed, now, aliases, rights, rights_of })
+    let caller = Caller::client(token, client, node.as_str().into(), datacenter.as_str().into());
+    let look = |state: &State, authorizer: &Authorizer| {
+        let (settings, node, aliases) = (&settings, &node, &aliases);
+        answer(&question, &Facts { settings, state, node, client, seed, now, aliases, authorizer, access })
     };
-    let found = store.glance::<Reply>(&ReadOptions { index: 0, ..options }, look).await?.value;
-    let Reply { alone, better } = found.ok_or_else(|| Error::Bug("a glance shows something".into()))?;
+    let Reply { alone, better } = store.glance_as(access, &caller, &options, look).await?;
     let (foreign, aliases) = match better {
         Better::All => (true, Vec::new()),
         Better::Nothing => (false, Vec::new()),

@@ -17,8 +17,7 @@ use super::question::{Question, Way};
 use super::settings::Settings;
 use super::wire::{Answer, encode};
 use super::{distant, outside};
-use crate::acl::AccessControl;
-use crate::acl::{Access, Bearer, Rights, Rules};
+use crate::acl::{AccessControl, Authorizer};
 use crate::agent::tokens::Tokens;
 use crate::config::{Dns, DnsCache};
 use crate::error::{Error, Result};
@@ -27,8 +26,9 @@ use crate::identity::Identity;
 use crate::limits;
 use crate::meter::Meter;
 use crate::seats::{Admission, Seats, affordable};
+use crate::secret::Secret;
 use crate::state::State;
-use crate::store::{Consistency, ReadOptions};
+use crate::store::{Caller, Consistency, ReadOptions};
 use crate::world::{BoxListener, BoxStream, Socket, World};
 
 /// A running DNS server. Dropping it stops it without waiting.
@@ -62,6 +62,7 @@ pub async fn serve(
     let most = affordable(world.disk.open_files(), limits::DNS_CONNECTIONS, limits::DNS_FILES);
     let edge = Arc::new(Edge {
         world: world.clone(),
+        names: (identity.name.as_str().into(), identity.datacenter.as_str().into()),
         identity: identity.clone(),
         data,
         access,
@@ -142,6 +143,8 @@ impl Server {
 struct Edge {
     world: World,
     identity: Identity,
+    /// The name and the datacenter of this node, which the callers of its questions share.
+    names: (Arc<str>, Arc<str>),
     data: Data,
     access: Arc<AccessControl>,
     /// DNS questions have no token, so clients have the rights of this one.
@@ -247,28 +250,21 @@ impl Edge {
         let node = &*self.identity.name;
         let found = match &self.data {
             Data::Here(store) => {
-                let client = Some(client);
-                let look = |state: &State| {
-                    let rights_of = &|token: &str| known(&self.access, state, token);
-                    let rights = &rights_of(token);
-                    answer(question, &Facts { settings, state, node, client, seed, now, aliases, rights, rights_of })
+                let (client, access, (agent, datacenter)) = (Some(client), &*self.access, self.names.clone());
+                let caller = Caller::client(Secret(token.into()), client, agent, datacenter);
+                let look = |state: &State, authorizer: &Authorizer| {
+                    answer(question, &Facts { settings, state, node, client, seed, now, aliases, authorizer, access })
                 };
-                store.glance(&freshness(&settings.dns), look).await.map(|found| found.value)
+                store.glance_as(access, &caller, &freshness(&settings.dns), look).await
             }
             Data::Elsewhere(carrier) => {
                 let asked = (message, question.way, client);
                 let asked = distant::ask(carrier, settings, asked, (node, seed, now), aliases, token.into());
-                asked.await.map(Some)
+                asked.await
             }
         };
-        found.inspect_err(|error| tracing::debug!(%error, "no state to answer DNS from")).ok().flatten()
+        found.inspect_err(|error| tracing::debug!(%error, "no state to answer DNS from")).ok()
     }
-}
-
-/// The rights of a token. None if the token does not exist.
-pub fn known(access: &AccessControl, state: &State, token: &str) -> Rights {
-    let nothing = |_| Rights::new(Bearer::Anonymous, Rules::default(), Access::Deny);
-    access.rights(state, token).unwrap_or_else(nothing)
 }
 
 /// The freshness that the operator has configured.

@@ -30,7 +30,7 @@ use super::names;
 use super::question::{Question, Way};
 use super::settings::Settings;
 use super::wire::{Name, Record};
-use crate::acl::Rights;
+use crate::acl::{AccessControl, Authorizer};
 use crate::config::{Config, Flags};
 use crate::coordinate::Coordinate;
 use crate::prepared_query;
@@ -62,9 +62,9 @@ impl Runner {
     /// Answers the bytes of a message.
     fn respond(&self, message: &[u8], way: Way, seed: u64) -> Option<(Vec<u8>, Better)> {
         let (settings, state, aliases) = (&self.settings, &self.state, &self.aliases);
-        let (rights, rights_of) = (&Rights::everything(), &|_: &str| Rights::everything());
+        let (authorizer, access) = (&Authorizer::open(), &AccessControl::off());
         let client = Some([10, 0, 0, 1].into());
-        let facts = Facts { settings, state, node: "n1", client, seed, now: 7, aliases, rights, rights_of };
+        let facts = Facts { settings, state, node: "n1", client, seed, now: 7, aliases, authorizer, access };
         match Question::read(message, way, &self.settings) {
             Ok(question) => {
                 let reply = answer(&question, &facts);

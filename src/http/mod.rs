@@ -9,11 +9,12 @@
 //! 2. `router` finds the row of the table. `middleware` refuses what the operator has forbidden, and checks what the row
 //!    declares.
 //! 3. The handler does the work. Each family of endpoints has a file in `v1`. `extract` reads the path and the
-//!    parameters, and `sight` decides what the client may see and do.
+//!    parameters. A handler for servers gets the store (`server_call`), which decides what the client may see and do.
+//!    `authorize` decides for the others.
 //!
 //! All other paths belong to the web page (`ui`).
 
-mod anti_entropy;
+mod authorize;
 mod enforcement;
 mod extract;
 mod middleware;
@@ -22,7 +23,7 @@ pub mod remote_rights;
 mod router;
 pub mod routes;
 mod server;
-mod sight;
+mod server_call;
 #[cfg(test)]
 mod testing;
 mod token_cache;
@@ -31,9 +32,7 @@ mod v1;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
-use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -45,15 +44,14 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::acl::{AccessControl, DownPolicy};
 use crate::agent::Agent;
 use crate::agent::tokens::Tokens;
-use crate::api::json::{self, Style};
+use crate::api::json::Style;
 use crate::error::Error;
-use crate::forward::{self, AnswerCache, Data, SharedQueries};
+use crate::forward::{AnswerCache, Carrier, Data, SharedQueries};
 use crate::gossip::Gossip;
 use crate::identity::Identity;
 use crate::limits;
 use crate::meter::Meter;
-use crate::state::{State, Subject};
-use crate::store::{Answer, Consistency, Found, ReadOptions, Scope, Store};
+use crate::store::{AuthorizedStore, Caller};
 use crate::telemetry::audit::Audit;
 use crate::telemetry::log::Logs;
 use crate::telemetry::metrics::Registry;
@@ -65,11 +63,10 @@ use middleware::rates;
 pub use middleware::rates::Rates;
 use middleware::traffic::Traffic;
 use routes::Route;
-use server::rendered::{self, Question, Rendered};
-use server::reply::{self, Encoded, Failure, Response};
+use server::reply::{Failure, Response};
 pub use server::{Carried, Server, serve};
-use server::{held, offload};
-use sight::Sight;
+use server::{held, offload, rendered};
+use server_call::ServerCall;
 use ui::Ui;
 use v1::activity::Activity;
 use v1::{monitor, snapshot, stream};
@@ -195,13 +192,13 @@ pub struct Served {
 /// What all requests share.
 pub(crate) struct Edge {
     node: Served,
+    backend: Backend,
+    /// The name and the datacenter of this node, which the callers of its requests share.
+    names: (Arc<str>, Arc<str>),
     traffic: Traffic,
     activity: Activity,
-    /// The index of the newest change of tokens, policies and roles on this server.
-    rights: watch::Sender<u64>,
     token_cache: Arc<token_cache::TokenCache>,
     enforcement: enforcement::Enforcement,
-    sync_warnings: anti_entropy::Warnings,
     clients: rates::Clients,
     /// See [`HttpConfig::domain`].
     domain: Arc<ArcSwap<String>>,
@@ -218,6 +215,13 @@ pub(crate) struct Edge {
     metrics: Registry,
 }
 
+/// What answers the requests for the cluster's data.
+enum Backend {
+    Server(AuthorizedStore),
+    /// A client agent forwards them.
+    Client(Carrier),
+}
+
 impl std::ops::Deref for Edge {
     type Target = Served;
 
@@ -227,48 +231,11 @@ impl std::ops::Deref for Edge {
 }
 
 impl Edge {
-    /// The cluster's data.
-    ///
-    /// # Panics
-    /// On a client agent. Its gate sends all requests that need the store to a server.
-    fn store(&self) -> &Store {
-        match &self.node.data {
-            Data::Here(store) => store,
-            Data::Elsewhere(_) => panic!("a client agent was to answer what only servers can"),
-        }
-    }
-
-    /// [`Store::read`], except that a wait ends when the server stops.
-    async fn read<T>(
-        &self,
-        options: &ReadOptions,
-        scope: Scope,
-        evaluate: impl Fn(&State) -> Found<T>,
-    ) -> Result<Answer<T>, Failure> {
-        let reading = pin!(self.store().read(options, scope, evaluate));
-        if options.index == 0 { Ok(reading.await?) } else { until_stopped(self.stopping.clone(), reading).await }
-    }
-
     /// Waits until the server stops.
     fn stopped(&self) -> impl Future<Output = ()> + use<> {
         let mut stopping = self.stopping.clone();
         async move {
             let _ = stopping.wait_for(|stopping| *stopping).await;
-        }
-    }
-}
-
-/// Ends a blocking query when the server stops, and tells its client to ask another server. Otherwise a rolling restart
-/// would wait for the longest query.
-async fn until_stopped<T>(
-    mut stopping: watch::Receiver<bool>,
-    reading: impl Future<Output = Result<T, Error>>,
-) -> Result<T, Failure> {
-    tokio::select! {
-        biased;
-        answer = reading => Ok(answer?),
-        _ = stopping.wait_for(|stopping| *stopping) => {
-            Err(Error::Retry("This server is shutting down; repeat the query at another one".into()).into())
         }
     }
 }
@@ -281,10 +248,7 @@ pub(crate) struct Call {
     /// The address of the client, unless a client agent sent the request here.
     peer: Option<IpAddr>,
     query: Query,
-    /// The secret of the token that counts for this request.
-    token: String,
-    /// Becomes true when something is left out of the answer because the client may not see it.
-    hidden: Arc<AtomicBool>,
+    caller: Caller,
     /// Whether the request may wait: a blocking query, a request for a lock, or a stream.
     waits: bool,
 }
@@ -302,86 +266,19 @@ impl Call {
         head: Parts,
         peer: Option<IpAddr>,
         query: Query,
-        token: String,
+        caller: Caller,
     ) -> Self {
         let names = |query: &str| query.contains("index=") || query.contains("session=");
         let waits = head.uri.query().is_some_and(names) || ENDLESS.contains(&head.uri.path());
-        Call {
-            edge,
-            route,
-            head: if waits { on_its_own(head) } else { head },
-            peer,
-            query,
-            token,
-            hidden: Arc::default(),
-            waits,
-        }
+        Call { edge, route, head: if waits { on_its_own(head) } else { head }, peer, query, caller, waits }
     }
 
     /// Returns a function that tells whether the answer hides something from the client. Clients without a token are
     /// not told.
     fn left_out(&self) -> impl Fn() -> bool + use<> {
-        let (hidden, known) = (self.hidden.clone(), !self.token.is_empty() || self.is_sync());
-        move || known && hidden.load(Ordering::Relaxed)
-    }
-
-    /// The name of the agent that the client asked: this node, or the client agent that sent the request here.
-    fn asked(&self) -> &str {
-        let carried = self.head.headers.get(forward::AGENT).and_then(|name| name.to_str().ok());
-        carried.unwrap_or(&self.edge.identity.name)
-    }
-
-    /// The address from which the client connected to the agent that it asked. The client cannot forge it.
-    fn client(&self) -> Option<IpAddr> {
-        match self.peer {
-            Some(peer) => Some(peer.to_canonical()),
-            None => self.head.headers.get(forward::CLIENT)?.to_str().ok()?.parse().ok(),
-        }
-    }
-
-    /// Answers a read of anything but keys. Its index is that of its whole subject.
-    async fn answer_subject<T: serde::Serialize>(
-        &self,
-        scope: Scope,
-        find: impl Fn(&State, &Sight) -> Option<T>,
-    ) -> Outcome {
-        let mut options = self.query.read_options()?;
-        let subject = scope.subject();
-        let discovery = !matches!(
-            subject,
-            Subject::Kv | Subject::Session | Subject::Root | Subject::Lock | Subject::Acl | Subject::Place
-        );
-        if discovery
-            && subject != Subject::Query
-            && options.consistency == Consistency::Default
-            && !self.query.has("leader")
-        {
-            options.max_stale = self.edge.config.discovery_max_stale;
-        }
-        // Boxed, because the future of a waiting query has room for several answers.
-        let found = |state: &State, sight: &Sight| {
-            Ok(Found { value: Some((Box::new(state.clone()), sight.clone())), index: state.index_of(subject) })
-        };
-        let answer = self.read(&options, scope, found).await?;
-        let render = || {
-            let found = answer.value.as_ref().and_then(|(state, sight)| find(state, sight));
-            let body = Encoded::new(&self.head.headers, json::to_vec(&found, self.style()).into());
-            Rendered { body, hides: self.hidden.load(Ordering::Relaxed) }
-        };
-        let shown = || {
-            let Rendered { body, hides } = match &answer.value {
-                // The order by distance depends on the client and on coordinates, which have another index.
-                Some((_, sight))
-                    if subject == Subject::Service && !(self.route.declares("near") && self.query.has("near")) =>
-                {
-                    self.edge.bodies.get(Question::of(&self.head, &self.token), answer.index, sight.rights(), render)
-                }
-                _ => render(),
-            };
-            self.hidden.store(hides, Ordering::Relaxed);
-            body.json(if discovery { reply::discovered(&answer) } else { reply::indexed(&answer) })
-        };
-        self.edge.held.make(&self.edge.world, shown).await
+        let caller = &self.caller;
+        let (filtered, known) = (caller.filtered().clone(), !caller.token().is_empty() || caller.is_agent());
+        move || known && filtered.get()
     }
 
     /// How to lay out the JSON.
@@ -406,23 +303,4 @@ fn on_its_own(mut head: Parts) -> Parts {
         }
     }
     head
-}
-
-#[cfg(test)]
-mod tests {
-    use futures_util::FutureExt;
-
-    use super::*;
-
-    #[test]
-    fn a_blocking_query_is_answered_when_the_server_stops() {
-        let (stop, stopping) = watch::channel(false);
-        let mut waiting = pin!(until_stopped(stopping.clone(), std::future::pending::<Result<(), Error>>()));
-        assert!(waiting.as_mut().now_or_never().is_none());
-        stop.send_replace(true);
-        let failure = waiting.now_or_never().expect("it is answered").unwrap_err();
-        assert_eq!(failure.to_string(), "500 This server is shutting down; repeat the query at another one");
-        let ready = until_stopped(stopping, async { Ok(7) });
-        assert_eq!(ready.now_or_never().unwrap().unwrap(), 7, "what is there is still given");
-    }
 }

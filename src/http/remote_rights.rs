@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Edge, sight};
 use crate::acl::Rights;
 use crate::codec::Stored;
 use crate::error::{Error, Result};
@@ -12,7 +11,7 @@ use crate::limits;
 use crate::rpc::{Call, CallKind};
 use crate::secret::Secret;
 use crate::state::State;
-use crate::store::ReadOptions;
+use crate::store::{AuthorizedStore, ReadOptions};
 
 /// The number of the call that waits for a leader. Servers of all versions know it.
 pub const CALL: u8 = CallKind::Rights.number();
@@ -104,25 +103,24 @@ async fn call(forwarder: &Forwarder, secret: Secret, stale: bool) -> Result<Reso
 }
 
 /// Answers [`CALL`].
-pub(super) async fn answer(edge: &Edge, question: &[u8]) -> Result<Bytes> {
+pub(super) async fn answer(store: &AuthorizedStore, question: &[u8]) -> Result<Bytes> {
     let Question(Secret(secret)) = RightsCall::decode_request(question)?;
-    edge.wait_for_acl().await?;
-    let rights = edge.store().glance(&ReadOptions::default(), |state| edge.access.rights(state, &secret).ok()).await?;
+    store.wait_for_acl().await?;
+    let rights = |state: &State| store.access().rights(state, &secret).ok();
+    let rights = store.unchecked().glance(&ReadOptions::default(), rights).await?;
     RightsCall::encode_response(&Answer(rights.value.flatten()))
 }
 
 /// Answers [`CallKind::ResolveToken`].
-pub(super) async fn resolve_here(edge: &Edge, request: &[u8]) -> Result<Bytes> {
+pub(super) async fn resolve_here(store: &AuthorizedStore, request: &[u8]) -> Result<Bytes> {
     let ResolveTokenRequest { secret, stale } = ResolveToken::decode_request(request)?;
-    if !stale && !edge.catch_up().await {
+    if !stale && !store.catch_up().await {
         return Err(Error::Retry("No cluster leader".into()));
     }
-    if !edge.has_acl_state() {
-        return Err(sight::starting());
-    }
-    let response = edge.store().here(|state: &State| ResolveTokenResponse {
-        rights: edge.access.rights(state, &secret.0).ok(),
-        enforced: edge.access.is_on() && state.enforces_agent_tokens(),
+    store.require_acl_state()?;
+    let response = store.unchecked().here(|state: &State| ResolveTokenResponse {
+        rights: store.access().rights(state, &secret.0).ok(),
+        enforced: store.access().is_on() && state.enforces_agent_tokens(),
     });
     ResolveToken::encode_response(&response)
 }

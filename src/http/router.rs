@@ -20,7 +20,7 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use tower::{Service, service_fn};
 
-use super::middleware::gate::{self, Admitted};
+use super::middleware::gate::{self, Admitted, Bound};
 use super::middleware::{browser, rules};
 use super::routes::{self, Content, Route};
 use super::server::reply::{self, Response};
@@ -214,9 +214,9 @@ impl Endpoint {
             }
         };
         match gate::admit(&self.edge, route, head, peer) {
-            Ok(Admitted::Here(call)) => {
+            Ok(Admitted::Here(call, handler)) => {
                 let waits = call.waits;
-                answered(call, route, body).inspect(count(waits)).boxed()
+                answered(call, handler, body).inspect(count(waits)).boxed()
             }
             Ok(Admitted::Elsewhere(carrier, head)) => {
                 let (edge, carrier) = (self.edge.clone(), carrier.clone());
@@ -238,13 +238,13 @@ impl Endpoint {
 }
 
 /// Calls the handler if the client has the declared rights. A header says if something was left out of the answer.
-async fn answered(call: Call, route: &Route, body: Body) -> Response {
+async fn answered(call: Call, handler: Bound, body: Body) -> Response {
     let record = call.record();
     let refused = call.admit().await.err();
     let left_out = call.left_out();
     let mut answer = match refused {
         Some(refused) => refused.into_response(),
-        None => (route.handler)(call, body).await,
+        None => handler.run(call, body).await,
     };
     if left_out() {
         answer.headers_mut().insert(reply::FILTERED, HeaderValue::from_static("true"));

@@ -15,7 +15,7 @@ use super::server::reply;
 use super::{Outcome, v1};
 
 pub use row::{Access, By, Content, Right, Route};
-pub(super) use row::{Answering, Handler};
+pub(super) use row::{Answering, Handler, NodeHandler, ServerHandler};
 
 /// The rows of each family. If several paths are equally close to an unknown one, the hint names the first.
 static FAMILIES: &[&[Route]] = &[

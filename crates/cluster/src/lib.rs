@@ -1,6 +1,7 @@
 //! What makes servers a cluster: the log, calls between nodes, gossip, consensus, and the duties of the leader.
 //!
-//! This crate knows no protocol of clients. They all use [`store::Store`]; start there.
+//! This crate knows no protocol of clients. They all use [`store::AuthorizedStore`], which checks
+//! their rights and calls [`store::Store`]; start there.
 
 pub mod gossip;
 pub mod leader;
@@ -11,6 +12,6 @@ pub mod storage;
 pub mod store;
 
 use quorate_api::api;
-use quorate_base::{codec, coordinate, error, identity, meter, seats, sync};
-use quorate_state::{archive, state};
+use quorate_base::{codec, coordinate, error, identity, meter, seats, secret, sync};
+use quorate_state::{acl, archive, state};
 use quorate_world::{tls, world};

@@ -17,6 +17,17 @@ pub const MEMBERS_WAIT: Duration = Duration::from_secs(1);
 /// Attempts to find a free port if the system chooses it. The port must be free for both UDP and TCP.
 pub const DNS_PORT_TRIES: usize = 16;
 
+// --- Access control --------------------------------------------------------------------------------------------------
+
+/// How often a write checks its rights again, if they change while it runs.
+pub const RIGHTS_TRIES: usize = 4;
+/// How long a server tries to confirm rights with its leader, if its own state may answer as well.
+pub(crate) const TOKEN_CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often the log repeats that a sync lacks a right.
+pub const SYNC_WARNING_INTERVAL: Duration = Duration::from_secs(5 * 60);
+/// Different warnings of this kind that a server writes in that time.
+pub(crate) const SYNC_WARNINGS: usize = 10_000;
+
 // --- Blocking queries ------------------------------------------------------------------------------------------------
 
 /// Blocking queries that wait on one node. Each takes a few kilobytes. The node refuses more with 503.

@@ -5,7 +5,7 @@
 //! 3. It finds out who may answer ([`By`]). A client agent has no data, so it sends the whole request to a server, also
 //!    if the answer waits or never ends. Clients that wait for the same change share one request, and `?cached` is
 //!    answered from a cache (`carry`).
-//! 4. It takes the token from the request, or else the agent's default token. [`sight`](crate::http::sight) finds its rights.
+//! 4. It builds the [`Caller`], with the token from the request, or else the agent's default token.
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -23,22 +23,41 @@ use crate::acl::Purpose;
 use crate::error::Error;
 use crate::forward::{self, Age, Carrier, Content, Data};
 use crate::http::extract::Query;
-use crate::http::routes::{By, Route};
+use crate::http::routes::{Answering, Handler, NodeHandler, Route, ServerHandler};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{Failure, Response};
 use crate::http::v1::near::FORWARDED_FOR;
-use crate::http::{Call, ENDLESS, Edge, extract, on_its_own};
+use crate::http::{Backend, Call, ENDLESS, Edge, ServerCall, extract, on_its_own};
 use crate::limits;
+use crate::secret::Secret;
+use crate::store::{AuthorizedStore, Caller, Confirm};
 
 /// The header with the client's token.
 const TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
 
 /// A request that passed the checks.
+#[allow(clippy::large_enum_variant, reason = "it is taken apart at once, and a box would cost each request")]
 pub enum Admitted<'a> {
     /// The handler of this node answers it.
-    Here(Call),
+    Here(Call, Bound),
     /// A server answers it.
     Elsewhere(&'a Carrier, Parts),
+}
+
+/// A handler, with what it needs of this node.
+pub enum Bound {
+    Node(NodeHandler),
+    Server(ServerHandler, AuthorizedStore),
+}
+
+impl Bound {
+    /// Starts the handler.
+    pub fn run(self, call: Call, body: Body) -> Answering {
+        match self {
+            Bound::Node(handler) => handler(call, body),
+            Bound::Server(handler, store) => handler(ServerCall { call, store }, body),
+        }
+    }
 }
 
 /// Lets a request in.
@@ -51,13 +70,38 @@ pub fn admit<'a>(
     head: Parts,
     peer: Option<IpAddr>,
 ) -> Result<Admitted<'a>, Failure> {
-    if let (Data::Elsewhere(carrier), By::Server | By::Leader) = (&edge.data, route.by) {
-        return Ok(Admitted::Elsewhere(carrier, head));
-    }
+    let handler = match (route.handler, &edge.backend) {
+        (Handler::Node(handler), _) => Bound::Node(handler),
+        (Handler::Server(handler), Backend::Server(store)) => Bound::Server(handler, store.clone()),
+        (Handler::Server(_), Backend::Client(carrier)) => return Ok(Admitted::Elsewhere(carrier, head)),
+    };
     let query = Query::parse(head.uri.query().unwrap_or_default(), route.parameters)?;
     target::check(route, &query, &head.headers, &edge.identity.datacenter)?;
-    let token = token(edge, &query, &head.headers);
-    Ok(Admitted::Here(Call::new(edge.clone(), route, head, peer, query, token)))
+    let caller = caller(edge, Secret(token(edge, &query, &head.headers)), &head.headers, peer);
+    let reads = route.method == Method::GET;
+    let has = |name: &str| route.declares(name) && query.has(name);
+    let confirm = match route.handler {
+        _ if reads && edge.access.is_on() && (has("stale") || has("max_stale")) => Confirm::IfPossible,
+        Handler::Node(_) => Confirm::AtStart,
+        Handler::Server(_) => Confirm::Always,
+    };
+    let caller = caller.needing(if reads { route.needs } else { &[] }).confirming(confirm);
+    Ok(Admitted::Here(Call::new(edge.clone(), route, head, peer, query, caller), handler))
+}
+
+/// Who sends a request. Only the headers of a request that an agent has forwarded are believed.
+fn caller(edge: &Edge, token: Secret, headers: &HeaderMap, peer: Option<IpAddr>) -> Caller {
+    let (name, datacenter) = edge.names.clone();
+    if let Some(peer) = peer {
+        return Caller::client(token, Some(peer.to_canonical()), name, datacenter);
+    }
+    let text = |name: HeaderName| headers.get(name)?.to_str().ok();
+    let agent = text(forward::AGENT).map_or(name, Arc::from);
+    // Agents of earlier releases sync through the HTTP API.
+    if headers.contains_key(forward::ITSELF) {
+        return Caller::syncing_agent(token, agent, datacenter);
+    }
+    Caller::client(token, text(forward::CLIENT).and_then(|address| address.parse().ok()), agent, datacenter)
 }
 
 /// The secret of the request's token. Without one, the default token of the agent that the client asked counts.

@@ -26,19 +26,20 @@ impl Call {
     /// The entry for this request, if the audit log is on.
     pub fn record(&self) -> Option<Noted> {
         let audit = self.edge.audit.clone()?;
-        let accessor = match self.recovery_rights() {
-            Some(_) => Some("agent-recovery".into()),
-            None => accessor(&self.edge, &self.token),
+        let caller = &self.caller;
+        let accessor = match self.has_recovery_token() {
+            true => Some("agent-recovery".into()),
+            false => accessor(&self.edge, caller.token()),
         };
-        let unresolved = accessor.is_none().then(|| Secret(self.token.clone()));
+        let unresolved = accessor.is_none().then(|| Secret(caller.token().into()));
         let uri = &self.head.uri;
         let query = uri.query().unwrap_or_default().split('&').filter(|part| !extract::is_token(part));
         let query: Vec<&str> = query.filter(|part| !part.is_empty()).collect();
         let record = Record {
             time: String::new(),
             accessor: accessor.unwrap_or_else(|| "unknown".into()),
-            client: self.client().map(|address| address.to_string()),
-            agent: self.asked().into(),
+            client: caller.address().map(|address| address.to_string()),
+            agent: caller.agent().into(),
             method: self.head.method.to_string(),
             path: if query.is_empty() { uri.path().into() } else { format!("{}?{}", uri.path(), query.join("&")) },
             status: 0,

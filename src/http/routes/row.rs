@@ -6,16 +6,25 @@ use std::pin::Pin;
 use axum::body::Body;
 use http::Method;
 
-use super::super::Call;
 use super::super::parameters::Parameter;
-pub use crate::acl::Access;
+use super::super::{Call, ServerCall};
+pub use crate::acl::{Access, Right};
 use crate::http::server::reply::Response;
 
 /// The future of a handler's answer.
 pub(in crate::http) type Answering = Pin<Box<dyn Future<Output = Response> + Send>>;
 
 /// Starts the work of an endpoint.
-pub(in crate::http) type Handler = fn(Call, Body) -> Answering;
+#[derive(Clone, Copy)]
+pub(in crate::http) enum Handler {
+    /// For [`By::Node`]. It runs on client agents too, so it has no store.
+    Node(NodeHandler),
+    /// For [`By::Server`] and [`By::Leader`].
+    Server(ServerHandler),
+}
+
+pub(in crate::http) type NodeHandler = fn(Call, Body) -> Answering;
+pub(in crate::http) type ServerHandler = fn(ServerCall, Body) -> Answering;
 
 /// An endpoint: one method on one path.
 pub struct Route {
@@ -43,8 +52,9 @@ impl Route {
         docs: &'static str,
         parameters: &'static [&'static [Parameter]],
         needs: &'static [Right],
-        handler: Handler,
+        handler: ServerHandler,
     ) -> Route {
+        let handler = Handler::Server(handler);
         Route { method: Method::GET, path, docs, parameters, body: Content::Nothing, needs, by: By::Server, handler }
     }
 
@@ -68,26 +78,6 @@ pub enum Content {
     Json(&'static str),
     /// Any bytes, and their description.
     Bytes(&'static str),
-}
-
-/// A right, by its kind. The name of the key or the node is in the path or in the body.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names say it")]
-pub enum Right {
-    Key(Access),
-    Session(Access),
-    Node(Access),
-    Service(Access),
-    Query(Access),
-    Agent(Access),
-    Event(Access),
-    Operator(Access),
-    Acl(Access),
-    Keyring(Access),
-    /// Each operation of a transaction needs its own right.
-    EachOperation,
-    /// Everything, secrets included.
-    Everything,
 }
 
 /// Who may answer a request.

@@ -26,6 +26,13 @@ fn no_method_is_listed_twice_and_the_methods_of_a_path_stand_together() {
 }
 
 #[test]
+fn a_handler_has_the_store_if_and_only_if_servers_answer() {
+    for Route { method, path, by, handler, .. } in all() {
+        assert_eq!(matches!(handler, Handler::Server(_)), *by != By::Node, "{method} {path}");
+    }
+}
+
+#[test]
 fn no_parameter_is_listed_twice_and_each_is_read_somewhere() {
     let declaration = Regex::new(r#"[^.]\b(flag|number|texts?|duration)\(\s*"[^"]*","#).unwrap();
     let sources = sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src/http"));

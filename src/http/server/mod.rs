@@ -37,11 +37,13 @@ use super::middleware::traffic::Traffic;
 use super::remote_rights;
 use super::token_cache::TokenCache;
 use super::v1::{activity, metrics};
-use super::{Edge, HttpConfig, Served, router, sight};
+use super::{Backend, Edge, HttpConfig, Served, router};
+use crate::acl::Purpose;
 use crate::error::{Error, Result};
 use crate::forward::{AnswerCache, Data, SharedQueries};
 use crate::limits;
 use crate::seats::{Admission, Seats, affordable};
+use crate::store::AuthorizedStore;
 use crate::telemetry::metrics::certificates;
 use crate::tls;
 use crate::world::{BoxListener, BoxStream, World};
@@ -51,6 +53,8 @@ pub struct Server {
     addrs: Vec<SocketAddr>,
     secure: Vec<SocketAddr>,
     stop: watch::Sender<bool>,
+    /// Ends the waits in the store. It is not `stop`, because a shutdown must not wait for all handles of the store.
+    stop_waits: watch::Sender<bool>,
     domain: Arc<ArcSwap<String>>,
     /// Keeps the router alive for requests that client agents send here.
     router: Option<Arc<router::Router>>,
@@ -81,14 +85,28 @@ pub async fn serve(node: Served, config: HttpConfig) -> Result<(Server, Carried)
     let per_client = config.connections_per_client;
     let offload = Offload::new(&world);
     let domain = Arc::new(ArcSwap::from_pointee(config.domain.clone()));
+    let stop_waits = watch::Sender::new(false);
+    let backend = match &node.data {
+        Data::Here(store) => {
+            let tokens = node.tokens.clone();
+            let is_recovery = Box::new(move |secret: &str| secret == tokens.get(Purpose::Recovery));
+            Backend::Server(AuthorizedStore::start(
+                store.clone(),
+                node.access.clone(),
+                is_recovery,
+                stop_waits.subscribe(),
+            ))
+        }
+        Data::Elsewhere(carrier) => Backend::Client(carrier.clone()),
+    };
     let edge = Edge {
+        backend,
+        names: (node.identity.name.as_str().into(), node.identity.datacenter.as_str().into()),
         token_cache: TokenCache::new(&world, config.tokens, node.access.async_cache),
         enforcement: Enforcement::load(&node, &config.data_dir).await,
-        sync_warnings: Default::default(),
         node,
         traffic: Traffic::new(),
         activity: Default::default(),
-        rights: watch::Sender::new(0),
         clients: Default::default(),
         domain: domain.clone(),
         config,
@@ -103,11 +121,8 @@ pub async fn serve(node: Served, config: HttpConfig) -> Result<(Server, Carried)
     };
     let edge = Arc::new(edge);
     metrics::register(&edge);
-    if matches!(edge.data, Data::Here(_)) {
-        world.spawn(activity::note(edge.clone()));
-        if edge.access.is_on() {
-            world.spawn(sight::follow(edge.clone()));
-        }
+    if let Data::Here(store) = &edge.data {
+        world.spawn(activity::note(edge.clone(), store.clone()));
     } else if !edge.access.is_on() {
         world.spawn(enforcement::follow(edge.clone()));
     }
@@ -121,7 +136,7 @@ pub async fn serve(node: Served, config: HttpConfig) -> Result<(Server, Carried)
         acceptor.world.clone().spawn(acceptor.accept(listener));
     }
     let carried = Carried(Arc::downgrade(&router));
-    Ok((Server { addrs, secure, stop, domain, router: Some(router) }, carried))
+    Ok((Server { addrs, secure, stop, stop_waits, domain, router: Some(router) }, carried))
 }
 
 impl Server {
@@ -152,6 +167,7 @@ impl Server {
     /// [`limits::SHUTDOWN_GRACE`], and returns when all connections are closed.
     pub async fn shutdown(self) {
         self.stop.send_replace(true);
+        self.stop_waits.send_replace(true);
         drop(self.router);
         // Every connection's task holds a receiver.
         self.stop.closed().await;
@@ -176,14 +192,20 @@ impl Carried {
     /// # Errors
     /// The question is malformed, or this server is stopping.
     pub async fn rights(&self, question: &[u8]) -> Result<Bytes> {
-        let router = self.0.upgrade().ok_or_else(no_router)?;
-        remote_rights::answer(&router.edge, question).await
+        remote_rights::answer(&self.store()?, question).await
     }
 
     /// Answers the request to resolve a token.
     pub(crate) async fn resolve_token(&self, request: &[u8]) -> Result<Bytes> {
-        let router = self.0.upgrade().ok_or_else(no_router)?;
-        remote_rights::resolve_here(&router.edge, request).await
+        remote_rights::resolve_here(&self.store()?, request).await
+    }
+
+    /// The store of this server, for the calls of agents.
+    pub(crate) fn store(&self) -> Result<AuthorizedStore> {
+        match &self.0.upgrade().ok_or_else(no_router)?.edge.backend {
+            Backend::Server(store) => Ok(store.clone()),
+            Backend::Client(_) => Err(Error::Request("This agent is no server".into())),
+        }
     }
 }
 

@@ -19,7 +19,7 @@ use crate::error::Error;
 use crate::forward::ELSEWHERE;
 use crate::http::extract;
 use crate::limits;
-use crate::store::{Answer, Consistency, Forgotten};
+use crate::store::{AccessError, Answer, Consistency, Forgotten};
 
 pub type Response = http::Response<Body>;
 
@@ -127,6 +127,16 @@ impl From<Denied> for Failure {
 impl From<UnknownToken> for Failure {
     fn from(unknown: UnknownToken) -> Self {
         Failure::new(StatusCode::FORBIDDEN, unknown.to_string())
+    }
+}
+
+impl From<AccessError> for Failure {
+    fn from(error: AccessError) -> Self {
+        match error {
+            AccessError::Denied(denied) => denied.into(),
+            AccessError::UnknownToken(unknown) => unknown.into(),
+            AccessError::Failed(error) => error.into(),
+        }
     }
 }
 

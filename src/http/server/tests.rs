@@ -82,7 +82,14 @@ fn bench(per_client: usize) -> Bench {
         seats: Seats::new(limits::HTTP_CONNECTIONS, per_client),
     };
     world.spawn(acceptor.accept(Box::new(Queue(Mutex::new(queue)))));
-    let server = Server { addrs: Vec::new(), secure: Vec::new(), stop, domain: Default::default(), router: None };
+    let server = Server {
+        addrs: Vec::new(),
+        secure: Vec::new(),
+        stop,
+        stop_waits: watch::Sender::new(false),
+        domain: Default::default(),
+        router: None,
+    };
     Bench { clock, connect, server, slow }
 }
 

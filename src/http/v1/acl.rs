@@ -11,18 +11,17 @@ use uuid::Uuid;
 
 use crate::acl;
 use crate::acl::Purpose;
-use crate::acl::{Access, Resource, Rules};
+use crate::acl::{Access, Authorizer, Resource, Rules};
 use crate::agent::tokens;
 use crate::api::acl as api;
 use crate::api::decode::Unknown;
 use crate::api::{json, time};
 use crate::error::Error;
 use crate::http::parameters::{FRESH, Parameter, WAIT, flag, text};
-use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Right, Route, ServerHandler, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
-use crate::http::sight::Sight;
-use crate::http::{Call, Outcome, extract};
+use crate::http::{Call, Outcome, ServerCall, extract};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::acl::{
@@ -44,7 +43,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Json("The secret of the token (`BootstrapSecret`). Can be empty."),
         needs: &[],
         by: By::Server,
-        handler: |call, body| boxed(bootstrap(call, body)),
+        handler: Handler::Server(|call, body| boxed(bootstrap(call, body))),
     },
     Route {
         method: Method::GET,
@@ -54,7 +53,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[],
         by: By::Server,
-        handler: |call, _| boxed(replication(call)),
+        handler: Handler::Server(|call, _| boxed(replication(call))),
     },
     read_route(
         "/v1/acl/tokens",
@@ -142,7 +141,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Json("The secret, as `Token`. An empty one removes it."),
         needs: &[Right::Agent(Access::Write)],
         by: By::Node,
-        handler: |call, body| boxed(agent_token(call, body)),
+        handler: Handler::Node(|call, body| boxed(agent_token(call, body))),
     },
 ];
 
@@ -151,12 +150,21 @@ const fn read_route(
     docs: &'static str,
     parameters: &'static [&'static [Parameter]],
     needs: &'static [Right],
-    handler: Handler,
+    handler: ServerHandler,
 ) -> Route {
-    Route { method: Method::GET, path, docs, parameters, body: Content::Nothing, needs, by: By::Server, handler }
+    Route {
+        method: Method::GET,
+        path,
+        docs,
+        parameters,
+        body: Content::Nothing,
+        needs,
+        by: By::Server,
+        handler: Handler::Server(handler),
+    }
 }
 
-const fn write_route(path: &'static str, docs: &'static str, body: Content, handler: Handler) -> Route {
+const fn write_route(path: &'static str, docs: &'static str, body: Content, handler: ServerHandler) -> Route {
     Route {
         method: Method::PUT,
         path,
@@ -165,13 +173,22 @@ const fn write_route(path: &'static str, docs: &'static str, body: Content, hand
         body,
         needs: &[Right::Acl(Access::Write)],
         by: By::Server,
-        handler,
+        handler: Handler::Server(handler),
     }
 }
 
-const fn delete_route(path: &'static str, docs: &'static str, handler: Handler) -> Route {
+const fn delete_route(path: &'static str, docs: &'static str, handler: ServerHandler) -> Route {
     let (method, body) = (Method::DELETE, Content::Nothing);
-    Route { method, path, docs, parameters: &[], body, needs: &[Right::Acl(Access::Write)], by: By::Server, handler }
+    Route {
+        method,
+        path,
+        docs,
+        parameters: &[],
+        body,
+        needs: &[Right::Acl(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(handler),
+    }
 }
 
 const TOKEN: &str = "/v1/acl/token/";
@@ -183,7 +200,7 @@ const NEVER: &str = "0001-01-01T00:00:00Z";
 pub(crate) const HIDDEN: &str = "<hidden>";
 
 /// `PUT /v1/acl/bootstrap`
-pub async fn bootstrap(call: Call, body: Body) -> Outcome {
+pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
     is_on(&call)?;
     // The operator expects the tokens of the primary here, and so will never take the first one.
     if let Some(primary) = &call.edge.access.primary {
@@ -193,7 +210,7 @@ pub async fn bootstrap(call: Call, body: Body) -> Outcome {
         )));
     }
     // A configured management token must come first.
-    call.edge.wait_for_acl().await?;
+    call.store.wait_for_acl().await?;
     let bytes = read_bytes(&call, body).await?;
     let asked = if bytes.is_empty() { api::Bootstrap::default() } else { body::json(&call, &bytes, Unknown::Refused)? };
     let world = &call.edge.world;
@@ -204,18 +221,18 @@ pub async fn bootstrap(call: Call, body: Body) -> Outcome {
     let reset = tokens::reset(world, dir).await;
     let change = Change::Bootstrap { accessor, token: token.clone(), reset };
     // Nobody has a token yet, so no right is checked.
-    let request = extract::request_id(&call.head.headers, call.edge.store().entries())?;
-    let Response { revision, reply } = call.edge.store().write(request, Command::Acl(Box::new(change))).await?;
+    let request = call.request_id()?;
+    let Response { revision, reply } = call.store.unchecked().write(request, Command::Acl(Box::new(change))).await?;
     match reply {
         Reply::Done(true) => {
             tokens::has_reset(world, dir).await;
             // Nobody else knows the secret, so the answer must not depend on another read.
             let row = TokenRow { token, until: None, create_index: revision, modify_index: revision };
-            let shown = call.edge.store().here(|state| token_of(state.acl(), accessor, &row, true));
+            let shown = call.store.unchecked().here(|state| token_of(state.acl(), accessor, &row, true));
             answer(&call, &api::Token { id: secret, ..shown })
         }
         Reply::Done(false) => {
-            let index = call.edge.store().here(State::bootstrapped);
+            let index = call.store.unchecked().here(State::bootstrapped);
             Err(Failure::new(
                 StatusCode::FORBIDDEN,
                 format!(
@@ -230,13 +247,13 @@ pub async fn bootstrap(call: Call, body: Body) -> Outcome {
 }
 
 /// `GET /v1/acl/tokens`
-pub async fn tokens(call: Call) -> Outcome {
+pub async fn tokens(call: ServerCall) -> Outcome {
     is_on(&call)?;
     let id =
         |name| call.query.text(name).filter(|id| !id.is_empty()).map(|id| Uuid::try_parse(&id).unwrap_or_default());
     let (policy, role, method) = (id("policy"), id("role"), id("authmethod"));
     let service = call.query.text("servicename").filter(|name| !name.is_empty());
-    let all = |state: &State, sight: &Sight| {
+    let all = |state: &State, sight: &Authorizer| {
         let acl = state.acl();
         let wanted = |row: &TokenRow| {
             let grants = &row.token.grants;
@@ -254,11 +271,11 @@ pub async fn tokens(call: Call) -> Outcome {
 }
 
 /// `GET /v1/acl/token/self`
-pub async fn own_token(call: Call) -> Outcome {
+pub async fn own_token(call: ServerCall) -> Outcome {
     is_on(&call)?;
-    let look = |state: &State, _: &Sight| {
+    let look = |state: &State, _: &Authorizer| {
         let acl = state.acl();
-        let (id, row) = acl.borne(&call.token).ok_or_else(no_token)?;
+        let (id, row) = acl.borne(call.caller.token()).ok_or_else(no_token)?;
         Ok(Found { value: Some(token_of(acl, id, row, true)), index: state.index_of(Subject::Acl) })
     };
     let answer = call.read(&call.query.read_options()?, everything(), look).await?;
@@ -266,11 +283,11 @@ pub async fn own_token(call: Call) -> Outcome {
 }
 
 /// `GET /v1/acl/token/:accessor`
-pub async fn token(call: Call) -> Outcome {
+pub async fn token(call: ServerCall) -> Outcome {
     is_on(&call)?;
     let id = accessor(&named(&call, TOKEN, "token AccessorID")?)?;
     let expanded = call.query.switch("expanded")?;
-    let look = |state: &State, sight: &Sight| {
+    let look = |state: &State, sight: &Authorizer| {
         let acl = state.acl();
         let row = acl.token(id).ok_or_else(no_token)?;
         let token = token_of(acl, id, row, may_write(sight));
@@ -282,7 +299,7 @@ pub async fn token(call: Call) -> Outcome {
 }
 
 /// `PUT /v1/acl/token`, also with an accessor at the end.
-pub async fn set_token(call: Call, body: Body) -> Outcome {
+pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
     is_on(&call)?;
     let path = extract::rest(&call.head.uri, TOKEN)?;
     if let Some(of) = path.strip_suffix("/clone") {
@@ -299,7 +316,7 @@ pub async fn set_token(call: Call, body: Body) -> Outcome {
     let world = &call.edge.world;
     let created = world.clock.wall().0;
     let life = if named.is_none() { life(&asked, WallTime(created))? } else { None };
-    if let Some(row) = named.and_then(|id| call.edge.store().here(|state| state.acl().token(id).cloned())) {
+    if let Some(row) = named.and_then(|id| call.store.unchecked().here(|state| state.acl().token(id).cloned())) {
         check_same_expiration(&asked.expiration_time, row.token.ends)?;
     }
     let grants = stored(&call, |acl| grants(acl, &asked)).await?.map_err(Failure::internal)?;
@@ -325,7 +342,7 @@ pub async fn set_token(call: Call, body: Body) -> Outcome {
     store_token(&call, Change::SetToken { accessor: id, new: named.is_none(), token, life }, id).await
 }
 
-async fn clone_token(call: &Call, of: Uuid, body: Body) -> Outcome {
+async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> Outcome {
     let api::Copied { description } = body::json(call, &read_bytes(call, body).await?, Unknown::Ignored)?;
     let (world, id) = (&call.edge.world, call.edge.world.entropy.uuid());
     let row = stored(call, |acl| acl.token(of).cloned()).await?.ok_or_else(no_token)?;
@@ -336,27 +353,27 @@ async fn clone_token(call: &Call, of: Uuid, body: Body) -> Outcome {
     store_token(call, Change::SetToken { accessor: id, new: true, token, life }, id).await
 }
 
-async fn store_token(call: &Call, change: Change, id: Uuid) -> Outcome {
+async fn store_token(call: &ServerCall, change: Change, id: Uuid) -> Outcome {
     change_or_refuse(call, change).await?;
     let shown = made(call, |acl| acl.token(id).map(|row| token_of(acl, id, row, true))).await?;
     answer(call, &shown)
 }
 
 /// `DELETE /v1/acl/token/:accessor`
-pub async fn delete_token(call: Call) -> Outcome {
+pub async fn delete_token(call: ServerCall) -> Outcome {
     is_on(&call)?;
     let id = accessor(&named(&call, TOKEN, "token AccessorID")?)?;
     // So whoever deletes tokens keeps one that can create others. This server has just authorized it, so it knows it.
-    if call.edge.store().here(|state| state.acl().borne(&call.token).is_some_and(|(own, _)| own == id)) {
+    if call.store.unchecked().here(|state| state.acl().borne(call.caller.token()).is_some_and(|(own, _)| own == id)) {
         return Err(Failure::internal("A token cannot delete itself: use another token with the right acl:write"));
     }
     delete(&call, Change::DropToken(id), "token").await
 }
 
 /// `GET /v1/acl/policies`
-pub async fn policies(call: Call) -> Outcome {
+pub async fn policies(call: ServerCall) -> Outcome {
     is_on(&call)?;
-    let all = |state: &State, _: &Sight| {
+    let all = |state: &State, _: &Authorizer| {
         let mut rows: Vec<_> = state.acl().all_policies().collect();
         rows.sort_by(|(_, a), (_, b)| a.policy.name.cmp(&b.policy.name));
         Some(rows.into_iter().map(|(id, row)| api::PolicyHead::from(policy_of(id, row))).collect::<Vec<_>>())
@@ -365,7 +382,7 @@ pub async fn policies(call: Call) -> Outcome {
 }
 
 /// `GET /v1/acl/policy/:id`, and `name/:name`
-pub async fn policy(call: Call) -> Outcome {
+pub async fn policy(call: ServerCall) -> Outcome {
     is_on(&call)?;
     let asked = named(&call, POLICY, "policy ID")?;
     one(&call, |acl| {
@@ -377,7 +394,7 @@ pub async fn policy(call: Call) -> Outcome {
 }
 
 /// `PUT /v1/acl/policy`, also with an id at the end.
-pub async fn set_policy(call: Call, body: Body) -> Outcome {
+pub async fn set_policy(call: ServerCall, body: Body) -> Outcome {
     is_on(&call)?;
     let asked: api::Policy = read(&call, body).await?;
     let (id, new) = id_to_set(&call, POLICY, &asked.id)?;
@@ -394,18 +411,18 @@ pub async fn set_policy(call: Call, body: Body) -> Outcome {
 }
 
 /// `DELETE /v1/acl/policy/:id`
-pub async fn delete_policy(call: Call) -> Outcome {
+pub async fn delete_policy(call: ServerCall) -> Outcome {
     is_on(&call)?;
     let id = accessor(&named(&call, POLICY, "policy ID")?)?;
     delete(&call, Change::DropPolicy(id), "policy").await
 }
 
 /// `GET /v1/acl/roles`
-pub async fn roles(call: Call) -> Outcome {
+pub async fn roles(call: ServerCall) -> Outcome {
     is_on(&call)?;
     let policy =
         call.query.text("policy").filter(|id| !id.is_empty()).map(|id| Uuid::try_parse(&id).unwrap_or_default());
-    let all = |state: &State, _: &Sight| {
+    let all = |state: &State, _: &Authorizer| {
         let acl = state.acl();
         let wanted = |row: &RoleRow| policy.is_none_or(|id| row.role.grants.policies.contains(&id));
         let mut rows: Vec<_> = acl.all_roles().filter(|(_, row)| wanted(row)).collect();
@@ -416,7 +433,7 @@ pub async fn roles(call: Call) -> Outcome {
 }
 
 /// `GET /v1/acl/role/:id`, and `name/:name`
-pub async fn role(call: Call) -> Outcome {
+pub async fn role(call: ServerCall) -> Outcome {
     is_on(&call)?;
     let asked = named(&call, ROLE, "role ID")?;
     one(&call, |acl| {
@@ -428,7 +445,7 @@ pub async fn role(call: Call) -> Outcome {
 }
 
 /// `PUT /v1/acl/role`, also with an id at the end.
-pub async fn set_role(call: Call, body: Body) -> Outcome {
+pub async fn set_role(call: ServerCall, body: Body) -> Outcome {
     is_on(&call)?;
     let asked: api::Role = read(&call, body).await?;
     let (id, new) = id_to_set(&call, ROLE, &asked.id)?;
@@ -446,14 +463,14 @@ pub async fn set_role(call: Call, body: Body) -> Outcome {
 }
 
 /// `DELETE /v1/acl/role/:id`
-pub async fn delete_role(call: Call) -> Outcome {
+pub async fn delete_role(call: ServerCall) -> Outcome {
     is_on(&call)?;
     let id = accessor(&named(&call, ROLE, "role ID")?)?;
     delete(&call, Change::DropRole(id), "role").await
 }
 
 /// `GET /v1/acl/replication`
-pub async fn replication(call: Call) -> Outcome {
+pub async fn replication(call: ServerCall) -> Outcome {
     answer(&call, &api::Replication { last_success: NEVER.into(), last_error: NEVER.into(), ..Default::default() })
 }
 
@@ -486,7 +503,7 @@ fn everything() -> Scope {
     Scope::Prefix(Subject::Acl, "".into())
 }
 
-fn may_write(sight: &Sight) -> bool {
+fn may_write(sight: &Authorizer) -> bool {
     sight.rights().allows(Resource::Acl, "", Access::Write)
 }
 
@@ -512,13 +529,13 @@ async fn read<T: DeserializeOwned>(call: &Call, body: Body) -> Result<T, Failure
 }
 
 /// Looks at the newest tokens, policies and roles, without a check of rights.
-async fn stored<T>(call: &Call, look: impl Fn(&Acl) -> T) -> Result<T, Error> {
-    let found = call.edge.store().glance(&ReadOptions::default(), |state| look(state.acl())).await?;
+async fn stored<T>(call: &ServerCall, look: impl Fn(&Acl) -> T) -> Result<T, Error> {
+    let found = call.store.unchecked().glance(&ReadOptions::default(), |state| look(state.acl())).await?;
     found.value.ok_or_else(|| Error::Bug("a read of the access rules returned nothing".into()))
 }
 
 /// Shows what a change has stored. The change is done, so an error must not say that nothing was done (R3).
-async fn made<T>(call: &Call, look: impl Fn(&Acl) -> Option<T>) -> Result<T, Failure> {
+async fn made<T>(call: &ServerCall, look: impl Fn(&Acl) -> Option<T>) -> Result<T, Failure> {
     let found = match stored(call, look).await {
         Ok(found) => found,
         Err(why) => return Err(Error::Unknown(format!("It was changed, but cannot be shown: {why}")).into()),
@@ -527,8 +544,9 @@ async fn made<T>(call: &Call, look: impl Fn(&Acl) -> Option<T>) -> Result<T, Fai
 }
 
 /// One policy or role, or 404.
-async fn one<T: Serialize>(call: &Call, find: impl Fn(&Acl) -> Option<T>) -> Outcome {
-    let look = |state: &State, _: &Sight| Ok(Found { value: find(state.acl()), index: state.index_of(Subject::Acl) });
+async fn one<T: Serialize + Send + 'static>(call: &ServerCall, find: impl Fn(&Acl) -> Option<T> + Sync) -> Outcome {
+    let look =
+        |state: &State, _: &Authorizer| Ok(Found { value: find(state.acl()), index: state.index_of(Subject::Acl) });
     let answer = call.read(&call.query.read_options()?, everything(), look).await?;
     let Some(found) = &answer.value else {
         return Err(Failure::new(StatusCode::NOT_FOUND, "ACL not found: there is none with this id or name"));
@@ -536,7 +554,7 @@ async fn one<T: Serialize>(call: &Call, find: impl Fn(&Acl) -> Option<T>) -> Out
     Ok(reply::json(&call.head.headers, reply::indexed(&answer), json::to_vec(found, call.style())))
 }
 
-async fn change_or_refuse(call: &Call, change: Change) -> Result<(), Failure> {
+async fn change_or_refuse(call: &ServerCall, change: Change) -> Result<(), Failure> {
     changed(call.write(Command::Acl(Box::new(change))).await?).map(drop)
 }
 
@@ -548,7 +566,7 @@ fn changed(reply: Reply) -> Outcome {
     }
 }
 
-async fn delete(call: &Call, change: Change, what: &str) -> Outcome {
+async fn delete(call: &ServerCall, change: Change, what: &str) -> Outcome {
     match call.write(Command::Acl(Box::new(change))).await? {
         Reply::Done(false) => Err(Failure::new(StatusCode::NOT_FOUND, format!("There is no such {what} to delete"))),
         reply => changed(reply),
@@ -772,7 +790,7 @@ fn behind(call: &Call, acl: &Acl, row: &TokenRow, token: api::Token) -> api::Exp
         expanded_roles: Some(roles).filter(|roles| !roles.is_empty()),
         agent_acl_default_policy: call.edge.config.default_acl_policy.into(),
         agent_acl_down_policy: "extend-cache".into(),
-        resolved_by_agent: call.asked().into(),
+        resolved_by_agent: call.caller.agent().into(),
         namespace_default_policy_ids: None,
         namespace_default_role_ids: None,
     }

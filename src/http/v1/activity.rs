@@ -7,10 +7,11 @@ use http::{HeaderMap, Method};
 use crate::api::json;
 use crate::api::summary::Moment;
 use crate::http::parameters::number;
-use crate::http::routes::{Access, By, Content, Right, Route, boxed};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply;
-use crate::http::{Call, Edge, Outcome};
+use crate::http::{Edge, Outcome, ServerCall};
 use crate::limits::{ACTIVITY_INTERVAL, ACTIVITY_MOMENTS};
+use crate::store::Store;
 
 pub static ROUTES: &[Route] = &[Route {
     method: Method::GET,
@@ -20,7 +21,7 @@ pub static ROUTES: &[Route] = &[Route {
     body: Content::Nothing,
     needs: &[Right::Agent(Access::Read)],
     by: By::Server,
-    handler: |call, _| boxed(get(call)),
+    handler: Handler::Server(|call, _| boxed(get(call))),
 }];
 
 /// The remembered moments, oldest first. Older moments are thinned out.
@@ -48,10 +49,10 @@ impl Activity {
 }
 
 /// Notes the activity of the node, until the server stops.
-pub async fn note(edge: Arc<Edge>) {
+pub async fn note(edge: Arc<Edge>, store: Store) {
     let world = edge.world.clone();
     loop {
-        let figures = edge.store().figures();
+        let figures = store.figures();
         edge.activity.note(Moment {
             time: world.clock.wall().0,
             index: figures.index,
@@ -67,7 +68,7 @@ pub async fn note(edge: Arc<Edge>) {
 }
 
 /// `GET /v1/agent/activity`
-pub async fn get(call: Call) -> Outcome {
+pub async fn get(call: ServerCall) -> Outcome {
     let moments = call.edge.activity.since(call.query.index("since")?.unwrap_or(0));
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&moments, call.style())))
 }

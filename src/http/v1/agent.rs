@@ -12,7 +12,7 @@ use crate::api::coordinate::Coord;
 use crate::api::json;
 use crate::forward::Data;
 use crate::gossip::{Gossip, Life};
-use crate::http::routes::{Access, By, Content, Right, Route, boxed};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::ui;
 use crate::http::{Ask, Call, Edge, Outcome};
@@ -26,7 +26,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Agent(Access::Read)],
         by: By::Node,
-        handler: |call, _| boxed(own(call)),
+        handler: Handler::Node(|call, _| boxed(own(call))),
     },
     Route {
         method: Method::PUT,
@@ -36,7 +36,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Agent(Access::Write)],
         by: By::Node,
-        handler: |call, _| boxed(reload(call)),
+        handler: Handler::Node(|call, _| boxed(reload(call))),
     },
     Route {
         method: Method::GET,
@@ -46,7 +46,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[],
         by: By::Node,
-        handler: |call, _| boxed(version(call)),
+        handler: Handler::Node(|call, _| boxed(version(call))),
     },
     Route {
         method: Method::GET,
@@ -56,7 +56,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[],
         by: By::Node,
-        handler: |call, _| boxed(root(call)),
+        handler: Handler::Node(|call, _| boxed(root(call))),
     },
 ];
 
@@ -77,7 +77,7 @@ pub async fn own(call: Call) -> Outcome {
         },
         debug_config: debug_config(&call.edge),
         coord: call.edge.gossip.as_ref().and_then(Gossip::coordinate).as_ref().map(Coord::from),
-        member: members::own(&call.edge).await,
+        member: members::own(&call.edge).await?,
         stats: stats(&call.edge),
         meta: BTreeMap::from([("consul-network-segment", ""), ("consul-version", CONSUL_VERSION)]),
     };

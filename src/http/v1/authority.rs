@@ -3,11 +3,11 @@
 use http::Method;
 use time::OffsetDateTime;
 
+use crate::acl::Authorizer;
 use crate::api::authority::{Root, Roots};
 use crate::http::parameters::{FRESH, WAIT};
-use crate::http::routes::{By, Content, Route, boxed};
-use crate::http::sight::Sight;
-use crate::http::{Call, Outcome};
+use crate::http::routes::{By, Content, Handler, Route, boxed};
+use crate::http::{Outcome, ServerCall};
 use crate::state::{RootRow, State, Subject};
 use crate::store::Scope;
 
@@ -19,12 +19,12 @@ pub static ROUTES: &[Route] = &[Route {
     body: Content::Nothing,
     needs: &[],
     by: By::Server,
-    handler: |call, _| boxed(roots(call)),
+    handler: Handler::Server(|call, _| boxed(roots(call))),
 }];
 
 /// `GET /v1/agent/connect/ca/roots`
-pub async fn roots(call: Call) -> Outcome {
-    let roots = |state: &State, _: &Sight| Some(state.authority().root().map(shown).unwrap_or_default());
+pub async fn roots(call: ServerCall) -> Outcome {
+    let roots = |state: &State, _: &Authorizer| Some(state.authority().root().map(shown).unwrap_or_default());
     call.answer_subject(Scope::Prefix(Subject::Root, "".into()), roots).await
 }
 

@@ -5,15 +5,15 @@ use http::{HeaderMap, Method, StatusCode};
 
 use super::authority::date;
 use super::kv;
+use crate::acl::Authorizer;
 use crate::api::autopilot::{Configuration, Health, ServerHealth, ServerState, State, time};
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::http::parameters::{FRESH, number};
-use crate::http::routes::{Access, By, Content, Right, Route, boxed};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
-use crate::http::sight::Sight;
-use crate::http::{Call, Outcome};
+use crate::http::{Outcome, ServerCall};
 use crate::limits;
 use crate::state::catalog::Node;
 use crate::state::{AutopilotConfig, AutopilotRow, Command, State as Data};
@@ -28,7 +28,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Operator(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(configuration(call)),
+        handler: Handler::Server(|call, _| boxed(configuration(call))),
     },
     Route {
         method: Method::PUT,
@@ -38,7 +38,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Json("All settings. A missing setting gets its default value."),
         needs: &[Right::Operator(Access::Write)],
         by: By::Server,
-        handler: |call, body| boxed(configure(call, body)),
+        handler: Handler::Server(|call, body| boxed(configure(call, body))),
     },
     Route {
         method: Method::GET,
@@ -48,7 +48,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Operator(Access::Read)],
         by: By::Leader,
-        handler: |call, _| boxed(health(call)),
+        handler: Handler::Server(|call, _| boxed(health(call))),
     },
     Route {
         method: Method::GET,
@@ -58,13 +58,13 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Operator(Access::Read)],
         by: By::Leader,
-        handler: |call, _| boxed(state(call)),
+        handler: Handler::Server(|call, _| boxed(state(call))),
     },
 ];
 
 /// `GET /v1/operator/autopilot/configuration`
-pub async fn configuration(call: Call) -> Outcome {
-    let look = |state: &Data, _: &Sight| Ok(state.autopilot().config().map(shown).unwrap_or_default());
+pub async fn configuration(call: ServerCall) -> Outcome {
+    let look = |state: &Data, _: &Authorizer| Ok(state.autopilot().config().map(shown).unwrap_or_default());
     let answer = call.glance(&call.query.freshness()?, look).await?;
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&answer.value, call.style())))
 }
@@ -84,7 +84,7 @@ fn shown(row: &AutopilotRow) -> Configuration {
 }
 
 /// `PUT /v1/operator/autopilot/configuration`
-pub async fn configure(call: Call, body: Body) -> Outcome {
+pub async fn configure(call: ServerCall, body: Body) -> Outcome {
     let wrong = |text: &str| Failure::bad_request(format!("Invalid cas {text:?}: expected a ModifyIndex"));
     let cas = call.query.text("cas").map(|text| text.parse::<u64>().map_err(|_| wrong(&text))).transpose()?;
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
@@ -114,8 +114,8 @@ fn meant(wanted: &Configuration) -> Result<AutopilotConfig, String> {
 }
 
 /// `GET /v1/operator/autopilot/health`
-pub async fn health(call: Call) -> Outcome {
-    let conditions = call.edge.store().health().await?;
+pub async fn health(call: ServerCall) -> Outcome {
+    let conditions = call.store.unchecked().health().await?;
     let server = |condition: &Condition| {
         let Condition { server, healthy, last_term, .. } = condition;
         ServerHealth {
@@ -123,7 +123,7 @@ pub async fn health(call: Call) -> Outcome {
             name: server.member.name.clone(),
             address: server.member.address.clone(),
             serf_status: condition.status.clone(),
-            version: call.edge.store().version(server),
+            version: call.store.unchecked().version(server),
             leader: server.leader,
             last_contact: condition.last_contact.into(),
             last_term: *last_term,
@@ -147,8 +147,8 @@ pub async fn health(call: Call) -> Outcome {
 }
 
 /// `GET /v1/operator/autopilot/state`
-pub async fn state(call: Call) -> Outcome {
-    let conditions = call.edge.store().health().await?;
+pub async fn state(call: ServerCall) -> Outcome {
+    let conditions = call.store.unchecked().health().await?;
     let ids =
         |which: fn(&Condition) -> bool| conditions.iter().filter(|one| which(one)).map(|one| one.server.id).collect();
     let tolerance = tolerance(&conditions);
@@ -164,8 +164,8 @@ pub async fn state(call: Call) -> Outcome {
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, call.style())))
 }
 
-fn server_state(call: &Call, condition: &Condition) -> ServerState {
-    let store = call.edge.store();
+fn server_state(call: &ServerCall, condition: &Condition) -> ServerState {
+    let store = call.store.unchecked();
     let Condition { server, read_replica, .. } = condition;
     ServerState {
         id: server.id,

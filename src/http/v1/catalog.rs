@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use http::{HeaderMap, Method};
 
-use crate::acl::{Access, Resource};
+use crate::acl::{Access, Authorizer};
 use crate::api::catalog::{Node, NodeServiceList, NodeServices};
 use crate::api::decode::Unknown;
 use crate::api::json;
@@ -15,14 +15,13 @@ use crate::convert::to_api;
 use crate::convert::to_state;
 use crate::http::extract::{self, Query};
 use crate::http::parameters::{CACHED, FILTER, FRESH, NEAR, NODE_META, TAG, WAIT};
-use crate::http::routes::{By, Content, Right, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
-use crate::http::sight::Sight;
-use crate::http::{Call, Outcome};
+use crate::http::{Call, Outcome, ServerCall};
 use crate::state::catalog::{ServiceRow, first_id, watch_key};
 use crate::state::{Catalog, Command, Key, Reply, State, Subject};
-use crate::store::{ReadOptions, Scope};
+use crate::store::Scope;
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -33,7 +32,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[],
         by: By::Server,
-        handler: |call, _| boxed(datacenters(call)),
+        handler: Handler::Server(|call, _| boxed(datacenters(call))),
     },
     Route {
         method: Method::GET,
@@ -43,7 +42,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Node(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(nodes(call)),
+        handler: Handler::Server(|call, _| boxed(nodes(call))),
     },
     Route {
         method: Method::GET,
@@ -53,7 +52,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Service(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(services(call)),
+        handler: Handler::Server(|call, _| boxed(services(call))),
     },
     Route {
         method: Method::GET,
@@ -63,7 +62,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(service(call)),
+        handler: Handler::Server(|call, _| boxed(service(call))),
     },
     Route {
         method: Method::GET,
@@ -73,7 +72,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(connect(call)),
+        handler: Handler::Server(|call, _| boxed(connect(call))),
     },
     Route {
         method: Method::GET,
@@ -83,7 +82,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(node(call)),
+        handler: Handler::Server(|call, _| boxed(node(call))),
     },
     Route {
         method: Method::GET,
@@ -93,7 +92,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(node_services(call)),
+        handler: Handler::Server(|call, _| boxed(node_services(call))),
     },
     Route {
         method: Method::PUT,
@@ -103,7 +102,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Json("A node, and a service and checks on it."),
         needs: &[Right::Node(Access::Write), Right::Service(Access::Write)],
         by: By::Server,
-        handler: |call, body| boxed(register(call, body)),
+        handler: Handler::Server(|call, body| boxed(register(call, body))),
     },
     Route {
         method: Method::PUT,
@@ -113,7 +112,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Json("A node, or what is on it."),
         needs: &[Right::Node(Access::Write), Right::Service(Access::Write)],
         by: By::Server,
-        handler: |call, body| boxed(deregister(call, body)),
+        handler: Handler::Server(|call, body| boxed(deregister(call, body))),
     },
 ];
 
@@ -123,17 +122,17 @@ const NODE: &str = "/v1/catalog/node/";
 const NODE_SERVICES: &str = "/v1/catalog/node-services/";
 
 /// `GET /v1/catalog/datacenters`
-pub async fn datacenters(call: Call) -> Outcome {
+pub async fn datacenters(call: ServerCall) -> Outcome {
     let style = call.style();
     let body = json::to_vec(&[&call.edge.identity.datacenter], style);
     Ok(reply::json(&call.head.headers, HeaderMap::new(), body))
 }
 
 /// `GET /v1/catalog/nodes`
-pub async fn nodes(call: Call) -> Outcome {
+pub async fn nodes(call: ServerCall) -> Outcome {
     let query = &call.query;
     let (wanted, filter, near) = (Wanted::on_nodes(query), query.filter()?, call.near());
-    let nodes = |state: &State, sight: &Sight| {
+    let nodes = |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
         let nodes = catalog.nodes().filter(|row| wanted.has_meta(&row.node.meta) && sight.node(&row.node.name));
         Some(filter.of(to_api::all(near.sorted(catalog, nodes, |row| &row.node.name), to_api::node)))
@@ -142,10 +141,10 @@ pub async fn nodes(call: Call) -> Outcome {
 }
 
 /// `GET /v1/catalog/services`
-pub async fn services(call: Call) -> Outcome {
+pub async fn services(call: ServerCall) -> Outcome {
     let query = &call.query;
     let (wanted, filter) = (Wanted::on_nodes(query), query.filter()?);
-    let services = |state: &State, sight: &Sight| {
+    let services = |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
         if wanted.meta.is_empty() && filter.wants_all() {
             let mut services = catalog.services();
@@ -174,21 +173,21 @@ pub async fn services(call: Call) -> Outcome {
 }
 
 /// `GET /v1/catalog/service/:name`
-pub async fn service(call: Call) -> Outcome {
+pub async fn service(call: ServerCall) -> Outcome {
     let name = extract::rest(&call.head.uri, SERVICE)?;
     listed(&call, Instances::Of(name)).await
 }
 
 /// `GET /v1/catalog/connect/:name`
-pub async fn connect(call: Call) -> Outcome {
+pub async fn connect(call: ServerCall) -> Outcome {
     let name = extract::rest(&call.head.uri, CONNECT)?;
     listed(&call, Instances::InMeshFor(name)).await
 }
 
-async fn listed(call: &Call, which: Instances) -> Outcome {
+async fn listed(call: &ServerCall, which: Instances) -> Outcome {
     let query = &call.query;
     let (scope, wanted, filter, near) = (which.scope()?, Wanted::tagged(query), query.filter()?, call.near());
-    let instances = |state: &State, sight: &Sight| {
+    let instances = |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
         let rows = which.rows(catalog).filter(|row| wanted.has(catalog, row) && sight.instance(row));
         let rows = near.sorted(catalog, rows, |row| &row.node_name);
@@ -233,10 +232,10 @@ impl Instances {
 }
 
 /// `GET /v1/catalog/node/:node`
-pub async fn node(call: Call) -> Outcome {
+pub async fn node(call: ServerCall) -> Outcome {
     let name = node_named(&call, NODE)?;
     let filter = call.query.filter()?;
-    let found = |state: &State, sight: &Sight| {
+    let found = |state: &State, sight: &Authorizer| {
         let node = state.catalog().node_called(&name).filter(|row| sight.node(&row.node.name))?;
         let node = to_api::node(node);
         let services = services_on(state, sight, &node.node);
@@ -247,14 +246,11 @@ pub async fn node(call: Call) -> Outcome {
 }
 
 /// `GET /v1/catalog/node-services/:node`
-pub async fn node_services(call: Call) -> Outcome {
+pub async fn node_services(call: ServerCall) -> Outcome {
     let name = node_named(&call, NODE_SERVICES)?;
-    // Agents read their own nodes here, and those that their alias checks follow.
-    call.edge
-        .store()
-        .here(|state| call.warn_if_exempt(state, |rights| rights.demand(Resource::Node, &name, Access::Read)));
+    call.store.warn_if_read_is_exempt(&call.caller, &name);
     let filter = call.query.filter()?;
-    let found = |state: &State, sight: &Sight| {
+    let found = |state: &State, sight: &Authorizer| {
         let node = state.catalog().node_called(&name).filter(|row| sight.node(&row.node.name));
         let node = node.map(|row| to_api::node(row));
         let services = |node: &Node| filter.of(to_api::all(services_on(state, sight, &node.node), to_api::service));
@@ -264,7 +260,7 @@ pub async fn node_services(call: Call) -> Outcome {
 }
 
 /// The services on a node, as far as the client may see them.
-fn services_on<'a>(state: &'a State, sight: &'a Sight, node: &str) -> impl Iterator<Item = &'a Arc<ServiceRow>> {
+fn services_on<'a>(state: &'a State, sight: &'a Authorizer, node: &str) -> impl Iterator<Item = &'a Arc<ServiceRow>> {
     state.catalog().services_on(node).filter(|row| sight.service(&row.service.name))
 }
 
@@ -288,23 +284,17 @@ pub fn of_service(name: &str) -> Scope {
 }
 
 /// `PUT /v1/catalog/register`
-pub async fn register(call: Call, body: Body) -> Outcome {
+pub async fn register(call: ServerCall, body: Body) -> Outcome {
     let body = read(&call, body).await?;
     let registration = body::json(&call, &body, Unknown::Refused)?;
     let datacenter = &call.edge.identity.datacenter;
     // Consul answers 500 to an invalid registration.
-    let mut registration = to_state::registration(registration, datacenter).map_err(Failure::internal)?;
-    if registration.skip_node {
-        // `SkipNodeUpdate` does not change an existing node, but creates a missing one.
-        let there = |state: &State| state.catalog().node(&registration.node.name).is_some();
-        let there = call.edge.store().glance(&ReadOptions::default(), there).await?.value;
-        registration.skip_node = there == Some(true);
-    }
+    let registration = to_state::registration(registration, datacenter).map_err(Failure::internal)?;
     write(&call, Command::Register(registration.into())).await
 }
 
 /// `PUT /v1/catalog/deregister`
-pub async fn deregister(call: Call, body: Body) -> Outcome {
+pub async fn deregister(call: ServerCall, body: Body) -> Outcome {
     let body = read(&call, body).await?;
     let Deregistration { node, service_id, check_id, .. } = body::json(&call, &body, Unknown::Refused)?;
     if node.is_empty() {
@@ -322,9 +312,9 @@ async fn read(call: &Call, body: Body) -> Result<bytes::Bytes, Failure> {
     body::read(&call.edge.world, &call.head.headers, body, &limit).await
 }
 
-async fn write(call: &Call, command: Command) -> Outcome {
-    let Some(command) = call.catalog_command(command).await? else { return Ok(reply::done(true)) };
-    match call.write(command).await? {
+async fn write(call: &ServerCall, command: Command) -> Outcome {
+    let request = call.request_id()?;
+    match call.store.write_catalog(&call.caller, request, command).await? {
         // Consul answers 500 to an invalid registration.
         Reply::Refused(text) => Err(Failure::internal(text)),
         reply => super::kv::done(reply),

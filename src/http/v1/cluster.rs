@@ -4,16 +4,16 @@ use axum::body::Body;
 use http::{HeaderMap, Method};
 
 use super::kv;
+use crate::acl::Authorizer;
 use crate::api::autopilot::time;
 use crate::api::cluster::{ClusterSettings, ClusterStatus, ServerVersion};
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::http::parameters::FRESH;
-use crate::http::routes::{Access, By, Content, Right, Route, boxed};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
-use crate::http::sight::Sight;
-use crate::http::{Call, Outcome};
+use crate::http::{Outcome, ServerCall};
 use crate::state::{ClusterChange, Command, SETTINGS_VERSION, State};
 
 pub static ROUTES: &[Route] = &[
@@ -25,7 +25,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Operator(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(status(call)),
+        handler: Handler::Server(|call, _| boxed(status(call))),
     },
     Route {
         method: Method::PUT,
@@ -37,15 +37,15 @@ pub static ROUTES: &[Route] = &[
         ),
         needs: &[Right::Operator(Access::Write)],
         by: By::Server,
-        handler: |call, body| boxed(configure(call, body)),
+        handler: Handler::Server(|call, body| boxed(configure(call, body))),
     },
 ];
 
 /// `GET /v1/operator/cluster`
-pub async fn status(call: Call) -> Outcome {
+pub async fn status(call: ServerCall) -> Outcome {
     let options = call.query.freshness()?;
-    let servers = call.edge.store().supported_versions().await;
-    let status = |state: &State, _: &Sight| {
+    let servers = call.store.unchecked().supported_versions().await;
+    let status = |state: &State, _: &Authorizer| {
         let servers = servers.iter().map(|(server, version)| ServerVersion {
             id: server.id,
             node: server.member.name.clone(),
@@ -63,7 +63,7 @@ pub async fn status(call: Call) -> Outcome {
 }
 
 /// `PUT /v1/operator/cluster`
-pub async fn configure(call: Call, body: Body) -> Outcome {
+pub async fn configure(call: ServerCall, body: Body) -> Outcome {
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
     let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
     let ClusterSettings { enforce_agent_tokens, lock_delay } = body::json(&call, &body, Unknown::Refused)?;

@@ -3,18 +3,16 @@
 use axum::body::Body;
 use http::{HeaderMap, Method, StatusCode};
 
-use crate::acl;
-use crate::acl::{Access, Resource, Rights};
+use crate::acl::{Access, Authorizer, Resource};
 use crate::api::coordinate::{Datacenter, Place, Update};
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::coordinate::Coordinate;
 use crate::http::parameters::{FRESH, SEGMENT, WAIT};
-use crate::http::routes::{By, Content, Right, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
-use crate::http::sight::Sight;
-use crate::http::{Call, Outcome, extract};
+use crate::http::{Call, Outcome, ServerCall, extract};
 use crate::state::{Key, State, Subject};
 use crate::store::{Found, Scope};
 
@@ -27,7 +25,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Node(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(datacenters(call)),
+        handler: Handler::Server(|call, _| boxed(datacenters(call))),
     },
     Route {
         method: Method::GET,
@@ -37,7 +35,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Node(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(nodes(call)),
+        handler: Handler::Server(|call, _| boxed(nodes(call))),
     },
     Route {
         method: Method::GET,
@@ -47,7 +45,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Node(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(node(call)),
+        handler: Handler::Server(|call, _| boxed(node(call))),
     },
     Route {
         method: Method::PUT,
@@ -57,7 +55,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Json("A `Node` and its `Coord`."),
         needs: &[Right::Node(Access::Write)],
         by: By::Server,
-        handler: |call, body| boxed(update(call, body)),
+        handler: Handler::Server(|call, body| boxed(update(call, body))),
     },
 ];
 
@@ -67,10 +65,10 @@ const NODE: &str = "/v1/coordinate/node/";
 const SERVERS: &str = "consul";
 
 /// `GET /v1/coordinate/datacenters`
-pub async fn datacenters(call: Call) -> Outcome {
+pub async fn datacenters(call: ServerCall) -> Outcome {
     check_on(&call)?;
     let datacenter = call.edge.identity.datacenter.clone();
-    let look = |state: &State, sight: &Sight| {
+    let look = |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
         // There is only one datacenter, so distances within it are right.
         let place = |node: &str| {
@@ -86,10 +84,10 @@ pub async fn datacenters(call: Call) -> Outcome {
 }
 
 /// `GET /v1/coordinate/nodes`
-pub async fn nodes(call: Call) -> Outcome {
+pub async fn nodes(call: ServerCall) -> Outcome {
     check_on(&call)?;
     let here = is_of_this_segment(&call);
-    let nodes = |state: &State, sight: &Sight| {
+    let nodes = |state: &State, sight: &Authorizer| {
         let all = state.catalog().places().filter(|(node, _)| here && sight.node(node));
         Some(all.map(|(node, at)| shown(node, at)).collect::<Vec<_>>())
     };
@@ -97,11 +95,11 @@ pub async fn nodes(call: Call) -> Outcome {
 }
 
 /// `GET /v1/coordinate/node/:node`
-pub async fn node(call: Call) -> Outcome {
+pub async fn node(call: ServerCall) -> Outcome {
     check_on(&call)?;
     let name = extract::rest(&call.head.uri, NODE)?;
     let here = is_of_this_segment(&call);
-    let look = |state: &State, sight: &Sight| {
+    let look = |state: &State, sight: &Authorizer| {
         sight.demand(Resource::Node, &name, Access::Read)?;
         let catalog = state.catalog();
         let at = catalog
@@ -118,7 +116,7 @@ pub async fn node(call: Call) -> Outcome {
 }
 
 /// `PUT /v1/coordinate/update`
-pub async fn update(call: Call, body: Body) -> Outcome {
+pub async fn update(call: ServerCall, body: Body) -> Outcome {
     check_on(&call)?;
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
     let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
@@ -131,15 +129,7 @@ pub async fn update(call: Call, body: Body) -> Outcome {
     }
     // Consul answers 500 here.
     let at = Coordinate::try_from(coord).map_err(|why| Failure::internal(format!("Invalid coordinate: {why}")))?;
-    let authorize = |state: &State, sight: &Sight| {
-        let permit = |rights: &Rights| acl::permit_on_node(state.catalog(), rights, Resource::Node, &node);
-        call.warn_if_exempt(state, permit);
-        Ok(permit(sight.rights())?)
-    };
-    if call.edge.access.is_on() {
-        call.judge(true, authorize).await?;
-    }
-    call.edge.store().place(node, at).await?;
+    call.store.update_coordinate(&call.caller, node, at).await?;
     Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
 }
 

@@ -12,7 +12,7 @@ use crate::api::exec::EVENT;
 use crate::api::json;
 use crate::gossip::Event;
 use crate::http::parameters::{FRESH, WAIT, text};
-use crate::http::routes::{By, Content, Right, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, extract};
@@ -31,7 +31,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Bytes("What it says."),
         needs: &[Right::Event(Access::Write)],
         by: By::Node,
-        handler: |call, body| boxed(fire(call, body)),
+        handler: Handler::Node(|call, body| boxed(fire(call, body))),
     },
     Route {
         method: Method::GET,
@@ -41,7 +41,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Event(Access::Read)],
         by: By::Node,
-        handler: |call, _| boxed(list(call)),
+        handler: Handler::Node(|call, _| boxed(list(call))),
     },
 ];
 
@@ -53,7 +53,7 @@ pub async fn fire(call: Call, body: Body) -> Outcome {
     }
     call.query.check_datacenter(&call.edge.identity.datacenter)?;
     let known = call.edge.checks_tokens().await || call.edge.enforcement.get().is_some();
-    call.demand(|sight| sight.demand(Resource::Event, &name, Access::Write)).await?;
+    call.demand(&|sight| sight.demand(Resource::Event, &name, Access::Write)).await?;
     // No server sees an event before it spreads.
     if !known {
         let why = "No known servers: this agent cannot tell yet whether events need a token; repeat the request";
@@ -84,7 +84,7 @@ pub async fn list(call: Call) -> Outcome {
     let name = call.query.text("name").filter(|name| !name.is_empty());
     let wait = options.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
     let until = call.edge.world.clock.now() + wait;
-    let sight = call.demand(|_| Ok(())).await?;
+    let sight = call.demand(&|_| Ok(())).await?;
     let mut events = call.edge.agent.events();
     loop {
         let heard = events.borrow_and_update().clone();

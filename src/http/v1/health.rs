@@ -3,13 +3,13 @@
 use http::Method;
 
 use super::catalog::{Instances, Wanted, of_service};
+use crate::acl::Authorizer;
 use crate::convert::to_api;
 use crate::http::extract;
 use crate::http::parameters::{CACHED, FILTER, FRESH, NEAR, NODE_META, TAG, WAIT, flag};
-use crate::http::routes::{Access, By, Content, Right, Route, boxed};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply::Failure;
-use crate::http::sight::Sight;
-use crate::http::{Call, Outcome};
+use crate::http::{Call, Outcome, ServerCall};
 use crate::state::catalog::{CheckRow, Status, watch_node};
 use crate::state::{State, Subject};
 use crate::store::Scope;
@@ -23,7 +23,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(node(call)),
+        handler: Handler::Server(|call, _| boxed(node(call))),
     },
     Route {
         method: Method::GET,
@@ -33,7 +33,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(checks(call)),
+        handler: Handler::Server(|call, _| boxed(checks(call))),
     },
     Route {
         method: Method::GET,
@@ -47,7 +47,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(service(call)),
+        handler: Handler::Server(|call, _| boxed(service(call))),
     },
     Route {
         method: Method::GET,
@@ -61,7 +61,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(connect(call)),
+        handler: Handler::Server(|call, _| boxed(connect(call))),
     },
     Route {
         method: Method::GET,
@@ -71,7 +71,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(state(call)),
+        handler: Handler::Server(|call, _| boxed(state(call))),
     },
 ];
 
@@ -82,10 +82,10 @@ const CONNECT: &str = "/v1/health/connect/";
 const STATE: &str = "/v1/health/state/";
 
 /// `GET /v1/health/node/:node`
-pub async fn node(call: Call) -> Outcome {
+pub async fn node(call: ServerCall) -> Outcome {
     let name = named(&call, NODE, "Missing node name")?;
     let filter = call.query.filter()?;
-    let checks = |state: &State, sight: &Sight| {
+    let checks = |state: &State, sight: &Authorizer| {
         let checks = state.catalog().checks_on(&name).filter(|row| sight.check(row));
         Some(filter.of(to_api::all(checks, to_api::check)))
     };
@@ -93,10 +93,10 @@ pub async fn node(call: Call) -> Outcome {
 }
 
 /// `GET /v1/health/checks/:service`
-pub async fn checks(call: Call) -> Outcome {
+pub async fn checks(call: ServerCall) -> Outcome {
     let name = named(&call, CHECKS, "Missing service name")?;
     let (wanted, filter, near) = (Wanted::on_nodes(&call.query), call.query.filter()?, call.near());
-    let checks = |state: &State, sight: &Sight| {
+    let checks = |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
         let rows = catalog.instances(&name).filter(|row| wanted.has(catalog, row) && sight.instance(row));
         let own = rows.flat_map(|row| {
@@ -109,18 +109,18 @@ pub async fn checks(call: Call) -> Outcome {
 }
 
 /// `GET /v1/health/service/:service`
-pub async fn service(call: Call) -> Outcome {
+pub async fn service(call: ServerCall) -> Outcome {
     let name = extract::rest(&call.head.uri, SERVICE)?;
     instances(&call, Instances::Of(name)).await
 }
 
 /// `GET /v1/health/connect/:service`
-pub async fn connect(call: Call) -> Outcome {
+pub async fn connect(call: ServerCall) -> Outcome {
     let name = extract::rest(&call.head.uri, CONNECT)?;
     instances(&call, Instances::InMeshFor(name)).await
 }
 
-async fn instances(call: &Call, which: Instances) -> Outcome {
+async fn instances(call: &ServerCall, which: Instances) -> Outcome {
     let query = &call.query;
     let (scope, wanted, filter, near) = (which.scope()?, Wanted::tagged(query), query.filter()?, call.near());
     // Without a value, or with a Boolean, as in Consul.
@@ -129,7 +129,7 @@ async fn instances(call: &Call, which: Instances) -> Outcome {
         Some("" | "true" | "1" | "t" | "T" | "TRUE" | "True") => true,
         Some(_) => return Err(Failure::bad_request("Invalid value for ?passing")),
     };
-    let instances = |state: &State, sight: &Sight| {
+    let instances = |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
         let well = |row: &crate::state::catalog::ServiceRow| {
             !passing
@@ -143,11 +143,11 @@ async fn instances(call: &Call, which: Instances) -> Outcome {
 }
 
 /// `GET /v1/health/state/:state`
-pub async fn state(call: Call) -> Outcome {
+pub async fn state(call: ServerCall) -> Outcome {
     let name = named(&call, STATE, "Missing check state")?;
     let (wanted, filter, near) = (Wanted::on_nodes(&call.query), call.query.filter()?, call.near());
     let status = to_api::status_named(&name);
-    let checks = |state: &State, sight: &Sight| {
+    let checks = |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
         let on = |row: &CheckRow| catalog.node(&row.node_name).is_some_and(|node| wanted.has_meta(&node.node.meta));
         // An unknown state gives an empty list: some programs ask for Consul's "maintenance".

@@ -7,7 +7,7 @@ use http::{HeaderMap, Method};
 
 use crate::api::host::{Cpu, Disk, Host, Memory, System};
 use crate::api::json;
-use crate::http::routes::{Access, By, Content, Right, Route, boxed};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome};
 use crate::world::Machine;
@@ -20,7 +20,7 @@ pub static ROUTES: &[Route] = &[Route {
     body: Content::Nothing,
     needs: &[Right::Operator(Access::Read)],
     by: By::Node,
-    handler: |call, _| boxed(get(call)),
+    handler: Handler::Node(|call, _| boxed(get(call))),
 }];
 
 /// `GET /v1/agent/host`

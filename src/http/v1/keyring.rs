@@ -12,10 +12,10 @@ use crate::api::json;
 use crate::api::operator::{Key, Keyring};
 use crate::gossip::{Gossip, Held, KeyStep, Member};
 use crate::http::parameters::{Parameter, flag, text};
-use crate::http::routes::{Access, By, Content, Right, Route, boxed};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
-use crate::http::{Call, Outcome};
+use crate::http::{Call, Outcome, ServerCall};
 
 /// Parameters of requests about keys of the keyring.
 const KEYRING: &[Parameter] = &[
@@ -32,7 +32,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Keyring(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(list(call)),
+        handler: Handler::Server(|call, _| boxed(list(call))),
     },
     Route {
         method: Method::POST,
@@ -42,7 +42,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Json("The key."),
         needs: &[Right::Keyring(Access::Write)],
         by: By::Server,
-        handler: |call, body| boxed(change(call, KeyStep::Install, body)),
+        handler: Handler::Server(|call, body| boxed(change(call, KeyStep::Install, body))),
     },
     Route {
         method: Method::PUT,
@@ -52,7 +52,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Json("The key."),
         needs: &[Right::Keyring(Access::Write)],
         by: By::Server,
-        handler: |call, body| boxed(change(call, KeyStep::Use, body)),
+        handler: Handler::Server(|call, body| boxed(change(call, KeyStep::Use, body))),
     },
     Route {
         method: Method::DELETE,
@@ -62,12 +62,12 @@ pub static ROUTES: &[Route] = &[
         body: Content::Json("The key."),
         needs: &[Right::Keyring(Access::Write)],
         by: By::Server,
-        handler: |call, body| boxed(change(call, KeyStep::Remove, body)),
+        handler: Handler::Server(|call, body| boxed(change(call, KeyStep::Remove, body))),
     },
 ];
 
 /// `GET /v1/operator/keyring`
-pub async fn list(call: Call) -> Outcome {
+pub async fn list(call: ServerCall) -> Outcome {
     check(&call)?;
     let held = gossip(&call)?.keys().await;
     if let Some((member, Err(error))) = held.iter().find(|(_, held)| held.is_err()) {
@@ -103,7 +103,7 @@ fn counted<'a>(datacenter: &str, wan: bool, members: impl Iterator<Item = &'a (M
 }
 
 /// `POST`, `PUT` and `DELETE /v1/operator/keyring`
-pub async fn change(call: Call, step: KeyStep, body: Body) -> Outcome {
+pub async fn change(call: ServerCall, step: KeyStep, body: Body) -> Outcome {
     check(&call)?;
     if call.query.switch("local-only")? {
         return Err(Failure::bad_request("local-only is only for reading: a change affects all agents"));

@@ -6,15 +6,14 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use uuid::Uuid;
 
 use super::listing::{self, Listing, Selection, Shape};
-use crate::acl::{Access, Resource};
+use crate::acl::{Access, Authorizer, Resource};
 use crate::api::json::{self, Writer};
 use crate::http::extract::{self, Query};
 use crate::http::parameters::{FRESH, UNDER, WAIT, flag, number, text};
-use crate::http::routes::{By, Content, Right, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
-use crate::http::sight::Sight;
-use crate::http::{Call, Outcome};
+use crate::http::{Outcome, ServerCall};
 use crate::limits;
 use crate::state::txn::KvVerb;
 use crate::state::{Command, Key, KvTable, Reply, Subject};
@@ -43,7 +42,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Key(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(get(call)),
+        handler: Handler::Server(|call, _| boxed(get(call))),
     },
     Route {
         method: Method::PUT,
@@ -61,7 +60,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Bytes("The value."),
         needs: &[Right::Key(Access::Write)],
         by: By::Server,
-        handler: |call, body| boxed(put(call, body)),
+        handler: Handler::Server(|call, body| boxed(put(call, body))),
     },
     Route {
         method: Method::DELETE,
@@ -77,7 +76,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Key(Access::Write)],
         by: By::Server,
-        handler: |call, _| boxed(delete(call)),
+        handler: Handler::Server(|call, _| boxed(delete(call))),
     },
 ];
 
@@ -85,7 +84,7 @@ pub static ROUTES: &[Route] = &[
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
 
 /// `GET /v1/kv/:key`
-pub async fn get(call: Call) -> Outcome {
+pub async fn get(call: ServerCall) -> Outcome {
     let query = &call.query;
     let key = extract::key(&call.head.uri)?;
     if query.has("keys") {
@@ -100,7 +99,7 @@ pub async fn get(call: Call) -> Outcome {
 }
 
 /// Reads one key.
-async fn one(call: &Call, key: Key) -> Outcome {
+async fn one(call: &ServerCall, key: Key) -> Outcome {
     let options = call.query.read_options()?;
     let answer = match past(call, &key).await? {
         Some((then, sight)) => {
@@ -135,18 +134,15 @@ async fn one(call: &Call, key: Key) -> Outcome {
 
 /// Lists the keys with a prefix. A blocking query waits for the index of the prefix. The body is written only once, at
 /// the end, from the snapshot in the answer.
-async fn list(call: &Call, prefix: Key, shape: Shape) -> Outcome {
+async fn list(call: &ServerCall, prefix: Key, shape: Shape) -> Outcome {
     let query = &call.query;
     let options = query.read_options()?;
     let limit = page_limit(query)?;
     let start_after = query.bytes("start_after").map(<[u8]>::to_vec);
     // Consul answers `?keys` on an empty store with an empty list, and all other listings without a result with 404.
     let never_missing = matches!(shape, Shape::Names { .. }) && prefix.as_bytes().is_empty();
-    let lists_only = call.edge.access.key_lists;
-    let selected = |table: &KvTable, sight: &Sight| {
-        if lists_only {
-            sight.demand(Resource::Key, prefix.as_bytes(), Access::List)?;
-        }
+    let selected = |table: &KvTable, sight: &Authorizer| {
+        call.edge.access.authorize_listing(sight, prefix.as_bytes())?;
         let (prefix, shape, start_after) = (prefix.clone(), shape.clone(), start_after.clone());
         let selection = Selection { prefix, shape, start_after, sight: sight.clone() };
         Ok::<_, Failure>((!selection.is_empty(table)).then(|| (table.clone(), selection)))
@@ -183,18 +179,16 @@ async fn list(call: &Call, prefix: Key, shape: Shape) -> Outcome {
 }
 
 /// The keys under a prefix as they were at `?at=`, and what the client may see of them now. `None` without `?at=`.
-async fn past(call: &Call, prefix: &Key) -> Result<Option<(Answer<KvTable>, Sight)>, Failure> {
+async fn past(call: &ServerCall, prefix: &Key) -> Result<Option<(Answer<KvTable>, Authorizer)>, Failure> {
     let query = &call.query;
     query.check_exclusive(&["at", "index"])?;
     let Some(at) = query.index("at")? else { return Ok(None) };
-    let then = call.edge.store().past(&query.read_options()?, prefix.clone(), at).await?;
-    let sight = call.glance(&query.freshness()?, |_, sight| Ok(sight.clone())).await?.value;
-    let sight = sight.ok_or_else(|| Failure::internal("bug: a glance shows something"))?;
-    then.map(|then| Some((then, sight))).map_err(Failure::gone)
+    let then = call.store.past(&call.caller, &query.read_options()?, prefix.clone(), at).await?;
+    then.map(Some).map_err(Failure::gone)
 }
 
 /// `PUT /v1/kv/:key`
-pub async fn put(call: Call, body: Body) -> Outcome {
+pub async fn put(call: ServerCall, body: Body) -> Outcome {
     let query = &call.query;
     let key = extract::key(&call.head.uri)?;
     check_named(&key)?;
@@ -211,8 +205,7 @@ pub async fn put(call: Call, body: Body) -> Outcome {
 
     let max_value = call.edge.config.max_value;
     let limit = Limit::new("Value", max_value, "limits.kv_max_value_size");
-    let store = call.edge.store();
-    let value = body::read(store.world(), &call.head.headers, body, &limit).await?;
+    let value = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
     let command = match lock {
         None => match under {
             None => Command::KvSet { key, value, flags, cas },
@@ -289,7 +282,7 @@ impl Under {
 }
 
 /// `DELETE /v1/kv/:key`
-pub async fn delete(call: Call) -> Outcome {
+pub async fn delete(call: ServerCall) -> Outcome {
     let query = &call.query;
     let key = extract::key(&call.head.uri)?;
     query.check_exclusive(&["recurse", "cas"])?;

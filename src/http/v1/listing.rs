@@ -2,9 +2,9 @@
 //!
 //! The table is a snapshot, so the whole list shows one moment, even if it is sent slowly.
 
+use crate::acl::Authorizer;
 use crate::api::json::{Style, Writer};
 use crate::api::kv::KvEntryRef;
-use crate::http::sight::Sight;
 use crate::state::{Key, KvRow, KvTable};
 
 /// What the list shows of each key.
@@ -26,7 +26,7 @@ pub struct Selection {
     /// The list begins after this name.
     pub start_after: Option<Vec<u8>>,
     /// What the client may see.
-    pub sight: Sight,
+    pub sight: Authorizer,
 }
 
 impl Selection {
@@ -191,7 +191,12 @@ mod tests {
 
     fn names(prefix: &str, separator: &str, start_after: Option<&[u8]>) -> Selection {
         let shape = Shape::Names { separator: separator.into() };
-        Selection { prefix: prefix.into(), shape, start_after: start_after.map(<[u8]>::to_vec), sight: Sight::open() }
+        Selection {
+            prefix: prefix.into(),
+            shape,
+            start_after: start_after.map(<[u8]>::to_vec),
+            sight: Authorizer::open(),
+        }
     }
 
     fn listed(selection: Selection, table: &KvTable, end: Option<Vec<u8>>) -> Vec<String> {
@@ -226,7 +231,7 @@ mod tests {
         let table = table(&keys, &value);
         for style in [Style::Compact, Style::Indented, Style::Pretty] {
             let selection =
-                Selection { prefix: "a".into(), shape: Shape::Entries, start_after: None, sight: Sight::open() };
+                Selection { prefix: "a".into(), shape: Shape::Entries, start_after: None, sight: Authorizer::open() };
             let chunks: Vec<Vec<u8>> =
                 Listing::new(selection, table.clone(), None, style, limits::LIST_CHUNK).collect();
             assert!(chunks.len() > 2);

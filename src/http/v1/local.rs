@@ -8,7 +8,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use serde::de::DeserializeOwned;
 use twox_hash::XxHash3_128;
 
-use super::local_rights::Authorizer;
+use super::local_rights::LocalAuthorizer;
 use crate::acl::{Access, Denied, Resource};
 use crate::agent::local::{Local, NODE_MAINTENANCE, OwnCheck, OwnService, Refused, SERVICE_MAINTENANCE};
 use crate::api::agent::{AgentCheck, AgentService, CheckUpdate, ServiceHealth};
@@ -18,7 +18,7 @@ use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::json;
 use crate::convert::to_api;
 use crate::http::parameters::{FILTER, FORMAT, FRESH, MAINTENANCE, NOTE, WAIT, flag, text};
-use crate::http::routes::{By, Content, Right, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, extract};
@@ -34,7 +34,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Service(Access::Read)],
         by: By::Node,
-        handler: |call, _| boxed(services(call)),
+        handler: Handler::Node(|call, _| boxed(services(call))),
     },
     Route {
         method: Method::GET,
@@ -47,7 +47,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Service(Access::Read)],
         by: By::Node,
-        handler: |call, _| boxed(checks(call)),
+        handler: Handler::Node(|call, _| boxed(checks(call))),
     },
     Route {
         method: Method::PUT,
@@ -60,7 +60,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Json("A service, with its `Check` or `Checks`."),
         needs: &[Right::Service(Access::Write)],
         by: By::Node,
-        handler: |call, body| boxed(register(call, body)),
+        handler: Handler::Node(|call, body| boxed(register(call, body))),
     },
     Route {
         method: Method::PUT,
@@ -70,7 +70,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Service(Access::Write)],
         by: By::Node,
-        handler: |call, _| boxed(deregister(call)),
+        handler: Handler::Node(|call, _| boxed(deregister(call))),
     },
     Route {
         method: Method::PUT,
@@ -80,7 +80,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Service(Access::Write)],
         by: By::Node,
-        handler: |call, _| boxed(service_maintenance(call)),
+        handler: Handler::Node(|call, _| boxed(service_maintenance(call))),
     },
     Route {
         method: Method::GET,
@@ -90,7 +90,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Service(Access::Read)],
         by: By::Node,
-        handler: |call, _| boxed(service(call)),
+        handler: Handler::Node(|call, _| boxed(service(call))),
     },
     Route {
         method: Method::PUT,
@@ -100,7 +100,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Node(Access::Write)],
         by: By::Node,
-        handler: |call, _| boxed(node_maintenance(call)),
+        handler: Handler::Node(|call, _| boxed(node_maintenance(call))),
     },
     Route {
         method: Method::PUT,
@@ -110,7 +110,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Json("The definition of the check."),
         needs: &[Right::Service(Access::Write)],
         by: By::Node,
-        handler: |call, body| boxed(register_check(call, body)),
+        handler: Handler::Node(|call, body| boxed(register_check(call, body))),
     },
     Route {
         method: Method::PUT,
@@ -120,7 +120,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Service(Access::Write)],
         by: By::Node,
-        handler: |call, _| boxed(deregister_check(call)),
+        handler: Handler::Node(|call, _| boxed(deregister_check(call))),
     },
     Route {
         method: Method::PUT,
@@ -130,7 +130,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Service(Access::Write)],
         by: By::Node,
-        handler: |call, _| boxed(pass(call)),
+        handler: Handler::Node(|call, _| boxed(pass(call))),
     },
     Route {
         method: Method::PUT,
@@ -140,7 +140,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Service(Access::Write)],
         by: By::Node,
-        handler: |call, _| boxed(warn(call)),
+        handler: Handler::Node(|call, _| boxed(warn(call))),
     },
     Route {
         method: Method::PUT,
@@ -150,7 +150,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Service(Access::Write)],
         by: By::Node,
-        handler: |call, _| boxed(fail(call)),
+        handler: Handler::Node(|call, _| boxed(fail(call))),
     },
     Route {
         method: Method::PUT,
@@ -160,7 +160,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Json("`Status` and `Output`."),
         needs: &[Right::Service(Access::Write)],
         by: By::Node,
-        handler: |call, body| boxed(update(call, body)),
+        handler: Handler::Node(|call, body| boxed(update(call, body))),
     },
     Route {
         method: Method::GET,
@@ -170,7 +170,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Service(Access::Read)],
         by: By::Node,
-        handler: |call, _| boxed(health_by_id(call)),
+        handler: Handler::Node(|call, _| boxed(health_by_id(call))),
     },
     Route {
         method: Method::GET,
@@ -180,7 +180,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Service(Access::Read)],
         by: By::Node,
-        handler: |call, _| boxed(health_by_name(call)),
+        handler: Handler::Node(|call, _| boxed(health_by_name(call))),
     },
 ];
 
@@ -191,7 +191,7 @@ const REASON: HeaderName = HeaderName::from_static("x-consul-reason");
 pub async fn services(call: Call) -> Outcome {
     let query = &call.query;
     let filter = query.filter()?;
-    let sight = call.demand(|_| Ok(())).await?;
+    let sight = call.demand(&|_| Ok(())).await?;
     let services = call.edge.agent.look(|local| {
         let seen = local.services().filter(|own| sight.service(&own.service.name));
         seen.map(|own| service_of(&call, own)).collect()
@@ -206,7 +206,7 @@ pub async fn services(call: Call) -> Outcome {
 pub async fn checks(call: Call) -> Outcome {
     let (query, edge) = (&call.query, &call.edge);
     let (filter, counted, now) = (query.filter::<api::Check>()?, query.has("changes"), edge.world.clock.now());
-    let sight = call.demand(|_| Ok(())).await?;
+    let sight = call.demand(&|_| Ok(())).await?;
     let seen = |own: &&OwnCheck| match &own.check.service_name {
         node if node.is_empty() => sight.node(&edge.identity.name),
         service => sight.service(service),
@@ -255,7 +255,7 @@ pub async fn register(call: Call, body: Body) -> Outcome {
     let replace = call.query.switch("replace-existing-checks")?;
     let mut definition: ServiceDefinition = read(&call, body).await?;
     authorize(&call, |authorizer| authorizer.service(&definition)).await?;
-    definition.token.clone_from(&call.token);
+    definition.token = call.caller.token().into();
     // The checks get the token of their service.
     definition.check.iter_mut().chain(&mut definition.checks).for_each(|check| check.token.clear());
     done(call.edge.agent.register(definition, replace).await)
@@ -287,14 +287,14 @@ async fn maintain(call: &Call, service: Option<&str>) -> Outcome {
     demand(call, service.map_or(Owner::Node, Owner::Service), Access::Write).await?;
     let reason = query.text("reason").unwrap_or_default();
     let reason = query.switch("enable")?.then_some(&*reason);
-    done(call.edge.agent.maintain_with(service, reason, call.token.clone()).await)
+    done(call.edge.agent.maintain_with(service, reason, call.caller.token().into()).await)
 }
 
 /// `PUT /v1/agent/check/register`
 pub async fn register_check(call: Call, body: Body) -> Outcome {
     let mut definition: CheckDefinition = read(&call, body).await?;
     authorize(&call, |authorizer| authorizer.check(&definition, None)).await?;
-    definition.token.clone_from(&call.token);
+    definition.token = call.caller.token().into();
     done(call.edge.agent.register_check(definition).await)
 }
 
@@ -356,7 +356,7 @@ pub async fn health_by_id(call: Call) -> Outcome {
 /// `GET /v1/agent/health/service/name/:name`
 pub async fn health_by_name(call: Call) -> Outcome {
     let name = named_or(&call, "/v1/agent/health/service/name/", || Failure::internal("Missing service name"))?;
-    let sight = call.demand(|sight| sight.demand(Resource::Service, &name, Access::Read)).await?;
+    let sight = call.demand(&|sight| sight.demand(Resource::Service, &name, Access::Read)).await?;
     let all: Vec<ServiceHealth> = call.edge.agent.look(|local| {
         let of_it = local.services().filter(|own| own.service.name.eq_ignore_ascii_case(&name));
         of_it.filter(|own| sight.service(&own.service.name)).map(|own| health(&call, local, own)).collect()
@@ -468,14 +468,19 @@ async fn demand(call: &Call, owner: Owner<'_>, wanted: Access) -> Result<(), Fai
             name => (Resource::Service, name.clone()),
         }),
     });
-    let Some((resource, name)) = owner else { return call.demand(|_| Ok(())).await.map(drop) };
-    call.demand(|sight| sight.demand(resource, &name, wanted)).await.map(drop)
+    let Some((resource, name)) = owner else { return call.demand(&|_| Ok(())).await.map(drop) };
+    call.demand(&|sight| sight.demand(resource, &name, wanted)).await.map(drop)
 }
 
 /// Checks the client's rights for a registration.
-async fn authorize(call: &Call, check: impl Fn(&Authorizer<'_>) -> Result<(), Denied>) -> Result<(), Failure> {
+async fn authorize(
+    call: &Call,
+    check: impl Fn(&LocalAuthorizer<'_>) -> Result<(), Denied> + Sync,
+) -> Result<(), Failure> {
     let (agent, node) = (&call.edge.agent, &call.edge.identity);
-    call.demand(|sight| agent.look(|local| check(&Authorizer { rights: sight.rights(), node, local }))).await.map(drop)
+    call.demand(&|sight| agent.look(|local| check(&LocalAuthorizer { rights: sight.rights(), node, local })))
+        .await
+        .map(drop)
 }
 
 async fn read<T: DeserializeOwned>(call: &Call, body: Body) -> Result<T, Failure> {

@@ -11,13 +11,13 @@ use crate::identity::Identity;
 /// The id and the name of the service that the leader registers on each server.
 const SERVERS: &str = "consul";
 
-pub(crate) struct Authorizer<'a> {
+pub(crate) struct LocalAuthorizer<'a> {
     pub rights: &'a Rights,
     pub node: &'a Identity,
     pub local: &'a Local,
 }
 
-impl Authorizer<'_> {
+impl LocalAuthorizer<'_> {
     pub fn service(&self, service: &ServiceDefinition) -> Result<(), Denied> {
         self.rights.demand(Resource::Service, &service.name, Write)?;
         if let Some(replaced) = self.name_of(service.own_id(), None) {

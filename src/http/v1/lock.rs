@@ -8,20 +8,19 @@ use std::time::Duration;
 use http::{Method, StatusCode};
 use uuid::Uuid;
 
-use crate::acl::{Access, Resource};
+use crate::acl::{Access, Authorizer, Resource};
 use crate::api::duration::GoDuration;
 use crate::api::json;
 use crate::api::lock::{Granted, Lock, Waiting};
 use crate::error::Error;
 use crate::http::extract::{self, Query};
 use crate::http::parameters::{FRESH, SESSION, WAIT, duration, number};
-use crate::http::routes::{By, Content, Right, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
-use crate::http::sight::Sight;
-use crate::http::{Call, Outcome};
+use crate::http::{Call, Outcome, ServerCall};
 use crate::limits;
 use crate::state::{Command, Key, State, Subject};
-use crate::store::{Found, Scope};
+use crate::store::{AccessError, Found, Scope};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -32,7 +31,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Key(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(get(call)),
+        handler: Handler::Server(|call, _| boxed(get(call))),
     },
     Route {
         method: Method::PUT,
@@ -42,7 +41,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Key(Access::Write), Right::Session(Access::Write)],
         by: By::Server,
-        handler: |call, _| boxed(put(call)),
+        handler: Handler::Server(|call, _| boxed(put(call))),
     },
     Route {
         method: Method::DELETE,
@@ -52,7 +51,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Key(Access::Write), Right::Session(Access::Write)],
         by: By::Server,
-        handler: |call, _| boxed(delete(call)),
+        handler: Handler::Server(|call, _| boxed(delete(call))),
     },
 ];
 
@@ -60,12 +59,12 @@ pub static ROUTES: &[Route] = &[
 const ROUTE: &str = "/v1/lock/";
 
 /// `GET /v1/lock/:key`
-pub async fn get(call: Call) -> Outcome {
+pub async fn get(call: ServerCall) -> Outcome {
     let query = &call.query;
     let key = named(&call)?;
     let options = query.read_options()?;
     let scope = Scope::Key(Subject::Lock, key.clone());
-    let look = |state: &State, sight: &Sight| {
+    let look = |state: &State, sight: &Authorizer| {
         sight.demand(Resource::Key, key.as_bytes(), Access::Read)?;
         Ok(Found { value: shown(state, &key), index: state.index_of(Subject::Lock) })
     };
@@ -78,22 +77,20 @@ pub async fn get(call: Call) -> Outcome {
 }
 
 /// `PUT /v1/lock/:key`
-pub async fn put(call: Call) -> Outcome {
+pub async fn put(call: ServerCall) -> Outcome {
     let query = &call.query;
     let style = call.style();
     let key = named(&call)?;
     let session = session(query)?;
     let wait = wait(query)?;
-    let store = call.edge.store();
-    let asked = Command::LockQueue { lock: key.clone(), session, wait: Duration::ZERO };
-    let origin = call.origin(&asked, false).await?;
-    let fence = store.lock(origin, key.clone(), session, wait, call.edge.stopped()).await.map_err(not_granted)?;
+    let request = call.request_id()?;
+    let fence = call.store.lock(&call.caller, request, key.clone(), session, wait).await.map_err(not_granted)?;
     let headers = http::HeaderMap::new();
     if let Some(fence) = fence {
         let granted = json::to_vec(&Granted { fence, index: fence }, style);
         return Ok(reply::fenced(reply::json(&call.head.headers, headers, granted), fence));
     }
-    let look = store.glance(&Default::default(), |state| shown(state, &key)).await?;
+    let look = call.store.unchecked().glance(&Default::default(), |state| shown(state, &key)).await?;
     let free = Lock { key: key.to_string(), session: None, fence: 0, queue: Vec::new() };
     let lock = look.value.flatten().unwrap_or(free);
     let mut answer = reply::json(&call.head.headers, headers, json::to_vec(&lock, style));
@@ -102,7 +99,7 @@ pub async fn put(call: Call) -> Outcome {
 }
 
 /// `DELETE /v1/lock/:key`
-pub async fn delete(call: Call) -> Outcome {
+pub async fn delete(call: ServerCall) -> Outcome {
     let query = &call.query;
     let key = named(&call)?;
     let (session, fence) = (session(query)?, query.number("fence")?);
@@ -110,9 +107,9 @@ pub async fn delete(call: Call) -> Outcome {
 }
 
 /// Answers 500 if the session does not exist, as `?acquire=` does.
-fn not_granted(error: Error) -> Failure {
+fn not_granted(error: AccessError) -> Failure {
     match error {
-        Error::Request(text) => Failure::internal(text),
+        AccessError::Failed(Error::Request(text)) => Failure::internal(text),
         error => error.into(),
     }
 }

@@ -8,11 +8,13 @@ use tokio::sync::oneshot;
 use crate::api::agent::{Member, Protocol};
 use crate::api::{json, operator};
 use crate::error::Error;
+use crate::forward::Data;
 use crate::gossip::{self, Gossip, Life};
 use crate::http::parameters::{FILTER, flag};
-use crate::http::routes::{Access, By, Content, Right, Route, boxed};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Ask, Call, Edge, Outcome, extract};
+use crate::store::Store;
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -23,7 +25,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Node(Access::Read)],
         by: By::Node,
-        handler: |call, _| boxed(members(call)),
+        handler: Handler::Node(|call, _| boxed(members(call))),
     },
     Route {
         method: Method::PUT,
@@ -33,7 +35,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Agent(Access::Write)],
         by: By::Node,
-        handler: |call, _| boxed(join(call)),
+        handler: Handler::Node(|call, _| boxed(join(call))),
     },
     Route {
         method: Method::PUT,
@@ -43,7 +45,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Agent(Access::Write)],
         by: By::Node,
-        handler: |call, _| boxed(leave(call)),
+        handler: Handler::Node(|call, _| boxed(leave(call))),
     },
     Route {
         method: Method::PUT,
@@ -53,7 +55,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Operator(Access::Write)],
         by: By::Node,
-        handler: |call, _| boxed(force_leave(call)),
+        handler: Handler::Node(|call, _| boxed(force_leave(call))),
     },
 ];
 
@@ -68,9 +70,9 @@ pub async fn members(call: Call) -> Outcome {
     }
     let members = match &edge.gossip {
         Some(gossip) => (*gossip.members()).clone(),
-        None => edge.store().members().await,
+        None => without_gossip(edge)?.members().await,
     };
-    let sight = call.demand(|_| Ok(())).await?;
+    let sight = call.demand(&|_| Ok(())).await?;
     // There is only one datacenter, so the list for the wide area has its servers.
     let members =
         current(&members).filter(|member| (!wide || member.server_port.is_some()) && sight.node(&member.name));
@@ -83,13 +85,21 @@ pub async fn members(call: Call) -> Outcome {
 }
 
 /// This node as a member.
-pub async fn own(edge: &Edge) -> Member {
+pub async fn own(edge: &Edge) -> Result<Member, Failure> {
     let members = match &edge.gossip {
         Some(gossip) => (*gossip.members()).clone(),
-        None => vec![edge.store().member()],
+        None => vec![without_gossip(edge)?.member()],
     };
     let own = members.iter().find(|member| member.id == edge.identity.id);
-    own.map(shown).expect("a node is a member")
+    Ok(own.map(shown).expect("a node is a member"))
+}
+
+/// What knows the members if this node does not gossip. Only a server can do without.
+fn without_gossip(edge: &Edge) -> Result<&Store, Failure> {
+    match &edge.data {
+        Data::Here(store) => Ok(store),
+        Data::Elsewhere(_) => Err(Failure::internal("This agent does not gossip (ports.serf_lan is -1)")),
+    }
 }
 
 /// One member for each name, because the old id of a rebuilt host is still remembered. If several of them are alive, the operator

@@ -12,7 +12,7 @@ use crate::api::metrics::{self, Labels, Metrics};
 use crate::convert::to_api;
 use crate::forward::Data;
 use crate::http::parameters::text;
-use crate::http::routes::{Access, By, Content, Right, Route, boxed};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply;
 use crate::http::{Call, Edge, Outcome, extract};
 use crate::state::catalog::Status;
@@ -31,7 +31,7 @@ pub static ROUTES: &[Route] = &[Route {
     body: Content::Nothing,
     needs: &[Right::Agent(Access::Read)],
     by: By::Node,
-    handler: |call, _| boxed(get(call)),
+    handler: Handler::Node(|call, _| boxed(get(call))),
 }];
 
 /// `GET /v1/agent/metrics`

@@ -8,7 +8,7 @@ use http::{HeaderMap, HeaderValue, Method};
 use tokio::sync::oneshot;
 
 use crate::http::parameters::{flag, text};
-use crate::http::routes::{Access, By, Content, Right, Route, boxed};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Ask, Call, Outcome};
 use crate::limits;
@@ -27,7 +27,7 @@ pub static ROUTES: &[Route] = &[Route {
     body: Content::Nothing,
     needs: &[Right::Agent(Access::Read)],
     by: By::Node,
-    handler: |call, _| boxed(get(call)),
+    handler: Handler::Node(|call, _| boxed(get(call))),
 }];
 
 /// `GET /v1/agent/monitor`

@@ -44,6 +44,6 @@ impl Call {
     pub fn asking(&self) -> Asking<'_> {
         let first = extract::listed(&self.head.headers, FORWARDED_FOR).next();
         let said: Option<IpAddr> = first.and_then(|address| address.trim().parse().ok());
-        Asking { agent: self.asked(), client: said.or(self.peer) }
+        Asking { agent: self.caller.agent(), client: said.or(self.peer) }
     }
 }

@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 
 use crate::api::json;
 use crate::http::parameters::{COMMON, Kind, Parameter};
-use crate::http::routes::{self, By, Content, Route, boxed};
+use crate::http::routes::{self, By, Content, Handler, Route, boxed};
 use crate::http::server::reply;
 use crate::http::{Call, Outcome};
 
@@ -17,7 +17,7 @@ pub static ROUTES: &[Route] = &[Route {
     body: Content::Nothing,
     needs: &[],
     by: By::Node,
-    handler: |call, _| boxed(get(call)),
+    handler: Handler::Node(|call, _| boxed(get(call))),
 }];
 
 /// `GET /v1/openapi.json`

@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use http::{HeaderMap, Method, StatusCode};
 use uuid::Uuid;
 
+use crate::acl::Authorizer;
 use crate::api::json;
 use crate::api::operator::{CONNECT, Counts, PROTOCOL, RaftConfiguration, RaftServer, TransferLeader, Usage};
 use crate::convert::to_api;
 use crate::http::parameters::{FRESH, WAIT, flag, text};
-use crate::http::routes::{Access, By, Content, Right, Route, boxed};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply;
 use crate::http::server::reply::Failure;
-use crate::http::sight::Sight;
-use crate::http::{Call, Outcome};
+use crate::http::{Outcome, ServerCall};
 use crate::state::{State, Subject};
 use crate::store::{Found, Scope, Server};
 
@@ -26,7 +26,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Operator(Access::Read)],
         by: By::Leader,
-        handler: |call, _| boxed(configuration(call)),
+        handler: Handler::Server(|call, _| boxed(configuration(call))),
     },
     Route {
         method: Method::DELETE,
@@ -39,7 +39,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Operator(Access::Write)],
         by: By::Leader,
-        handler: |call, _| boxed(remove_peer(call)),
+        handler: Handler::Server(|call, _| boxed(remove_peer(call))),
     },
     Route {
         method: Method::POST,
@@ -49,7 +49,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Operator(Access::Write)],
         by: By::Leader,
-        handler: |call, _| boxed(transfer_leader(call)),
+        handler: Handler::Server(|call, _| boxed(transfer_leader(call))),
     },
     Route {
         method: Method::GET,
@@ -59,15 +59,15 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Operator(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(usage(call)),
+        handler: Handler::Server(|call, _| boxed(usage(call))),
     },
 ];
 
 /// `GET /v1/operator/raft/configuration`
-pub async fn configuration(call: Call) -> Outcome {
+pub async fn configuration(call: ServerCall) -> Outcome {
     let query = &call.query;
     let (style, stale) = (call.style(), query.has("stale"));
-    let mut servers = call.edge.store().servers(stale).await?;
+    let mut servers = call.store.unchecked().servers(stale).await?;
     servers.sort_by(|a, b| (&a.member.name, a.id).cmp(&(&b.member.name, b.id)));
     let index = servers.iter().map(|server| server.last_index).max().unwrap_or(0);
     let body = RaftConfiguration { servers: servers.into_iter().map(server).collect(), index };
@@ -87,13 +87,13 @@ fn server(server: Server) -> RaftServer {
 }
 
 /// `DELETE /v1/operator/raft/peer`
-pub async fn remove_peer(call: Call) -> Outcome {
+pub async fn remove_peer(call: ServerCall) -> Outcome {
     let query = &call.query;
     let filled = |name| query.text(name).filter(|text| !text.is_empty());
     let id = match (filled("id"), filled("address")) {
         (Some(id), None) => server_id(&id)?,
         (None, Some(address)) => {
-            let servers = call.edge.store().servers(false).await?;
+            let servers = call.store.unchecked().servers(false).await?;
             let mut at = servers.iter().filter(|server| server.member.address == address);
             match (at.next(), at.next()) {
                 (Some(server), None) => server.id,
@@ -108,19 +108,19 @@ pub async fn remove_peer(call: Call) -> Outcome {
             ));
         }
     };
-    call.edge.store().remove_server(id).await?;
+    call.store.unchecked().remove_server(id).await?;
     Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
 }
 
 /// `POST /v1/operator/raft/transfer-leader`
-pub async fn transfer_leader(call: Call) -> Outcome {
+pub async fn transfer_leader(call: ServerCall) -> Outcome {
     let query = &call.query;
     let style = call.style();
     let to = match query.text("id").filter(|id| !id.is_empty()) {
         None => None,
         Some(id) => {
             let id = server_id(&id)?;
-            let servers = call.edge.store().servers(false).await?;
+            let servers = call.store.unchecked().servers(false).await?;
             match servers.iter().find(|server| server.id == id && server.voter) {
                 Some(server) if server.leader => {
                     return Err(Failure::internal(format!("Server {} leads already", server.member.name)));
@@ -130,15 +130,16 @@ pub async fn transfer_leader(call: Call) -> Outcome {
             }
         }
     };
-    call.edge.store().hand_over(to).await?;
+    call.store.unchecked().hand_over(to).await?;
     let body = TransferLeader { success: true };
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, style)))
 }
 
 /// `GET /v1/operator/usage`
-pub async fn usage(call: Call) -> Outcome {
-    let look =
-        |state: &State, _: &Sight| Ok(Found { value: Some(counts(state)), index: state.index_of(Subject::Service) });
+pub async fn usage(call: ServerCall) -> Outcome {
+    let look = |state: &State, _: &Authorizer| {
+        Ok(Found { value: Some(counts(state)), index: state.index_of(Subject::Service) })
+    };
     let answer = call.read(&call.query.read_options()?, Scope::Prefix(Subject::Service, "".into()), look).await?;
     let (origin, headers) = (super::query::origin(&answer), reply::discovered(&answer));
     let usage = BTreeMap::from([(call.edge.identity.datacenter.clone(), answer.value.unwrap_or_default())]);

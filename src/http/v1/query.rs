@@ -7,18 +7,17 @@ use rand::rngs::StdRng;
 use uuid::Uuid;
 
 use super::acl;
-use crate::acl::{Access, Resource};
+use crate::acl::{Access, Authorizer, Resource};
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::api::query::{Created, Execution, Explanation, Origin, Query};
 use crate::convert::to_api;
 use crate::http::extract;
 use crate::http::parameters::{CACHED, FRESH, NEAR, WAIT, number};
-use crate::http::routes::{By, Content, Right, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
-use crate::http::sight::Sight;
-use crate::http::{Call, Outcome};
+use crate::http::{Call, Outcome, ServerCall};
 use crate::prepared_query;
 use crate::state::{Command, Key, QueryRow, Reply, State, Subject};
 use crate::store::{Answer, Found, Scope};
@@ -32,7 +31,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Query(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(all(call)),
+        handler: Handler::Server(|call, _| boxed(all(call))),
     },
     Route {
         method: Method::POST,
@@ -42,7 +41,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Json("The query: its `Name`, and the `Service` that it asks for."),
         needs: &[Right::Query(Access::Write)],
         by: By::Server,
-        handler: |call, body| boxed(create(call, body)),
+        handler: Handler::Server(|call, body| boxed(create(call, body))),
     },
     Route {
         method: Method::GET,
@@ -52,7 +51,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Query(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(get(call)),
+        handler: Handler::Server(|call, _| boxed(get(call))),
     },
     Route {
         method: Method::PUT,
@@ -62,7 +61,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Json("The whole query."),
         needs: &[Right::Query(Access::Write)],
         by: By::Server,
-        handler: |call, body| boxed(update(call, body)),
+        handler: Handler::Server(|call, body| boxed(update(call, body))),
     },
     Route {
         method: Method::DELETE,
@@ -72,7 +71,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Query(Access::Write)],
         by: By::Server,
-        handler: |call, _| boxed(delete(call)),
+        handler: Handler::Server(|call, _| boxed(delete(call))),
     },
     Route {
         method: Method::GET,
@@ -82,7 +81,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Query(Access::Read), Right::Node(Access::Read), Right::Service(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(execute(call)),
+        handler: Handler::Server(|call, _| boxed(execute(call))),
     },
     Route {
         method: Method::GET,
@@ -92,7 +91,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Query(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(explain(call)),
+        handler: Handler::Server(|call, _| boxed(explain(call))),
     },
 ];
 
@@ -100,8 +99,8 @@ pub static ROUTES: &[Route] = &[
 const QUERY: &str = "/v1/query/";
 
 /// `GET /v1/query`
-pub async fn all(call: Call) -> Outcome {
-    let all = |state: &State, sight: &Sight| {
+pub async fn all(call: ServerCall) -> Outcome {
+    let all = |state: &State, sight: &Authorizer| {
         let rows = state.queries().iter().filter(|(_, row)| sight.query(&row.query.name, row.query.template));
         Some(rows.map(|(id, row)| shown_to(sight, id, row)).collect::<Vec<_>>())
     };
@@ -109,7 +108,7 @@ pub async fn all(call: Call) -> Outcome {
 }
 
 /// `POST /v1/query`
-pub async fn create(call: Call, body: Body) -> Outcome {
+pub async fn create(call: ServerCall, body: Body) -> Outcome {
     let query = read(&call, body).await?;
     if !query.id.is_empty() {
         return Err(Failure::internal("A new query gets its ID from the cluster: leave it out"));
@@ -119,9 +118,9 @@ pub async fn create(call: Call, body: Body) -> Outcome {
 }
 
 /// `GET /v1/query/:id`
-pub async fn get(call: Call) -> Outcome {
+pub async fn get(call: ServerCall) -> Outcome {
     let id = id(&call)?;
-    let one = |state: &State, sight: &Sight| {
+    let one = |state: &State, sight: &Authorizer| {
         let row = state.queries().get(id);
         row.map_or(Ok(()), |row| readable(sight, &row.query.name, row.query.template))?;
         Ok(Found { value: row.map(|row| [shown_to(sight, id, row)]), index: state.index_of(Subject::Query) })
@@ -133,7 +132,7 @@ pub async fn get(call: Call) -> Outcome {
 }
 
 /// `PUT /v1/query/:id`
-pub async fn update(call: Call, body: Body) -> Outcome {
+pub async fn update(call: ServerCall, body: Body) -> Outcome {
     let id = id(&call)?;
     let query = read(&call, body).await?;
     store(&call, id, false, query).await?;
@@ -141,7 +140,7 @@ pub async fn update(call: Call, body: Body) -> Outcome {
 }
 
 /// `DELETE /v1/query/:id`
-pub async fn delete(call: Call) -> Outcome {
+pub async fn delete(call: ServerCall) -> Outcome {
     let id = id(&call)?;
     match call.write(Command::QueryDelete { id }).await? {
         Reply::Done(true) => Ok(reply::empty(StatusCode::OK, HeaderMap::new())),
@@ -152,14 +151,16 @@ pub async fn delete(call: Call) -> Outcome {
 }
 
 /// `GET /v1/query/:name/execute`
-pub async fn execute(call: Call) -> Outcome {
+pub async fn execute(call: ServerCall) -> Outcome {
     let limit = call.query.number("limit")?.filter(|limit| *limit > 0);
     let limit = limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
     let asked_near = call.query.text("near").filter(|near| !near.is_empty()).map(|near| near.into_owned());
     let (identity, seed) = (&call.edge.identity, call.edge.world.entropy.u64());
     let (origin, headers, mut execution) = resolved(&call, "/execute", |state, sight, query| {
         // A query can have its own token, which decides what it finds.
-        let own = (!query.token.is_empty()).then(|| call.sight_of_token(state, &query.token)).transpose()?;
+        let own = (!query.token.is_empty())
+            .then(|| call.edge.access.authorizer(state, &query.token, call.caller.filtered()))
+            .transpose()?;
         let sight = own.as_ref().unwrap_or(sight);
         let mut service = query.service;
         service.near = asked_near.clone().unwrap_or(service.near);
@@ -176,7 +177,7 @@ pub async fn execute(call: Call) -> Outcome {
 }
 
 /// `GET /v1/query/:name/explain`
-pub async fn explain(call: Call) -> Outcome {
+pub async fn explain(call: ServerCall) -> Outcome {
     let (origin, headers, query) = resolved(&call, "/explain", |_, sight, query| {
         readable(sight, &query.name, !query.template.kind.is_empty())?;
         Ok(Query { token: hidden(sight, query.token), ..query })
@@ -187,13 +188,13 @@ pub async fn explain(call: Call) -> Outcome {
 
 /// Finds the query for the name in the path, and describes how fresh the answer is.
 async fn resolved<T>(
-    call: &Call,
+    call: &ServerCall,
     end: &str,
-    look: impl Fn(&State, &Sight, Query) -> Result<T, Failure>,
+    look: impl Fn(&State, &Authorizer, Query) -> Result<T, Failure>,
 ) -> Result<(Origin, HeaderMap, T), Failure> {
     let name = extract::rest(&call.head.uri, QUERY)?;
     let name = name.strip_suffix(end).unwrap_or(&name);
-    let resolve = |state: &State, sight: &Sight| {
+    let resolve = |state: &State, sight: &Authorizer| {
         let query = prepared_query::resolve(state, name).map_err(Failure::internal)?.ok_or_else(unknown)?;
         look(state, sight, query)
     };
@@ -217,7 +218,7 @@ pub fn origin<T>(answer: &Answer<T>) -> Origin {
 }
 
 /// Checks the right to read a query. A query without a name needs none, because only those who have its id know it.
-fn readable(sight: &Sight, name: &str, template: bool) -> Result<(), Failure> {
+fn readable(sight: &Authorizer, name: &str, template: bool) -> Result<(), Failure> {
     let named = !name.is_empty() || template;
     if named {
         sight.demand(Resource::Query, name, Access::Read)?;
@@ -226,13 +227,13 @@ fn readable(sight: &Sight, name: &str, template: bool) -> Result<(), Failure> {
 }
 
 /// A query, without its token if the client may not see it.
-fn shown_to(sight: &Sight, id: Uuid, row: &QueryRow) -> Query {
+fn shown_to(sight: &Authorizer, id: Uuid, row: &QueryRow) -> Query {
     let query = prepared_query::shown(id, row);
     Query { token: hidden(sight, query.token), ..query }
 }
 
 /// The token of a query. Only clients that may see all tokens get it.
-fn hidden(sight: &Sight, token: String) -> String {
+fn hidden(sight: &Authorizer, token: String) -> String {
     let shown = token.is_empty() || sight.rights().allows(Resource::Acl, "", Access::Write);
     if shown { token } else { acl::HIDDEN.into() }
 }
@@ -256,7 +257,7 @@ async fn read(call: &Call, body: Body) -> Result<Query, Failure> {
 }
 
 /// Stores a query and returns its id. If the request is a repeat, that is the id from the first time.
-async fn store(call: &Call, id: Uuid, new: bool, query: Query) -> Result<Uuid, Failure> {
+async fn store(call: &ServerCall, id: Uuid, new: bool, query: Query) -> Result<Uuid, Failure> {
     acl::check_not_hidden(&query.token)?;
     // Consul answers 500 to an invalid query.
     let wrong = |why: String| Failure::internal(format!("Invalid prepared query: {why}"));

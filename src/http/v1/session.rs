@@ -4,6 +4,7 @@ use axum::body::Body;
 use http::{Method, StatusCode};
 use uuid::Uuid;
 
+use crate::acl::Authorizer;
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::api::session::{Created, NewSession, Session};
@@ -11,13 +12,12 @@ use crate::convert::to_api;
 use crate::error::Error;
 use crate::http::extract;
 use crate::http::parameters::{FRESH, WAIT, flag};
-use crate::http::routes::{Access, By, Content, Right, Route, boxed};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
-use crate::http::sight::Sight;
-use crate::http::{Call, Outcome};
-use crate::state::{self, Command, Key, Quota, State, Subject};
-use crate::store::Scope;
+use crate::http::{Call, Outcome, ServerCall};
+use crate::state::{Command, Key, Quota, State, Subject};
+use crate::store::{AccessError, Scope};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -28,7 +28,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Session(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(all(call)),
+        handler: Handler::Server(|call, _| boxed(all(call))),
     },
     Route {
         method: Method::GET,
@@ -38,7 +38,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Session(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(info(call)),
+        handler: Handler::Server(|call, _| boxed(info(call))),
     },
     Route {
         method: Method::GET,
@@ -48,7 +48,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Session(Access::Read)],
         by: By::Server,
-        handler: |call, _| boxed(node(call)),
+        handler: Handler::Server(|call, _| boxed(node(call))),
     },
     Route {
         method: Method::PUT,
@@ -58,7 +58,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Json("The properties of the session. Can be empty."),
         needs: &[Right::Session(Access::Write)],
         by: By::Server,
-        handler: |call, body| boxed(create(call, body)),
+        handler: Handler::Server(|call, body| boxed(create(call, body))),
     },
     Route {
         method: Method::PUT,
@@ -68,7 +68,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Session(Access::Write)],
         by: By::Server,
-        handler: |call, _| boxed(destroy(call)),
+        handler: Handler::Server(|call, _| boxed(destroy(call))),
     },
     Route {
         method: Method::PUT,
@@ -78,7 +78,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Session(Access::Write)],
         by: By::Leader,
-        handler: |call, _| boxed(renew(call)),
+        handler: Handler::Server(|call, _| boxed(renew(call))),
     },
 ];
 
@@ -89,19 +89,16 @@ const INFO: &str = "/v1/session/info/";
 const NODE: &str = "/v1/session/node/";
 
 /// `PUT /v1/session/create`
-pub async fn create(call: Call, body: Body) -> Outcome {
+pub async fn create(call: ServerCall, body: Body) -> Outcome {
     let query = &call.query;
     let style = call.style();
-    let store = call.edge.store();
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
-    let body = body::read(store.world(), &call.head.headers, body, &limit).await?;
+    let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
     // An empty body means all defaults.
     let new = if body.is_empty() { NewSession::default() } else { body::json(&call, &body, Unknown::Ignored)? };
-    let node = if new.node.is_empty() { call.asked().into() } else { new.node };
-    let new = NewSession { exact: query.has("exact"), node, ..new };
-    let session = state::Session { node: new.node.clone(), ..Default::default() };
-    let origin = call.origin(&Command::SessionCreate { id: Uuid::nil(), session }, false).await?;
-    let alive = store.create_session(origin, new, quota(&call)).await.map_err(not_created)?;
+    let new = NewSession { exact: query.has("exact"), ..new };
+    let request = call.request_id()?;
+    let alive = call.store.create_session(&call.caller, request, new, quota(&call)).await.map_err(not_created)?;
     let alive = alive.ok_or_else(|| {
         let text = "Too many sessions of this client (limits.sessions_per_client): destroy one, or wait until one ends";
         Failure::new(StatusCode::TOO_MANY_REQUESTS, text)
@@ -114,33 +111,33 @@ pub async fn create(call: Call, body: Body) -> Outcome {
 /// them count under the name of their agent.
 fn quota(call: &Call) -> Option<Quota> {
     let sessions = call.edge.config.sessions_per_client?;
-    let address = call.client().filter(|address| !address.is_loopback());
-    Some(Quota { client: address.map_or_else(|| call.asked().into(), |address| address.to_string()), sessions })
+    let address = call.caller.address().filter(|address| !address.is_loopback());
+    Some(Quota { client: address.map_or_else(|| call.caller.agent().into(), |address| address.to_string()), sessions })
 }
 
 /// Consul answers 500 to an invalid session.
-fn not_created(error: Error) -> Failure {
+fn not_created(error: AccessError) -> Failure {
     match error {
-        Error::Request(text) => Failure::internal(text),
+        AccessError::Failed(Error::Request(text)) => Failure::internal(text),
         error => error.into(),
     }
 }
 
 /// `PUT /v1/session/destroy/:id`
-pub async fn destroy(call: Call) -> Outcome {
+pub async fn destroy(call: ServerCall) -> Outcome {
     // An invalid id names no session, and destroying a missing session succeeds.
     let Some(id) = named(&call, DESTROY)? else { return Ok(reply::done(true)) };
     super::kv::done(call.write(Command::SessionDestroy { id }).await?)
 }
 
 /// `PUT /v1/session/renew/:id`
-pub async fn renew(call: Call) -> Outcome {
+pub async fn renew(call: ServerCall) -> Outcome {
     let style = call.style();
     let alive = match named(&call, RENEW)? {
         Some(id) => {
-            // Renewing needs the same right as destroying.
-            call.origin(&Command::SessionDestroy { id }, false).await?;
-            call.edge.store().renew_session(id).await?
+            // A renewal has no use for an id, but an invalid one is refused as in every write.
+            call.request_id()?;
+            call.store.renew_session(&call.caller, id).await?
         }
         None => None,
     };
@@ -153,10 +150,10 @@ pub async fn renew(call: Call) -> Outcome {
 }
 
 /// `GET /v1/session/info/:id`
-pub async fn info(call: Call) -> Outcome {
+pub async fn info(call: ServerCall) -> Outcome {
     let id = named(&call, INFO)?.unwrap_or_default();
     let scope = Scope::Key(Subject::Session, Key::from(&id.as_bytes()[..]));
-    let one = move |state: &State, sight: &Sight| {
+    let one = move |state: &State, sight: &Authorizer| {
         let row = state.sessions().get(id).filter(|row| sight.session(row));
         row.map(|row| to_api::session(id, row)).into_iter().collect()
     };
@@ -164,12 +161,12 @@ pub async fn info(call: Call) -> Outcome {
 }
 
 /// `GET /v1/session/node/:node`
-pub async fn node(call: Call) -> Outcome {
+pub async fn node(call: ServerCall) -> Outcome {
     let node = extract::rest(&call.head.uri, NODE)?;
     if node.is_empty() {
         return Err(Failure::bad_request("Missing node name"));
     }
-    let on_node = move |state: &State, sight: &Sight| {
+    let on_node = move |state: &State, sight: &Authorizer| {
         let rows = state.sessions().on_node(&node).filter(|(_, row)| sight.session(row));
         rows.map(|(id, row)| to_api::session(id, row)).collect()
     };
@@ -177,15 +174,15 @@ pub async fn node(call: Call) -> Outcome {
 }
 
 /// `GET /v1/session/list`
-pub async fn all(call: Call) -> Outcome {
-    let all = |state: &State, sight: &Sight| {
+pub async fn all(call: ServerCall) -> Outcome {
+    let all = |state: &State, sight: &Authorizer| {
         let rows = state.sessions().iter().filter(|(_, row)| sight.session(row));
         rows.map(|(id, row)| to_api::session(id, row)).collect()
     };
     list(call, Scope::Prefix(Subject::Session, "".into()), all).await
 }
 
-async fn list(call: Call, scope: Scope, of: impl Fn(&State, &Sight) -> Vec<Session>) -> Outcome {
+async fn list(call: ServerCall, scope: Scope, of: impl Fn(&State, &Authorizer) -> Vec<Session> + Sync) -> Outcome {
     call.answer_subject(scope, |state, sight| Some(of(state, sight))).await
 }
 

@@ -15,10 +15,10 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 use crate::archive;
 use crate::error::{Error, Result};
 use crate::http::parameters::FRESH;
-use crate::http::routes::{By, Content, Right, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply;
-use crate::http::{Call, Outcome};
+use crate::http::{Outcome, ServerCall};
 use crate::limits;
 use crate::store::Backup;
 use crate::world::World;
@@ -32,7 +32,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[Right::Everything],
         by: By::Server,
-        handler: |call, _| boxed(save(call)),
+        handler: Handler::Server(|call, _| boxed(save(call))),
     },
     Route {
         method: Method::PUT,
@@ -42,7 +42,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Bytes("A backup."),
         needs: &[Right::Everything],
         by: By::Server,
-        handler: |call, body| boxed(restore(call, body)),
+        handler: Handler::Server(|call, body| boxed(restore(call, body))),
     },
 ];
 
@@ -61,14 +61,14 @@ async fn turn(world: &World, turns: &Arc<Mutex<()>>) -> Result<OwnedMutexGuard<(
 }
 
 /// `GET /v1/snapshot`
-pub async fn save(call: Call) -> Outcome {
+pub async fn save(call: ServerCall) -> Outcome {
     let options = call.query.freshness()?;
-    let (store, backups) = (call.edge.store(), &call.edge.backups);
+    let (store, backups) = (call.store.unchecked(), &call.edge.backups);
     // The state is read after the wait, so it is not older than needed.
     let turn = turn(store.world(), &backups.save).await?;
     let answer = store.backup(&options).await?;
     // Rights can have been removed during the wait.
-    call.sight_here()?;
+    call.store.authorizer_here(&call.caller)?;
     let mut headers = reply::indexed(&answer);
     let Backup { state, origin } = answer.value.ok_or_else(|| Error::Bug("a backup without a state".into()))?;
     // The work continues if the client leaves, so it holds the turn.
@@ -87,8 +87,8 @@ pub async fn save(call: Call) -> Outcome {
 }
 
 /// `PUT /v1/snapshot`
-pub async fn restore(call: Call, body: Body) -> Outcome {
-    let store = call.edge.store();
+pub async fn restore(call: ServerCall, body: Body) -> Outcome {
+    let store = call.store.unchecked();
     let limit = Limit {
         name: "Backup",
         bytes: limits::MAX_SNAPSHOT_UPLOAD,

@@ -3,9 +3,9 @@
 use http::{HeaderMap, Method};
 
 use crate::api::json;
-use crate::http::routes::{By, Content, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Route, boxed};
 use crate::http::server::reply;
-use crate::http::{Call, Outcome};
+use crate::http::{Outcome, ServerCall};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -16,7 +16,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[],
         by: By::Server,
-        handler: |call, _| boxed(leader(call)),
+        handler: Handler::Server(|call, _| boxed(leader(call))),
     },
     Route {
         method: Method::GET,
@@ -26,21 +26,21 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: &[],
         by: By::Server,
-        handler: |call, _| boxed(peers(call)),
+        handler: Handler::Server(|call, _| boxed(peers(call))),
     },
 ];
 
 /// `GET /v1/status/leader`
-pub async fn leader(call: Call) -> Outcome {
+pub async fn leader(call: ServerCall) -> Outcome {
     let style = call.style();
-    let store = call.edge.store();
+    let store = call.store.unchecked();
     // A server without a majority is no leader.
     let leader = store.leader().filter(|_| store.figures().raft.knows_leader).unwrap_or_default();
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&leader, style)))
 }
 
 /// `GET /v1/status/peers`
-pub async fn peers(call: Call) -> Outcome {
+pub async fn peers(call: ServerCall) -> Outcome {
     let style = call.style();
-    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&call.edge.store().peers(), style)))
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&call.store.unchecked().peers(), style)))
 }

@@ -11,16 +11,15 @@ use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method};
 
 use super::listing;
-use super::summary::authorize_listing;
 use crate::api::json::{Style, Writer};
 use crate::http::extract::{self, Query};
 use crate::http::parameters::{FRESH, WAIT, flag, number, text};
-use crate::http::routes::{Access, By, Content, Right, Route, boxed};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
-use crate::http::{Call, Outcome};
+use crate::http::{Edge, Outcome, ServerCall};
 use crate::limits;
 use crate::state::{Change, Key, KvRow};
-use crate::store::{Event, Stream};
+use crate::store::{AuthorizedStream, Event};
 
 pub const ROUTE: &str = "/v1/watch";
 
@@ -41,24 +40,21 @@ pub static ROUTES: &[Route] = &[Route {
     body: Content::Nothing,
     needs: &[Right::Key(Access::Read)],
     by: By::Server,
-    handler: |call, _| boxed(get(call)),
+    handler: Handler::Server(|call, _| boxed(get(call))),
 }];
 
 /// The header with which a browser continues a stream.
 const LAST_EVENT_ID: &str = "last-event-id";
 
 /// `GET /v1/watch`
-pub async fn get(call: Call) -> Outcome {
+pub async fn get(call: ServerCall) -> Outcome {
     let query = &call.query;
     query.check_exclusive(&["since", "index"])?;
     let options = query.read_options()?;
     let prefix = extract::bounded(query.bytes("prefix").unwrap_or_default())?;
     let since = since(query, &call.head.headers)?;
     let shape = Shape { events: wants_events(&call.head.headers), prev: query.has("prev") };
-    let begun = call.edge.store().stream(&options, prefix.clone(), since).await?;
-    // An unknown token gets an error, and not an empty stream.
-    call.glance(&query.freshness()?, |_, sight| authorize_listing(&call, sight, &prefix)).await?;
-    let stream = begun.map_err(Failure::gone)?;
+    let stream = call.store.stream(&call.caller, &options, prefix, since).await?.map_err(Failure::gone)?;
 
     let mut headers = HeaderMap::new();
     headers.insert(reply::INDEX, stream.position().max(1).into());
@@ -70,9 +66,7 @@ pub async fn get(call: Call) -> Outcome {
         record: None,
         writer: Writer::new(Style::Compact),
         stopped: Box::pin(call.edge.stopped()),
-        call,
-        prefix,
-        shut_out: false,
+        edge: call.edge.clone(),
     };
     let chunks = futures_util::stream::unfold(text, |mut text| async {
         text.chunk().await.map(|chunk| (Ok::<_, Infallible>(chunk), text))
@@ -114,16 +108,13 @@ impl Shape {
 
 /// A stream and what is written of it.
 struct Text {
-    stream: Stream,
+    stream: AuthorizedStream,
     shape: Shape,
     /// The remaining changes of the current record.
     record: Option<std::vec::IntoIter<Arc<Change>>>,
     writer: Writer,
     stopped: Pin<Box<dyn Future<Output = ()> + Send>>,
-    call: Call,
-    prefix: Key,
-    /// Whether the client's token has been deleted or may no longer list the prefix, which ends the stream.
-    shut_out: bool,
+    edge: Arc<Edge>,
 }
 
 impl Text {
@@ -131,12 +122,12 @@ impl Text {
     /// deleted, or the server stops.
     async fn chunk(&mut self) -> Option<Vec<u8>> {
         loop {
-            let size = self.call.edge.world.entropy.portion(limits::LIST_CHUNK);
+            let size = self.edge.world.entropy.portion(limits::LIST_CHUNK);
             while self.writer.len() < size && self.write() {}
             if !self.writer.is_empty() {
                 return Some(self.writer.take());
             }
-            if self.stream.is_over() || self.shut_out {
+            if self.stream.is_over() {
                 return None;
             }
             tokio::select! {
@@ -162,17 +153,7 @@ impl Text {
         }
         match self.stream.ready() {
             None => return false,
-            Some(Event::Changes { revision, mut changes }) => {
-                // This server's state is at least as new as the change, so its rights apply.
-                let may_list = |sight: &_| authorize_listing(&self.call, sight, &self.prefix).is_ok();
-                let Some(sight) = self.call.sight_here().ok().filter(may_list) else {
-                    self.shut_out = true;
-                    return false;
-                };
-                changes.retain(|change| sight.key(change.key.as_bytes()));
-                if changes.is_empty() {
-                    return true;
-                }
+            Some(Event::Changes { revision, changes }) => {
                 self.begin("changes", revision);
                 self.writer.field("Changes");
                 self.writer.begin(b'[');

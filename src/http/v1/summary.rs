@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use super::kv;
 use super::listing::{Selection, Shape};
-use crate::acl::{Access, Resource};
+use crate::acl::{Access, Authorizer, Resource};
 use crate::api::json;
 use crate::api::summary::{self as api, Health, List};
 use crate::convert::to_api;
@@ -21,8 +21,7 @@ use crate::http::extract::{self, Query};
 use crate::http::parameters::{BELOW, FAILING, FILTER, FRESH, PART, WAIT, number, text};
 use crate::http::routes::{Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
-use crate::http::sight::Sight;
-use crate::http::{Call, Outcome};
+use crate::http::{Call, Outcome, ServerCall};
 use crate::limits;
 use crate::state::catalog::{CheckRow, ServiceRow, Status};
 use crate::state::{Catalog, Key, KvRow, State, Subject};
@@ -88,10 +87,10 @@ pub static ROUTES: &[Route] = &[
 const VERSIONS: &str = "/v1/versions/";
 
 /// `GET /v1/summary`
-pub async fn overview(call: Call) -> Outcome {
+pub async fn overview(call: ServerCall) -> Outcome {
     let limit = kv::page_limit(&call.query)?.unwrap_or(limits::SUMMARY_ROWS);
     let listing = KeyListing::new(&call, "".into());
-    let overview = move |state: &State, sight: &Sight| {
+    let overview = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
         let offers = offers(catalog, |row| sight.instance(row));
         let mut failing: Vec<_> = {
@@ -119,10 +118,10 @@ pub async fn overview(call: Call) -> Outcome {
 }
 
 /// `GET /v1/summary/services`
-pub async fn services(call: Call) -> Outcome {
+pub async fn services(call: ServerCall) -> Outcome {
     let (part, filter) = (Part::of(&call.query)?, call.query.filter()?);
     let only_failing = call.query.has("failing");
-    let services = move |state: &State, sight: &Sight| {
+    let services = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
         let fits = |row: &ServiceRow| {
             filter.wants_all() || to_api::catalog_service(catalog, row).is_some_and(|row| filter.wants(&row))
@@ -144,10 +143,10 @@ pub async fn services(call: Call) -> Outcome {
 }
 
 /// `GET /v1/summary/nodes`
-pub async fn nodes(call: Call) -> Outcome {
+pub async fn nodes(call: ServerCall) -> Outcome {
     let (part, filter) = (Part::of(&call.query)?, call.query.filter()?);
     let only_failing = call.query.has("failing");
-    let nodes = move |state: &State, sight: &Sight| {
+    let nodes = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
         let wanted = catalog.nodes().filter(|row| {
             sight.node(&row.node.name)
@@ -168,12 +167,12 @@ pub async fn nodes(call: Call) -> Outcome {
 }
 
 /// `GET /v1/summary/keys`
-pub async fn keys(call: Call) -> Outcome {
+pub async fn keys(call: ServerCall) -> Outcome {
     let (query, part) = (&call.query, Part::of(&call.query)?);
     let prefix = extract::bounded(query.bytes("prefix").unwrap_or_default())?;
     let shape = Shape::Names { separator: query.bytes("separator").unwrap_or_default().to_vec() };
     let below = prefix.clone();
-    let keys = move |state: &State, sight: &Sight| {
+    let keys = move |state: &State, sight: &Authorizer| {
         let selection = Selection { prefix: below, shape, start_after: None, sight: sight.clone() };
         let (table, beyond) = (state.kv(), selection.prefix.as_bytes().len());
         let elements = selection.elements(table, None);
@@ -197,11 +196,11 @@ pub async fn keys(call: Call) -> Outcome {
 }
 
 /// `GET /v1/summary/locks`
-pub async fn locks(call: Call) -> Outcome {
+pub async fn locks(call: ServerCall) -> Outcome {
     let part = Part::of(&call.query)?;
     let prefix = extract::bounded(call.query.bytes("prefix").unwrap_or_default())?;
     let listing = KeyListing::new(&call, prefix.clone());
-    let locks = move |state: &State, sight: &Sight| {
+    let locks = move |state: &State, sight: &Authorizer| {
         let held = state.kv().holds().map(|(_, key)| key.clone());
         let all: BTreeSet<Key> = held.chain(state.queues().locks()).collect();
         let holder = |key: &Key| state.kv().get(key.as_bytes()).and_then(|row| row.holder);
@@ -229,10 +228,10 @@ pub async fn locks(call: Call) -> Outcome {
 }
 
 /// `GET /v1/summary/sessions`
-pub async fn sessions(call: Call) -> Outcome {
+pub async fn sessions(call: ServerCall) -> Outcome {
     let part = Part::of(&call.query)?;
     let listing = KeyListing::new(&call, "".into());
-    let sessions = move |state: &State, sight: &Sight| {
+    let sessions = move |state: &State, sight: &Authorizer| {
         let wanted = state.sessions().iter();
         let wanted = wanted.filter(|(id, _)| part.has_session(state, sight, *id));
         let List { total, failing, rows } = part.list(wanted, |(id, _)| session(state, sight, &listing, id));
@@ -244,14 +243,14 @@ pub async fn sessions(call: Call) -> Outcome {
 }
 
 /// `GET /v1/versions/:key`
-pub async fn versions(call: Call) -> Outcome {
+pub async fn versions(call: ServerCall) -> Outcome {
     let part = Part::of(&call.query)?;
     let key = extract::key_after(&call.head.uri, VERSIONS)?;
     if key.as_bytes().is_empty() {
         return Err(Failure::bad_request("Missing key name"));
     }
     let scope = Scope::Key(Subject::Kv, key.clone());
-    let versions = move |state: &State, sight: &Sight| {
+    let versions = move |state: &State, sight: &Authorizer| {
         if !sight.key(key.as_bytes()) {
             return part.list(std::iter::empty(), |version: api::Version| version);
         }
@@ -280,9 +279,9 @@ pub async fn versions(call: Call) -> Outcome {
 
 /// Reads a state, after a wait if the client asks for one, and evaluates it on another thread.
 async fn look<T: Send + 'static>(
-    call: &Call,
+    call: &ServerCall,
     scope: Scope,
-    look: impl FnOnce(&State, &Sight) -> T + Send + 'static,
+    look: impl FnOnce(&State, &Authorizer) -> T + Send + 'static,
 ) -> Result<(HeaderMap, T), Failure> {
     let options = call.query.read_options()?;
     let index = |state: &State| match &scope {
@@ -290,9 +289,9 @@ async fn look<T: Send + 'static>(
         Scope::Key(Subject::Kv, key) => state.kv().key_index(key.as_bytes()),
         other => state.index_of(other.subject()),
     };
-    let found = |state: &State, sight: &Sight| {
+    let found = |state: &State, sight: &Authorizer| {
         if let Scope::Prefix(Subject::Kv, prefix) = &scope {
-            authorize_listing(call, sight, prefix)?;
+            call.edge.access.authorize_listing(sight, prefix.as_bytes())?;
         }
         Ok(Found { value: Some((state.clone(), sight.clone())), index: index(state) })
     };
@@ -305,14 +304,6 @@ async fn look<T: Send + 'static>(
 
 fn answer(call: &Call, headers: HeaderMap, body: &impl Serialize) -> reply::Response {
     reply::json(&call.head.headers, headers, json::to_vec(body, call.style()))
-}
-
-/// With `acl.enable_key_list_policy`, asking for the keys with a prefix needs the right `list` to it.
-pub(crate) fn authorize_listing(call: &Call, sight: &Sight, prefix: &Key) -> Result<(), Failure> {
-    if call.edge.access.key_lists {
-        sight.demand(Resource::Key, prefix.as_bytes(), Access::List)?;
-    }
-    Ok(())
 }
 
 /// Decides which keys a summary of other things may name or count.
@@ -328,7 +319,7 @@ impl KeyListing {
         KeyListing { needs_list: call.edge.access.key_lists, prefix }
     }
 
-    fn shows(&self, sight: &Sight, key: &Key) -> bool {
+    fn shows(&self, sight: &Authorizer, key: &Key) -> bool {
         let may_list = || sight.rights().allows(Resource::Key, key.as_bytes(), Access::List);
         sight.key(key.as_bytes()) && (!self.needs_list || *key == self.prefix || may_list())
     }
@@ -357,7 +348,7 @@ impl Part {
         self.contains.is_empty() || name.to_lowercase().contains(&self.contains)
     }
 
-    fn has_session(&self, state: &State, sight: &Sight, id: Uuid) -> bool {
+    fn has_session(&self, state: &State, sight: &Authorizer, id: Uuid) -> bool {
         let named = |row: &crate::state::SessionRow| self.has(&row.session.name) || self.has(&row.session.node);
         state.sessions().get(id).is_some_and(|row| sight.session(row) && (self.has(&id.to_string()) || named(row)))
     }
@@ -456,7 +447,7 @@ fn failing_check(row: &CheckRow) -> api::Failing {
 }
 
 /// A session and its locks, as far as the client may see them.
-fn session(state: &State, sight: &Sight, listing: &KeyListing, id: Uuid) -> Option<api::Session> {
+fn session(state: &State, sight: &Authorizer, listing: &KeyListing, id: Uuid) -> Option<api::Session> {
     let session = to_api::session(id, state.sessions().get(id).filter(|row| sight.session(row))?);
     let mut held = state.kv().held_by(id);
     held.retain(|key| listing.shows(sight, key));
@@ -465,8 +456,8 @@ fn session(state: &State, sight: &Sight, listing: &KeyListing, id: Uuid) -> Opti
 }
 
 /// Asks the leader how much of each lease is left, because only it knows.
-async fn with_leases(call: &Call, sessions: Vec<&mut api::Session>) {
-    let left = call.edge.store().leases(sessions.iter().map(|session| session.session.id).collect()).await;
+async fn with_leases(call: &ServerCall, sessions: Vec<&mut api::Session>) {
+    let left = call.store.unchecked().leases(sessions.iter().map(|session| session.session.id).collect()).await;
     for (session, left) in sessions.into_iter().zip(left) {
         session.lease_ms = left.map(|left: Duration| u64::try_from(left.as_millis()).unwrap_or(u64::MAX));
     }

@@ -1,7 +1,5 @@
 //! `PUT /v1/txn`: executes several operations, all or none.
 
-use std::sync::atomic::Ordering;
-
 use axum::body::Body;
 use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode};
@@ -17,10 +15,10 @@ use crate::api::txn::{
 use crate::convert::to_api;
 use crate::convert::to_state;
 use crate::http::parameters::FRESH;
-use crate::http::routes::{By, Content, Right, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
-use crate::http::{Call, Outcome};
+use crate::http::{Call, Outcome, ServerCall};
 use crate::limits::{self, MAX_TXN_OPERATIONS};
 use crate::state::txn::{self, CatalogVerb, Given, KvVerb, Operation};
 use crate::state::{Command, Key, KvRow, Reply, State};
@@ -34,13 +32,13 @@ pub static ROUTES: &[Route] = &[Route {
     body: Content::Json("A list of operations."),
     needs: &[Right::EachOperation],
     by: By::Server,
-    handler: |call, body| boxed(put(call, body)),
+    handler: Handler::Server(|call, body| boxed(put(call, body))),
 }];
 
 /// `PUT /v1/txn`
-pub async fn put(call: Call, body: Body) -> Outcome {
+pub async fn put(call: ServerCall, body: Body) -> Outcome {
     let style = call.style();
-    let store = call.edge.store();
+    let store = call.store.unchecked();
     // Base64 makes a value larger by a third. The size of each value is checked later.
     let bytes = call.edge.config.max_body.max(call.edge.config.max_value);
     let limit = Limit::new("Request body", bytes, "limits.txn_max_req_len");
@@ -54,7 +52,9 @@ pub async fn put(call: Call, body: Body) -> Outcome {
         Ok(operations) => operations,
         Err(failures) => return Ok(answer(&call, HeaderMap::new(), Err(failures), style)),
     };
-    let refused = call.refused_parts(&operations).await?;
+    let only_reads = operations.iter().all(Operation::only_reads);
+    let options = if only_reads { call.query.freshness()? } else { ReadOptions::default() };
+    let refused = call.store.refused_parts(&call.caller, &options, &operations).await?;
     if !refused.is_empty() {
         return Ok(answer(&call, HeaderMap::new(), Err(refused), style));
     }
@@ -66,8 +66,7 @@ pub async fn put(call: Call, body: Body) -> Outcome {
         let text = format!("The keys that this transaction reads have more than {most} MiB: read them in parts");
         return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
     }
-    if operations.iter().all(Operation::only_reads) {
-        let options = call.query.freshness()?;
+    if only_reads {
         let read = call.glance(&options, |state, sight| Ok((state.clone(), sight.clone()))).await?;
         let mut headers = reply::indexed(&read);
         // Consul does not send this header here.
@@ -84,7 +83,7 @@ pub async fn put(call: Call, body: Body) -> Outcome {
     match call.write(Command::Txn(operations)).await? {
         // The transaction is done. An error because other clients read slowly would be wrong.
         Reply::Committed(mut given) => {
-            match call.sight_here() {
+            match call.store.authorizer_here(&call.caller) {
                 Ok(sight) => given.retain(|given| sight.given(given)),
                 // The token was deleted since. Its owner may see nothing, but must learn that the transaction is done.
                 Err(_) => given.clear(),
@@ -105,7 +104,7 @@ fn answer(
     let error = |failure: txn::Failure| TxnError { op_index: failure.operation as usize, what: failure.why };
     let only_read = call.edge.access.is_on() && headers.contains_key(reply::KNOWN_LEADER);
     // The body says it, so the header is not needed.
-    let filtered = only_read.then(|| call.hidden.swap(false, Ordering::Relaxed));
+    let filtered = only_read.then(|| call.caller.filtered().set(false));
     let (status, body) = match outcome {
         Ok(given) => {
             let results = given.into_iter().map(result).collect();

@@ -3,8 +3,10 @@
 //! An edge reads a request, calls [`Store`], and writes the answer. This module does the rest. It knows nothing of HTTP
 //! and DNS, does not use the operating system, and changes the state only through the log.
 //!
-//! Start with [`Store`]. Then read `query.rs` for reads that wait, and `watch.rs` for what wakes them.
+//! Start with [`Store`]. Then read `query.rs` for reads that wait, and `watch.rs` for what wakes them. [`Store`]
+//! checks no rights: the request of a client goes through [`AuthorizedStore`].
 
+mod authorized;
 mod cluster;
 mod lock;
 mod members;
@@ -33,6 +35,7 @@ use crate::world::World;
 
 pub use crate::leader::Condition;
 pub use crate::raft::Server;
+pub use authorized::{AccessError, AuthorizedStore, AuthorizedStream, Caller, Confirm};
 pub use query::{Answer, Consistency, Found, ReadOptions};
 pub use restore::Backup;
 pub use sessions::Alive;

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use uuid::Uuid;
 
-use crate::acl::{Access, Bearer, Resource, Rights, Rules};
+use crate::acl::{Access, Authorizer, Bearer, Denied, Filtered, Resource, Rights, Rules};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::acl::{ANONYMOUS, Change, Grants, MANAGEMENT, Policy, READ_ONLY, Token};
@@ -157,6 +157,31 @@ impl AccessControl {
             Rights::new(bearer, rules, self.otherwise)
         });
         Ok(rights.clone())
+    }
+
+    /// What the owner of a token may see of this state.
+    ///
+    /// # Errors
+    /// As [`AccessControl::rights`].
+    pub fn authorizer(&self, state: &State, secret: &str, filtered: &Filtered) -> Result<Authorizer, UnknownToken> {
+        Ok(match self.enabled {
+            true => Authorizer::new(self.rights(state, secret)?, filtered.clone()),
+            false => Authorizer::open_with(self.everything.clone(), filtered.clone()),
+        })
+    }
+
+    /// The same for a protocol that cannot refuse a request: an unknown token sees nothing.
+    pub fn authorizer_or_deny(&self, state: &State, secret: &str, filtered: &Filtered) -> Authorizer {
+        let nothing = || Rights::new(Bearer::Anonymous, Rules::default(), Access::Deny);
+        self.authorizer(state, secret, filtered).unwrap_or_else(|_| Authorizer::new(nothing(), filtered.clone()))
+    }
+
+    /// With `acl.enable_key_list_policy`, asking for the keys with a prefix needs the right `list` to it.
+    ///
+    /// # Errors
+    /// The right is missing.
+    pub fn authorize_listing(&self, authorizer: &Authorizer, prefix: &[u8]) -> Result<(), Denied> {
+        if self.key_lists { authorizer.demand(Resource::Key, prefix, Access::List) } else { Ok(()) }
     }
 
     /// Warns once about each version of a policy that needs to be rewritten.

@@ -3,9 +3,10 @@
 //! A read checks the rights in the same state that answers it. A write carries the index of the rights that allowed it
 //! ([`Entry::rights`](crate::state::Entry::rights)). So a right that was taken away earlier never counts.
 //!
-//! Start with [`AccessControl::rights`], then read [`Rights::demand`] and [`permit`].
+//! Start with [`AccessControl::rights`], then read [`Authorizer`] for reads and [`permit`] for writes.
 
 mod authorize;
+mod authorizer;
 mod control;
 mod policy;
 mod purpose;
@@ -16,6 +17,7 @@ mod stored;
 mod tests;
 
 pub use authorize::{PROXY, permit, permit_on_node, refused_parts, reserved_for};
+pub use authorizer::{Authorizer, Filtered, Right};
 pub use control::{AccessControl, DownPolicy, UnknownToken, founded, manager};
 pub use purpose::{Named, Purpose};
 pub use rights::{Access, Bearer, Denied, Resource, Rights};

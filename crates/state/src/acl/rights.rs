@@ -127,6 +127,13 @@ impl Rights {
         Rights::new(Bearer::Anonymous, Rules::one(Resource::Acl, "", Access::Write), Access::Write)
     }
 
+    /// The rights of the recovery token of an agent.
+    pub fn recovery(agent: &str) -> Rights {
+        let mut rules = Rules::beginning(Resource::Node, "", Access::Read);
+        rules.join(&Rules::one(Resource::Agent, agent, Access::Write));
+        Rights::new(Bearer::Recovery(agent.into()), rules, Access::Deny)
+    }
+
     pub fn bearer(&self) -> &Bearer {
         &self.0.bearer
     }

@@ -1,0 +1,172 @@
+//! Authorizes the requests with which agents sync their nodes.
+//!
+//! A sync has the rights of its token, like any request. Only in a cluster that does not enforce the tokens of agents,
+//! it may write its node and all services without one. The log then names each right that the token lacks.
+
+use std::collections::BTreeSet;
+
+use twox_hash::XxHash3_128;
+
+use super::{AccessError, AuthorizedStore, Caller};
+use crate::acl::{self, Access, Authorizer, Bearer, Denied, Resource, Rights, Rules};
+use crate::coordinate::Coordinate;
+use crate::error::Error;
+use crate::limits;
+use crate::state::{Command, Reply, RequestId, State};
+use crate::store::ReadOptions;
+use crate::sync::{Mutex, PoisonError};
+use crate::world::Instant;
+
+/// The start of the current interval, and the hashes of the warnings in it.
+#[derive(Default)]
+pub(super) struct Warnings(Mutex<(Instant, BTreeSet<u128>)>);
+
+impl Warnings {
+    fn is_due(&self, node: &str, why: &str, now: Instant) -> bool {
+        let (since, logged) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if logged.is_empty() || now.since(*since) >= limits::SYNC_WARNING_INTERVAL {
+            (*since, *logged) = (now, BTreeSet::new());
+        }
+        logged.len() < limits::SYNC_WARNINGS && logged.insert(XxHash3_128::oneshot(format!("{node}\0{why}").as_bytes()))
+    }
+}
+
+impl AuthorizedStore {
+    /// Writes a registration or a deregistration of an agent. Like [`AuthorizedStore::write`], it does not validate the
+    /// fields of the command.
+    ///
+    /// # Errors
+    /// As [`AuthorizedStore::write`]. [`Error::Request`] for any other command.
+    pub async fn sync(&self, caller: &Caller, command: Command) -> Result<Reply, AccessError> {
+        if !matches!(command, Command::Register(_) | Command::Deregister { .. }) {
+            return Err(Error::Request("an agent changes nothing but the catalog".into()).into());
+        }
+        self.wait_for_token(caller).await?;
+        self.write_catalog(caller, None, command).await
+    }
+
+    /// Writes a registration or a deregistration of a client or an agent.
+    ///
+    /// # Errors
+    /// As [`AuthorizedStore::write`].
+    pub async fn write_catalog(
+        &self,
+        caller: &Caller,
+        request: Option<RequestId>,
+        mut command: Command,
+    ) -> Result<Reply, AccessError> {
+        if let Command::Register(registration) = &mut command
+            && registration.skip_node
+        {
+            // `SkipNodeUpdate` does not change an existing node, but creates a missing one.
+            let newest = self.0.store.look(&ReadOptions::default()).await?;
+            registration.skip_node = newest.view.state.catalog().node(&registration.node.name).is_some();
+        }
+        match self.narrow(caller, command).await? {
+            Some(command) => self.write(caller, request, command).await,
+            None => Ok(Reply::Done(true)),
+        }
+    }
+
+    /// Tells the leader the coordinate of a node.
+    ///
+    /// # Errors
+    /// The caller may not write the node, or as [`Store::place`](crate::store::Store::place).
+    pub async fn update_coordinate(&self, caller: &Caller, node: String, at: Coordinate) -> Result<(), AccessError> {
+        if self.0.access.is_on() {
+            self.wait_for_token(caller).await?;
+            let authorize = |state: &State, authorizer: &Authorizer| {
+                let permit = |rights: &Rights| acl::permit_on_node(state.catalog(), rights, Resource::Node, &node);
+                self.warn_if_exempt(caller, state, &permit);
+                permit(authorizer.rights()).map_err(AccessError::from)
+            };
+            self.decide(caller, true, &authorize).await?;
+        }
+        Ok(self.0.store.place(node, at).await?)
+    }
+
+    /// Warns if an agent may read this node only because it is exempt. Agents read their own nodes, and those that
+    /// their alias checks follow.
+    pub fn warn_if_read_is_exempt(&self, caller: &Caller, node: &str) {
+        let authorize = |rights: &Rights| rights.demand(Resource::Node, node, Access::Read);
+        self.0.store.here(|state| self.warn_if_exempt(caller, state, &authorize));
+    }
+
+    /// Whether this is a sync whose token does not count.
+    pub(super) fn is_exempt(&self, caller: &Caller, state: &State) -> bool {
+        caller.is_agent() && caller.datacenter() == self.0.store.identity().datacenter && !state.enforces_agent_tokens()
+    }
+
+    /// Warns if a request is allowed only because it is exempt.
+    fn warn_if_exempt(&self, caller: &Caller, state: &State, authorize: &dyn Fn(&Rights) -> Result<(), Denied>) {
+        if !self.0.access.is_on() || !self.is_exempt(caller, state) {
+            return;
+        }
+        let why = match self.0.access.rights(state, caller.token()).map(|rights| authorize(&rights)) {
+            Ok(Ok(())) => return,
+            Ok(Err(denied)) => denied.to_string(),
+            Err(unknown) => unknown.to_string(),
+        };
+        if self.0.warnings.is_due(caller.agent(), &why, self.0.store.world().clock.now()) {
+            tracing::warn!(
+                node = caller.agent(),
+                %why,
+                "a sync is allowed only because the tokens of agents are not enforced: upgrade the agent and give it its \
+                 tokens, then run `quorate operator cluster set -enforce-agent-tokens=true`"
+            );
+        }
+    }
+
+    /// The command to write for a request to the catalog. `None` if there is nothing to do.
+    async fn narrow(&self, caller: &Caller, command: Command) -> Result<Option<Command>, AccessError> {
+        if !self.0.access.is_on() || !caller.is_agent() {
+            return Ok(Some(command));
+        }
+        // If this server's state allows it all, nothing has to be left out. The write is authorized again anyway.
+        let allowed = |state: &State| {
+            let rights = self.0.access.rights(state, caller.token());
+            rights.is_ok_and(|rights| acl::permit(state, &rights, &command).is_ok())
+        };
+        if self.0.store.here(allowed) {
+            return Ok(Some(command));
+        }
+        let narrow = |state: &State, authorizer: &Authorizer| {
+            let narrow = |rights: &Rights| narrowed(state, rights, caller.agent(), &command);
+            let authorize = |rights: &Rights| narrow(rights).map_or(Ok(()), |it| acl::permit(state, rights, &it));
+            self.warn_if_exempt(caller, state, &authorize);
+            Ok(narrow(authorizer.rights()))
+        };
+        self.decide(caller, true, &narrow).await
+    }
+}
+
+/// The rights of a sync whose token does not count.
+pub(super) fn exempt_rights(agent: &str) -> Rights {
+    let mut rules = Rules::beginning(Resource::Node, "", Access::Read);
+    rules.join(&Rules::one(Resource::Node, agent, Access::Write));
+    rules.join(&Rules::beginning(Resource::Service, "", Access::Write));
+    Rights::new(Bearer::Agent(agent.into()), rules, Access::Deny)
+}
+
+/// Leaves out of a sync what needs the right for the agent's node, if the token lacks it and the sync can do without.
+fn narrowed(state: &State, rights: &Rights, agent: &str, command: &Command) -> Option<Command> {
+    let (catalog, mut command) = (state.catalog(), command.clone());
+    if rights.allows(Resource::Node, agent, Access::Write) {
+        return Some(command);
+    }
+    match &mut command {
+        // An agent describes its node in each registration, so that it never writes to another node of the same name.
+        Command::Register(all) if all.service.is_some() || !all.checks.is_empty() => {
+            all.skip_node |= catalog.node(&all.node.name).is_some_and(|row| row.node.id == all.node.id);
+        }
+        // What is gone has no service whose token could remove it, and the agent would retry for ever.
+        Command::Deregister { node, check: Some(id), .. } if node == agent => {
+            catalog.check(node, id)?;
+        }
+        Command::Deregister { node, service: Some(id), .. } if node == agent => {
+            catalog.service(node, id)?;
+        }
+        _ => {}
+    }
+    Some(command)
+}

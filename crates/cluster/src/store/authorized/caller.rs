@@ -1,0 +1,87 @@
+//! Who sends a request. Each protocol builds a [`Caller`] once, where the request comes in.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use crate::acl::{Filtered, Right};
+use crate::secret::Secret;
+
+/// The sender of one request. A clone stands for the same request.
+#[derive(Debug, Clone)]
+pub struct Caller {
+    token: Secret,
+    address: Option<IpAddr>,
+    agent: Arc<str>,
+    datacenter: Arc<str>,
+    is_agent: bool,
+    pub(super) needs: &'static [Right],
+    pub(super) confirm: Confirm,
+    filtered: Filtered,
+}
+
+/// Whether a server needs its leader to decide about rights that its own state does not give.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Confirm {
+    /// Without a leader, the request fails.
+    Always,
+    /// For requests about the server itself. It decides alone if the leader does not answer at once, provided that it
+    /// has heard one since its start.
+    AtStart,
+    /// For stale reads. The server decides alone if the leader does not answer at once.
+    IfPossible,
+}
+
+impl Caller {
+    /// A client of this agent in this datacenter. An empty token is the anonymous one.
+    pub fn client(token: Secret, address: Option<IpAddr>, agent: Arc<str>, datacenter: Arc<str>) -> Caller {
+        let (confirm, filtered) = (Confirm::Always, Filtered::default());
+        Caller { token, address, agent, datacenter, is_agent: false, needs: &[], confirm, filtered }
+    }
+
+    /// An agent that syncs its own node. It can have more rights than its token, so only a request that has come from
+    /// an agent itself may become such a caller.
+    pub fn syncing_agent(token: Secret, agent: Arc<str>, datacenter: Arc<str>) -> Caller {
+        Caller { is_agent: true, ..Caller::client(token, None, agent, datacenter) }
+    }
+
+    /// Checks these rights again in every state that the request sees, because a read can be answered from a newer
+    /// state than the one that admitted it.
+    pub fn needing(self, needs: &'static [Right]) -> Caller {
+        Caller { needs, ..self }
+    }
+
+    /// Replaces [`Confirm::Always`].
+    pub fn confirming(self, confirm: Confirm) -> Caller {
+        Caller { confirm, ..self }
+    }
+
+    /// The secret of the token that counts for the request.
+    pub fn token(&self) -> &str {
+        &self.token.0
+    }
+
+    /// The address from which the client connected to its agent. The client cannot forge it.
+    pub fn address(&self) -> Option<IpAddr> {
+        self.address
+    }
+
+    /// The name of the agent that the client asked, or of the agent that syncs.
+    pub fn agent(&self) -> &str {
+        &self.agent
+    }
+
+    /// The datacenter of that agent.
+    pub fn datacenter(&self) -> &str {
+        &self.datacenter
+    }
+
+    /// Whether an agent sent the request for itself.
+    pub fn is_agent(&self) -> bool {
+        self.is_agent
+    }
+
+    /// Set when something is left out of the answer because the caller may not see it.
+    pub fn filtered(&self) -> &Filtered {
+        &self.filtered
+    }
+}

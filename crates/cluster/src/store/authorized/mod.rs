@@ -1,0 +1,224 @@
+//! The store as a client may use it: each read, wait, stream and write takes a [`Caller`], and checks its rights (A1, A2).
+//!
+//! A read checks the rights in the same state that answers it. If the rights change while it waits, it is answered
+//! again. A write carries the index of the rights that allowed it, and the state refuses it if they have changed since.
+//! So a right that was taken away before a request came never counts for it.
+//!
+//! This module knows no protocol. Start with [`AuthorizedStore::read`] and [`AuthorizedStore::write`]. This file finds
+//! the rights of a caller, and decides in which state they count.
+
+mod anti_entropy;
+mod caller;
+mod read;
+mod stream;
+mod write;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use super::{Consistency, ReadOptions, Store};
+use crate::acl::{AccessControl, Authorizer, Denied, Rights, UnknownToken};
+use crate::error::Error;
+use crate::limits;
+use crate::state::State;
+use crate::state::acl::ANONYMOUS;
+
+pub use caller::{Caller, Confirm};
+pub use stream::AuthorizedStream;
+
+/// Why the request of a caller has failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum AccessError {
+    /// The caller lacks a right. Nothing was done.
+    #[error(transparent)]
+    Denied(#[from] Denied),
+    /// The caller's token does not exist. Nothing was done.
+    #[error(transparent)]
+    UnknownToken(#[from] UnknownToken),
+    /// The store has failed, or could not decide about the rights.
+    #[error(transparent)]
+    Failed(#[from] Error),
+}
+
+/// Looks at a state with the caller's rights in that state. As a trait object, it lets all handlers share one copy of
+/// the code that waits.
+type Evaluate<'a, T, E> = &'a (dyn Fn(&State, &Authorizer) -> Result<T, E> + Sync + 'a);
+
+/// A [`Store`] that checks rights. Cloning it returns another handle.
+#[derive(Clone)]
+pub struct AuthorizedStore(Arc<Inner>);
+
+struct Inner {
+    store: Store,
+    access: Arc<AccessControl>,
+    is_recovery: Box<dyn Fn(&str) -> bool + Send + Sync>,
+    /// The index of the newest change of tokens, policies and roles on this server.
+    acl_index: watch::Sender<u64>,
+    warnings: anti_entropy::Warnings,
+    stopping: watch::Receiver<bool>,
+}
+
+impl AuthorizedStore {
+    /// Begins to serve callers. With access control, it starts one task, which follows the changes of rights.
+    ///
+    /// `is_recovery` says whether a secret is this server's recovery token, which can be replaced at any time. All waits
+    /// and the task end when `stopping` turns true or loses its sender.
+    pub fn start(
+        store: Store,
+        access: Arc<AccessControl>,
+        is_recovery: Box<dyn Fn(&str) -> bool + Send + Sync>,
+        stopping: watch::Receiver<bool>,
+    ) -> AuthorizedStore {
+        let (acl_index, warnings) = (watch::Sender::new(0), Default::default());
+        let this = AuthorizedStore(Arc::new(Inner { store, access, is_recovery, acl_index, warnings, stopping }));
+        if this.0.access.is_on() {
+            this.0.store.world().spawn(this.clone().follow_acl());
+        }
+        this
+    }
+
+    /// The store without a check of rights: for what everybody may know, or after [`AuthorizedStore::authorize`].
+    pub fn unchecked(&self) -> &Store {
+        &self.0.store
+    }
+
+    pub fn access(&self) -> &AccessControl {
+        &self.0.access
+    }
+
+    /// What the caller may see according to this server's state, however old that is.
+    ///
+    /// # Errors
+    /// The token is unknown, or lacks a right that the caller needs.
+    pub fn authorizer_here(&self, caller: &Caller) -> Result<Authorizer, AccessError> {
+        self.0.store.here(|state| self.authorizer(caller, state))
+    }
+
+    /// Checks the caller's rights for a request that reads no state: one about this node, or about the cluster as a
+    /// whole.
+    ///
+    /// # Errors
+    /// A right is missing, or no leader confirms the rights (see [`Confirm`]).
+    pub async fn authorize(
+        &self,
+        caller: &Caller,
+        may: &(dyn Fn(&Authorizer) -> Result<(), Denied> + Sync),
+    ) -> Result<Authorizer, AccessError> {
+        let permitted = |_: &State, authorizer: &Authorizer| Ok(may(authorizer).map(|()| authorizer.clone())?);
+        self.decide(caller, caller.confirm != Confirm::AtStart, &permitted).await
+    }
+
+    /// What the caller may see according to this state.
+    fn authorizer(&self, caller: &Caller, state: &State) -> Result<Authorizer, AccessError> {
+        let (access, filtered) = (&self.0.access, caller.filtered());
+        let authorizer = if access.is_on() && self.is_exempt(caller, state) {
+            Authorizer::new(anti_entropy::exempt_rights(caller.agent()), filtered.clone())
+        } else if access.is_on() && self.has_recovery_token(caller) {
+            Authorizer::new(Rights::recovery(caller.agent()), filtered.clone())
+        } else {
+            access.authorizer(state, caller.token(), filtered)?
+        };
+        if access.is_on() {
+            authorizer.authorize_endpoint(caller.needs, &self.0.store.identity().name)?;
+        }
+        Ok(authorizer)
+    }
+
+    fn has_recovery_token(&self, caller: &Caller) -> bool {
+        !caller.token().is_empty() && (self.0.is_recovery)(caller.token())
+    }
+
+    /// Looks at this server's state, unless `newest`. If that refuses the caller, looks at the newest state, because
+    /// another server may have just added the right. The caller's [`Confirm`] says what happens without a leader.
+    async fn decide<T, E: From<AccessError>>(
+        &self,
+        caller: &Caller,
+        newest: bool,
+        evaluate: Evaluate<'_, T, E>,
+    ) -> Result<T, E> {
+        let store = &self.0.store;
+        let at = |state: &State| evaluate(state, &self.authorizer(caller, state)?);
+        let stale = caller.confirm == Confirm::IfPossible;
+        if (!newest || stale)
+            && let Ok(found) = store.here(at)
+        {
+            return Ok(found);
+        }
+        // A server that has heard no leader since its start may not have applied its own log yet.
+        if stale || (caller.confirm == Confirm::AtStart && self.leader_contact().await.is_some()) {
+            Box::pin(self.catch_up()).await;
+            return store.here(at);
+        }
+        let newest = store.look(&ReadOptions::default()).await.map_err(AccessError::from)?;
+        at(&newest.view.state)
+    }
+
+    /// Whether the caller has a token that this server cannot know yet.
+    pub fn lacks_acl_state(&self, caller: &Caller) -> bool {
+        !caller.token().is_empty()
+            && !self.has_acl_state()
+            && !self.has_recovery_token(caller)
+            && !self.0.store.here(|state| self.is_exempt(caller, state))
+    }
+
+    /// Waits while [`AuthorizedStore::lacks_acl_state`], so that a valid token is not called unknown.
+    ///
+    /// # Errors
+    /// As [`AuthorizedStore::wait_for_acl`].
+    pub async fn wait_for_token(&self, caller: &Caller) -> Result<(), Error> {
+        if self.lacks_acl_state(caller) { self.wait_for_acl().await } else { Ok(()) }
+    }
+
+    /// Whether this server can tell that a token does not exist. One entry creates the anonymous token and the
+    /// configured management token.
+    fn has_acl_state(&self) -> bool {
+        !self.0.access.is_on() || self.0.store.here(|state| state.acl().token(ANONYMOUS).is_some())
+    }
+
+    /// Checks that this server has the first tokens.
+    ///
+    /// # Errors
+    /// [`Error::Retry`] if it does not.
+    pub fn require_acl_state(&self) -> Result<(), Error> {
+        let why = "No cluster leader has given this server the tokens yet; repeat the request";
+        if self.has_acl_state() { Ok(()) } else { Err(Error::Retry(why.into())) }
+    }
+
+    /// Waits for the first tokens, as long as a request waits for a leader.
+    ///
+    /// # Errors
+    /// As [`AuthorizedStore::require_acl_state`].
+    pub async fn wait_for_acl(&self) -> Result<(), Error> {
+        let world = self.0.store.world();
+        let begun = world.clock.now();
+        while !self.has_acl_state()
+            && world.clock.now().since(begun) < limits::LEADER_WAIT
+            && !*self.0.stopping.borrow()
+        {
+            world.sleep(limits::FORWARD_RETRY).await;
+        }
+        self.require_acl_state()
+    }
+
+    /// Whether this server hears a leader. `None` if it has heard none since its start.
+    async fn leader_contact(&self) -> Option<bool> {
+        let stale = ReadOptions { consistency: Consistency::Stale, ..ReadOptions::default() };
+        let answer = self.0.store.glance(&stale, |_| ()).await.ok()?;
+        (answer.last_contact != Duration::MAX).then_some(answer.known_leader)
+    }
+
+    /// Brings this server's state up to date if a leader answers at once, and says whether it did.
+    pub async fn catch_up(&self) -> bool {
+        let store = &self.0.store;
+        let newest = async { store.look(&ReadOptions::default()).await.is_ok() };
+        self.leader_contact().await == Some(true)
+            && store.world().timeout(limits::TOKEN_CONFIRM_TIMEOUT, newest).await == Some(true)
+    }
+}
+
+/// Waits until the server stops.
+async fn stopped(mut stopping: watch::Receiver<bool>) {
+    let _ = stopping.wait_for(|stopping| *stopping).await;
+}

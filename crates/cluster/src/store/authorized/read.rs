@@ -1,0 +1,206 @@
+//! Reads and blocking queries of a caller.
+
+use std::any::Any;
+use std::pin::pin;
+
+use tokio::sync::watch;
+
+use super::{AccessError, AuthorizedStore, Caller, Evaluate, stopped};
+use crate::acl::{AccessControl, Authorizer};
+use crate::error::Error;
+use crate::limits;
+use crate::state::{Key, KvTable, State, Subject};
+use crate::store::{Answer, Consistency, Forgotten, Found, ReadOptions, Scope, Store};
+
+/// What a read has found, without its type.
+type Erased = Box<dyn Any + Send>;
+
+impl AuthorizedStore {
+    /// Reads what the caller may see, after a wait if `options` ask for one. `evaluate` checks the rights, and can be
+    /// called several times. A wait also ends when the caller's rights change.
+    ///
+    /// # Errors
+    /// What `evaluate` returns, an unknown token, or as [`Store::read`]. [`Error::Retry`] if the server stops.
+    pub async fn read<T: Send + 'static, E: From<AccessError> + Send>(
+        &self,
+        caller: &Caller,
+        options: &ReadOptions,
+        scope: Scope,
+        evaluate: impl Fn(&State, &Authorizer) -> Result<Found<T>, E> + Sync,
+    ) -> Result<Answer<T>, E> {
+        let erased = |state: &State, authorizer: &Authorizer| {
+            let Found { value, index } = evaluate(state, authorizer)?;
+            Ok::<_, E>(Found { value: value.map(|value| Box::new(value) as Erased), index })
+        };
+        let answer = self.read_erased(caller, options, &scope, &erased).await?;
+        // Every value comes from `erased`, so it has this type.
+        Ok(answer.map(|value| value.downcast().ok().map(|value| *value)))
+    }
+
+    /// The body of [`AuthorizedStore::read`]. It is compiled once for each protocol, and not for each handler.
+    async fn read_erased<E: From<AccessError> + Send>(
+        &self,
+        caller: &Caller,
+        options: &ReadOptions,
+        scope: &Scope,
+        evaluate: Evaluate<'_, Found<Erased>, E>,
+    ) -> Result<Answer<Erased>, E> {
+        let authorized = |state: &State| {
+            caller.filtered().set(false);
+            let authorizer = self.authorizer(caller, state);
+            match authorizer.map_err(E::from).and_then(|authorizer| evaluate(state, &authorizer)) {
+                Ok(Found { value, index }) => Found { value: value.map(Ok), index },
+                // A refusal is sent at once, also by a blocking query.
+                Err(refused) => Found { value: Some(Err(refused)), index: u64::MAX },
+            }
+        };
+        let store = &self.0.store;
+        if options.index == 0 {
+            return settled(store.read(options, scope.clone(), &authorized).await);
+        }
+        if self.0.access.is_on() {
+            // A refusal does not wait for a change.
+            self.decide(caller, false, evaluate).await?;
+        }
+        {
+            let changed = pin!(self.rights_changed(caller));
+            let reading = pin!(store.read(options, scope.clone(), &authorized));
+            tokio::select! {
+                biased;
+                answer = until_stopped(self.0.stopping.clone(), reading) => return settled(answer),
+                () = changed => {}
+            }
+        }
+        settled(store.read(&ReadOptions { index: 0, ..options.clone() }, scope.clone(), &authorized).await)
+    }
+
+    /// Waits until the rights of the caller's token are not what they are when this function is called.
+    fn rights_changed<'a>(&'a self, caller: &'a Caller) -> impl Future<Output = ()> + 'a {
+        let rights = move || self.0.store.here(|state| self.0.access.rights(state, caller.token()));
+        let mut followed = self.0.access.is_on().then(|| (self.0.acl_index.subscribe(), rights()));
+        async move {
+            while let Some((changes, before)) = &mut followed
+                && changes.changed().await.is_ok()
+            {
+                if rights() != *before {
+                    return;
+                }
+            }
+            std::future::pending().await
+        }
+    }
+
+    /// Reads one state, as fresh as `options` say. `evaluate` checks the rights.
+    ///
+    /// # Errors
+    /// What `evaluate` returns, an unknown token, or as [`Store::glance`].
+    pub async fn glance<T, E: From<AccessError>>(
+        &self,
+        caller: &Caller,
+        options: &ReadOptions,
+        evaluate: impl FnOnce(&State, &Authorizer) -> Result<T, E>,
+    ) -> Result<Answer<T>, E> {
+        let look = self.0.store.look(options).await.map_err(AccessError::from)?;
+        let state = &look.view.state;
+        let value = evaluate(state, &self.authorizer(caller, state)?)?;
+        Ok(self.0.store.answer(Found { value: Some(value), index: state.revision() }, &look))
+    }
+
+    /// The keys under a prefix as they were at a revision, and what the caller may see of them now.
+    ///
+    /// # Errors
+    /// An unknown token, or as [`Store::past`].
+    pub async fn past(
+        &self,
+        caller: &Caller,
+        options: &ReadOptions,
+        prefix: Key,
+        at: u64,
+    ) -> Result<Result<(Answer<KvTable>, Authorizer), Forgotten>, AccessError> {
+        let then = self.0.store.past(options, prefix, at).await?;
+        let authorizer = self.authorizer(caller, &self.0.store.look(options).await?.view.state)?;
+        Ok(then.map(|then| (then, authorizer)))
+    }
+
+    /// Notes every change of tokens, policies and roles on this server, until the server stops.
+    pub(super) async fn follow_acl(self) {
+        let (store, seen) = (&self.0.store, &self.0.acl_index);
+        let changes = |state: &State| Found { value: Some(()), index: state.index_of(Subject::Acl) };
+        let following = async {
+            loop {
+                let index = (*seen.borrow()).max(1);
+                let options = ReadOptions { consistency: Consistency::Stale, index, ..ReadOptions::default() };
+                match store.read(&options, Scope::Prefix(Subject::Acl, "".into()), changes).await {
+                    Ok(answer) => {
+                        seen.send_if_modified(|seen| std::mem::replace(seen, answer.index) != answer.index);
+                    }
+                    Err(_) => store.world().sleep(limits::ACCEPT_PAUSE).await,
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            () = stopped(self.0.stopping.clone()) => {}
+            () = following => {}
+        }
+    }
+}
+
+impl Store {
+    /// [`AuthorizedStore::glance`] for a protocol that never waits and cannot refuse, such as DNS. Only the caller's
+    /// token counts, and an unknown one sees nothing.
+    ///
+    /// # Errors
+    /// As [`Store::glance`].
+    pub async fn glance_as<T>(
+        &self,
+        access: &AccessControl,
+        caller: &Caller,
+        options: &ReadOptions,
+        evaluate: impl FnOnce(&State, &Authorizer) -> T,
+    ) -> Result<T, Error> {
+        let state = &self.look(options).await?.view.state;
+        Ok(evaluate(state, &access.authorizer_or_deny(state, caller.token(), caller.filtered())))
+    }
+}
+
+/// Turns a refusal inside of an answer into an error.
+fn settled<E: From<AccessError>>(answer: Result<Answer<Result<Erased, E>>, Error>) -> Result<Answer<Erased>, E> {
+    let mut refused = None;
+    let answer = answer.map_err(AccessError::from)?.map(|found| found.map_err(|why| refused = Some(why)).ok());
+    refused.map_or(Ok(answer), Err)
+}
+
+/// Ends a blocking query when the server stops, and tells its client to ask another server. Otherwise a rolling restart
+/// would wait for the longest query.
+async fn until_stopped<T>(
+    stopping: watch::Receiver<bool>,
+    reading: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    tokio::select! {
+        biased;
+        answer = reading => answer,
+        () = stopped(stopping) => {
+            Err(Error::Retry("This server is shutting down; repeat the query at another one".into()))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn a_blocking_query_is_answered_when_the_server_stops() {
+        let (stop, stopping) = watch::channel(false);
+        let mut waiting = pin!(until_stopped(stopping.clone(), std::future::pending::<Result<(), Error>>()));
+        assert!(waiting.as_mut().now_or_never().is_none());
+        stop.send_replace(true);
+        let failure = waiting.now_or_never().expect("it is answered").unwrap_err();
+        assert_eq!(failure, Error::Retry("This server is shutting down; repeat the query at another one".into()));
+        let ready = until_stopped(stopping, async { Ok(7) });
+        assert_eq!(ready.now_or_never().unwrap().unwrap(), 7, "what is there is still given");
+    }
+}

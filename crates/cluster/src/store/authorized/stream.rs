@@ -1,0 +1,74 @@
+//! The event stream of a caller. It shows only what the caller may see when a change is read (A2).
+
+use super::{AccessError, AuthorizedStore, Caller};
+use crate::state::Key;
+use crate::store::{Event, Forgotten, ReadOptions, Stream};
+
+/// A [`Stream`] without the changes that its caller may not see.
+pub struct AuthorizedStream {
+    stream: Stream,
+    store: AuthorizedStore,
+    caller: Caller,
+    prefix: Key,
+    /// Whether the caller's token has been deleted or may no longer list the prefix, which ends the stream.
+    revoked: bool,
+}
+
+impl AuthorizedStore {
+    /// Begins a stream of the changes under a prefix: those after `since`, or from now on.
+    ///
+    /// # Errors
+    /// The token is unknown or may not list the prefix, or as [`Store::stream`](crate::store::Store::stream).
+    pub async fn stream(
+        &self,
+        caller: &Caller,
+        options: &ReadOptions,
+        prefix: Key,
+        since: Option<u64>,
+    ) -> Result<Result<AuthorizedStream, Forgotten>, AccessError> {
+        let begun = self.0.store.stream(options, prefix.clone(), since).await?;
+        // An unknown token gets an error, and not an empty stream.
+        let authorizer = self.authorizer(caller, &self.0.store.look(options).await?.view.state)?;
+        self.0.access.authorize_listing(&authorizer, prefix.as_bytes())?;
+        let (store, caller) = (self.clone(), caller.clone());
+        Ok(begun.map(|stream| AuthorizedStream { stream, store, caller, prefix, revoked: false }))
+    }
+}
+
+impl AuthorizedStream {
+    /// See [`Stream::position`].
+    pub fn position(&self) -> u64 {
+        self.stream.position()
+    }
+
+    /// The next event that the caller may see, if there is one now.
+    pub fn ready(&mut self) -> Option<Event> {
+        while !self.revoked {
+            let (revision, mut changes) = match self.stream.ready()? {
+                Event::Changes { revision, changes } => (revision, changes),
+                other => return Some(other),
+            };
+            // This server's state is at least as new as the change, so its rights apply.
+            let may_list = |it: &_| self.store.0.access.authorize_listing(it, self.prefix.as_bytes()).is_ok();
+            let Some(authorizer) = self.store.authorizer_here(&self.caller).ok().filter(may_list) else {
+                self.revoked = true;
+                break;
+            };
+            changes.retain(|change| authorizer.key(change.key.as_bytes()));
+            if !changes.is_empty() {
+                return Some(Event::Changes { revision, changes });
+            }
+        }
+        None
+    }
+
+    /// Waits until there may be an event.
+    pub async fn changed(&self) {
+        self.stream.changed().await;
+    }
+
+    /// Whether the last event has come, or the caller has lost the right to the stream.
+    pub fn is_over(&self) -> bool {
+        self.revoked || self.stream.is_over()
+    }
+}

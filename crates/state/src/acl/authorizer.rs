@@ -1,0 +1,181 @@
+//! What a client may see of one state. An [`Authorizer`] filters the rows of an answer, and notes if it left one out.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use super::{Access, Denied, Resource, Rights};
+use crate::state::SessionRow;
+use crate::state::catalog::{CheckRow, ServiceRow};
+use crate::state::txn::Given;
+
+/// A right, by its kind. The name of the key or the node is in the request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names say it")]
+pub enum Right {
+    Key(Access),
+    Session(Access),
+    Node(Access),
+    Service(Access),
+    Query(Access),
+    Agent(Access),
+    Event(Access),
+    Operator(Access),
+    Acl(Access),
+    Keyring(Access),
+    /// Each operation of a transaction needs its own right.
+    EachOperation,
+    /// Everything, secrets included.
+    Everything,
+}
+
+impl Right {
+    /// What this right demands of every request to the node `agent`. `None` if the request names the resource, so that
+    /// only its handler can check it.
+    pub fn fixed(self, agent: &str) -> Option<(Resource, &str, Access)> {
+        match self {
+            Right::Acl(access) => Some((Resource::Acl, "", access)),
+            Right::Everything => Some((Resource::Acl, "", Access::Write)),
+            Right::Keyring(access) => Some((Resource::Keyring, "", access)),
+            Right::Operator(access) => Some((Resource::Operator, "", access)),
+            Right::Agent(access) => Some((Resource::Agent, agent, access)),
+            Right::Key(_)
+            | Right::Session(_)
+            | Right::Node(_)
+            | Right::Service(_)
+            | Right::Query(_)
+            | Right::Event(_)
+            | Right::EachOperation => None,
+        }
+    }
+}
+
+/// Whether something was left out of an answer for lack of a right. Clones share the flag.
+#[derive(Debug, Clone, Default)]
+pub struct Filtered(Arc<AtomicBool>);
+
+impl Filtered {
+    pub fn get(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    /// Sets the flag, and returns what it was.
+    pub fn set(&self, filtered: bool) -> bool {
+        self.0.swap(filtered, Ordering::Relaxed)
+    }
+}
+
+/// What a client may see. Cloning copies two pointers.
+#[derive(Debug, Clone)]
+pub struct Authorizer {
+    rights: Rights,
+    /// Whether access control is off.
+    open: bool,
+    filtered: Filtered,
+}
+
+impl Authorizer {
+    /// Shows what `rights` allow, and sets `filtered` when it leaves something out.
+    pub fn new(rights: Rights, filtered: Filtered) -> Authorizer {
+        Authorizer { rights, open: false, filtered }
+    }
+
+    /// Shows everything, as without access control.
+    pub fn open() -> Authorizer {
+        Authorizer { rights: Rights::everything(), open: true, filtered: Filtered::default() }
+    }
+
+    /// The same without allocations. `everything` must be [`Rights::everything`].
+    pub(super) fn open_with(everything: Rights, filtered: Filtered) -> Authorizer {
+        Authorizer { rights: everything, open: true, filtered }
+    }
+
+    /// What the client may do.
+    pub fn rights(&self) -> &Rights {
+        &self.rights
+    }
+
+    /// Whether access control is off, so that nothing has to be left out.
+    pub fn is_open(&self) -> bool {
+        self.open
+    }
+
+    fn shows(&self, resource: Resource, name: impl AsRef<[u8]>) -> bool {
+        let shown = self.open || self.rights.allows(resource, name, Access::Read);
+        if !shown {
+            self.filtered.0.store(true, Ordering::Relaxed);
+        }
+        shown
+    }
+
+    /// Whether the client may see this key.
+    pub fn key(&self, key: &[u8]) -> bool {
+        self.shows(Resource::Key, key)
+    }
+
+    /// Whether the client may see this node.
+    pub fn node(&self, name: &str) -> bool {
+        self.shows(Resource::Node, name)
+    }
+
+    /// Whether the client may see this service.
+    pub fn service(&self, name: &str) -> bool {
+        self.shows(Resource::Service, name)
+    }
+
+    /// Whether the client may see this event.
+    pub fn event(&self, name: &str) -> bool {
+        self.shows(Resource::Event, name)
+    }
+
+    /// Whether the client may see this instance.
+    pub fn instance(&self, row: &ServiceRow) -> bool {
+        self.node(&row.node_name) && self.service(&row.service.name)
+    }
+
+    /// Whether the client may see this check.
+    pub fn check(&self, row: &CheckRow) -> bool {
+        let service = &row.check.service_name;
+        self.node(&row.node_name) && (service.is_empty() || self.service(service))
+    }
+
+    /// Whether the client may see this session.
+    pub fn session(&self, row: &SessionRow) -> bool {
+        self.shows(Resource::Session, &row.session.node)
+    }
+
+    /// Whether the client may see this prepared query. One without a name is known only to those who have its id.
+    pub fn query(&self, name: &str, template: bool) -> bool {
+        match name.is_empty() && !template {
+            true => self.open || self.rights.allows(Resource::Acl, "", Access::Write),
+            false => self.shows(Resource::Query, name),
+        }
+    }
+
+    /// Whether the client may see this result of a transaction.
+    pub fn given(&self, given: &Given) -> bool {
+        match given {
+            Given::Kv(key, _) => self.key(key.as_bytes()),
+            Given::Node(row) => self.node(&row.node.name),
+            Given::Service(row) => self.instance(row),
+            Given::Check(row) => self.check(row),
+        }
+    }
+
+    /// Checks a right.
+    ///
+    /// # Errors
+    /// The right is missing.
+    pub fn demand(&self, resource: Resource, name: impl AsRef<[u8]>, wanted: Access) -> Result<(), Denied> {
+        self.rights.demand(resource, name, wanted)
+    }
+
+    /// Checks the rights of an endpoint, except those that depend on a name in the request. `agent` is the name of the
+    /// node that answers.
+    ///
+    /// # Errors
+    /// A right is missing.
+    pub fn authorize_endpoint(&self, needs: &[Right], agent: &str) -> Result<(), Denied> {
+        let mut fixed = needs.iter().filter_map(|right| right.fixed(agent));
+        fixed.try_for_each(|(resource, name, access)| self.demand(resource, name, access))
+    }
+}

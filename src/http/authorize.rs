@@ -1,0 +1,65 @@
+//! Checks the rights for requests that read no state, on servers and on client agents.
+//!
+//! A server asks its [`AuthorizedStore`](crate::store::AuthorizedStore). A client agent asks a server for the rights of
+//! the token, and caches them (A4). Start with [`Call::admit`].
+
+use super::server::reply::Failure;
+use super::{Backend, Call, Edge, remote_rights};
+use crate::acl::{Authorizer, Denied, Purpose, Rights};
+use crate::forward::Carrier;
+use crate::secret::Secret;
+
+impl Call {
+    /// Checks the rights that the route declares, unless they depend on a key, a node or a service.
+    pub async fn admit(&self) -> Result<(), Failure> {
+        if self.edge.enforcement.get() == Some(false) {
+            return Ok(());
+        }
+        let (needs, agent) = (self.route.needs, &self.edge.identity.name);
+        // Routes that neither need a right nor read the state, such as `/v1/status/leader`, ignore the token.
+        if let Backend::Server(store) = &self.edge.backend
+            && store.lacks_acl_state(&self.caller)
+            && (!needs.is_empty() || self.route.declares("consistent"))
+        {
+            // The futures are boxed, so that the future of every other request stays small.
+            Box::pin(store.wait_for_acl()).await?;
+        }
+        if needs.iter().all(|right| right.fixed(agent).is_none()) {
+            return Ok(());
+        }
+        Box::pin(self.demand(&|authorizer| authorizer.authorize_endpoint(needs, agent))).await.map(drop)
+    }
+
+    /// Checks the client's rights for a request that reads no state: one about this node, or about the cluster as a
+    /// whole.
+    pub async fn demand(
+        &self,
+        may: &(dyn Fn(&Authorizer) -> Result<(), Denied> + Sync),
+    ) -> Result<Authorizer, Failure> {
+        let (edge, caller) = (&self.edge, &self.caller);
+        if !edge.checks_tokens().await {
+            return Ok(Authorizer::open());
+        }
+        let rights = match &edge.backend {
+            _ if self.has_recovery_token() => Rights::recovery(caller.agent()),
+            Backend::Server(store) => return Ok(store.authorize(caller, may).await?),
+            Backend::Client(carrier) => edge.resolve_token(carrier, caller.token()).await?,
+        };
+        let authorizer = Authorizer::new(rights, caller.filtered().clone());
+        may(&authorizer)?;
+        Ok(authorizer)
+    }
+
+    /// Whether the request has this agent's recovery token.
+    pub(super) fn has_recovery_token(&self) -> bool {
+        let token = self.caller.token();
+        !token.is_empty() && token == self.edge.tokens.get(Purpose::Recovery)
+    }
+}
+
+impl Edge {
+    /// The rights of a token, on a client agent.
+    pub(super) async fn resolve_token(&self, carrier: &Carrier, secret: &str) -> Result<Rights, Failure> {
+        self.token_cache.rights(secret, || remote_rights::resolve(carrier.clone(), Secret(secret.into()))).await
+    }
+}
