@@ -13,7 +13,7 @@ use quorate::client::health::{ServiceEntry, Status};
 use quorate::client::http::Http;
 use quorate::client::kv::{Answer, PutOptions, ReadOptions};
 use quorate::client::lock::Lock;
-use quorate::client::services::CheckDefinition;
+use quorate::client::services::{CheckDefinition, ServiceDefinition};
 use quorate::error::{Error, Result};
 use quorate::world::real;
 
@@ -141,7 +141,7 @@ fn a_ttl_check_has_the_status_that_was_reported() {
             assert_eq!((&*check.status, check.output), (name, format!("is {name}")));
         }
         client.deregister_check(id).await?;
-        assert_eq!(client.update_ttl(id, Status::Passing, "").await.unwrap_err().http_status(), Some(404));
+        assert!(client.update_ttl(id, Status::Passing, "").await.is_err());
         Ok(())
     });
 }
@@ -165,8 +165,9 @@ fn a_missing_right_differs_from_a_malformed_request() {
         });
     }
     with_client(&address, Some("root"), async |client| {
-        let error = client.catalog_register(&Registration::default()).await.unwrap_err();
+        let error = client.register_service(&ServiceDefinition::default()).await.unwrap_err();
         assert_eq!((error.http_status(), error.is_permission_denied()), (Some(400), false), "{error:?}");
+        assert_eq!(client.update_ttl("unknown", Status::Passing, "").await.unwrap_err().http_status(), Some(404));
         Ok(())
     });
     with_client(&format!("127.0.0.1:{}", free_port()), None, async |client| {

@@ -72,13 +72,14 @@ async fn discovery(client: &Http) -> Result<()> {
 }
 
 async fn errors(client: &Http) -> Result<()> {
-    let advice = match client.update_ttl("no-such-check", Status::Passing, "").await {
+    let nameless = ServiceDefinition::default();
+    let advice = match client.register_service(&nameless).await {
         Ok(()) => "go on",
         Err(error) if error.is_permission_denied() => "get a token with more rights",
-        Err(error) if error.http_status() == Some(404) => "register the check again",
+        Err(error) if error.http_status() == Some(400) => "correct the request",
         Err(error) if error.may_pass() => "try again soon",
         Err(error) => return Err(error),
     };
-    assert_eq!(advice, "register the check again");
+    assert_eq!(advice, "correct the request");
     Ok(())
 }

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::body;
 use super::http::Http;
 use super::kv::{Answer, ReadOptions};
 use super::path::Path;
@@ -138,7 +139,8 @@ impl Http {
     /// Writes a node that has no agent, such as a hosted database. On a node with an agent, the agent undoes this.
     ///
     /// # Errors
-    /// `Request` if the registration is invalid. Otherwise as [`Http::send`], and errors of the server.
+    /// As [`Http::send`], and errors of the server. As in Consul, some invalid registrations get the status 500, which
+    /// is `Unknown`.
     pub async fn catalog_register(&self, registration: &Registration) -> Result<()> {
         let Registration { node, skip_node_update, service, checks } = registration;
         // Consul takes the datacenter of a registration only from its body.
@@ -146,7 +148,7 @@ impl Http {
         let body = json!({
             "ID": node.id, "Node": node.node, "Address": node.address, "Datacenter": datacenter,
             "TaggedAddresses": node.tagged_addresses, "NodeMeta": node.meta, "SkipNodeUpdate": skip_node_update,
-            "Service": service, "Checks": checks,
+            "Service": service.as_ref().map(body::catalog_service), "Checks": body::catalog_checks(checks),
         });
         self.put(Path::new("/v1/catalog/register".into()), body.to_string()).await
     }

@@ -74,14 +74,15 @@
 //! error is [`Unknown`](error::Error::Unknown): read to find out, or repeat the write if that does no harm.
 //!
 //! ```ignore
-//! let advice = match client.update_ttl("no-such-check", Status::Passing, "").await {
+//! let nameless = ServiceDefinition::default();
+//! let advice = match client.register_service(&nameless).await {
 //!     Ok(()) => "go on",
 //!     Err(error) if error.is_permission_denied() => "get a token with more rights",
-//!     Err(error) if error.http_status() == Some(404) => "register the check again",
+//!     Err(error) if error.http_status() == Some(400) => "correct the request",
 //!     Err(error) if error.may_pass() => "try again soon",
 //!     Err(error) => return Err(error),
 //! };
-//! assert_eq!(advice, "register the check again");
+//! assert_eq!(advice, "correct the request");
 //! ```
 
 // Other programs use this crate. In all others, a comment is needed only where a name does not say enough.
@@ -90,6 +91,7 @@
 pub mod acl;
 pub mod address;
 pub mod agent;
+mod body;
 pub mod catalog;
 mod cluster;
 mod contend;

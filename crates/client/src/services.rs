@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use http::{Method, StatusCode};
 
+use super::body;
 use super::health::{Status, status_name};
 use super::http::{Http, Request};
 use super::path::Path;
 use crate::api::agent::AgentCheck;
 use crate::api::catalog::{Check, Service};
-use crate::api::definition::written;
 pub use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::error::Result;
 
@@ -19,7 +19,7 @@ impl Http {
     /// # Errors
     /// `Request` if the definition is invalid. Otherwise as [`Http::leader`].
     pub async fn register_service(&self, service: &ServiceDefinition) -> Result<()> {
-        let body = written(service).to_string();
+        let body = body::service_definition(service).to_string();
         self.put(Path::new("/v1/agent/service/register".into()), body).await
     }
 
@@ -36,7 +36,7 @@ impl Http {
     /// # Errors
     /// `Request` if the definition is invalid. Otherwise as [`Http::leader`].
     pub async fn register_check(&self, check: &CheckDefinition) -> Result<()> {
-        self.put(Path::new("/v1/agent/check/register".into()), written(check).to_string()).await
+        self.put(Path::new("/v1/agent/check/register".into()), body::check_definition(check).to_string()).await
     }
 
     /// Removes a check from the agent's node.
@@ -50,8 +50,8 @@ impl Http {
     /// Reports the status and the output of a TTL check, and starts its TTL again. It is safe to repeat this.
     ///
     /// # Errors
-    /// `Request` with the status 404 if the agent does not know the check: register it again. Otherwise as
-    /// [`Http::leader`].
+    /// `Request` with the status 404 if the agent does not know the check: register it again. Old versions of Consul
+    /// answer 500. Otherwise as [`Http::leader`].
     pub async fn update_ttl(&self, id: &str, status: Status, output: &str) -> Result<()> {
         let body = serde_json::json!({"Status": status_name(status), "Output": output});
         self.put(Path::named("/v1/agent/check/update/", id), body.to_string()).await
