@@ -176,7 +176,7 @@ fn an_agent_takes_over_an_external_node_only_with_a_token() {
     client.wait();
     assert!(site.has("external") && address() == "127.0.0.9");
 
-    let _client = site.client("c1", json!({"acl": acl(json!({"tokens": {"agent": ROOT}}))}));
+    let _client = site.client("c1", json!({"acl": acl(json!({"agent": ROOT}))}));
     wait_until("the agent to own the node", || site.check("c1", "serfHealth").is_object() && !site.has("external"));
 }
 
