@@ -106,11 +106,12 @@ impl File for MemoryFile {
     async fn write_at(&self, offset: u64, bytes: Vec<u8>) -> io::Result<()> {
         let mut contents = hold(&self.0);
         let start = usize::try_from(offset).map_err(io::Error::other)?;
-        let end = start + bytes.len();
-        if contents.len() < end {
-            contents.resize(end, 0);
-        }
-        contents[start..end].copy_from_slice(&bytes);
+        // Not `resize`: a debug build writes its zeros one by one, which is most of the start of `agent -dev`.
+        let gap = vec![0; start.saturating_sub(contents.len())];
+        contents.extend_from_slice(&gap);
+        let (inside, beyond) = bytes.split_at(bytes.len().min(contents.len() - start));
+        contents[start..start + inside.len()].copy_from_slice(inside);
+        contents.extend_from_slice(beyond);
         Ok(())
     }
 

@@ -199,7 +199,9 @@ impl Keeper {
         let mut at = 0;
         while at < self.capacity {
             let step = (self.capacity - at).min(limits::PREPARE_STEP_BYTES as u64);
-            zeros.resize(usize::try_from(step).map_err(io::Error::other)?, 0);
+            if zeros.len() as u64 != step {
+                zeros = vec![0; usize::try_from(step).map_err(io::Error::other)?];
+            }
             zeros = file.write_and_sync(at, zeros).await?;
             at += step;
         }
