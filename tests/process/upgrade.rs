@@ -58,6 +58,11 @@ fn a_data_directory_of_an_earlier_version_is_read_whole() {
         let dir = tempfile::tempdir().unwrap();
         let unpacked = flate2::read::GzDecoder::new(File::open(kept(version, "tar.gz")).unwrap());
         tar::Archive::new(unpacked).unpack(dir.path()).unwrap();
+        // An upgrade keeps the directory in place. With this mark the server would notice the copy, and raise all indexes.
+        let mark = quorate::storage::original::file(&dir.path().join("raft/wal"));
+        if mark.exists() {
+            fs::remove_file(mark).unwrap();
+        }
         let agent =
             Agent::start(&["-server", "-bootstrap", "-node=old", ACL, "-data-dir", dir.path().to_str().unwrap()]);
         for (path, then) in answers(version) {
