@@ -15,8 +15,18 @@ const PARTS: [&str; 9] = ["src", "crates", "sim", "jepsen", "benches", "tests", 
 /// # Errors
 /// If a file cannot be read or written, or the copy does not build.
 pub fn build(sources: &Sources, wanted: &[&Engine]) -> io::Result<PathBuf> {
-    let [tree, target] = make(sources)?;
-    engines::build(&tree.join("sim"), &target, engines::Aim::Fast, wanted)
+    let [tree, programs] = make(sources)?;
+    // The libraries are those of the plain engines. The product is outside the simulator's workspace, so cargo tells the
+    // copy from the sources by its path. Only the programs have the same names.
+    let built = engines::build(&tree.join("sim"), &engines::target()?, engines::Aim::Fast, wanted)?;
+    fs::create_dir_all(&programs)?;
+    for engine in wanted {
+        // A rename also replaces a program that runs.
+        let fresh = programs.join(format!("{}.{}", engine.package, std::process::id()));
+        fs::copy(built.join(engine.package), &fresh)?;
+        fs::rename(fresh, programs.join(engine.package))?;
+    }
+    Ok(programs)
 }
 
 /// Builds the product's own program from a copy of these sources; returns where it is.
