@@ -107,3 +107,20 @@ impl ServerCall {
         self.edge.held.make(&self.edge.world, shown).await
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::http::v1::{health, kv};
+
+    /// A server holds one for each blocking query.
+    #[test]
+    fn the_future_of_a_waiting_query_is_small() {
+        fn size<F>(_: impl Fn(ServerCall) -> F) -> usize {
+            size_of::<F>()
+        }
+        let sizes = [size(kv::get), size(health::service)];
+        println!("SIZES {sizes:?}");
+        assert!(sizes.iter().all(|size| *size <= 4096), "{sizes:?} bytes");
+    }
+}

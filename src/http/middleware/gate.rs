@@ -77,7 +77,7 @@ pub fn admit<'a>(
     };
     let query = Query::parse(head.uri.query().unwrap_or_default(), route.parameters)?;
     target::check(route, &query, &head.headers, &edge.identity.datacenter)?;
-    let caller = caller(edge, Secret(token(edge, &query, &head.headers)), &head.headers, peer);
+    let caller = caller(edge.names.clone(), Secret(token(edge, &query, &head.headers)), &head.headers, peer);
     let reads = route.method == Method::GET;
     let has = |name: &str| route.declares(name) && query.has(name);
     let confirm = match route.handler {
@@ -90,8 +90,12 @@ pub fn admit<'a>(
 }
 
 /// Who sends a request. Only the headers of a request that an agent has forwarded are believed.
-fn caller(edge: &Edge, token: Secret, headers: &HeaderMap, peer: Option<IpAddr>) -> Caller {
-    let (name, datacenter) = edge.names.clone();
+fn caller(
+    (name, datacenter): (Arc<str>, Arc<str>),
+    token: Secret,
+    headers: &HeaderMap,
+    peer: Option<IpAddr>,
+) -> Caller {
     if let Some(peer) = peer {
         return Caller::client(token, Some(peer.to_canonical()), name, datacenter);
     }
@@ -213,4 +217,22 @@ pub async fn carry(
         }
     };
     answer.unwrap_or_else(|error| Failure::from(error).into_response())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_forwarded_request_can_name_its_agent_and_its_client() {
+        let sender = |headers: &[(HeaderName, &'static str)], peer: Option<[u8; 4]>| {
+            let headers = headers.iter().map(|(name, value)| (name.clone(), HeaderValue::from_static(value))).collect();
+            let caller = caller(("s1".into(), "dc1".into()), Secret::default(), &headers, peer.map(IpAddr::from));
+            (caller.agent().to_owned(), caller.address(), caller.is_agent())
+        };
+        let all = [(forward::AGENT, "c1"), (forward::CLIENT, "10.0.0.1"), (forward::ITSELF, "true")];
+        assert_eq!(sender(&all, Some([10, 0, 0, 9])), ("s1".into(), Some([10, 0, 0, 9].into()), false));
+        assert_eq!(sender(&all[..2], None), ("c1".into(), Some([10, 0, 0, 1].into()), false));
+        assert_eq!(sender(&all, None), ("c1".into(), None, true));
+    }
 }

@@ -11,6 +11,8 @@ mod anti_entropy;
 mod caller;
 mod read;
 mod stream;
+#[cfg(test)]
+mod tests;
 mod write;
 
 use std::sync::Arc;
