@@ -238,7 +238,7 @@ impl Endpoint {
 }
 
 /// Calls the handler if the client has the declared rights. A header says if something was left out of the answer.
-async fn answered(call: Call, handler: Bound, body: Body) -> Response {
+async fn answered(call: Box<Call>, handler: Bound, body: Body) -> Response {
     let record = call.record();
     let refused = call.admit().await.err();
     let left_out = call.left_out();

@@ -12,7 +12,7 @@ use crate::store::{Answer, AuthorizedStore, Consistency, Found, ReadOptions, Sco
 
 /// A [`Call`] on a server. The methods here call the store as the client of the request.
 pub(crate) struct ServerCall {
-    pub(super) call: Call,
+    pub(super) call: Box<Call>,
     pub(super) store: AuthorizedStore,
 }
 

@@ -38,8 +38,8 @@ const TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
 /// A request that passed the checks.
 #[allow(clippy::large_enum_variant, reason = "it is taken apart at once, and a box would cost each request")]
 pub enum Admitted<'a> {
-    /// The handler of this node answers it.
-    Here(Call, Bound),
+    /// The handler of this node answers it. The call is boxed, because each future on its way would hold it twice.
+    Here(Box<Call>, Bound),
     /// A server answers it.
     Elsewhere(&'a Carrier, Parts),
 }
@@ -52,9 +52,9 @@ pub enum Bound {
 
 impl Bound {
     /// Starts the handler.
-    pub fn run(self, call: Call, body: Body) -> Answering {
+    pub fn run(self, call: Box<Call>, body: Body) -> Answering {
         match self {
-            Bound::Node(handler) => handler(call, body),
+            Bound::Node(handler) => handler(*call, body),
             Bound::Server(handler, store) => handler(ServerCall { call, store }, body),
         }
     }
@@ -86,7 +86,7 @@ pub fn admit<'a>(
         Handler::Server(_) => Confirm::Always,
     };
     let caller = caller.needing(if reads { route.needs } else { &[] }).confirming(confirm);
-    Ok(Admitted::Here(Call::new(edge.clone(), route, head, peer, query, caller), handler))
+    Ok(Admitted::Here(Box::new(Call::new(edge.clone(), route, head, peer, query, caller)), handler))
 }
 
 /// Who sends a request. Only the headers of a request that an agent has forwarded are believed.
