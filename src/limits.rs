@@ -271,6 +271,13 @@ pub const CARRIED_AT_ONCE: u32 = 16_384;
 pub const CARRIED_WINDOW: u32 = 1024 * 1024;
 /// Largest answer about one node that its agent reads. Enough for ten thousand checks with their output.
 pub const MAX_NODE_ANSWER: usize = 64 * MIB;
+/// A page of such an answer ends with the row that reaches this size. Small, because other calls wait behind it.
+pub(crate) const NODE_PAGE: usize = 256 * KIB;
+/// Bytes of such pages that a server holds until their agents take them. Further agents are told to ask again.
+pub(crate) const UNSENT_NODE_PAGES: usize = 64 * MIB;
+/// How long a client agent waits for one server to sync or to read its node, besides the wait for a change. Longer than
+/// a server needs to give up: it may wait for its tokens, for a read index, and for a forwarded write.
+pub(crate) const SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a server may take for a DNS lookup of a client agent. Resolvers ask again after five seconds.
 pub const DNS_LOOK: Duration = Duration::from_secs(2);
 /// Largest request body that a client agent keeps until the answer arrives, so that it can ask another server.

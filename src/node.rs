@@ -25,7 +25,7 @@ use crate::acl::AccessControl;
 use crate::agent::exec::{self, Exec};
 use crate::agent::tokens::Tokens;
 use crate::agent::watches::{self, Watches};
-use crate::agent::{Agent, Defined};
+use crate::agent::{Agent, Defined, SyncService};
 use crate::config::Config;
 use crate::dns;
 use crate::error::{Error, Result};
@@ -183,7 +183,7 @@ async fn edges(
     let file =
         config.data_dir.as_ref().filter(|_| config.acl.persist).map(|dir| dir.join(crate::agent::tokens::TOKENS));
     let tokens = Tokens::open(world, config.acl.tokens.clone(), file).await?;
-    let (servers, api) = anti_entropy::connect(config, &data);
+    let (servers, sync_started) = anti_entropy::connect(config, &data);
     let agent =
         Agent::start_with(world, servers, tokens.clone(), (node, identity.server), gossip.clone(), files, defined)
             .await?;
@@ -205,14 +205,15 @@ async fn edges(
         tokens: tokens.clone(),
         asks: ask,
         dns: answered,
-        audit,
+        audit: audit.clone(),
     };
     let secure = protection.https(config.https_addrs());
     let (http, carried) = http::serve(served, HttpConfig { ui, secure, ..http_config(config) }).await?;
     http.report_expiry(protection.expiry());
-    api.send_replace(carried.clone());
     if let Some(server) = &server {
-        server.open(access, carried);
+        let sync = Arc::new(SyncService::new(carried.store()?, audit, config));
+        sync_started.send_replace(Some(sync.clone()));
+        server.open(access, carried, sync);
     }
     let (inside, own) = http.in_process(world);
     let watches = Watches::through(world, &inside, own.clone());

@@ -48,6 +48,14 @@ pub trait Cluster: Send + Sync + 'static {
     async fn place(&self, node: &str, at: Coordinate) -> Result<()>;
 }
 
+/// What a wait for a node watches: the node with its services, and its checks.
+pub(super) fn node_scopes(node: &str) -> [Scope; 2] {
+    [
+        Scope::Key(Subject::NodeServices, node.to_ascii_lowercase().as_str().into()),
+        Scope::Prefix(Subject::Check, watch_node(node)),
+    ]
+}
+
 /// A server has the catalog itself.
 #[async_trait]
 impl Cluster for Store {
@@ -56,16 +64,12 @@ impl Cluster for Store {
     }
 
     async fn changed(&self, node: &str, index: u64) -> Result<Seen> {
-        let scopes = [
-            Scope::Prefix(Subject::NodeServices, node.to_ascii_lowercase().as_str().into()),
-            Scope::Prefix(Subject::Check, watch_node(node)),
-        ];
         let options = ReadOptions { index, wait: Some(limits::LOOK_INTERVAL), ..ReadOptions::default() };
         let read = |scope| {
             let found = |state: &State| Found { value: Some(state.catalog().clone()), index: state.revision() };
             self.read(&options, scope, found)
         };
-        let [services, checks] = scopes.map(|scope| Box::pin(read(scope)));
+        let [services, checks] = node_scopes(node).map(|scope| Box::pin(read(scope)));
         let answer = match future::select(services, checks).await {
             Either::Left((answer, _)) | Either::Right((answer, _)) => answer?,
         };

@@ -1,190 +1,95 @@
-//! Reads and writes the catalog through the HTTP API of a server, which authorizes and audits each request. A client
-//! agent uses any server, and the agent of a server uses its own.
+//! Reads and writes the catalog from a client agent, by calls to any server.
 
 use async_trait::async_trait;
-use axum_core::body::Body;
-use bytes::Bytes;
-use futures_util::future::BoxFuture;
-use http::{HeaderValue, Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Limited};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::Deserialize;
-use serde::de::DeserializeOwned;
-use serde_json::json;
 
+use super::calls::{NodePage, ReadNode, ReadNodeRequest, Response, Sender};
+use super::calls::{SyncCatalog, SyncRequest, UpdateCoordinate, UpdateCoordinateRequest};
 use super::cluster::{Cluster, Seen};
+use super::http_fallback::HttpFallback;
 use super::servers::{NodeView, Servers, SyncError};
-use crate::api::coordinate::Place;
-use crate::api::decode::{self, Unknown};
-use crate::api::register::{NewCheck, NewNode, NewService};
-use crate::convert::{to_api, to_state};
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
-use crate::forward::{AGENT, Carrier, Content, ELSEWHERE, ITSELF};
+use crate::forward::{Forwarder, Retry};
 use crate::limits;
+use crate::rpc::Call;
 use crate::secret::Secret;
-use crate::state::{Catalog, Command, Entry, LogTime, Registration, Reply, State};
-use crate::store::Store;
+use crate::state::{Catalog, Command, Reply};
 
 /// The catalog of the servers.
 pub struct Distant {
-    transport: Transport,
-    datacenter: String,
-}
-
-/// Hands a request to the HTTP API of this process.
-pub(crate) type Loopback = Box<dyn Fn(Request<Body>) -> BoxFuture<'static, Response<Body>> + Send + Sync>;
-
-enum Transport {
-    Remote(Carrier),
-    Local(Store, Loopback),
-}
-
-/// The answer of `/v1/catalog/node-services`.
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-struct OnNode {
-    node: Option<NewNode>,
-    services: Vec<NewService>,
+    forwarder: Forwarder,
+    /// Every request tries its call first, so the agent notices at once that a server has been upgraded.
+    fallback: HttpFallback,
 }
 
 impl Distant {
     /// The catalog of this datacenter.
-    pub fn new(carrier: Carrier, datacenter: &str) -> Distant {
-        Distant { transport: Transport::Remote(carrier), datacenter: datacenter.into() }
+    pub fn new(forwarder: Forwarder, datacenter: &str) -> Distant {
+        Distant { fallback: HttpFallback::new(forwarder.clone(), datacenter), forwarder }
     }
 
-    /// The catalog of this server.
-    pub(crate) fn local(store: Store, api: Loopback) -> Distant {
-        Distant { datacenter: store.identity().datacenter.clone(), transport: Transport::Local(store, api) }
+    fn sender(&self, token: &Secret) -> Sender {
+        Sender { agent: self.forwarder.name().into(), token: token.clone() }
     }
 
-    async fn ask(
-        &self,
-        method: Method,
-        path: &str,
-        body: Vec<u8>,
-        token: &Secret,
-    ) -> Result<Response<Bytes>, SyncError> {
-        let mut token = HeaderValue::try_from(&token.0)
-            .map_err(|_| SyncError::Denied("ACL not found: the token has a control character".into()))?;
-        token.set_sensitive(true);
-        let request =
-            Request::builder().method(method).uri(path).header(ITSELF, "true").header("x-consul-token", token);
-        let (mut head, ()) = request.body(()).map_err(|error| Error::Bug(format!("{path}: {error}")))?.into_parts();
-        let response = match &self.transport {
-            Transport::Remote(carrier) => carrier.send(head, Content::Whole(body.into())).await?,
-            Transport::Local(store, api) => {
-                head.headers.extend(HeaderValue::try_from(&store.identity().name).ok().map(|name| (AGENT, name)));
-                api(Request::from_parts(head, body.into())).await
+    /// Reads a node page by page. With an index, it is linearizable, and first waits for a change after that index.
+    async fn read(&self, node: &str, index: Option<u64>, token: &Secret) -> Result<NodeView, SyncError> {
+        let (sender, stale) = (self.sender(token), index.is_none());
+        let mut request = ReadNodeRequest { sender, node: node.into(), stale, index: index.unwrap_or(0), after: None };
+        let mut pages: Option<NodePage> = None;
+        for _ in 0..limits::MAX_NODE_ANSWER / limits::NODE_PAGE {
+            let wait = if request.index == 0 { Default::default() } else { limits::LOOK_INTERVAL };
+            let timeout = wait + limits::SYNC_TIMEOUT;
+            let response = self.forwarder.request::<ReadNode>(&request, timeout, Retry::UntilLeaderWait).await;
+            if is_unknown::<ReadNode>(&response) {
+                return self.fallback.read_node(node, index, token).await;
             }
-        };
-        let (head, body) = response.into_parts();
-        let body = Limited::new(body, limits::MAX_NODE_ANSWER).collect().await;
-        let body = body.map_err(|error| Error::Retry(format!("the answer of a server was cut off: {error}")))?;
-        let answer = Response::from_parts(head, body.to_bytes());
-        match answer.status() {
-            status if status.is_success() => Ok(answer),
-            _ if answer.headers().contains_key(ELSEWHERE) => Err(Error::Retry(text(&answer)).into()),
-            StatusCode::GATEWAY_TIMEOUT => Err(Error::Unknown(text(&answer)).into()),
-            StatusCode::SERVICE_UNAVAILABLE => Err(Error::Busy(text(&answer)).into()),
-            StatusCode::FORBIDDEN => Err(SyncError::Denied(text(&answer))),
-            _ => Err(SyncError::Refused(text(&answer))),
+            let page = Response::result(response)?;
+            let all = match pages.take() {
+                Some(earlier) => earlier.followed_by(page),
+                None => page,
+            };
+            let Some(next) = &all.next else { return Ok(all.into_view()) };
+            (request.index, request.after) = (0, Some(next.clone()));
+            pages = Some(all);
         }
-    }
-
-    /// Reads a node with its services and checks. With an index, it waits until a check has changed after this index.
-    async fn look(&self, node: &str, query: &str, token: &Secret) -> Result<NodeView, SyncError> {
-        let node = utf8_percent_encode(node, NON_ALPHANUMERIC);
-        let checks = self.ask(Method::GET, &format!("/v1/health/node/{node}?{query}"), Vec::new(), token).await?;
-        let number = |name: &str| checks.headers().get(name).and_then(|number| number.to_str().ok()?.parse().ok());
-        let (index, epoch) = (number("x-consul-index"), number("x-quorate-epoch"));
-        let mode = if query == "stale" { "?stale" } else { "" };
-        let services =
-            self.ask(Method::GET, &format!("/v1/catalog/node-services/{node}{mode}"), Vec::new(), token).await?;
-        let filtered = services.headers().contains_key("x-consul-results-filtered-by-acls");
-        let catalog = self.catalog(read(&services)?, read(&checks)?)?;
-        Ok(NodeView { seen: Seen { index: index.unwrap_or(0), epoch: epoch.unwrap_or(0), catalog }, filtered })
-    }
-
-    /// Makes a catalog from the answers, which has only this node.
-    fn catalog(&self, OnNode { node, services }: OnNode, checks: Vec<NewCheck>) -> Result<Catalog> {
-        let Some(node) = node else { return Ok(Catalog::default()) };
-        let node = to_state::node(node, &self.datacenter).map_err(Error::Bug)?;
-        let all = services.into_iter().map(|service| to_state::service(service).map(Some));
-        let mut state = State::default();
-        let mut register = |service, checks| {
-            let registration = Registration { node: node.clone(), skip_node: false, service, checks };
-            let command = Command::Register(Box::new(registration));
-            let entry = Entry { time: LogTime(0), request: None, command, rights: None };
-            state.apply(1, &entry, &mut Vec::new());
-        };
-        for service in all.chain([Ok(None)]) {
-            register(service.map_err(Error::Bug)?, Vec::new());
-        }
-        // Registered one by one, so that one refused check does not hide the others.
-        checks.into_iter().for_each(|check| register(None, vec![to_state::check(check)]));
-        Ok(state.catalog().clone())
+        Err(Error::Retry(format!("node {node} has more than {} bytes in the catalog", limits::MAX_NODE_ANSWER)).into())
     }
 }
 
-fn text(answer: &Response<Bytes>) -> String {
-    String::from_utf8_lossy(answer.body()).trim().chars().take(limits::RPC_ERROR_TEXT).collect()
-}
-
-fn read<T: DeserializeOwned>(answer: &Response<Bytes>) -> Result<T> {
-    decode::read(answer.body(), Unknown::Ignored)
-        .map_err(|error| Error::Bug(format!("cannot read the catalog: {error}")))
-}
-
-/// Converts a command to the path and the body of a request.
-fn request(command: Command) -> Option<(&'static str, serde_json::Value)> {
-    match command {
-        Command::Register(registration) => {
-            let Registration { node, skip_node, service, checks } = *registration;
-            let checks: Vec<_> = checks.iter().map(|check| to_api::check_on(&node.name, check)).collect();
-            let body = json!({
-                "ID": node.id.map(|id| id.to_string()), "Node": node.name, "Address": node.address, "Datacenter": node.datacenter,
-                "TaggedAddresses": node.tagged_addresses, "NodeMeta": node.meta, "SkipNodeUpdate": skip_node,
-                "Service": service.map(|service| to_api::instance(&service)), "Checks": checks,
-            });
-            Some(("/v1/catalog/register", body))
-        }
-        Command::Deregister { node, service, check } => {
-            Some(("/v1/catalog/deregister", json!({"Node": node, "ServiceID": service, "CheckID": check})))
-        }
-        _ => None,
-    }
+/// Whether a server of an earlier release has refused the call.
+fn is_unknown<C: Call>(response: &Result<C::Response>) -> bool {
+    response.as_ref().is_err_and(|error| C::KIND.is_refused_as_unknown(error))
 }
 
 #[async_trait]
 impl Servers for Distant {
     async fn sync(&self, command: Command, token: &Secret) -> Result<(), SyncError> {
-        let (path, body) =
-            request(command).ok_or_else(|| Error::Bug("an agent changes nothing but the catalog".into()))?;
-        self.ask(Method::PUT, path, body.to_string().into_bytes(), token).await.map(drop)
+        let request = |id| SyncRequest { sender: self.sender(token), id, command: command.clone() };
+        let is_done = |response: &Response<()>| *response == Response::Done(());
+        let response = self.forwarder.write::<SyncCatalog>(request, is_done, limits::SYNC_TIMEOUT).await;
+        if is_unknown::<SyncCatalog>(&response) {
+            return self.fallback.sync(command, token).await;
+        }
+        Response::result(response)
     }
 
     async fn watch_node(&self, node: &str, index: u64, token: &Secret) -> Result<NodeView, SyncError> {
-        let Transport::Local(store, _) = &self.transport else {
-            let wait = limits::LOOK_INTERVAL.as_secs();
-            return self.look(node, &format!("index={index}&wait={wait}s"), token).await;
-        };
-        // The store can wait for services and checks at once.
-        let index = store.changed(node, index).await?.index;
-        let mut view = self.look(node, "stale", token).await?;
-        view.seen.index = index;
-        Ok(view)
+        self.read(node, Some(index), token).await
     }
 
     async fn read_node(&self, node: &str, token: &Secret) -> Result<NodeView, SyncError> {
-        self.look(node, "stale", token).await
+        self.read(node, None, token).await
     }
 
     async fn update_coordinate(&self, node: &str, at: Coordinate, token: &Secret) -> Result<(), SyncError> {
-        let place = Place { node: node.into(), segment: String::new(), coord: (&at).into() };
-        let body = serde_json::to_vec(&place).map_err(|error| Error::Bug(error.to_string()))?;
-        self.ask(Method::PUT, "/v1/coordinate/update", body, token).await.map(drop)
+        let request = UpdateCoordinateRequest { sender: self.sender(token), node: node.into(), coordinate: at };
+        let response =
+            self.forwarder.request::<UpdateCoordinate>(&request, limits::SYNC_TIMEOUT, Retry::UntilLeaderWait).await;
+        if is_unknown::<UpdateCoordinate>(&response) {
+            return self.fallback.update_coordinate(node, at, token).await;
+        }
+        Response::result(response)
     }
 }
 
@@ -216,54 +121,5 @@ fn plain(error: SyncError) -> Error {
     match error {
         SyncError::Denied(why) | SyncError::Refused(why) => Error::Request(why),
         SyncError::Failed(error) => error,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::api::definition::{CheckDefinition, ServiceDefinition};
-    use crate::api::register;
-
-    /// A server must return what the agent has registered. Otherwise the agent would write it again and again.
-    #[test]
-    fn what_is_registered_by_http_comes_back_as_it_was() {
-        let definition: ServiceDefinition = decode::read(
-            br#"{"Name": "web", "ID": "w1", "Port": 80, "Tags": ["b", "a"], "Meta": {"a": "b"}, "Weights": {"Passing": 3, "Warning": 2},
-                "TaggedAddresses": {"lan": {"Address": "10.0.0.1", "Port": 81}}, "Connect": {"Native": true},
-                "Check": {"HTTP": "http://10.0.0.1", "Interval": "10s", "Status": "passing"}}"#,
-            Unknown::Refused,
-        )
-        .unwrap();
-        let check: CheckDefinition =
-            decode::read(br#"{"Name": "disk", "TTL": "1m", "Notes": "x"}"#, Unknown::Refused).unwrap();
-        let now = crate::world::Instant(0);
-        let mut local = super::super::local::Local::new("n".into(), Default::default());
-        local.register(definition, super::super::local::Source::Program, false, now).unwrap();
-        local.register_check(check, super::super::local::Source::Program, now).unwrap();
-        let node = crate::state::catalog::Node {
-            name: "n".into(),
-            address: "10.0.0.9".into(),
-            datacenter: "dc1".into(),
-            ..Default::default()
-        };
-
-        let mut state = State::default();
-        let items = local.unsent(now, 100);
-        for (_, command) in super::super::tell::commands(&local, &node, items) {
-            let (_, body) = request(command).unwrap();
-            let read: register::Registration = decode::read(body.to_string().as_bytes(), Unknown::Refused).unwrap();
-            let command = Command::Register(Box::new(to_state::registration(read, "dc1").unwrap()));
-            state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
-        }
-        let catalog = state.catalog();
-        assert_eq!(catalog.node("n").unwrap().node, node);
-        for own in local.services() {
-            assert_eq!(catalog.service("n", &own.service.id).unwrap().service, own.service);
-        }
-        assert_eq!(local.checks().count(), 2);
-        for own in local.checks() {
-            assert_eq!(catalog.check("n", &own.check.id).unwrap().check, own.check);
-        }
     }
 }

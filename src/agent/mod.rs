@@ -6,11 +6,13 @@
 //! [`local`] holds the services and checks, and decides what to do next. `tell.rs` updates the catalog, `run.rs` runs
 //! the checks, `files.rs` stores the registrations. Start with [`Agent`].
 
+mod calls;
 mod cluster;
 mod distant;
 mod events;
 pub(crate) mod exec;
 mod files;
+mod http_fallback;
 mod judge;
 pub mod local;
 mod place;
@@ -19,6 +21,7 @@ mod refusals;
 mod resync;
 mod run;
 mod servers;
+mod sync_service;
 mod taken;
 mod tell;
 pub(crate) mod tokens;
@@ -49,12 +52,12 @@ use crate::world::{Instant, Task, World};
 
 pub use cluster::Cluster;
 pub use distant::Distant;
-pub(crate) use distant::Loopback;
 pub use events::{Events, pattern};
 use files::Files;
 use local::{Item, Kept, Local, Refused, Source};
 use refusals::Refusals;
-pub(crate) use servers::{Servers, WithoutAcl};
+pub(crate) use servers::{NodeView, Servers, SyncError, WithoutAcl};
+pub(crate) use sync_service::SyncService;
 
 /// The services and checks of the configuration.
 #[derive(Debug, Clone, Default)]

@@ -8,6 +8,10 @@ use super::retry::{Outcome, Retry, Rule};
 use super::{Forwarder, Server};
 use crate::error::{Error, Result};
 use crate::rpc::{Call, Repeat, RpcError};
+use crate::state::RequestId;
+
+/// Whether an encoded response is a success.
+type IsDone<'a> = &'a (dyn Fn(&[u8]) -> bool + Sync);
 
 impl Forwarder {
     /// Sends a call to a server and returns its response. Each server has `timeout` for it.
@@ -21,7 +25,28 @@ impl Forwarder {
         retry: Retry,
     ) -> Result<C::Response> {
         let rule = self.rule(C::KIND.repeat() == Repeat::Always, retry);
-        C::decode_response(&self.forward(C::KIND.number(), C::encode_request(request)?, timeout, rule).await?)
+        C::decode_response(
+            &self.forward(C::KIND.number(), C::encode_request(request)?, timeout, rule, &|_| true).await?,
+        )
+    }
+
+    /// Sends a call that may be repeated with a request id. `request` puts the id into it, if there is one. `is_done`
+    /// tells success from a refusal, which says nothing about another copy.
+    ///
+    /// # Errors
+    /// As [`Forwarder::request`].
+    pub(crate) async fn write<C: Call>(
+        &self,
+        request: impl FnOnce(Option<RequestId>) -> C::Request,
+        is_done: fn(&C::Response) -> bool,
+        timeout: Duration,
+    ) -> Result<C::Response> {
+        const { assert!(matches!(C::KIND.repeat(), Repeat::WithId)) };
+        let write = self.inner.open_write();
+        let body = C::encode_request(&request(write.as_ref().map(|write| write.id)))?;
+        let rule = Rule { has_id: write.is_some(), ..self.rule(false, Retry::UntilLeaderWait) };
+        let is_done = |body: &[u8]| C::decode_response(body).is_ok_and(|response| is_done(&response));
+        C::decode_response(&self.forward(C::KIND.number(), body, timeout, rule, &is_done).await?)
     }
 
     /// Sends a call that changes nothing to a server, and returns its answer.
@@ -29,26 +54,34 @@ impl Forwarder {
     /// # Errors
     /// The error of the last server.
     pub async fn call(&self, kind: u8, body: Bytes, deadline: Duration) -> Result<Bytes> {
-        self.forward(kind, body, deadline, self.rule(true, Retry::EachServerOnce)).await
+        self.forward(kind, body, deadline, self.rule(true, Retry::EachServerOnce), &|_| true).await
     }
 
     fn rule(&self, harmless: bool, retry: Retry) -> Rule {
         Rule { harmless, has_id: false, whole: true, retry, begun: self.now() }
     }
 
-    async fn forward(&self, kind: u8, body: Bytes, timeout: Duration, rule: Rule) -> Result<Bytes> {
+    async fn forward(
+        &self,
+        kind: u8,
+        body: Bytes,
+        timeout: Duration,
+        rule: Rule,
+        is_done: IsDone<'_>,
+    ) -> Result<Bytes> {
         let harmless = rule.harmless;
         let attempt = |(address, id): Server| {
             let (client, body) = (self.inner.pool.get(address, Some(id)), body.clone());
-            async move { outcome(client.call(kind, body, timeout).await, harmless) }
+            async move { outcome(client.call(kind, body, timeout).await, harmless, is_done) }
         };
         rule.run(&self.inner, attempt).await
     }
 }
 
-fn outcome(response: Result<Bytes, RpcError>, harmless: bool) -> Outcome<Bytes> {
+fn outcome(response: Result<Bytes, RpcError>, harmless: bool, is_done: IsDone<'_>) -> Outcome<Bytes> {
     match response {
-        Ok(body) => Outcome::Done(body),
+        Ok(body) if is_done(&body) => Outcome::Done(body),
+        Ok(refusal) => Outcome::Refused(Ok(refusal)),
         Err(RpcError::Answered(error @ Error::Retry(_))) => Outcome::Elsewhere(Err(error)),
         Err(RpcError::Answered(error @ (Error::Unknown(_) | Error::Bug(_)))) if !harmless => {
             Outcome::Unknown(Err(error))

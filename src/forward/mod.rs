@@ -94,6 +94,8 @@ type Server = (SocketAddr, Uuid);
 struct Inner {
     world: World,
     identity: rpc::Identity,
+    node: String,
+    /// The name of the node, as a header can carry it.
     name: HeaderValue,
     pool: Pool,
     members: watch::Receiver<Members>,
@@ -157,6 +159,7 @@ impl Forwarder {
         let inner = Arc::new(Inner {
             world: world.clone(),
             identity: identity.clone(),
+            node: name.into(),
             name: HeaderValue::from_str(name).unwrap_or_else(|_| HeaderValue::from_static("agent")),
             pool: Pool::new(world, identity),
             members,
@@ -202,6 +205,11 @@ impl Forwarder {
 
     fn now(&self) -> Instant {
         self.inner.world.clock.now()
+    }
+
+    /// The name of this node.
+    pub(crate) fn name(&self) -> &str {
+        &self.inner.node
     }
 
     /// The number of servers that this agent can ask.

@@ -9,8 +9,10 @@ use futures_util::join;
 use tokio::sync::{mpsc, oneshot};
 
 use super::*;
+use crate::codec::Stored;
 use crate::gossip::{Life, Member};
-use crate::rpc::{Peer, Receiver, Sender};
+use crate::rpc::{Call, CallKind, Peer, Receiver, Sender};
+use crate::state::RequestId;
 use crate::world::real;
 
 /// A server that counts the requests of client agents.
@@ -112,10 +114,20 @@ struct Scripted {
 
 #[async_trait]
 impl rpc::Service for Scripted {
-    async fn call(&self, _: Peer, _: u8, body: Bytes) -> Result<Bytes> {
-        let (head, ()) = Request::new(()).into_parts();
-        self.status(head).await;
-        Ok(body)
+    async fn call(&self, _: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
+        let (mut head, ()) = Request::new(()).into_parts();
+        if kind != Write::KIND.number() {
+            self.status(head).await;
+            return Ok(body);
+        }
+        if let WriteRequest(Some(id)) = Write::decode_request(&body)? {
+            head.extensions.insert(id);
+        }
+        match self.status(head).await {
+            500 => Err(Error::Retry("500".into())),
+            504 => Err(Error::Unknown("504".into())),
+            status => Write::encode_response(&WriteResponse(status)),
+        }
     }
 
     async fn stream(&self, _: Peer, _: u8, incoming: Receiver, outgoing: Sender) {
@@ -199,6 +211,71 @@ fn queries_renewals_and_calls_leave_a_server_without_a_leader() {
             servers
         );
         assert_eq!((query, renewal, call), (Ok(200), Ok(200), Ok("call".into())));
+    });
+}
+
+/// A write whose messages are its request id, and the status that the test answers.
+struct Write;
+
+#[derive(serde::Serialize, serde::Deserialize)]
+struct WriteRequest(Option<RequestId>);
+
+#[derive(serde::Serialize, serde::Deserialize)]
+struct WriteResponse(u16);
+
+impl Stored for WriteRequest {
+    const NAME: &'static str = "request";
+    const VERSION: u8 = 1;
+}
+
+impl Stored for WriteResponse {
+    const NAME: &'static str = "response";
+    const VERSION: u8 = 1;
+}
+
+impl Call for Write {
+    const KIND: CallKind = CallKind::SyncCatalog;
+    type Request = WriteRequest;
+    type Response = WriteResponse;
+}
+
+async fn status_of_call(forwarder: &Forwarder) -> Result<u16> {
+    Ok(forwarder.write::<Write>(WriteRequest, |response| response.0 == 200, Duration::from_secs(600)).await?.0)
+}
+
+#[test]
+fn a_call_that_writes_is_copied_with_one_id_by_the_rule_of_http() {
+    let unknown = Err(Error::Unknown("504".into()));
+    for (original, copy, expected) in [(200, 403, Ok(200)), (504, 403, unknown), (504, 200, Ok(200))] {
+        with_two_servers(false, async |forwarder, mut first, mut second| {
+            let servers = async {
+                let one = first.requests.recv().await.unwrap();
+                first.has_leader.store(false, SeqCst);
+                let two = second.requests.recv().await.unwrap();
+                let [id, same] = [&one, &two].map(|(head, _)| head.extensions.get::<RequestId>().unwrap());
+                assert!(id == same && (id.sequence, id.born) == (1, 7), "{id:?} {same:?}");
+                two.1.send(copy).unwrap();
+                one.1.send(original).unwrap();
+            };
+            assert_eq!(join!(status_of_call(forwarder), servers).0, expected);
+        });
+    }
+}
+
+#[test]
+fn a_call_that_writes_without_an_id_goes_on_only_if_nothing_was_done() {
+    with_two_servers(true, async |forwarder, mut first, mut second| {
+        let servers = async {
+            first.requests.recv().await.unwrap().1.send(500).unwrap();
+            second.requests.recv().await.unwrap().1.send(200).unwrap();
+        };
+        assert_eq!(join!(status_of_call(forwarder), servers).0, Ok(200));
+        let lose = async {
+            let _held = first.requests.recv().await.unwrap();
+            first.server.shutdown().await;
+        };
+        assert!(matches!(join!(status_of_call(forwarder), lose).0, Err(Error::Unknown(_))));
+        assert!(second.requests.is_empty());
     });
 }
 

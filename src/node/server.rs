@@ -9,6 +9,7 @@ use tokio::sync::watch;
 use super::service::Service;
 use super::{OpenCheckpoint, data};
 use crate::acl::{self, AccessControl};
+use crate::agent::SyncService;
 use crate::config::Config;
 use crate::error::Result;
 use crate::gossip::Members;
@@ -119,8 +120,8 @@ impl Server {
     }
 
     /// Begins to answer client agents.
-    pub(super) fn open(&self, access: Arc<AccessControl>, http: Carried) {
-        self.service.open(self.store.clone(), access, http);
+    pub(super) fn open(&self, access: Arc<AccessControl>, http: Carried, sync: Arc<SyncService>) {
+        self.service.open(self.store.clone(), access, http, sync);
     }
 
     pub(super) async fn shutdown(mut self) {

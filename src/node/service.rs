@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures_util::future::{Either, ready};
 
 use crate::acl::AccessControl;
+use crate::agent::SyncService;
 use crate::dns;
 use crate::error::{Error, Result};
 use crate::forward::{self, Streams};
@@ -32,6 +33,7 @@ struct Edges {
     store: Store,
     access: Arc<AccessControl>,
     http: Carried,
+    sync: Arc<SyncService>,
 }
 
 impl Service {
@@ -41,8 +43,8 @@ impl Service {
     }
 
     /// Begins to answer client agents.
-    pub(super) fn open(&self, store: Store, access: Arc<AccessControl>, http: Carried) {
-        let _ = self.edges.set(Edges { store, access, http });
+    pub(super) fn open(&self, store: Store, access: Arc<AccessControl>, http: Carried, sync: Arc<SyncService>) {
+        let _ = self.edges.set(Edges { store, access, http, sync });
     }
 
     fn edges(&self) -> Result<&Edges> {
@@ -81,6 +83,9 @@ impl rpc::Service for Service {
             }
             CallKind::Rights => self.edges()?.http.rights(&body).await,
             CallKind::ResolveToken => self.edges()?.http.resolve_token(&body).await,
+            CallKind::SyncCatalog => self.edges()?.sync.answer_sync(&body).await,
+            CallKind::ReadNode => self.edges()?.sync.answer_read(&body).await,
+            CallKind::UpdateCoordinate => self.edges()?.sync.answer_coordinate(&body).await,
             CallKind::Locate => gossip::locate_response(self.gossip_port.get().copied()),
         }
     }

@@ -61,6 +61,25 @@ fn a_host_without_a_server_answers_as_a_server_does() {
 }
 
 #[test]
+fn a_host_reads_nodes_of_several_pages_and_restores_what_the_catalog_has_lost() {
+    let cluster = Cluster::alone();
+    let (server, host) = (&cluster.agents[&0], cluster.host("web1", &[]));
+    for number in 10..30 {
+        let (status, output) = if number < 29 { ("passing", "x".repeat(60_000)) } else { ("warning", "last".into()) };
+        let check = serde_json::json!({"Name": format!("c{number}"), "Status": status, "Output": output});
+        let body = serde_json::json!({"Node": "large", "Address": "127.0.0.9", "Check": check});
+        assert_eq!(server.put("/v1/catalog/register", body.to_string()).status, 200);
+    }
+    assert_eq!(host.put("/v1/agent/check/register", r#"{"Name": "alias", "AliasNode": "large"}"#).status, 200);
+    wait_until("the status of the last check", || host.get("/v1/agent/checks").json()["alias"]["Status"] == "warning");
+
+    assert_eq!(host.put("/v1/agent/service/register", r#"{"Name": "web"}"#).status, 200);
+    wait_until("the service", || instances(server, "web") == 1);
+    assert_eq!(server.put("/v1/catalog/deregister", r#"{"Node": "web1", "ServiceID": "web"}"#).status, 200);
+    wait_until("the service to return", || instances(server, "web") == 1);
+}
+
+#[test]
 fn a_host_with_too_many_sessions_gets_no_more_and_other_hosts_do() {
     let cluster = Cluster::found_with(&["-hcl=limits { sessions_per_client = 2 }"]);
     // Hosts get the flags of the cluster, too, and a client agent refuses this limit.

@@ -68,6 +68,18 @@ impl Upgrade {
         }
     }
 
+    /// Each client agent writes a new service, and notices when the catalog loses it.
+    fn check_anti_entropy(&self) {
+        for (number, host) in self.hosts.iter().enumerate() {
+            let is_there = || host.get(&format!("/v1/catalog/node/h{number}")).json()["Services"]["db"].is_object();
+            assert_eq!(host.put("/v1/agent/service/register", r#"{"Name": "db", "Check": {"TTL": "1h"}}"#).status, 200);
+            wait_until("the service", is_there);
+            let removal = format!(r#"{{"Node": "h{number}", "ServiceID": "db"}}"#);
+            assert_eq!(host.put("/v1/catalog/deregister", removal).status, 200);
+            wait_until("the service to return", is_there);
+        }
+    }
+
     fn restart_server(&mut self, number: usize, program: PathBuf) {
         stop(&mut self.cluster.agents.remove(&number).unwrap());
         self.witness.wait_for(300);
@@ -138,6 +150,7 @@ fn servers_first_with_a_rollback_on_the_way() {
     (1..3).for_each(|number| upgrade.restart_server(number, program()));
     upgrade.wait_for_version();
     upgrade.check();
+    upgrade.check_anti_entropy();
     (0..2).for_each(|number| upgrade.upgrade_host(number));
     upgrade.finish();
 }
@@ -146,6 +159,7 @@ fn servers_first_with_a_rollback_on_the_way() {
 fn client_agents_first_and_no_old_server_afterwards() {
     let mut upgrade = Upgrade::begin();
     (0..2).for_each(|number| upgrade.upgrade_host(number));
+    upgrade.check_anti_entropy();
     for number in 0..3 {
         upgrade.lead(number);
         upgrade.restart_server(number, program());

@@ -77,41 +77,46 @@ macro_rules! table {
 table! {
     /// The calls: number, name, who may send it, whether it may be repeated, first cluster version.
     CallKind {
-        1  Append          Servers  Always  6;
-        2  Vote            Servers  Always  6;
-        3  PreVote         Servers  Always  6;
-        4  Transfer        Servers  Always  6;
-        5  Write           Servers  WithId  6;
-        6  Read            Servers  Always  6;
-        7  Greet           Servers  Always  6;
-        8  Join            Servers  Always  6;
-        9  Remove          Servers  Never   6;
-        10 HandOver        Servers  Never   6;
-        11 Servers         Servers  Always  6;
-        12 Ask             Servers  Always  6;
-        13 Recall          Servers  Always  7;
-        14 Version         Servers  Always  7;
-        15 Role            Servers  Always  7;
-        16 ClusterVersion  Servers  Always  8;
+        1  Append            Servers  Always  6;
+        2  Vote              Servers  Always  6;
+        3  PreVote           Servers  Always  6;
+        4  Transfer          Servers  Always  6;
+        5  Write             Servers  WithId  6;
+        6  Read              Servers  Always  6;
+        7  Greet             Servers  Always  6;
+        8  Join              Servers  Always  6;
+        9  Remove            Servers  Never   6;
+        10 HandOver          Servers  Never   6;
+        11 Servers           Servers  Always  6;
+        12 Ask               Servers  Always  6;
+        13 Recall            Servers  Always  7;
+        14 Version           Servers  Always  7;
+        15 Role              Servers  Always  7;
+        16 ClusterVersion    Servers  Always  8;
         /// Its request has no bytes.
-        17 Recovery        Servers  Always  8;
-        65 Dns             All      Always  7;
+        17 Recovery          Servers  Always  8;
+        65 Dns               All      Always  7;
         /// Resolves a token, and waits for a leader to do so.
-        66 Rights          All      Always  7;
+        66 Rights            All      Always  7;
         /// Resolves a token, and never waits for a leader.
-        70 ResolveToken    All      Always  8;
+        70 ResolveToken      All      Always  8;
+        /// A registration or a deregistration of an agent.
+        71 SyncCatalog       All      WithId  8;
+        /// A page of a node's rows, after a wait if the agent asks for one.
+        72 ReadNode          All      Always  8;
+        73 UpdateCoordinate  All      Never   8;
         /// The port for gossip answers it too, so it has gossip's encoding.
-        96 Locate          All      Always  8;
+        96 Locate            All      Always  8;
     }
 }
 
 table! {
     /// The streams, with the columns of [`CallKind`].
     StreamKind {
-        1  Append          Servers  Always  6;
-        2  Snapshot        Servers  Always  6;
+        1  Append            Servers  Always  6;
+        2  Snapshot          Servers  Always  6;
         /// HTTP/2 from a client agent. Each request in it says whether it may be repeated.
-        64 Http            All      Never   7;
+        64 Http              All      Never   7;
     }
 }
 

@@ -9,12 +9,7 @@ use crate::state::Registration;
 use crate::state::catalog::{Check, Node, Service, ServiceAddress, Status, Weights};
 
 pub fn registration(all: register::Registration, datacenter: &str) -> Result<Registration, String> {
-    if all.node.is_empty() {
-        return Err("Must provide node".into());
-    }
-    if all.address.is_empty() && !all.skip_node_update {
-        return Err("Must provide address if SkipNodeUpdate is not set".into());
-    }
+    check_node(&all.node, &all.address, all.skip_node_update)?;
     let skip_node = all.skip_node_update;
     let (new, instance, checks) = all.into_parts();
     if let Some(other) = checks.iter().find(|check| !check.node.is_empty() && check.node != new.node) {
@@ -29,11 +24,51 @@ pub fn registration(all: register::Registration, datacenter: &str) -> Result<Reg
     })
 }
 
+/// Applies the rules of [`registration`] to one that has arrived as rows. The state checks the rest.
+pub fn validated(mut all: Registration, datacenter: &str) -> Result<Registration, String> {
+    check_node(&all.node.name, &all.node.address, all.skip_node)?;
+    check_datacenter(&all.node.datacenter, datacenter)?;
+    all.node.datacenter = datacenter.into();
+    if let Some(service) = &mut all.service {
+        check_address(&service.address)?;
+        if !service.mesh.is_empty() && serde_json::from_str::<api::Mesh>(&service.mesh).is_err() {
+            return Err(format!("the service mesh settings of service {:?} are invalid", service.id));
+        }
+        if (service.weights.passing, service.weights.warning) == (0, 0) {
+            service.weights = Weights::default();
+        }
+    }
+    let is_json = |text: &str| text.is_empty() || serde_json::from_str::<serde_json::Value>(text).is_ok();
+    match all.checks.iter().find(|check| !is_json(&check.definition)) {
+        Some(check) => Err(format!("the definition of check {:?} is not JSON", check.id)),
+        None => Ok(all),
+    }
+}
+
+fn check_node(name: &str, address: &str, skip_node: bool) -> Result<(), String> {
+    if name.is_empty() {
+        return Err("Must provide node".into());
+    }
+    if address.is_empty() && !skip_node {
+        return Err("Must provide address if SkipNodeUpdate is not set".into());
+    }
+    Ok(())
+}
+
+fn check_datacenter(named: &str, own: &str) -> Result<(), String> {
+    if named.is_empty() || named == own { Ok(()) } else { Err("No path to datacenter".into()) }
+}
+
+fn check_address(address: &str) -> Result<(), String> {
+    if ["0.0.0.0", "::", "[::]"].contains(&address) {
+        return Err(format!("Invalid service address {address:?}: nobody can reach a service at every address"));
+    }
+    Ok(())
+}
+
 /// A node, which must be in this datacenter.
 pub fn node(new: NewNode, datacenter: &str) -> Result<Node, String> {
-    if !new.datacenter.is_empty() && new.datacenter != datacenter {
-        return Err("No path to datacenter".into());
-    }
+    check_datacenter(&new.datacenter, datacenter)?;
     let id = Some(&new.id).filter(|id| !id.is_empty()).map(|id| Uuid::try_parse(id)).transpose();
     Ok(Node {
         id: id.map_err(|_| format!("Invalid node ID {:?}: not a UUID", new.id))?,
@@ -46,10 +81,7 @@ pub fn node(new: NewNode, datacenter: &str) -> Result<Node, String> {
 }
 
 pub fn service(mut new: NewService) -> Result<Service, String> {
-    if ["0.0.0.0", "::", "[::]"].contains(&new.address.as_str()) {
-        let address = new.address;
-        return Err(format!("Invalid service address {address:?}: nobody can reach a service at every address"));
-    }
+    check_address(&new.address)?;
     let mesh = new.take_mesh();
     // Programs in Go send two zeros if there are no weights.
     let weights =

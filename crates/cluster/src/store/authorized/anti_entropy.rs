@@ -37,12 +37,17 @@ impl AuthorizedStore {
     ///
     /// # Errors
     /// As [`AuthorizedStore::write`]. [`Error::Request`] for any other command.
-    pub async fn sync(&self, caller: &Caller, command: Command) -> Result<Reply, AccessError> {
+    pub async fn sync(
+        &self,
+        caller: &Caller,
+        request: Option<RequestId>,
+        command: Command,
+    ) -> Result<Reply, AccessError> {
         if !matches!(command, Command::Register(_) | Command::Deregister { .. }) {
             return Err(Error::Request("an agent changes nothing but the catalog".into()).into());
         }
         self.wait_for_token(caller).await?;
-        self.write_catalog(caller, None, command).await
+        self.write_catalog(caller, request, command).await
     }
 
     /// Writes a registration or a deregistration of a client or an agent.

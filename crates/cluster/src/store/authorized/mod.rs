@@ -128,7 +128,8 @@ impl AuthorizedStore {
         Ok(authorizer)
     }
 
-    fn has_recovery_token(&self, caller: &Caller) -> bool {
+    /// Whether the caller has the recovery token of this server.
+    pub fn has_recovery_token(&self, caller: &Caller) -> bool {
         !caller.token().is_empty() && (self.0.is_recovery)(caller.token())
     }
 

@@ -199,6 +199,15 @@ pub struct Counts {
 }
 
 impl Catalog {
+    /// A catalog with only this node, from rows that were read elsewhere.
+    pub fn of_node(node: NodeRow, services: Vec<ServiceRow>, checks: Vec<CheckRow>) -> Catalog {
+        let (mut catalog, name) = (Catalog::default(), node.node.name.clone());
+        catalog.load_node(node_key(&name), node);
+        services.into_iter().for_each(|row| catalog.load_service(inner_key(&name, &row.service.id), row));
+        checks.into_iter().for_each(|row| catalog.load_check(inner_key(&name, &row.check.id), row));
+        catalog
+    }
+
     pub fn counts(&self) -> Counts {
         Counts { nodes: self.nodes.len(), instances: self.services.len(), checks: self.checks.len() }
     }
