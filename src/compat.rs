@@ -20,6 +20,7 @@ pub mod access {
 }
 
 pub mod carry {
+    pub use crate::forward::Forwarder as Carrier;
     pub use crate::forward::*;
 }
 

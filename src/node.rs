@@ -29,7 +29,7 @@ use crate::agent::{Agent, Defined, SyncService};
 use crate::config::Config;
 use crate::dns;
 use crate::error::{Error, Result};
-use crate::forward::{Carrier, Data};
+use crate::forward::{Data, Forwarder};
 use crate::gossip::{self, Gossip, Keyring};
 use crate::http::ui::Ui;
 use crate::http::{self, HttpConfig, Served};
@@ -140,7 +140,7 @@ async fn launch(mut world: World, mut config: Config, open_checkpoint: OpenCheck
         let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, &known_as.guard).await?;
         let gossip = gossip(&world, &config, &identity, (&known_as, keyring)).await?;
         let gossip = gossip.ok_or_else(|| Error::Bug("the port for gossip is on".into()))?;
-        let carrier = Carrier::new(&world, &known_as, &identity.name, &gossip);
+        let carrier = Forwarder::new(&world, &known_as, &identity.name, &gossip);
         let others = (None, Some(gossip));
         let data = Data::Elsewhere(carrier);
         return edges(&world, &config, identity, data, others, (ui, audit, protection), lock).await;

@@ -76,9 +76,6 @@ pub struct Forwarder {
     _monitor: Arc<Monitor>,
 }
 
-/// The released name of [`Forwarder`].
-pub type Carrier = Forwarder;
-
 /// The task that probes the servers. It ends with the last [`Forwarder`].
 struct Monitor(Task<()>);
 

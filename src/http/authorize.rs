@@ -6,7 +6,7 @@
 use super::server::reply::Failure;
 use super::{Backend, Call, Edge, remote_rights};
 use crate::acl::{Authorizer, Denied, Purpose, Rights};
-use crate::forward::Carrier;
+use crate::forward::Forwarder;
 use crate::secret::Secret;
 
 impl Call {
@@ -59,7 +59,7 @@ impl Call {
 
 impl Edge {
     /// The rights of a token, on a client agent.
-    pub(super) async fn resolve_token(&self, carrier: &Carrier, secret: &str) -> Result<Rights, Failure> {
+    pub(super) async fn resolve_token(&self, carrier: &Forwarder, secret: &str) -> Result<Rights, Failure> {
         self.token_cache.rights(secret, || remote_rights::resolve(carrier.clone(), Secret(secret.into()))).await
     }
 }

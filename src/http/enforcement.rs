@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 
 use super::{Edge, Served, remote_rights};
 use crate::error::{Error, Result};
-use crate::forward::{Carrier, Data};
+use crate::forward::{Data, Forwarder};
 use crate::limits;
 use crate::storage::small;
 use crate::world::World;
@@ -44,7 +44,7 @@ impl Enforcement {
         self.enforced.get_or_init(|| enforced.into()).store(enforced, Ordering::Relaxed);
     }
 
-    async fn refresh(&self, carrier: &Carrier) -> Result<bool> {
+    async fn refresh(&self, carrier: &Forwarder) -> Result<bool> {
         let enforced = match remote_rights::is_enforced(carrier).await {
             // An older server enforces nothing, but does not overrule a newer one.
             Err(Error::Request(_)) => self.get().unwrap_or(false),

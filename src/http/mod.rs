@@ -46,7 +46,7 @@ use crate::agent::Agent;
 use crate::agent::tokens::Tokens;
 use crate::api::json::Style;
 use crate::error::Error;
-use crate::forward::{AnswerCache, Carrier, Data, SharedQueries};
+use crate::forward::{AnswerCache, Data, Forwarder, SharedQueries};
 use crate::gossip::Gossip;
 use crate::identity::Identity;
 use crate::limits;
@@ -219,7 +219,7 @@ pub(crate) struct Edge {
 enum Backend {
     Server(AuthorizedStore),
     /// A client agent forwards them.
-    Client(Carrier),
+    Client(Forwarder),
 }
 
 impl std::ops::Deref for Edge {

@@ -21,7 +21,7 @@ use hyper::body::Body as _;
 use super::target;
 use crate::acl::Purpose;
 use crate::error::Error;
-use crate::forward::{self, Age, Carrier, Content, Data};
+use crate::forward::{self, Age, Content, Data, Forwarder};
 use crate::http::extract::Query;
 use crate::http::routes::{Answering, Handler, NodeHandler, Route, ServerHandler};
 use crate::http::server::body::{self, Limit};
@@ -41,7 +41,7 @@ pub enum Admitted<'a> {
     /// The handler of this node answers it. The call is boxed, because each future on its way would hold it twice.
     Here(Box<Call>, Bound),
     /// A server answers it.
-    Elsewhere(&'a Carrier, Parts),
+    Elsewhere(&'a Forwarder, Parts),
 }
 
 /// A handler, with what it needs of this node.
@@ -162,7 +162,7 @@ fn sharing(edge: &Edge, route: &Route, head: &Parts) -> Result<Sharing, Failure>
 /// Sends a request to a server, and returns its answer.
 pub async fn carry(
     edge: &Edge,
-    carrier: &Carrier,
+    carrier: &Forwarder,
     route: &Route,
     mut head: Parts,
     peer: Option<IpAddr>,
