@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use axum_core::body::Body;
+use axum::body::Body;
 use bytes::Bytes;
 use http::header::{AGE, CACHE_CONTROL};
 use http::request::Parts;

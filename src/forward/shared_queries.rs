@@ -10,7 +10,7 @@ use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum_core::body::Body;
+use axum::body::Body;
 use bytes::Bytes;
 use http::Response;
 use http::request::Parts;

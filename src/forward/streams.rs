@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::pin::pin;
 
-use axum_core::body::Body;
+use axum::body::Body;
 use futures_util::FutureExt;
 use http::{Request, Response};
 use hyper::server::conn::http2;
