@@ -28,17 +28,18 @@ const PATIENCE: Duration = Duration::from_millis(2_000);
 /// How long calm may take to bring all servers together: twice a client's longest wait for an answer.
 const TOGETHER: Duration = Duration::from_secs(60);
 
-/// Queries that wait at an idle server: its own agent waits for changes of its services and of its checks.
+/// Queries that wait at an idle server: each agent waits for changes of its services and of its checks.
 const AGENT_WAITS: u64 = 2;
 /// Tasks that a server has when nobody asks it for anything; for gossip, for each other server, and for each client agent, which waits
 /// there for changes.
 const TASKS: usize = 29;
 const TASKS_FOR_GOSSIP: usize = 10;
 const TASKS_FOR_SERVER: usize = 7;
-const TASKS_FOR_AGENT: usize = 4;
-/// Tasks of a client agent, and for each server that it has asked: one for the rpc stream, and two for HTTP/2.
+const TASKS_FOR_AGENT: usize = 5;
+/// Tasks of a client agent, and for each server that it has asked: one for calls, one for the rpc stream, and two for
+/// HTTP/2.
 const TASKS_OF_AGENT: usize = 22;
-const TASKS_FOR_LINK: usize = 3;
+const TASKS_FOR_LINK: usize = 4;
 /// Tasks of a name server.
 const TASKS_FOR_NAMES: usize = 2;
 /// How long servers may take to let go of what clients left behind.
@@ -127,7 +128,7 @@ async fn let_go(world: &World, nodes: &[Arc<Node>]) -> Result<(), String> {
         // First the queries, because asking for them takes a connection. The agents of hosts without a server wait at servers.
         while node.is_server() {
             let waits = blocked(world, node).await;
-            let others = agents + follows_rights(node);
+            let others = AGENT_WAITS as usize * agents + follows_rights(node);
             if waits.is_some_and(|waits| waits <= AGENT_WAITS + others as u64) {
                 break;
             }

@@ -193,14 +193,17 @@ fn only_an_agent_of_this_datacenter_is_exempt_and_only_for_its_own_node() {
         let enforce =
             |on| Command::Cluster(ClusterChange::Configure { enforce_agent_tokens: Some(on), lock_delay: None });
         server.apply(enforce(true)).await;
-        assert!(is_denied(store.sync(&agent("dc1"), register("c1")).await));
+        assert!(is_denied(store.sync(&agent("dc1"), None, register("c1")).await));
 
         server.apply(enforce(false)).await;
-        assert!(is_denied(store.sync(&client(""), register("c1")).await));
-        assert!(is_denied(store.sync(&agent("dc2"), register("c1")).await));
-        assert!(is_denied(store.sync(&agent("dc1"), register("c2")).await));
-        assert!(matches!(store.sync(&agent("dc1"), set("app/a")).await, Err(AccessError::Failed(Error::Request(_)))));
-        assert_eq!(store.sync(&agent("dc1"), register("c1")).await, Ok(Reply::Done(true)));
+        assert!(is_denied(store.sync(&client(""), None, register("c1")).await));
+        assert!(is_denied(store.sync(&agent("dc2"), None, register("c1")).await));
+        assert!(is_denied(store.sync(&agent("dc1"), None, register("c2")).await));
+        assert!(matches!(
+            store.sync(&agent("dc1"), None, set("app/a")).await,
+            Err(AccessError::Failed(Error::Request(_)))
+        ));
+        assert_eq!(store.sync(&agent("dc1"), None, register("c1")).await, Ok(Reply::Done(true)));
     });
 }
 
