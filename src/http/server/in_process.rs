@@ -1,7 +1,7 @@
 //! Connections to the HTTP server from inside the process, for the agent's watches and remote commands.
 //!
-//! They need neither a port nor a certificate. Their requests pass all checks, as those of a client on the loopback
-//! address do. They do not count as connections of this address: each watch and each command has one, and
+//! They need neither a port nor a certificate. Their requests pass all checks, as those of a client on this host
+//! do. They do not count as connections of this address: each watch and each command has one, and
 //! [`limits::WATCHES`] and [`limits::EXECS`] bound those.
 
 use std::io;
@@ -22,8 +22,9 @@ const HOST: &str = "in-process";
 impl Server {
     /// A world in which every connection leads to this server, and an address for a client in that world.
     pub(crate) fn in_process(&self, world: &World) -> (World, Address) {
-        // `http_config.allow_write_http_from` may name only the loopback address of the family that the agent uses.
+        // The address that a connection to the agent's own port would have, which `allow_write_http_from` may name.
         let address = match self.addrs.iter().chain(&self.secure).next() {
+            Some(own) if !own.ip().is_unspecified() => own.ip(),
             Some(SocketAddr::V6(_)) => Ipv6Addr::LOCALHOST.into(),
             _ => Ipv4Addr::LOCALHOST.into(),
         };
