@@ -120,7 +120,6 @@ mod tests {
             size_of::<F>()
         }
         let sizes = [size(kv::get), size(health::service)];
-        println!("SIZES {sizes:?}");
-        assert!(sizes.iter().all(|size| *size <= 4096), "{sizes:?} bytes");
+        assert!(sizes.iter().all(|size| *size <= 2560), "{sizes:?} bytes");
     }
 }

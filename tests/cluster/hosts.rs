@@ -74,9 +74,10 @@ fn a_host_reads_nodes_of_several_pages_and_restores_what_the_catalog_has_lost() 
     wait_until("the status of the last check", || host.get("/v1/agent/checks").json()["alias"]["Status"] == "warning");
 
     assert_eq!(host.put("/v1/agent/service/register", r#"{"Name": "web"}"#).status, 200);
-    wait_until("the service", || instances(server, "web") == 1);
+    let registered = || server.get("/v1/catalog/service/web").json()[0]["Node"] == "web1";
+    wait_until("the service", registered);
     assert_eq!(server.put("/v1/catalog/deregister", r#"{"Node": "web1", "ServiceID": "web"}"#).status, 200);
-    wait_until("the service to return", || instances(server, "web") == 1);
+    wait_until("the service to return", registered);
 }
 
 #[test]
