@@ -1,9 +1,9 @@
 //! The command line: parses arguments, calls the agent, and prints the answer.
 //!
-//! Each command has its own file. Flags take one dash or two and end at the first argument, as in Consul ([`argv`]).
+//! Each command has its own file. Flags take one dash or two and end at the first argument, as in Consul (`argv`).
 //! Errors go to standard error, with exit code 1. All commands but `agent` are clients of an agent's HTTP API.
 //!
-//! Start with [`Command`].
+//! Start with `Command`.
 
 mod acl;
 pub mod agent;

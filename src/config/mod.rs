@@ -1,7 +1,7 @@
 //! The configuration of an agent.
 //!
 //! It is read in two steps. A [`raw::Layer`] is one source, such as a file or a flag, with its keys and JSON types
-//! checked. [`Config`] is the result of all layers, with types and default values. [`merge`] combines the layers by
+//! checked. [`Config`] is the result of all layers, with types and default values. `merge` combines the layers by
 //! Consul's rules: later values replace earlier ones, maps are merged, lists are appended. The order of the layers is:
 //! defaults, `-dev` defaults, flags with lists, files and directories as given, flags with one value, `-hcl` fragments.
 //!

@@ -1,7 +1,7 @@
-//! The query parameters that routes declare. The gate reads them ([`gate`](super::middleware::gate)), and the OpenAPI document
+//! The query parameters that routes declare. The gate reads them (`gate`), and the OpenAPI document
 //! shows them.
 //!
-//! A handler may read only the parameters that its route declares. In debug builds [`Query`](super::extract::Query)
+//! A handler may read only the parameters that its route declares. In debug builds `Query`
 //! panics otherwise, so the tests keep the table of routes correct.
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

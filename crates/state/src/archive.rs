@@ -9,7 +9,7 @@
 //! This module does no I/O and reads no clock. The same state gives the same bytes. The reader checks every size before
 //! it allocates memory.
 //!
-//! Start with [`write`] and [`read()`]. `unpacking.rs` does the checks.
+//! Start with [`write()`] and [`read()`]. `unpacking.rs` does the checks.
 
 mod unpacking;
 

@@ -39,7 +39,7 @@ pub struct Found {
 pub struct Probe {
     /// What it looks at.
     pub target: Target,
-    /// The time between two runs, at least [`limits::PROBE_INTERVAL_MIN`].
+    /// The time between two runs, at least `limits::PROBE_INTERVAL_MIN`.
     pub interval: Duration,
     /// The longest time of one run.
     pub timeout: Duration,

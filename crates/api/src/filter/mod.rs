@@ -1,7 +1,7 @@
 //! The filter language of Consul's API: `Service.Port == 80 and "eu" in Service.Tags`.
 //!
-//! [`grammar`] turns a text into a tree, and [`selected`] turns the tree into a test for rows of one type. The test
-//! works on the rows themselves, not on JSON. [`fields`] lists the fields of each type. So an invalid filter is refused
+//! `grammar` turns a text into a tree, and `selected` turns the tree into a test for rows of one type. The test
+//! works on the rows themselves, not on JSON. `fields` lists the fields of each type. So an invalid filter is refused
 //! before any row is read, with the position of the mistake.
 //!
 //! This module is pure. `limits` has a bound for the length, the depth and the patterns of a filter.

@@ -1,12 +1,12 @@
 //! Gossip: every agent of a datacenter knows all others, and notices which of them fail. Nobody needs a list of
 //! servers.
 //!
-//! Each node describes itself with a [`Card`]. Datagrams check whether nodes are alive and spread changes ([`swim`]).
-//! Connections exchange everything at once ([`exchange`]). If the datacenter has a key, a node without it cannot take
-//! part ([`keyring`], [`seal`]). Nodes measure the round-trip times between them ([`distance`]).
+//! Each node describes itself with a `Card`. Datagrams check whether nodes are alive and spread changes (`swim`).
+//! Connections exchange everything at once (`exchange`). If the datacenter has a key, a node without it cannot take
+//! part (`keyring`, `seal`). Nodes measure the round-trip times between them (`distance`).
 //!
-//! Each node decides for itself which members have failed ([`detector`], [`probe`]), and which host keeps an id that
-//! two have ([`conflict`]). A node without a server looks for one ([`join`], [`successor`]).
+//! Each node decides for itself which members have failed (`detector`, `probe`), and which host keeps an id that
+//! two have (`conflict`). A node without a server looks for one (`join`, `successor`).
 //!
 //! This module decides nothing for the cluster. The leader compares the catalog with the members, and servers find each
 //! other among them.

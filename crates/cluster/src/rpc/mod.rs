@@ -28,7 +28,7 @@
 //! can be repeated elsewhere. If a call is cancelled or lost, its handler is aborted. So a handler must tolerate being
 //! dropped at any await.
 //!
-//! **Strangers** learn nothing and cannot connect if the nodes share a key: see [`guard`].
+//! **Strangers** learn nothing and cannot connect if the nodes share a key: see `guard`.
 //!
 //! **Cluster ids.** A node that has not joined a cluster does not know its id, and talks to any node. When it learns
 //! the id, its client connections do the handshake again, and its server ends connections from other clusters.

@@ -58,7 +58,7 @@ impl Rules {
         rules
     }
 
-    /// Adds the rules of another policy. [`Access::merge`] combines rules for the same name.
+    /// Adds the rules of another policy. `Access::merge` combines rules for the same name.
     pub fn join(&mut self, other: &Rules) {
         for (resource, more) in &other.0 {
             self.add(*resource, |section| {

@@ -10,7 +10,7 @@
 //! From the seal on, no lease is renewed ([`State::is_sealed`]). The switch comes after the seal, so its delays are
 //! longer than any lease.
 //!
-//! Start at [`Stage`], then read [`State::switch`].
+//! Start at [`Stage`], then read `State::switch`.
 
 use std::time::Duration;
 
