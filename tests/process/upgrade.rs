@@ -42,7 +42,7 @@ fn still_says(now: &Value, then: &Value) -> bool {
     };
     match (now, then) {
         _ if nothing(now) && nothing(then) => true,
-        // As in Consul, a restart changes how a check shows an interval that is not set.
+        // After a restart every check counts as registered alone, and then shows a missing interval as zero.
         _ if now == "0s" && then == "" => true,
         (Value::Object(now), Value::Object(then)) => {
             then.iter().all(|(name, value)| still_says(now.get(name).unwrap_or(&Value::Null), value))
