@@ -8,7 +8,8 @@ use crate::engines::{self, Engine};
 use crate::patch::Sources;
 
 /// Directories and files that make a build.
-const PARTS: [&str; 9] = ["src", "crates", "sim", "jepsen", "benches", "tests", ".cargo", "Cargo.toml", "Cargo.lock"];
+const PARTS: [&str; 10] =
+    ["src", "crates", "examples", "sim", "jepsen", "benches", "tests", ".cargo", "Cargo.toml", "Cargo.lock"];
 
 /// Builds engines from a copy of these sources; returns where they are.
 ///
