@@ -45,7 +45,7 @@ pub(super) async fn load(inner: &Inner) -> Vec<String> {
     }
 }
 
-/// Stores the addresses whenever members change. Servers come first, because they are replaced less often.
+/// Stores the addresses whenever members change.
 pub(super) async fn keep(inner: Arc<Inner>) {
     let Some(file) = &inner.settings.known else { return };
     let (mut members, mut kept) = (inner.members.subscribe(), String::new());
@@ -56,17 +56,7 @@ pub(super) async fn keep(inner: Arc<Inner>) {
         let (own, known) = (inner.id(), members.borrow_and_update().clone());
         // The agent may have followed another cluster during the pause.
         store_cluster(&inner, &mut cluster).await;
-        let mut others: Vec<&Member> =
-            known.iter().filter(|member| member.id != own && member.life == Life::Alive).collect();
-        if !others.is_empty() && others.iter().all(|member| member.server_port.is_none()) {
-            // The servers may come back after this node has restarted.
-            let failed = known.iter().filter(|member| member.server_port.is_some() && member.life == Life::Failed);
-            others.extend(failed.take(limits::JOINED_AT_ONCE / 2));
-        }
-        others.sort_by_key(|member| (member.server_port.is_none(), member.id));
-        let lines: Vec<String> =
-            others.iter().take(limits::JOINED_AT_ONCE).map(|member| member.address.to_string() + "\n").collect();
-        let text = lines.concat();
+        let text = lines(&known, own);
         // Without any live member, the old addresses are more useful than none.
         if text.is_empty() || text == kept {
             continue;
@@ -78,9 +68,48 @@ pub(super) async fn keep(inner: Arc<Inner>) {
     }
 }
 
+/// The addresses to store, or nothing if no other member is alive. Servers come first, because they are replaced less
+/// often. Failed ones stay: they may come back, or this node may be the one that is cut off.
+fn lines(members: &[Member], own: Uuid) -> String {
+    let mut others: Vec<&Member> = members.iter().filter(|one| one.id != own && one.life == Life::Alive).collect();
+    if !others.is_empty() {
+        let failed = members.iter().filter(|one| one.server_port.is_some() && one.life == Life::Failed);
+        others.extend(failed.take(limits::JOINED_AT_ONCE / 2));
+    }
+    others.sort_by_key(|member| (member.server_port.is_none(), member.id));
+    others.iter().take(limits::JOINED_AT_ONCE).map(|member| member.address.to_string() + "\n").collect()
+}
+
 /// Removes the file. A node that has left joins only where its configuration says so.
 pub(super) async fn forget(inner: &Inner) {
     if let Some(file) = &inner.settings.known {
         let _ = inner.world.disk.remove(file).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn member(number: u8, server: bool, life: Life) -> Member {
+        Member {
+            id: Uuid::from_u128(number.into()),
+            name: format!("n{number}"),
+            address: ([10, 0, 0, number], 1).into(),
+            server_port: server.then_some(2),
+            datacenter: "dc1".into(),
+            version: "1.0.0".into(),
+            life,
+        }
+    }
+
+    #[test]
+    fn a_node_that_is_being_cut_off_keeps_all_servers() {
+        let own = Uuid::from_u128(9);
+        let mut members =
+            vec![member(9, false, Life::Alive), member(1, true, Life::Failed), member(2, true, Life::Left)];
+        assert_eq!(lines(&members, own), "");
+        members.extend([member(3, true, Life::Alive), member(4, false, Life::Failed)]);
+        assert_eq!(lines(&members, own), "10.0.0.1:1\n10.0.0.3:1\n");
     }
 }
