@@ -234,5 +234,8 @@ fn a_service_with_the_name_of_the_servers_removes_no_node() {
     assert_eq!(server.put("/v1/catalog/register", external).status, 200);
     wait_for_reconciliation(&cluster, "late");
     assert_eq!(column(server, "/v1/catalog/service/consul", "Node"), ["db", "host", "s0"]);
+    let copied = r#"{"Name": "consul", "Meta": {"raft_version": "3"}}"#;
+    assert_eq!(host.put("/v1/agent/service/register", copied).status, 200);
+    wait_for_reconciliation(&cluster, "later");
     assert_eq!(column(server, "/v1/session/list", "ID"), sessions);
 }

@@ -107,6 +107,15 @@ pub(super) fn is_server(catalog: &Catalog, node: &str) -> bool {
         && catalog.service(node, SERVICE).is_some_and(|row| row.service.meta.contains_key(RAFT_VERSION))
 }
 
+/// A client agent that looks like a former server loses only the service of the servers, and keeps its sessions.
+fn spare_host(command: &mut Command, members: &Members) {
+    if let Command::Deregister { node, service, .. } = command
+        && members.iter().any(|one| one.name == *node && one.server_port.is_none() && one.life == Life::Alive)
+    {
+        *service = Some(SERVICE.into());
+    }
+}
+
 /// An index that rises with every change that can make a refused registration possible.
 fn index(state: &State) -> u64 {
     let subjects = [Subject::Node, Subject::NodeServices, Subject::Check];
@@ -187,6 +196,7 @@ impl Registrar {
         let catalog = (view.state.catalog(), index(&view.state));
         let mut commands = self.reconcile(own, &servers, &alive, catalog, now);
         if let Some(members) = members {
+            commands.iter_mut().for_each(|command| spare_host(command, &members));
             let confirmed = |id| match members.iter().any(|one| one.id == id && one.life == Life::Left) {
                 true => left.contains(&id),
                 // This server may have been cut off before its election, and then all hosts seemed to fail.
