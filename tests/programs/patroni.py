@@ -132,7 +132,12 @@ def fail_over(servers, kind, delay):
     wait_until("a primary", old.leads)
     new = kind(servers[2], cluster, "b")
     wait_until("a replica", lambda: old.ask(STREAMS))
-    old.ask("CREATE TABLE writes (value int)")
+
+    def replica_has_table():
+        old.ask("CREATE TABLE IF NOT EXISTS writes (value int)")
+        return new.ask("SELECT count(*) FROM writes") is not None
+
+    wait_until("the table on the replica", replica_has_table)
     for database in (old, new):
         threading.Thread(target=database.write_all_the_time, daemon=True).start()
     say("a primary and a replica")
