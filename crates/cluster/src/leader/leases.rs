@@ -123,10 +123,12 @@ impl Leases {
             && let Some((_, session)) = self.queue.pop_first()
         {
             if let Some(lease) = self.leases.get_mut(&session) {
+                debug_assert!(lease.until <= now && !lease.ending, "L5: session {session} expires early, or twice");
                 lease.ending = true;
             }
             expired.push(Expiry { session, term });
         }
+        debug_assert!(self.queue.len() <= self.leases.len(), "a lease that is gone still has a timer");
         expired
     }
 
@@ -160,6 +162,7 @@ impl Leases {
     fn begin(&mut self, session: Uuid, ttl: Duration, now: Instant) {
         let lease = Lease { ttl, until: now + ttl, ending: false };
         if let Some(old) = self.leases.insert(session, lease) {
+            debug_assert!(old.until <= lease.until, "L6: the lease of session {session} is cut short");
             self.queue.remove(&(old.until, session));
         }
         self.queue.insert((lease.until, session));

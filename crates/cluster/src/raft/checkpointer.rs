@@ -108,6 +108,7 @@ impl Checkpointer {
 
     async fn replace(&self, view: &View) {
         let older = self.stored.swap(Arc::new(view.clone()));
+        debug_assert!(older.applied <= view.applied, "a checkpoint is replaced by an older one");
         self.free(older).await;
     }
 

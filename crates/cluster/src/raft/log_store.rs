@@ -123,6 +123,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        debug_assert!(self.wal.vote().is_none_or(|stored| to_vote(stored) <= *vote), "the vote goes back to {vote}");
         let vote = to_stored_vote(vote);
         self.synced(|wal, done| wal.save_vote(vote, done)).await
     }
@@ -147,6 +148,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
+        debug_assert!(self.wal.committed().map(to_log_id) <= last, "committed entries after {last:?} are removed");
         self.synced(|wal, done| wal.truncate_after(last.map(|log_id| log_id.index), done)).await
     }
 

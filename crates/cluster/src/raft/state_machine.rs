@@ -46,7 +46,11 @@ impl StateMachine {
         log_id: LogId,
         touched: &mut Vec<Touched>,
     ) -> io::Result<Response> {
-        self.view.applied = Some(log_id);
+        let before = self.view.applied.replace(log_id);
+        debug_assert!(
+            before.is_none_or(|before| before < log_id && before.index + 1 == log_id.index),
+            "entry {log_id} is applied after {before:?}"
+        );
         let response = match payload {
             EntryPayload::Normal(proposal) => {
                 let entry: Entry = codec::open(&proposal.0).map_err(|e| self.unreadable.note(&log_id, e))?;
@@ -109,6 +113,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, state: Arc<State>) -> io::Result<()> {
+        debug_assert!(self.view.applied <= meta.last_log_id, "a snapshot is older than the applied state");
+        debug_assert!(self.view.state.revision() <= state.revision(), "a snapshot takes the revision back");
         let state = Arc::unwrap_or_clone(state);
         let view = View { state, applied: meta.last_log_id, membership: meta.last_membership.clone() };
         self.checkpointer.install(&view).await;

@@ -96,6 +96,10 @@ impl History {
         self.bytes
     }
 
+    pub(super) fn revisions(&self) -> u64 {
+        self.revisions
+    }
+
     pub fn len(&self) -> usize {
         self.changes.len()
     }

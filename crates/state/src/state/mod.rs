@@ -16,6 +16,7 @@ mod command;
 mod delays;
 mod digest;
 pub mod history;
+mod invariants;
 mod key;
 mod kv;
 pub mod query;
@@ -196,7 +197,7 @@ impl State {
         // An empty store answers index 1, because 0 means "do not wait" to clients. So the first change has index 2,
         // and wakes a client that waits for a change after 1.
         let revision = self.revision.max(1) + 1;
-        let before = touched.len();
+        let (before, previous) = (touched.len(), self.revision);
         let mut step = Step::new(revision, term, self.log_time, touched);
         let dispatched = self.dispatch(command, &mut step);
         let reply = match dispatched.and_then(|reply| self.hand_over_freed(&mut step).map(|()| reply)) {
@@ -209,6 +210,9 @@ impl State {
         if step.changed {
             self.revision = step.revision;
             touched[before..].iter().for_each(|change| self.indexes.raise(change.subject, change.revision));
+        }
+        if cfg!(debug_assertions) {
+            self.assert_invariants(previous, &touched[before..]);
         }
         Response { revision: self.revision, reply }
     }

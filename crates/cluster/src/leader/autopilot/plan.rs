@@ -89,6 +89,12 @@ pub fn next(config: &AutopilotConfig, servers: &[Standing]) -> Option<Step> {
     let promote: BTreeSet<Uuid> = next.difference(&voters).copied().collect();
     let lost = some(&|server| !server.voter && dead(server));
     let remove: BTreeSet<Uuid> = voters.difference(&next).copied().chain(lost).collect();
+    debug_assert!(works(&next), "the next voters have no healthy majority");
+    debug_assert!(next.len() as u64 >= config.min_quorum.min(voters.len() as u64), "fewer voters than min_quorum");
+    debug_assert!(
+        servers.iter().all(|server| !remove.contains(&server.id) || dead(server)),
+        "a live server is removed"
+    );
     (!promote.is_empty() || !remove.is_empty()).then_some(Step::Change { promote, remove })
 }
 
