@@ -151,7 +151,7 @@ async fn launch(mut world: World, mut config: Config, open_checkpoint: OpenCheck
     let open_checkpoint = Box::pin(recovery::apply(&world, &config, &dir, member, &mut data, open_checkpoint)).await?;
     recovery::rejoin(&world, &mut config, &dir, &data).await?;
     let data::Data { id, wal, copied, lock } = data;
-    let cluster = Cluster::open(&world, &dir, id).await?;
+    let cluster = Cluster::open(&world, &dir, id).await?.supporting(config.supported_version);
     let guard = &cluster.identity().guard;
     let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, guard).await?;
     let bound = server::bind(&world, &config, cluster).await?;

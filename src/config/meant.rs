@@ -50,6 +50,9 @@ pub struct Config {
     pub bootstrap_expect: u32,
     /// Whether this server has all data but no vote.
     pub read_replica: bool,
+    /// The newest cluster version that this server supports. No key sets it. With a lower one, a test has a server that
+    /// refuses newer calls and keeps its cluster at that version, as an earlier release does.
+    pub supported_version: u8,
     /// The settings of autopilot for a new cluster.
     pub autopilot: Autopilot,
     /// The address to listen on for other nodes. `None` means all addresses.

@@ -75,6 +75,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         bootstrap,
         bootstrap_expect,
         read_replica,
+        supported_version: crate::state::STATE_FORMAT,
         autopilot: autopilot(&read, bootstrap_expect)?,
         bind_addr: read.parsed("bind_addr", |text| address::one(text, net))?,
         client_addr: if client_addr.is_empty() { vec![Ipv4Addr::LOCALHOST.into()] } else { client_addr },

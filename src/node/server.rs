@@ -48,7 +48,7 @@ pub(super) struct Server {
 /// Opens the port for other nodes: on `bind_addr`, or else on all IPv4 addresses, as Consul does. With `-dev` only on
 /// loopback.
 pub(super) async fn bind(world: &World, config: &Config, cluster: Cluster) -> Result<Bound> {
-    let service = Service::new(world);
+    let service = Service::new(world, cluster.supported_version());
     let Some(port) = config.ports.server else { return Ok(Bound { cluster, service, rpc: None }) };
     let addr = SocketAddr::new(listen(config), port);
     let rpc = rpc::serve(world, addr, cluster.identity(), Arc::new(service.clone())).await?;

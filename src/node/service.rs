@@ -22,6 +22,7 @@ use crate::world::World;
 #[derive(Clone)]
 pub(super) struct Service {
     world: World,
+    supported_version: u8,
     pub(super) raft: raft::Service,
     edges: Arc<OnceLock<Edges>>,
     pub(super) streams: Streams,
@@ -37,9 +38,10 @@ struct Edges {
 }
 
 impl Service {
-    pub(super) fn new(world: &World) -> Service {
+    pub(super) fn new(world: &World, supported_version: u8) -> Service {
         let (raft, streams) = (raft::Service::default(), Streams::default());
-        Service { world: world.clone(), raft, edges: Arc::default(), streams, gossip_port: Arc::default() }
+        let (edges, gossip_port) = Default::default();
+        Service { world: world.clone(), supported_version, raft, edges, streams, gossip_port }
     }
 
     /// Begins to answer client agents.
@@ -59,7 +61,7 @@ impl rpc::Service for Service {
     }
 
     async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
-        match CallKind::admit(&peer, kind)? {
+        match CallKind::admit(&peer, kind)?.known_in(self.supported_version)? {
             CallKind::Append
             | CallKind::Vote
             | CallKind::PreVote

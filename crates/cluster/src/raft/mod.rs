@@ -57,7 +57,7 @@ use uuid::Uuid;
 use crate::codec;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::state::{BASE_VERSION, Command, Entry, Origin, Response, STATE_FORMAT};
+use crate::state::{BASE_VERSION, Command, Entry, Origin, Response};
 use crate::storage::{CURE, CheckpointStore, Wal};
 use crate::world::{Task, World};
 use checkpointer::Checkpointer;
@@ -477,7 +477,7 @@ async fn first_leader(raft: &OpenRaft, options: &Options, wal: &Wal) -> Result<(
     let initialized = raft.is_initialized().await.map_err(|fatal| stopped(wal, &fatal))?;
     let id = options.cluster.identity().node;
     if !initialized && options.bootstrap {
-        options.cluster.found(STATE_FORMAT).await?;
+        options.cluster.found(options.cluster.supported_version()).await?;
         let members = BTreeMap::from([(id, options.member.clone())]);
         match raft.initialize(members).await {
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}

@@ -48,7 +48,7 @@ impl Raft {
     /// The newest cluster version that a server supports.
     pub(crate) async fn supported_version(&self, id: Uuid, member: &Member) -> Result<u8> {
         if id == self.inner.joining.id {
-            return Ok(STATE_FORMAT);
+            return Ok(self.inner.links.cluster.supported_version());
         }
         match self.inner.links.ask::<call::ClusterVersion>((id, member), &Nothing, limits::GREETING_WAIT).await {
             Ok(ClusterVersionResponse(version)) => Ok(version),

@@ -133,6 +133,14 @@ impl CallKind {
         }
     }
 
+    /// The same row, if a server of this cluster version has it.
+    ///
+    /// # Errors
+    /// The refusal of such a server.
+    pub fn known_in(self, version: u8) -> Result<CallKind> {
+        if self.since() <= version { Ok(self) } else { Err(unknown_call(self.number())) }
+    }
+
     /// Whether this is how a server refuses the call if its table lacks the row.
     pub fn is_refused_as_unknown(self, error: &Error) -> bool {
         *error == unknown_call(self.number()) || (self.senders() == Senders::All && *error == only_for_servers())

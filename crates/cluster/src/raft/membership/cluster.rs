@@ -16,7 +16,7 @@ use uuid::{Builder, Uuid, Version};
 
 use crate::error::{Error, Result};
 use crate::rpc::Identity;
-use crate::state::BASE_VERSION;
+use crate::state::{BASE_VERSION, STATE_FORMAT};
 use crate::storage::small;
 use crate::world::World;
 
@@ -29,6 +29,7 @@ pub struct Cluster {
     /// Prevents two tasks from storing an id at the same time.
     keeping: Arc<Mutex<()>>,
     left: Arc<AtomicBool>,
+    supported_version: u8,
 }
 
 pub(crate) const FILE: &str = "cluster-id";
@@ -48,7 +49,18 @@ impl Cluster {
             let _ = identity.cluster.set(id);
         }
         let left = Arc::new(AtomicBool::new(read_id(world, dir, LEFT).await?.is_some()));
-        Ok(Cluster { world: world.clone(), dir: dir.into(), identity, keeping: Arc::default(), left })
+        let (world, keeping) = (world.clone(), Arc::default());
+        Ok(Cluster { world, dir: dir.into(), identity, keeping, left, supported_version: STATE_FORMAT })
+    }
+
+    /// Makes this server support no cluster version above this one, like a server of an earlier release.
+    pub fn supporting(self, version: u8) -> Self {
+        Cluster { supported_version: version.clamp(BASE_VERSION, STATE_FORMAT), ..self }
+    }
+
+    /// The newest cluster version that this server supports.
+    pub fn supported_version(&self) -> u8 {
+        self.supported_version
     }
 
     pub fn identity(&self) -> &Identity {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::*;
 use crate::rpc::{self, CallKind, Peer, Receiver, Sender};
-use crate::state::ClusterChange;
+use crate::state::{ClusterChange, STATE_FORMAT};
 
 struct Versioned {
     service: Service,
