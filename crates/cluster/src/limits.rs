@@ -52,6 +52,9 @@ pub const EXPIRIES_IN_FLIGHT: usize = 256;
 
 /// After this time without contact to a server, its `serfHealth` becomes critical. Consul takes as long on a LAN.
 pub const SILENCE: Duration = Duration::from_secs(5);
+/// A leader's time counts against nobody while its majority is this much later than two heartbeats. Well below
+/// [`SILENCE`] and [`SUSPICION`], after which a leader that is cut off takes all others for dead.
+pub(crate) const MAJORITY_SILENCE: Duration = Duration::from_secs(1);
 /// How often the leader compares the catalog with the servers of the cluster.
 pub const RECONCILE: Duration = Duration::from_millis(250);
 /// How often the leader of a cluster with older servers asks whether they have been upgraded.

@@ -14,7 +14,7 @@ use super::registrar::{health, is_server};
 use crate::gossip::{Life, Member, Members};
 use crate::identity::Identity;
 use crate::limits;
-use crate::state::catalog::{Node, NodeRow};
+use crate::state::catalog::{Node, NodeRow, Status};
 use crate::state::session::SERF_HEALTH;
 use crate::state::{Catalog, Command, Registration};
 use crate::world::Instant;
@@ -35,6 +35,11 @@ pub(super) struct Hosts {
 impl Hosts {
     pub(super) fn new(reconnect: Option<Duration>) -> Hosts {
         Hosts { reconnect, ..Hosts::default() }
+    }
+
+    /// A command has failed, so the next look compares again although nothing has changed.
+    pub(super) fn retry(&mut self) {
+        self.seen = None;
     }
 
     /// The commands that make the catalog equal to the members. `registrar.rs` registers the servers. A failure or a
@@ -92,6 +97,12 @@ pub(super) fn leavers<'a>(members: &'a [Member], catalog: &'a Catalog) -> impl I
     left.map(|host| host.id).filter(|id| catalog.node_by_id(*id).is_some())
 }
 
+/// Whether a host is listed as failed, and its check still passes.
+pub(super) fn has_new_failure(members: &[Member], catalog: &Catalog) -> bool {
+    let mut failed = members.iter().filter(|one| one.life == Life::Failed && one.server_port.is_none());
+    failed.any(|host| catalog.check(&host.name, SERF_HEALTH).is_some_and(|row| row.check.status == Status::Passing))
+}
+
 fn follow(own: &Identity, member: &Member, catalog: &Catalog) -> Option<Command> {
     let known = catalog.node(&member.name).map(|row| &row.node).filter(|node| node.id == Some(member.id));
     let external = |row: &Arc<NodeRow>| catalog.check(&row.node.name, SERF_HEALTH).is_none();
@@ -128,7 +139,7 @@ fn register(node: Node, lives: bool, catalog: &Catalog) -> Option<Command> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::catalog::{Service, Status};
+    use crate::state::catalog::Service;
     use crate::state::{Entry, LogTime, State};
 
     fn member(id: u128, name: &str, life: Life) -> Member {
@@ -179,6 +190,18 @@ mod tests {
         assert_eq!(look(&failed, false), Some(Status::Passing));
         assert_eq!(look(&failed, true), Some(Status::Critical));
         assert_eq!(look(&Members::default(), true), None);
+    }
+
+    #[test]
+    fn a_command_that_has_failed_is_proposed_again() {
+        let (mut hosts, state, members) =
+            (Hosts::default(), State::default(), vec![member(2, "c", Life::Alive)].into());
+        let look = |hosts: &mut Hosts| {
+            hosts.reconcile(&identity(), (&members, |_| true), (state.catalog(), 0), Instant(0)).len()
+        };
+        assert_eq!([look(&mut hosts), look(&mut hosts)], [1, 0]);
+        hosts.retry();
+        assert_eq!(look(&mut hosts), 1);
     }
 
     #[test]

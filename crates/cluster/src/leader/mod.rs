@@ -9,6 +9,7 @@
 
 mod authority;
 mod autopilot;
+mod contact;
 mod hosts;
 pub mod leases;
 mod lessor;
@@ -37,6 +38,7 @@ pub use autopilot::{Condition, Report};
 pub use lessor::Renewed;
 pub use questions::{Alive, Left, Noted, Question, ask};
 
+use contact::Contact;
 use lessor::Lessor;
 use places::Places;
 use registrar::Registrar;
@@ -159,32 +161,43 @@ async fn write_places(inner: Arc<Inner>) {
 /// Keeps the catalog, the settings, the root certificate and the first tokens in place while this server leads. Runs
 /// until the node stops.
 async fn upkeep(inner: Arc<Inner>) {
-    let Inner { world, identity, raft, .. } = &*inner;
+    let Inner { world, raft, .. } = &*inner;
     loop {
         let Some(term) = raft.leads_in() else {
             raft.leads_no_more_in(None).await;
             continue;
         };
-        let mut registrar = Registrar::new(inner.dismissals.clone(), world.clock.now());
-        let mut members = inner.members.clone();
-        while raft.leads_in() == Some(term) {
-            // This comes first, because clients may send the first token as soon as there is a leader.
-            if let Err(error) = found_access(&inner, term).await {
-                tracing::debug!(%error, "cannot create the first tokens and policies; trying again");
-            }
-            let there = members.as_mut().map(|members| members.borrow_and_update().clone());
-            registrar.look(identity, there, world, raft, term).await;
-            if let Err(error) = keep_settings(&inner, term).await {
-                tracing::debug!(%error, "cannot write the settings of the cluster; trying again");
-            }
-            if let Err(error) = authority::keep_root(world, raft, term).await {
-                tracing::debug!(%error, "cannot create the root certificate; trying again");
-            }
-            tokio::select! {
-                () = world.sleep(limits::RECONCILE) => {}
-                () = changed(&mut members) => {}
-                () = raft.leads_no_more_in(Some(term)) => {}
-            }
+        let contact = Contact::new(world.clock.now());
+        tokio::select! {
+            biased;
+            () = contact.monitor(world, raft) => {}
+            () = reconcile(&inner, term, &contact) => {}
+        }
+    }
+}
+
+/// The same for one term.
+async fn reconcile(inner: &Inner, term: u64, contact: &Contact) {
+    let Inner { world, identity, raft, .. } = inner;
+    let mut registrar = Registrar::new(inner.dismissals.clone());
+    let mut members = inner.members.clone();
+    while raft.leads_in() == Some(term) {
+        // This comes first, because clients may send the first token as soon as there is a leader.
+        if let Err(error) = found_access(inner, term).await {
+            tracing::debug!(%error, "cannot create the first tokens and policies; trying again");
+        }
+        let there = members.as_mut().map(|members| members.borrow_and_update().clone());
+        registrar.look(identity, there, world, raft, (term, contact)).await;
+        if let Err(error) = keep_settings(inner, term).await {
+            tracing::debug!(%error, "cannot write the settings of the cluster; trying again");
+        }
+        if let Err(error) = authority::keep_root(world, raft, term).await {
+            tracing::debug!(%error, "cannot create the root certificate; trying again");
+        }
+        tokio::select! {
+            () = world.sleep(limits::RECONCILE) => {}
+            () = changed(&mut members) => {}
+            () = raft.leads_no_more_in(Some(term)) => {}
         }
     }
 }

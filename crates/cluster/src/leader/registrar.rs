@@ -11,7 +11,8 @@ use std::net::SocketAddr;
 use futures_util::future::join_all;
 use uuid::Uuid;
 
-use super::hosts::{Hosts, leavers};
+use super::contact::Contact;
+use super::hosts::{Hosts, has_new_failure, leavers};
 use super::versions::Versions;
 use crate::gossip::{Dismissals, Life, Members};
 use crate::identity::Identity;
@@ -38,14 +39,12 @@ pub(super) struct Registrar {
     versions: Versions,
     hosts: Hosts,
     gossip: Option<Dismissals>,
-    /// When this server began to lead.
-    elected: Instant,
 }
 
 impl Registrar {
-    pub(super) fn new(gossip: Option<Dismissals>, elected: Instant) -> Registrar {
+    pub(super) fn new(gossip: Option<Dismissals>) -> Registrar {
         let hosts = Hosts::new(gossip.as_ref().and_then(Dismissals::reconnect_timeout));
-        Registrar { hosts, gossip, elected, ..Registrar::default() }
+        Registrar { hosts, gossip, ..Registrar::default() }
     }
 
     /// The commands that make the catalog equal to the list of servers and their health. A silent server counts as
@@ -186,21 +185,25 @@ impl Registrar {
         members: Option<Members>,
         world: &World,
         raft: &Raft,
-        term: u64,
+        (term, contact): (u64, &Contact),
     ) {
+        let failure = members.as_ref().is_some_and(|members| has_new_failure(members, raft.view().state.catalog()));
+        // Fast gossip can fail all hosts before this server has missed its majority.
+        let connected = !failure || raft.confirmed().await.is_ok();
         let servers = raft.servers(true).await.unwrap_or_default();
         let (now, alive) = (world.clock.now(), raft.alive());
         self.versions.look(raft, &servers, &alive, now).await;
         let left = self.confirm_leaves(members.as_ref(), raft).await;
-        let view = raft.view();
+        let (view, gaps) = (raft.view(), contact.gaps());
+        let now = gaps.clock(now);
         let catalog = (view.state.catalog(), index(&view.state));
         let mut commands = self.reconcile(own, &servers, &alive, catalog, now);
         if let Some(members) = members {
             commands.iter_mut().for_each(|command| spare_host(command, &members));
             let confirmed = |id| match members.iter().any(|one| one.id == id && one.life == Life::Left) {
                 true => left.contains(&id),
-                // This server may have been cut off before its election, and then all hosts seemed to fail.
-                false => self.gossip.as_ref().is_none_or(|gossip| gossip.confirm_failure(id, self.elected)),
+                // While this server was cut off, also before its election, all hosts seemed to fail.
+                false => connected && self.gossip.as_ref().is_none_or(|gossip| gossip.confirm_failure(id, gaps.last)),
             };
             let hosts = self.hosts.reconcile(own, (&members, confirmed), catalog, now);
             commands.extend(hosts.into_iter().filter(|command| !self.was_refused(command)));
@@ -213,7 +216,10 @@ impl Registrar {
                     self.learn(command, catalog.1);
                 }
                 Ok(_) => {}
-                Err(error) => tracing::debug!(%error, "cannot register a node; trying again"),
+                Err(error) => {
+                    tracing::debug!(%error, "cannot register a node; trying again");
+                    self.hosts.retry();
+                }
             }
         }
     }

@@ -100,6 +100,15 @@ impl Raft {
         heard.into_iter().map(|(id, at)| (id, at.map(|at| now.since(at.into_inner().0)))).collect()
     }
 
+    /// Whether a majority of the voters answers this leader's heartbeats.
+    pub(crate) fn hears_majority(&self) -> bool {
+        let (own, silence) = (self.inner.joining.id, self.silence());
+        let most = 2 * self.heartbeat() + limits::MAJORITY_SILENCE;
+        let heard = |id: &Uuid| *id == own || silence.get(id).copied().flatten().is_some_and(|silence| silence <= most);
+        let voters: Vec<Uuid> = self.inner.raft.voter_ids().collect();
+        voters.iter().filter(|id| heard(id)).count() > voters.len() / 2
+    }
+
     /// The servers that have answered this leader recently, and this server. Empty if it does not lead.
     pub fn alive(&self) -> BTreeSet<Uuid> {
         let (own, patience) = (self.inner.joining.id, patience(self.inner.multiplier));
