@@ -182,8 +182,8 @@ impl Recall {
     /// Adds what another server knows. `asked` says whether this server has asked for it.
     ///
     /// Anybody who reaches the server port can send such a message. So only an answer from a member, at its address in
-    /// the membership, can stop this server, or is passed on to others. A server without data has nothing to lose, and
-    /// does not know the members yet.
+    /// the membership, can stop this server, or is passed on to others. A server without entries does not know the members,
+    /// so it cannot ask them, and has at most a vote to lose.
     fn take(&self, peer: Uuid, members: &[(Uuid, Progress)], asked: bool) -> Result<()> {
         if members.len() > limits::MAX_SERVERS {
             return Err(Error::Request(format!("a server remembers {} others", members.len())));
@@ -191,7 +191,7 @@ impl Recall {
         let own = members.iter().find(|(id, _)| *id == self.id());
         if let Some(what) = own.and_then(|(_, known)| self.lacks(known)) {
             let why = format!("this server has forgotten what it had acknowledged to others: {what}");
-            let believed = asked || self.wal.vote().is_none();
+            let believed = asked || self.wal.vote().is_none() || self.last().is_none();
             return Err(if believed { self.refuse(&why) } else { Error::Retry(why) });
         }
         if asked {
@@ -205,8 +205,12 @@ impl Recall {
 
     /// What this server has lost, if it was once this far.
     fn lacks(&self, known: &Progress) -> Option<String> {
-        let last = self.wal.last().map(|position| position.index).max(self.published.view().applied_index());
-        known.is_more_than(self.wal.vote().map(to_vote), count(last))
+        known.is_more_than(self.wal.vote().map(to_vote), count(self.last()))
+    }
+
+    /// The index of the last entry that this server has.
+    fn last(&self) -> Option<u64> {
+        self.wal.last().map(|position| position.index).max(self.published.view().applied_index())
     }
 
     /// Stops this server.
@@ -398,10 +402,22 @@ mod tests {
     }
 
     #[test]
+    fn a_server_that_went_back_to_a_vote_stops_although_it_knows_nobody_to_ask() {
+        real::block_on(|world| async move {
+            let [own, peer] = [1, 2].map(Uuid::from_u128);
+            let more = [(own, Progress { vote: Ticket::of(&Vote::new(1, own)), committed: 9 })];
+            assert!(matches!(server(world, own).await.take(peer, &more, false), Err(Error::Operator(_))));
+        })
+        .unwrap();
+    }
+
+    #[test]
     fn a_stranger_cannot_stop_a_server_that_has_data() {
         real::block_on(|world| async move {
             let [own, peer] = [1, 2].map(Uuid::from_u128);
             let recall = server(world, own).await;
+            let (at, kind) = (wal::Position { term: 1, index: 0 }, wal::EntryKind::Blank);
+            recall.wal.append(vec![wal::LogEntry { at, kind, bytes: bytes::Bytes::new() }], Box::new(drop));
             let more = [(own, Progress { vote: Ticket::of(&Vote::new(1, own)), committed: 9 })];
 
             assert!(matches!(recall.take(peer, &more, false), Err(Error::Retry(_))));
