@@ -141,7 +141,7 @@ impl AnswerCache {
             Known::Answer(answer, lost) => Some((answer.clone(), *lost)),
             _ => None,
         };
-        let old = || there.as_ref().map(|(answer, lost)| answer.age(*lost, forwarder.now()));
+        let old = || there.as_ref().map(|(answer, lost)| answer.age(*lost, forwarder));
         if age.most.is_some_and(|most| most.is_zero() || old().is_some_and(|old| old > most)) {
             let fresh = forwarder.send(head, Content::nothing()).await;
             let failed = fresh.as_ref().map_or(true, |fresh| fresh.status().is_server_error());
@@ -160,7 +160,7 @@ impl AnswerCache {
         let _ = forwarder.world().timeout(until.since(forwarder.now()), known.wait_for(newer)).await;
         let found = known.borrow().clone();
         match found {
-            Known::Answer(answer, lost) => Ok(answer.given(there.is_some().then(|| answer.age(lost, forwarder.now())))),
+            Known::Answer(answer, lost) => Ok(answer.given(there.is_some().then(|| answer.age(lost, forwarder)))),
             Known::Failed(refusal) => refusal.map(|refusal| refusal.given(None)),
             Known::Nothing | Known::TooLarge => forwarder.send(head, Content::nothing()).await.map(missed),
         }
@@ -275,13 +275,13 @@ impl Answer {
         self.head.status.is_server_error()
     }
 
-    /// How long ago the answer was certainly the newest.
-    fn age(&self, lost: Option<Instant>, now: Instant) -> Duration {
-        match lost {
-            Some(lost) => now.since(lost),
-            None if self.index > 1 => Duration::ZERO,
-            None => now.since(self.read),
-        }
+    /// How long ago the answer was certainly the newest. A query does not fail at a server that is cut off from the
+    /// leader: only the probes show that.
+    fn age(&self, lost: Option<Instant>, forwarder: &Forwarder) -> Duration {
+        let now = forwarder.now();
+        let unwatched = (self.index <= 1).then_some(self.read);
+        let since = [lost, unwatched, forwarder.inner.health.leaderless_since(now)].into_iter().flatten().min();
+        since.map_or(Duration::ZERO, |since| now.since(since))
     }
 
     /// A copy for a client. `age` is `None` if the answer was not in the cache.

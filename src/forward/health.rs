@@ -19,6 +19,7 @@ use super::{AGENT, ITSELF, Inner, Server};
 use crate::limits;
 use crate::store::Store;
 use crate::sync::{Mutex, PoisonError};
+use crate::world::Instant;
 
 const PROBE: &str = "/v1/status/leader?probe";
 /// The number of entries that the server has applied, for [request ids](super::request_ids). Servers of earlier
@@ -44,6 +45,8 @@ pub(super) struct Health {
     statuses: watch::Sender<BTreeMap<Server, Status>>,
     /// Each open request holds a clone of its server's pointer.
     used: Mutex<BTreeMap<Server, Arc<()>>>,
+    /// When the last probe was sent that found a healthy server, or else the first probe.
+    healthy: Mutex<Option<Instant>>,
 }
 
 impl Health {
@@ -55,6 +58,12 @@ impl Health {
     pub fn prefers(&self, other: Server, server: Server) -> bool {
         let (other, server) = (self.status(other), self.status(server));
         other < Status::Unprobed && server != Status::Unprobed && other < server
+    }
+
+    /// Since when no probe has found a server with a leader. `None` if one has recently.
+    pub fn leaderless_since(&self, now: Instant) -> Option<Instant> {
+        let healthy = *self.healthy.lock().unwrap_or_else(PoisonError::into_inner);
+        healthy.filter(|healthy| now.since(*healthy) > limits::SERVER_DOWN + limits::SERVER_PROBE_INTERVAL)
     }
 
     /// Waits until a status changes after this call.
@@ -142,6 +151,7 @@ async fn probe(inner: &Inner, server: Server) {
 
 async fn exchange(inner: &Inner, server: Server) -> Option<Status> {
     let sent = inner.world.clock.now();
+    inner.health.healthy.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(sent);
     let request = Request::get(PROBE).header(ITSELF, "true").header(AGENT, &inner.name).body(Body::empty()).ok()?;
     let (head, body) = inner.link(server).await.ok()?.send_request(request).await.ok()?.into_parts();
     let leader = Limited::new(body, limits::RPC_ERROR_TEXT).collect().await.ok()?.to_bytes();
@@ -151,6 +161,8 @@ async fn exchange(inner: &Inner, server: Server) -> Option<Status> {
     if let Some(entries) = head.headers.get(ENTRIES).and_then(|entries| entries.to_str().ok()?.parse().ok()) {
         inner.request_ids.observe(entries, sent);
     }
+    let mut healthy = inner.health.healthy.lock().unwrap_or_else(PoisonError::into_inner);
+    *healthy = healthy.max(Some(sent));
     Some(Status::Healthy)
 }
 

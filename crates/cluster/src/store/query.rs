@@ -116,11 +116,12 @@ impl Store {
             let consistency = look.consistency;
             drop(look);
             let left = deadline.since(world.clock.now());
-            if left.is_zero() || world.timeout(left, wait.changed()).await.is_none() {
-                look = self.newest(consistency);
+            let over = left.is_zero() || world.timeout(left, wait.changed()).await.is_none();
+            // The server may have fallen behind by more than `max_stale` during the wait.
+            look = if options.max_stale.is_some() { self.look(options).await? } else { self.newest(consistency) };
+            if over {
                 return Ok(self.answer(evaluate(&look.view.state), &look));
             }
-            look = self.newest(consistency);
         }
     }
 
@@ -170,6 +171,7 @@ impl Store {
     }
 }
 
+/// The newer state of two that were taken at the same time. It is no older than the other one claims to be.
 fn newer(a: Look, b: Look) -> Look {
-    if a.view.applied_index() >= b.view.applied_index() { a } else { b }
+    if a.view.applied_index() >= b.view.applied_index() { a } else { Look { age: a.age.min(b.age), ..b } }
 }
