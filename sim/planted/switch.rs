@@ -4,6 +4,7 @@ use std::sync::OnceLock;
 
 /// Whether this process runs with this bug. The environment is read once, so a run cannot change its mind.
 pub fn on(bug: &str) -> bool {
-    static PLANTED: OnceLock<Option<String>> = OnceLock::new();
-    PLANTED.get_or_init(|| std::env::var("SIM_PLANTED").ok()).as_deref() == Some(bug)
+    static PLANTED: OnceLock<Vec<String>> = OnceLock::new();
+    let read = || std::env::var("SIM_PLANTED").unwrap_or_default().split(',').map(String::from).collect();
+    PLANTED.get_or_init(read).iter().any(|planted| planted == bug)
 }

@@ -8,6 +8,7 @@
 //! | module | what it is |
 //! |---|---|
 //! | [`rng`] | the random streams of a seed |
+//! | [`reached`] | the rare situations and the routes that a run reaches |
 //! | [`nemesis`] | the plan of faults |
 //! | [`trace`] | every event of a run, and their hash |
 //! | [`world`] | simulated machines, and the network between them |
@@ -15,7 +16,7 @@
 //! | [`record`] | what clients and the observer write down |
 //! | [`check`] | the checkers, which judge these records |
 //! | [`workload`] | the clients |
-//! | [`scene`] | what a seed draws, and the scenarios |
+//! | [`scene`] | what a seed draws: features, scenarios, clients |
 //! | [`run`] | one run, from the scene to the verdict |
 //! | [`cli`] | the commands, and their reports |
 //!
@@ -30,6 +31,7 @@ pub mod cli;
 mod layers;
 pub mod nemesis;
 pub mod node;
+pub mod reached;
 pub mod record;
 pub mod rng;
 pub mod run;

@@ -3,6 +3,8 @@
 //!
 //! A [`Node`] is what its process and the run share; [`process`] is the process.
 
+mod setup;
+
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
@@ -12,15 +14,16 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use quorate::config::{Config, FlagValue, Flags};
+use quorate::config::Config;
 use quorate::error::{Error, Result};
 use quorate::limits;
 use quorate::node::{Ask, Event, Node as Running};
-use quorate::storage::CheckpointStore;
+use quorate::state::BASE_VERSION;
+use quorate::storage::{CheckpointStore, small};
 use quorate::world::World;
-use serde_json::{Value, json};
 use tokio::sync::Notify;
 
+pub use self::setup::{Autopilot, KEY, Setup, Timeouts};
 use crate::event;
 use crate::world::primitives::{Primitives, Time};
 use crate::world::{Machine, hold};
@@ -34,38 +37,10 @@ pub const DNS: u16 = 8600;
 /// Port of the servers for other nodes.
 const RPC: u16 = 8300;
 /// Port of the gossip: far from that of the servers, because both change when a node moves.
-pub const GOSSIP: u16 = 8400;
-/// A key, if they have one.
-const KEY: &str = "YSBzaW11bGF0ZWQga2V5IQ==";
-
-/// The secret of the first token, if there is access control.
-const MANAGEMENT: &str = "10000000-0000-4000-8000-000000000001";
+const GOSSIP: u16 = 8400;
 
 /// How soon a supervisor starts a process again that ended by itself.
 pub const RESPAWN: Duration = Duration::from_millis(1000);
-
-/// How all nodes of a run are set up.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Setup {
-    /// How many of them found the cluster; other servers join it later.
-    pub founders: usize,
-    /// How many are servers. Behind them come the client agents.
-    pub servers: usize,
-    /// Whether they find each other by gossip; otherwise each server is told where the others are.
-    pub gossip: bool,
-    /// `raft_snapshot_interval`
-    pub checkpoint_every: Duration,
-    /// `raft_trailing_logs`
-    pub trailing: u64,
-    /// `history.revisions`
-    pub history: u64,
-    /// Whether they answer DNS, and if so, whether they ask the leader first.
-    pub names: Option<bool>,
-    /// `encrypt`: whether they have a key, and encrypt what they say to each other.
-    pub encrypted: bool,
-    /// `acl`: whether there is access control. A request without a token has all rights then, so only those who send one notice.
-    pub access: bool,
-}
 
 /// One node: its machine, and what its process and the run tell each other.
 pub struct Node {
@@ -73,8 +48,9 @@ pub struct Node {
     pub machine: Arc<Machine>,
     /// Its address.
     pub ip: IpAddr,
+    /// How all nodes are set up.
+    pub setup: Setup,
     place: usize,
-    setup: Setup,
     /// Where all nodes are, as the operator would write it into their configuration.
     places: Arc<Mutex<Vec<Place>>>,
     enlisted: AtomicBool,
@@ -85,6 +61,10 @@ pub struct Node {
     /// Whether it has come to serve since this was last asked.
     ready: AtomicBool,
     exit: Mutex<Option<Exit>>,
+    /// The `peers.json` that its next process finds.
+    peers: Mutex<Option<String>>,
+    /// Whether it has got one, and has not set its data aside yet.
+    recovers: AtomicBool,
 }
 
 /// Where a node is. Each time that it moves, it listens on other ports.
@@ -141,11 +121,13 @@ impl Node {
                 setup: setup.clone(),
                 places: Arc::clone(&places),
                 enlisted: AtomicBool::new(place < setup.founders || place >= setup.servers),
-                old: AtomicBool::new(false),
+                old: AtomicBool::new(place < setup.old_servers),
                 stop: Notify::new(),
                 leaves: AtomicBool::new(false),
                 ready: AtomicBool::new(false),
                 exit: Mutex::default(),
+                peers: Mutex::default(),
+                recovers: AtomicBool::new(false),
             })
         });
         nodes.collect()
@@ -159,6 +141,22 @@ impl Node {
     /// Whether it is one of the servers that found the cluster.
     pub fn founds(&self) -> bool {
         self.place < self.setup.founders
+    }
+
+    /// Whether it is a server that never votes.
+    pub fn is_read_replica(&self) -> bool {
+        self.setup.read_replica && self.is_server() && !self.founds()
+    }
+
+    /// Where it gossips.
+    pub fn gossip_addr(&self) -> SocketAddr {
+        hold(&self.places)[self.place].at(GOSSIP)
+    }
+
+    /// Its next process recovers the cluster with this `peers.json`.
+    pub fn recover_with(&self, peers: String) {
+        *hold(&self.peers) = Some(peers);
+        self.recovers.store(true, Ordering::Relaxed);
     }
 
     /// Where its HTTP API listens.
@@ -176,21 +174,6 @@ impl Node {
         hold(&self.places)[self.place].moves += 1;
     }
 
-    /// Whether it answers DNS.
-    pub fn answers_names(&self) -> bool {
-        self.setup.names.is_some()
-    }
-
-    /// Whether it controls access.
-    pub fn controls_access(&self) -> bool {
-        self.setup.access
-    }
-
-    /// Whether it gossips.
-    pub fn gossips(&self) -> bool {
-        self.setup.gossip
-    }
-
     /// Whether it is to run: a server may join the cluster later.
     pub fn enlisted(&self) -> bool {
         self.enlisted.load(Ordering::Relaxed)
@@ -201,7 +184,8 @@ impl Node {
         self.enlisted.store(true, Ordering::Relaxed);
     }
 
-    /// Whether its next process is an older version of the program. Only real processes have versions.
+    /// Whether its next process is an older version of the program. A simulated one only behaves like that
+    /// towards the other nodes.
     pub fn is_old(&self) -> bool {
         self.old.load(Ordering::Relaxed)
     }
@@ -249,61 +233,6 @@ impl Node {
     pub fn ended(&self, exit: Exit) {
         hold(&self.exit).get_or_insert(exit);
     }
-
-    /// Its configuration file, for a real process.
-    pub fn configuration(&self) -> Value {
-        let Flags { scalars, lists, .. } = self.flags();
-        let mut file = json!({});
-        for FlagValue { key, value, .. } in scalars.into_iter().chain(lists) {
-            *key.split('.').fold(&mut file, |place, part| &mut place[part]) = value;
-        }
-        file
-    }
-
-    fn flags(&self) -> Flags {
-        let places = hold(&self.places).clone();
-        let set = |key, value: Value| FlagValue { flag: "-simulated", key, value };
-        let mut scalars = vec![
-            set("server", json!(self.is_server())),
-            set("node_name", json!(self.machine.name)),
-            set("data_dir", json!(DATA)),
-            set("bind_addr", json!(self.ip.to_string())),
-            set("client_addr", json!("0.0.0.0")),
-            set("ports.http", json!(HTTP)),
-            set("ports.dns", json!(self.setup.names.map_or(-1, |_| i32::from(DNS)))),
-            set("dns_config.allow_stale", json!(self.setup.names != Some(true))),
-            set("ports.server", json!(places[self.place].at(RPC).port())),
-            set(
-                "ports.serf_lan",
-                if self.setup.gossip { json!(places[self.place].at(GOSSIP).port()) } else { json!(-1) },
-            ),
-            set("retry_interval", json!("1s")),
-            // As small as may be: files are full and reused more often.
-            set("raft_logstore.wal.segment_size_mb", json!(limits::MIN_SEGMENT_BYTES / limits::MIB)),
-            set("raft_snapshot_interval", json!(format!("{}ms", self.setup.checkpoint_every.as_millis()))),
-            set("raft_trailing_logs", json!(self.setup.trailing)),
-            set("history.revisions", json!(self.setup.history)),
-        ];
-        if self.setup.encrypted {
-            scalars.push(set("encrypt", json!(KEY)));
-        }
-        if self.setup.access {
-            let tokens = ["acl.tokens.initial_management", "acl.tokens.default"];
-            scalars.extend([set("acl.enabled", json!(true)), set("acl.default_policy", json!("deny"))]);
-            scalars.extend(tokens.map(|key| set(key, json!(MANAGEMENT))));
-        }
-        if self.setup.founders == 1 && self.place == 0 {
-            scalars.push(set("bootstrap", json!(true)));
-        } else if self.place < self.setup.founders {
-            scalars.push(set("bootstrap_expect", json!(self.setup.founders)));
-        }
-        // A new node names the servers that were there before it; they need not name it.
-        let port = if self.setup.gossip { GOSSIP } else { RPC };
-        let known = places.iter().take(self.setup.founders).enumerate().filter(|(place, _)| *place != self.place);
-        let others: Vec<String> = known.map(|(_, place)| place.at(port).to_string()).collect();
-        let lists = if others.is_empty() { Vec::new() } else { vec![set("retry_join", json!(others))] };
-        Flags { scalars, lists, ..Flags::default() }
-    }
 }
 
 /// The process of a node, from its start. When the real one would exit, this leaves word of it and stays, for the run
@@ -327,10 +256,20 @@ pub fn process(node: Arc<Node>, engine: Primitives) -> Pin<Box<dyn Future<Output
 
 /// What the command line does with a node that runs.
 async fn life(own: Arc<Node>, world: World, time: Arc<dyn Time>) -> Result<Exit> {
-    let config = Config::load(&world, &own.flags()).await?;
-    let checkpoint = own.machine.checkpoint.clone();
-    let open: quorate::node::OpenCheckpoint =
-        Box::new(move |_, _| Box::pin(async move { Ok(Arc::new(checkpoint.open(time)) as Arc<dyn CheckpointStore>) }));
+    let mut config = Config::load(&world, &own.flags()).await?;
+    if own.is_old() {
+        config.supported_version = BASE_VERSION;
+    }
+    let peers = hold(&own.peers).clone();
+    if let Some(peers) = peers {
+        let written = small::replace(&world, &Path::new(DATA).join("raft/peers.json"), |_| peers.into_bytes()).await;
+        written.map_err(|error| Error::io("cannot write peers.json", &error))?;
+        *hold(&own.peers) = None;
+    }
+    let open: quorate::node::OpenCheckpoint = Box::new({
+        let own = own.clone();
+        move |world, _| Box::pin(open_checkpoint(own, world, time))
+    });
     let mut node = quorate::node::start_with(world.clone(), config, open).await?;
     event!("ready", "{} {}", own.machine.name, node.node_id());
     own.serves();
@@ -358,6 +297,18 @@ async fn life(own: Arc<Node>, world: World, time: Arc<dyn Time>) -> Result<Exit>
             },
         }
     }
+}
+
+/// The simulated checkpoint is no directory, so it does not move by itself when a recovery sets the old data aside.
+async fn open_checkpoint(own: Arc<Node>, world: World, time: Arc<dyn Time>) -> Result<Arc<dyn CheckpointStore>> {
+    if own.recovers.load(Ordering::Relaxed) {
+        let names = world.disk.list(&Path::new(DATA).join("raft")).await.unwrap_or_default();
+        if names.iter().any(|name| name.starts_with("replaced-")) {
+            own.recovers.store(false, Ordering::Relaxed);
+            own.machine.checkpoint.wipe();
+        }
+    }
+    Ok(Arc::new(own.machine.checkpoint.open(time)))
 }
 
 async fn end(node: Running, leaves: bool) {

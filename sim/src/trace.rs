@@ -28,6 +28,8 @@ struct Trace {
 thread_local! {
     static TRACE: RefCell<Option<Trace>> = const { RefCell::new(None) };
     static HOST: RefCell<Arc<str>> = RefCell::new("".into());
+    /// See [`take_warnings`].
+    static WARNINGS: RefCell<Vec<(Arc<str>, String)>> = const { RefCell::new(Vec::new()) };
     /// See [`hide_contents`].
     static HIDDEN: Cell<bool> = const { Cell::new(false) };
     /// Virtual time at the beginning of the engine's step, for engines that know it no better.
@@ -56,6 +58,11 @@ pub fn start(sink: Option<Sink>, now: fn() -> Duration) {
 /// some randomness from the system, whatever the seed. Nothing else depends on it.
 pub fn hide_contents(hidden: bool) {
     HIDDEN.set(hidden);
+}
+
+/// The warnings and errors that were logged since the last call, with their hosts.
+pub fn take_warnings() -> Vec<(Arc<str>, String)> {
+    WARNINGS.take()
 }
 
 /// Ends it; returns its hash and the number of its events.
@@ -166,8 +173,13 @@ impl Subscriber for ToTrace {
     fn event(&self, log: &Event<'_>) {
         let mut fields = Fields(String::new());
         log.record(&mut fields);
-        crate::nemesis::moments::logged(&fields.0, &host());
-        event(log.metadata().level().as_str(), format_args!("{}{}", log.metadata().target(), fields.0));
+        let (level, line) = (*log.metadata().level(), format!("{}{}", log.metadata().target(), fields.0));
+        crate::nemesis::moments::logged(&line, &host());
+        crate::reached::logged(&line);
+        event(level.as_str(), format_args!("{line}"));
+        if level <= Level::WARN {
+            WARNINGS.with_borrow_mut(|warnings| warnings.push((host(), line)));
+        }
     }
 }
 

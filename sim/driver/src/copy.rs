@@ -4,7 +4,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::engines::{self, Engine};
+use crate::engines::{self, Aim, Engine};
 use crate::patch::Sources;
 
 /// Directories and files that make a build.
@@ -16,10 +16,18 @@ const PARTS: [&str; 10] =
 /// # Errors
 /// If a file cannot be read or written, or the copy does not build.
 pub fn build(sources: &Sources, wanted: &[&Engine]) -> io::Result<PathBuf> {
-    let [tree, programs] = make(sources)?;
+    build_in(sources, &engines::target()?.join("planted"), Aim::Fast, wanted)
+}
+
+/// The same for a copy in another directory.
+///
+/// # Errors
+/// As [`build`].
+pub fn build_in(sources: &Sources, home: &Path, aim: Aim<'_>, wanted: &[&Engine]) -> io::Result<PathBuf> {
+    let [tree, programs] = make_in(sources, home)?;
     // The libraries are those of the plain engines. The product is outside the simulator's workspace, so cargo tells the
     // copy from the sources by its path. Only the programs have the same names.
-    let built = engines::build(&tree.join("sim"), &engines::target()?, engines::Aim::Fast, wanted)?;
+    let built = engines::build(&tree.join("sim"), &engines::target()?, aim, wanted)?;
     fs::create_dir_all(&programs)?;
     for engine in wanted {
         // A rename also replaces a program that runs.
@@ -44,7 +52,10 @@ pub fn product(sources: &Sources) -> io::Result<PathBuf> {
 /// # Errors
 /// If a file cannot be read or written.
 pub fn make(sources: &Sources) -> io::Result<[PathBuf; 2]> {
-    let home = engines::target()?.join("planted");
+    make_in(sources, &engines::target()?.join("planted"))
+}
+
+fn make_in(sources: &Sources, home: &Path) -> io::Result<[PathBuf; 2]> {
     let tree = home.join("tree");
     fs::create_dir_all(&tree)?;
     for part in PARTS {

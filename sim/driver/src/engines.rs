@@ -33,6 +33,11 @@ pub fn workspace() -> PathBuf {
     PathBuf::from(driver).parent().unwrap_or(Path::new(".")).to_path_buf()
 }
 
+/// The directory of the product.
+pub fn root() -> PathBuf {
+    workspace().parent().unwrap_or(Path::new(".")).to_path_buf()
+}
+
 /// Where builds go.
 ///
 /// # Errors
@@ -47,6 +52,8 @@ pub fn target() -> io::Result<PathBuf> {
 pub enum Aim<'a> {
     /// Fast engines.
     Fast,
+    /// Engines whose product counts the lines that it runs.
+    Counted,
     /// Engines that write profiles of how they run into this directory.
     Watched(&'a Path),
     /// Engines that are fast where this profile says.
@@ -72,6 +79,30 @@ pub fn rustc(what: &str) -> io::Result<String> {
         return Err(io::Error::other(format!("rustc does not print {what}; a newer one may: {}", text.trim())));
     }
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+}
+
+/// One of the compiler's own tools for profiles. Those of another version may not be able to read them.
+///
+/// # Errors
+/// If it is not installed.
+pub fn llvm_tool(name: &str) -> io::Result<PathBuf> {
+    let tool = Path::new(&rustc("target-libdir")?).with_file_name("bin").join(name);
+    if tool.exists() {
+        Ok(tool)
+    } else {
+        Err(io::Error::other(format!("this needs {name}: rustup component add llvm-tools")))
+    }
+}
+
+/// Makes an empty directory.
+///
+/// # Errors
+/// Those of the disk.
+pub fn empty(directory: &Path) -> io::Result<()> {
+    if directory.exists() {
+        std::fs::remove_dir_all(directory)?;
+    }
+    std::fs::create_dir_all(directory)
 }
 
 /// The cargo that runs this program.
@@ -106,6 +137,9 @@ pub fn build(workspace: &Path, target: &Path, aim: Aim<'_>, engines: &[&Engine])
     let mut flags = FLAGS.map(String::from).to_vec();
     match aim {
         Aim::Fast => {}
+        Aim::Counted => {
+            build.env("RUSTC_WRAPPER", std::env::current_exe()?).env(crate::coverage::WRAPPER, "1");
+        }
         Aim::Watched(profiles) => flags.push(format!("-Cprofile-generate={}", profiles.display())),
         Aim::Tuned(profile) => flags.push(format!("-Cprofile-use={}", profile.display())),
     }

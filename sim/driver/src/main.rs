@@ -6,12 +6,14 @@
 #![expect(clippy::disallowed_methods, reason = "a tool of the developer's, outside of every world")]
 
 mod copy;
+mod coverage;
 mod engines;
 mod fixes;
 mod patch;
 mod planted;
 mod real;
 mod regressions;
+mod sweep;
 mod tuned;
 
 use std::io;
@@ -22,6 +24,10 @@ use engines::{Aim, ENGINES, Engine};
 fn main() -> ExitCode {
     let mut arguments: Vec<String> = std::env::args().skip(1).collect();
     let done = match arguments.first().map(String::as_str) {
+        _ if std::env::var_os(coverage::WRAPPER).is_some() => {
+            coverage::rustc(&std::env::args_os().skip(1).collect::<Vec<_>>())
+        }
+        Some("coverage") => coverage::main(arguments.split_off(1)),
         Some("planted") => planted::main(arguments.split_off(1)),
         Some("regressions") => regressions::main(),
         Some("list") => list(),
@@ -99,4 +105,11 @@ fn take(arguments: &mut Vec<String>, flag: &str) -> Option<String> {
         None if place < arguments.len() => Some(arguments.remove(place)),
         None => Some(String::new()),
     }
+}
+
+/// The same for a number.
+fn take_number(arguments: &mut Vec<String>, flag: &str, default: u64) -> io::Result<u64> {
+    let parse =
+        |text: String| text.parse().map_err(|_| io::Error::other(format!("{flag} needs a number, not {text:?}")));
+    take(arguments, flag).map_or(Ok(default), parse)
 }

@@ -18,12 +18,13 @@ use crate::copy;
 use crate::engines::{self, ENGINES, Engine};
 use crate::fixes;
 use crate::patch::Sources;
+use crate::sweep;
 
 /// Seconds that each bug gets, on one core.
 const SECONDS: u64 = 120;
 /// What the switch is set to when no bug is planted.
 pub const NO_BUG: &str = "(none)";
-/// The variable of the environment that `planted/switch.rs` reads: the name of a bug.
+/// The variable of the environment that `planted/switch.rs` reads: names of bugs, with commas between them.
 pub const SWITCH: &str = "SIM_PLANTED";
 /// How the copy gets the switch. It is a module of the lowest crate, and `crate::planted` in all others.
 const MODULE: &str = "#[path = \"../../../sim/planted/switch.rs\"]\npub mod planted;\n";
@@ -43,22 +44,21 @@ pub struct Bug {
 }
 
 /// One hunt's end.
-struct Outcome {
-    found: Option<(u64, String)>,
-    runs: u64,
-    seconds: u64,
+#[derive(Clone)]
+pub struct Outcome {
+    /// The seed that fails, and the checker that says so.
+    pub found: Option<(u64, String)>,
+    pub runs: u64,
+    /// CPU time.
+    pub seconds: f64,
 }
 
 /// Hunts the bugs that are named, or all; returns whether each was found. With `--tests`, runs the tests that must find
-/// the others. With `--check`, only finds out whether all of them can be planted.
+/// the others. With `--sweep`, hunts them together and without their arguments. With `--check`, only finds out whether all of them can be planted.
 ///
 /// # Errors
 /// If a name is unknown, a bug cannot be planted, a file cannot be read or written, or the copy does not build.
 pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
-    let number = |text: Option<String>, default| -> io::Result<u64> {
-        let parse = |text: String| text.parse().map_err(|_| io::Error::other(format!("{text:?} is no number")));
-        text.map_or(Ok(default), parse)
-    };
     let bugs = all()?;
     let sources = plant(&bugs)?;
     if arguments == ["--check"] {
@@ -71,8 +71,15 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
         arguments.retain(|argument| argument != "--tests");
         return fixes::main(&sources, &choose(&bugs, &arguments)?);
     }
-    let seconds = number(crate::take(&mut arguments, "--seconds"), SECONDS)?;
-    let starts = number(crate::take(&mut arguments, "--starts"), 1)?.max(1);
+    if arguments.iter().any(|argument| argument == "--sweep") {
+        arguments.retain(|argument| argument != "--sweep");
+        let seconds = crate::take_number(&mut arguments, "--seconds", sweep::SECONDS)?;
+        let from = crate::take_number(&mut arguments, "--from", 1)?;
+        let chosen = choose(&bugs, &arguments)?;
+        return sweep::main(&copy::build(&sources, &ENGINES[..1])?, &chosen, from, seconds);
+    }
+    let seconds = crate::take_number(&mut arguments, "--seconds", SECONDS)?;
+    let starts = crate::take_number(&mut arguments, "--starts", 1)?.max(1);
     let Some(wanted) = crate::take_engine(&mut arguments, ENGINES) else { return Ok(false) };
     let chosen = choose(&bugs, &arguments)?;
     let programs = copy::build(&sources, &wanted)?;
@@ -155,7 +162,7 @@ fn row(name: &str, engine: &Engine, outcomes: &[Outcome], about: &str) {
     };
     let seed = found.map_or_else(|| "-".into(), |(seed, _)| seed.to_string());
     let runs = median(outcomes.iter().map(|outcome| outcome.runs).collect());
-    let seconds = median(outcomes.iter().map(|outcome| outcome.seconds).collect());
+    let seconds = median(outcomes.iter().map(|outcome| outcome.seconds as u64).collect());
     println!("{name:<30} {:<8} {by:<15} {runs:>6} {seconds:>8} {seed:>7}  {about}", engine.name);
 }
 
@@ -169,13 +176,17 @@ fn prove(
     let outcome = hunt(bug, from, seconds)?;
     let Some((seed, _)) = outcome.found else { return Ok(outcome) };
     // An engine that died has not named its last seed, so the whole search is repeated.
-    let again = if outcome.runs == 0 { outcome.seconds + 1 } else { 0 };
+    let again = if outcome.runs == 0 { outcome.seconds as u64 + 1 } else { 0 };
     let Some((seed, checker)) = hunt(NO_BUG, seed, again)?.found else { return Ok(outcome) };
     println!("{bug}: seed {seed} also fails without the bug ({checker}). Fix the product or the checker first.");
     Ok(Outcome { found: None, ..outcome })
 }
 
-fn hunt(
+/// Runs seeds until one fails or the time is over, and at least one.
+///
+/// # Errors
+/// If the engine cannot be started.
+pub fn hunt(
     bug: &str,
     engine: &Engine,
     programs: &Path,
@@ -190,16 +201,17 @@ fn hunt(
     let text = String::from_utf8_lossy(&output.stdout);
     let words: Vec<&str> = text.split_whitespace().collect();
     let number = |place: usize| words.get(place).and_then(|word| word.parse().ok()).unwrap_or(0);
+    let time = |place: usize| words.get(place).and_then(|word| word.parse().ok()).unwrap_or(0.0);
     match words.first() {
         Some(&"found") => {
             let checker = words.get(4).copied().unwrap_or_default().to_owned();
-            Ok(Outcome { found: Some((number(1), checker)), runs: number(2), seconds: number(3) })
+            Ok(Outcome { found: Some((number(1), checker)), runs: number(2), seconds: time(3) })
         }
-        Some(&"missed") => Ok(Outcome { found: None, runs: number(1), seconds: number(2) }),
+        Some(&"missed") => Ok(Outcome { found: None, runs: number(1), seconds: time(2) }),
         // A bug may take the engine's whole process with it: that is found, too.
         _ => {
             let checker = format!("died ({})", output.status);
-            Ok(Outcome { found: Some((from, checker)), runs: 0, seconds: began.elapsed().as_secs() })
+            Ok(Outcome { found: Some((from, checker)), runs: 0, seconds: began.elapsed().as_secs_f64() })
         }
     }
 }
@@ -229,7 +241,7 @@ fn choose<'a>(bugs: &'a [Bug], names: &[String]) -> io::Result<Vec<&'a Bug>> {
 
 /// The sources with all bugs.
 fn plant(bugs: &[Bug]) -> io::Result<Sources> {
-    let mut sources = Sources::new(engines::workspace().parent().unwrap_or(Path::new(".")).to_path_buf());
+    let mut sources = Sources::new(engines::root());
     let planted = bugs.iter().map(|bug| bug.plant(&mut sources).map_err(|why| format!("\n{}: {why}", bug.name)));
     let refused: Vec<String> = planted.filter_map(Result::err).collect();
     if !refused.is_empty() {
@@ -277,7 +289,7 @@ mod tests {
         for (always_fails, proven) in [(7, false), (8, true)] {
             let hunt = |bug: &str, from, _| {
                 let seed = if bug == NO_BUG { (from == always_fails).then_some(from) } else { Some(7) };
-                Ok(Outcome { found: seed.map(|seed| (seed, "locks".into())), runs: 1, seconds: 1 })
+                Ok(Outcome { found: seed.map(|seed| (seed, "locks".into())), runs: 1, seconds: 1.0 })
             };
             assert_eq!(prove("mine", 1, SECONDS, hunt).unwrap().found.is_some(), proven);
         }

@@ -36,7 +36,7 @@ pub fn main(arguments: &[String]) -> io::Result<bool> {
     let product = match (&sabotage, std::env::var_os("QUORATE")) {
         (Some(bug), _) => planted::product(bug)?,
         (None, Some(program)) => std::path::absolute(program)?,
-        (None, None) => engines::product(workspace.parent().unwrap_or(Path::new(".")), &target)?,
+        (None, None) => engines::product(&engines::root(), &target)?,
     };
     let programs = engines::build(&workspace, &target, Aim::Fast, &[REAL])?;
     // The nodes have the bug. The clients do not.

@@ -5,7 +5,7 @@
 //! `sim/README.md`. Building takes more than twice as long, so this is for sweeps of thousands of seeds.
 
 use std::fs;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -22,12 +22,11 @@ pub fn build() -> io::Result<PathBuf> {
     let home = engines::target()?.join("tuned");
     let (raw, profile) = (home.join("raw"), home.join("profile"));
     // Before minutes are spent on what needs it.
-    let profdata = profdata()?;
+    let profdata = engines::llvm_tool("llvm-profdata")?;
     eprintln!("building engines that write down how they run");
     let watched = engines::build(&engines::workspace(), &home.join("watched"), Aim::Watched(&raw), ENGINES)?;
     if !is_of(&profile, &watched)? {
-        fs::remove_dir_all(&raw)
-            .or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })?;
+        engines::empty(&raw)?;
         for (engine, lesson) in ENGINES.iter().flat_map(|engine| LESSONS.map(|lesson| (engine, lesson))) {
             eprintln!("watching {}: {lesson}", engine.name);
             let mut run = engines::program(&watched, engine);
@@ -57,14 +56,4 @@ fn is_of(profile: &Path, programs: &Path) -> io::Result<bool> {
         }
     }
     Ok(true)
-}
-
-/// The compiler's own tool for profiles: those of another version may not be readable.
-fn profdata() -> io::Result<PathBuf> {
-    let libraries = engines::rustc("target-libdir")?;
-    let tool = Path::new(&libraries).with_file_name("bin").join("llvm-profdata");
-    if tool.exists() {
-        return Ok(tool);
-    }
-    Err(io::Error::other("--tuned needs llvm-profdata: rustup component add llvm-tools"))
 }

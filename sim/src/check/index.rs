@@ -40,6 +40,10 @@ fn step_back(read: &Operation, past: &Past) -> Option<Verdict> {
     if index == 0 {
         return Some(Verdict::violation("R4", "a read's index is 0", [read]));
     }
+    // A transaction has no index, and is recorded with that of its keys. A list has a higher one once tombstones are reaped.
+    if read.key.starts_with('p') && read.found().is_some_and(|found| found.modify_index == index) {
+        return None;
+    }
     let seen = past.before(read.start).filter(|seen| seen.number > index)?;
     let sentence = format!("the index went back from {} to {index}", seen.number);
     Some(Verdict::violation("R4", sentence, [seen.by, read]))

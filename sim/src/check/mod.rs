@@ -37,7 +37,10 @@ pub const CHECKERS: &[Checker] = &[
         "liveness",
         "in calm all servers agree within 60 s, answer, grant every lock, wake every watcher, and let go of what they held",
     ),
-    ("contradiction", "what one client alone can tell: A1, L6, L8, L9, L12, L13, L17, L19, R1, R4"),
+    (
+        "contradiction",
+        "what one client or one line of a log can tell: A1, A2, A4, L6, L8, L9, L12, L13, L17, L19, N5, N6, R1, R4, R7",
+    ),
     ("raft", "R6, L18, one leader per term, one state per entry (Ongaro and Ousterhout 2014)"),
 ];
 

@@ -21,6 +21,7 @@ use crate::check;
 use crate::nemesis::Kind;
 use crate::run;
 use crate::run::engine::Engine;
+use crate::scene::features::{FEATURES, Feature};
 use crate::scene::scenario::{SCENARIOS, Scenario};
 use crate::scene::{Options, Scene};
 use crate::trace;
@@ -48,6 +49,12 @@ struct Args {
     /// A kind of run with a name: see `cargo sim list`
     #[arg(long, value_parser = Scenario::find)]
     scenario: Option<&'static Scenario>,
+    /// Features that are on, whatever the seed draws: acl,agents
+    #[arg(long, value_name = "FEATURES", value_delimiter = ',', value_parser = Feature::find)]
+    enable: Vec<&'static str>,
+    /// Features that are off
+    #[arg(long, value_name = "FEATURES", value_delimiter = ',', value_parser = Feature::find)]
+    disable: Vec<&'static str>,
     /// Servers; drawn from the seed if not set
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=9))]
     nodes: Option<u8>,
@@ -64,7 +71,7 @@ struct Args {
     #[arg(long, value_delimiter = ',')]
     only: Option<Vec<usize>>,
     /// Clients that do nothing: c1,l2
-    #[arg(long, value_delimiter = ',')]
+    #[arg(long, value_delimiter = ',', value_parser = client)]
     without: Vec<String>,
     /// How many operations each client begins at most
     #[arg(long)]
@@ -90,6 +97,12 @@ struct Args {
     /// Runs seeds until one fails or this many seconds are over, and prints one line: what `planted` reads
     #[arg(long, hide = true)]
     hunt: Option<u64>,
+    /// Fails a sweep in which one of the rare situations never happens
+    #[arg(long, requires = "seeds")]
+    require_situations: bool,
+    /// Writes what a sweep has reached, in place of its table: what `coverage` reads
+    #[arg(long, hide = true, requires = "seeds")]
+    reached: Option<PathBuf>,
     /// Prints each seed's hash and number of events, and nothing else
     #[arg(long, conflicts_with = "trace")]
     hash: bool,
@@ -104,8 +117,10 @@ const EXAMPLES: &str = "Examples:
   cargo sim --seeds 1000 --engine both          many
   cargo sim --tuned --seeds 5000                with engines that take longer to build and run faster
   cargo sim --scenario bad-disks --seeds 100    of one kind
+  cargo sim --seeds 100 --enable acl,agents     with these features
+  cargo sim coverage --seeds 100                the lines and routes that no seed reaches
   cargo sim minimize --seed 7                   the fewest faults and operations that still fail
-  cargo sim list                                scenarios, faults, workloads, checkers
+  cargo sim list                                features, scenarios, faults, workloads, checkers
   cargo sim planted                             is the simulator good enough?
   cargo sim --sabotage fence-restarts           a run of a product with a known bug";
 
@@ -115,8 +130,16 @@ enum Verb {
     Meta,
     /// Looks for the fewest faults, clients and operations with which a seed still fails
     Minimize,
-    /// Prints scenarios, faults, workloads and checkers
+    /// Prints features, scenarios, faults, workloads and checkers
     List,
+}
+
+fn client(name: &str) -> Result<String, String> {
+    let letter = name.trim_end_matches(|digit: char| digit.is_ascii_digit());
+    let known = letter != name && WORKLOADS.iter().any(|draw| draw(1).about().letter == letter);
+    known
+        .then(|| name.into())
+        .ok_or_else(|| "a client is wanted, such as c1: `cargo sim list` has their letters".into())
 }
 
 fn seconds(text: &str) -> Result<Duration, String> {
@@ -133,6 +156,12 @@ impl Args {
         };
         Options {
             scenario: self.scenario,
+            features: self
+                .enable
+                .iter()
+                .map(|name| (*name, true))
+                .chain(self.disable.iter().map(|name| (*name, false)))
+                .collect(),
             nodes: self.nodes.map(usize::from),
             span: self.secs,
             faults,
@@ -148,6 +177,11 @@ impl Args {
 /// The program.
 pub fn main<E: Engine>() -> ExitCode {
     let args = Args::parse();
+    let needs = |name: &&&str| args.disable.contains(name) || (**name == "agents" && args.disable.contains(&"gossip"));
+    if let Some(name) = args.enable.iter().find(needs) {
+        eprintln!("cargo sim: --enable {name} contradicts --disable {}: leave one out", args.disable.join(","));
+        return ExitCode::from(2);
+    }
     let mut options = args.options();
     E::adapt(&mut options);
     trace::install(args.detailed || args.verb == Some(Verb::Meta));
@@ -164,11 +198,7 @@ pub fn main<E: Engine>() -> ExitCode {
             Ok(true)
         }
         (None, None) => one::<E>(&args, &options),
-        (None, Some(count)) => {
-            let cores = std::thread::available_parallelism().map_or(1, usize::from);
-            let jobs = args.jobs.unwrap_or(cores).clamp(1, E::JOBS);
-            Ok(sweep::sweep::<E>(&options, args.from, count, jobs, args.hash))
-        }
+        (None, Some(count)) => many::<E>(&args, &options, count),
     };
     match done {
         Ok(true) => ExitCode::SUCCESS,
@@ -178,6 +208,20 @@ pub fn main<E: Engine>() -> ExitCode {
             ExitCode::from(2)
         }
     }
+}
+
+#[expect(clippy::disallowed_methods, reason = "a file for the driver, outside of every world")]
+fn many<E: Engine>(args: &Args, options: &Options, count: u64) -> io::Result<bool> {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let totals = sweep::sweep::<E>(options, args.from, count, args.jobs.unwrap_or(cores).clamp(1, E::JOBS));
+    match &args.reached {
+        Some(path) => fs::write(path, totals.reached.table())?,
+        None if args.hash => print!("{}", totals.hashes()),
+        None => println!("{}\n\n{}", totals.table(), totals.verdict()),
+    }
+    let missing = totals.reached.situations().filter(|(_, count)| args.require_situations && *count == 0);
+    let missing = missing.inspect(|(words, _)| println!("FAILED: in none of the seeds, {words}.")).count();
+    Ok(totals.bad == 0 && missing == 0)
 }
 
 fn meta<E: Engine>(args: &Args, options: &Options, count: u64) -> io::Result<bool> {
@@ -197,15 +241,15 @@ fn hunt<E: Engine>(args: &Args, options: &Options, most: Duration) -> String {
     for seed in args.from.. {
         let report = run::run::<E>(seed, options, || None);
         runs += 1;
-        let seconds = began.took().busy.as_secs();
+        let seconds = began.took().busy.as_secs_f64();
         if let Some(alarm) = report.alarms.first() {
-            return format!("found {seed} {runs} {seconds} {}", alarm.checker);
+            return format!("found {seed} {runs} {seconds:.2} {}", alarm.checker);
         }
         if began.took().busy >= most {
             break;
         }
     }
-    format!("missed {runs} {}", began.took().busy.as_secs())
+    format!("missed {runs} {:.2}", began.took().busy.as_secs_f64())
 }
 
 #[expect(clippy::disallowed_methods, reason = "a file for a person, outside of every world")]
@@ -242,6 +286,9 @@ fn one<E: Engine>(args: &Args, options: &Options) -> io::Result<bool> {
         }
         write("history", path, export::history(&report.seen.recorder, path))?;
     }
+    if !quiet {
+        println!("\n{}", text::verdict(&report));
+    }
     Ok(report.alarms.is_empty())
 }
 
@@ -253,6 +300,11 @@ fn list() -> String {
         rows.iter().for_each(|(name, about)| text += &format!("  {name:<22}{about}\n"));
         text += "\n";
     };
+    let feature = |feature: &Feature| (feature.name.to_owned(), format!("{} %: {}", feature.percent, feature.about));
+    section(
+        "features (--enable, --disable), and the share of seeds that draw them",
+        FEATURES.iter().map(feature).collect(),
+    );
     let scenarios = SCENARIOS.iter().map(|scenario| (scenario.name.to_owned(), scenario.about.to_owned()));
     section("scenarios (--scenario)", scenarios.collect());
     let about = |kind: &Kind| kind.to_possible_value().and_then(|value| Some(value.get_help()?.to_string()));
@@ -276,6 +328,7 @@ mod tests {
         let lines = [
             "--seed 7",
             "--seed 7 --no-faults",
+            "--seed 7 --enable acl,agents --disable encryption",
             "--seed 7 --scenario bad-disks --nodes 5 --secs 6.25 --faults eio,rot --only 0,3 --without c1,l2 --most 4 --pause 9",
             "--sabotage some-bug --seed 7 --no-faults",
         ];

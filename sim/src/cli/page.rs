@@ -95,7 +95,7 @@ fn timeline(report: &Report, rows: &[Row]) -> String {
     let calm = x(report.scene.span);
     let _ = write!(
         frame,
-        "<rect x=\"{calm}\" y=\"20\" width=\"{}\" height=\"{height}\" fill=\"#f2f8f2\"/><text class=\"soft\" x=\"{}\" y=\"{}\">calm</text>",
+        "<rect x=\"{calm}\" y=\"20\" width=\"{}\" height=\"{height}\" fill=\"#f2f8f2\"/><text class=\"soft\" x=\"{}\" y=\"{}\">no more faults</text>",
         width - calm,
         calm + 4.0,
         height - 4.0
@@ -192,7 +192,8 @@ impl Drawing {
         self.name("faults", ROW);
         for happening in &report.film.happenings {
             let until = happening.until.unwrap_or(happening.at);
-            let words = happening.what.chars().take(48).collect::<String>();
+            let words =
+                happening.what.split_whitespace().collect::<Vec<_>>().join(" ").chars().take(48).collect::<String>();
             let right = x(until).max(x(happening.at) + 8.0 + 5.6 * words.chars().count() as f64);
             let free = rows.iter().position(|taken| *taken < x(happening.at)).unwrap_or(rows.len());
             if free == rows.len() {
@@ -271,7 +272,7 @@ mod tests {
         let page = page("madsim", &report(), "cargo sim --engine madsim --seed 7 --secs 3");
         assert!(page.contains("violation found by engine") && page.contains("at 2.000 s"), "{page}");
         assert!(page.contains("<code>cargo sim --engine madsim --seed 7 --secs 3</code>"), "{page}");
-        assert_eq!(page.matches("1.000  kill n2").count(), 2, "drawn, and listed: {page}");
+        assert_eq!(page.matches("1.000 s  kill n2").count(), 2, "drawn, and listed: {page}");
         assert!(page.contains("read &lt;nothing&gt; &amp; &quot;more&quot;") && !page.contains("<nothing>"), "{page}");
     }
 

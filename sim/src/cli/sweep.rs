@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::text::{self, Stopwatch, Took};
 use crate::nemesis::Kind;
+use crate::reached::Reached;
 use crate::run::engine::Engine;
 use crate::run::{self, Report};
 use crate::scene::Options;
@@ -15,8 +16,15 @@ use crate::world::hold;
 
 /// Sums over many runs.
 #[derive(Default)]
-struct Totals {
+pub struct Totals {
+    /// Seeds with a violation.
+    pub bad: u64,
+    /// What the seeds have reached.
+    pub reached: Reached,
     runs: u64,
+    /// CPU time.
+    busy: Duration,
+    features: BTreeMap<&'static str, u64>,
     time: Duration,
     operations: usize,
     in_storm: usize,
@@ -27,7 +35,6 @@ struct Totals {
     boots: u64,
     gave_up: usize,
     faults: BTreeMap<Kind, u64>,
-    bad: u64,
     alarms: BTreeMap<&'static str, u64>,
     hashes: BTreeMap<u64, String>,
 }
@@ -36,6 +43,8 @@ impl Totals {
     /// Adds a run; `replay` is the command that runs it again.
     fn add(&mut self, report: &Report, replay: &str) {
         self.runs += 1;
+        self.reached.add(&report.reached);
+        report.scene.features.iter().for_each(|name| *self.features.entry(name).or_default() += 1);
         self.time += report.time;
         self.operations += report.operations.all;
         self.answered += report.operations.answered;
@@ -64,8 +73,8 @@ impl Totals {
     }
 }
 
-/// Runs `count` seeds, `jobs` at a time, and prints a table; returns whether all are good.
-pub fn sweep<E: Engine>(options: &Options, from: u64, count: u64, jobs: usize, hashes: bool) -> bool {
+/// Runs `count` seeds, `jobs` at a time, and prints each violation.
+pub fn sweep<E: Engine>(options: &Options, from: u64, count: u64, jobs: usize) -> Totals {
     let began = Stopwatch::start();
     let next = AtomicU64::new(from);
     let totals = Mutex::new(Totals::default());
@@ -83,7 +92,7 @@ pub fn sweep<E: Engine>(options: &Options, from: u64, count: u64, jobs: usize, h
                     // On a terminal always; in a log now and then.
                     if io::stderr().is_terminal() {
                         eprint!("\r{} ", progress(&totals, count, began.took()));
-                    } else if totals.runs.is_multiple_of(100) {
+                    } else if totals.runs.is_multiple_of(50) {
                         eprintln!("{}", progress(&totals, count, began.took()));
                     }
                 }
@@ -91,38 +100,58 @@ pub fn sweep<E: Engine>(options: &Options, from: u64, count: u64, jobs: usize, h
         }
     });
     let totals = totals.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
-    if hashes {
-        totals.hashes.values().for_each(|line| println!("{line}"));
-    } else {
-        println!("{}", table(&totals, began.took()));
-    }
-    totals.bad == 0
+    Totals { busy: began.took().busy, ..totals }
 }
 
 fn progress(totals: &Totals, count: u64, took: Took) -> String {
     let rate = totals.time.as_secs_f64() / took.time.as_secs_f64();
-    format!("{}/{count} seeds, {} bad, {rate:.0} virtual seconds per second", totals.runs, totals.bad)
+    format!("{}/{count} seeds, {} failed, {rate:.0} virtual seconds per second", totals.runs, totals.bad)
 }
 
-fn table(totals: &Totals, took: Took) -> String {
-    let mut text = String::new();
-    let rate = totals.time.as_secs_f64() / took.busy.as_secs_f64();
-    let mut row = |name: &str, value: String| text += &format!("\n{name:<30}{value:>12}");
-    row("seeds", totals.runs.to_string());
-    row("virtual seconds", format!("{:.0}", totals.time.as_secs_f64()));
-    row("  per second and core", format!("{rate:.0}"));
-    row("operations", totals.operations.to_string());
-    row("  per virtual second of storm", format!("{:.0}", totals.in_storm as f64 / totals.storm.as_secs_f64()));
-    row("  answered", totals.answered.to_string());
-    totals.counts.iter().for_each(|(what, count)| row(what, count.to_string()));
-    row("starts of nodes", totals.boots.to_string());
-    for (kind, count) in &totals.faults {
-        row(&format!("fault {kind}"), count.to_string());
+impl Totals {
+    /// The hash of each seed's trace, a line each.
+    pub fn hashes(&self) -> String {
+        self.hashes.values().map(|line| format!("{line}\n")).collect()
     }
-    row("searches given up", totals.gave_up.to_string());
-    for (checker, count) in &totals.alarms {
-        row(&format!("violations {checker}"), count.to_string());
+
+    /// What the seeds had, did and reached.
+    pub fn table(&self) -> String {
+        let mut text = String::new();
+        let mut section = |title: &str, rows: Vec<(String, u64)>| {
+            text += &if rows.is_empty() { String::new() } else { format!("\n{title}\n") };
+            rows.iter().for_each(|(name, count)| text += &format!("  {name:<56}{count:>10}\n"));
+        };
+        fn rows<N: ToString>(rows: impl IntoIterator<Item = (N, u64)>) -> Vec<(String, u64)> {
+            rows.into_iter().map(|(name, count)| (name.to_string(), count)).collect()
+        }
+        let (time, storm) = (self.time.as_secs_f64(), self.storm.as_secs_f64());
+        let runs = [
+            ("seeds", self.runs),
+            ("virtual seconds", time as u64),
+            ("virtual seconds per second and core", (time / self.busy.as_secs_f64()) as u64),
+            ("starts of nodes", self.boots),
+            ("linearizability searches given up", self.gave_up as u64),
+        ];
+        section("runs", rows(runs));
+        section("seeds with each feature", rows(self.features.clone()));
+        section("faults", rows(self.faults.clone()));
+        let registers = [
+            ("reads and writes of registers", self.operations as u64),
+            ("of these, answered", self.answered as u64),
+            ("of these, per virtual second under faults", (self.in_storm as f64 / storm) as u64),
+        ];
+        section("clients", rows(registers.into_iter().chain(self.counts.iter().copied())));
+        section("rare situations", rows(self.reached.situations()));
+        section("violations, by checker", rows(self.alarms.clone()));
+        text.trim_end().to_owned()
     }
-    row("seeds that failed", totals.bad.to_string());
-    text
+
+    /// The result in a sentence.
+    pub fn verdict(&self) -> String {
+        let (runs, faults) = (self.runs, self.faults.values().sum::<u64>());
+        match self.bad {
+            0 => format!("PASSED: every check held in all {runs} seeds, under {faults} faults."),
+            bad => format!("FAILED: {bad} of {runs} seeds have a violation; the commands that replay them are above."),
+        }
+    }
 }

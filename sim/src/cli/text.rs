@@ -8,43 +8,47 @@ use crate::scene::Scene;
 
 /// What the seed drew.
 pub fn drawn(engine: &str, scene: &Scene) -> String {
-    let Scene { seed, founders, spare, agents, setup, span, tick, latency, jitter, late, draw, .. } = scene;
+    let Scene { seed, founders, spare, agents, setup, span, tick, latency, draw, .. } = scene;
     let Setup { checkpoint_every, trailing, history, .. } = setup;
     let mut text = String::new();
     let mut line = |name: &str, words: String| text += &format!("{name:<11}{words}\n");
-    let scenario = scene.scenario.map(|scenario| format!(", scenario {}", scenario.name)).unwrap_or_default();
-    line("seed", format!("{seed}{scenario}"));
-    let others = match (*agents, setup.gossip) {
-        (0, false) => String::new(),
-        (0, true) => ", which gossip".into(),
-        (agents, _) => format!(", {agents} client agents"),
-    };
-    line("cluster", format!("{founders} servers and {spare} to join{others}, {span:?} of storm, then calm"));
+    line("seed", format!("{seed}, on {engine} in steps of {} ms", tick.as_millis()));
+    let mut nodes = vec![count(*founders, "server")];
+    nodes.extend((*spare > 0).then(|| format!("{spare} more that may join")));
+    nodes.extend((*agents > 0).then(|| count(*agents, "client agent")));
     line(
-        "engine",
-        format!(
-            "{engine}, steps of {tick:?}, latency to {latency:?}, jitter {jitter}‰, tasks late by {:?}, clients on {} hosts",
-            late.unwrap_or_default(),
-            scene.sites
-        ),
+        "cluster",
+        format!("{}, named n1, n2, …; clients on {}, named s1, …", nodes.join(", "), count(scene.sites, "host")),
     );
-    line(
-        "log",
-        format!(
-            "a checkpoint every {checkpoint_every:?}, {trailing} entries behind it, {history} revisions of history"
-        ),
-    );
-    if scene.small_portions {
-        line("limits", "batches, chunks, windows and caches are small".into());
+    line("features", if scene.features.is_empty() { "none".into() } else { scene.features.join(", ") });
+    if let Some(scenario) = scene.scenario {
+        line("scenario", format!("{}: {}", scenario.name, scenario.about));
     }
-    for workload in scene.playing() {
+    let mut timing = vec![format!("messages take up to {} ms", latency.as_millis())];
+    timing.extend((scene.jitter > 0).then(|| "tasks run in a shuffled order".into()));
+    timing.extend(scene.late.map(|late| format!("new tasks start up to {} ms late", late.as_millis())));
+    line("timing", timing.join(", "));
+    let small = if scene.small_portions { "; small batches and caches" } else { "" };
+    let every = checkpoint_every.as_secs_f64();
+    line(
+        "storage",
+        format!(
+            "a checkpoint every {every:.1} s, {trailing} trailing log entries, {history} revisions of history{small}"
+        ),
+    );
+    for workload in &scene.workloads {
         let mut name = workload.about().name;
-        for words in format!("{} clients, {}", workload.clients(), workload.drawn()).lines() {
+        for words in format!("{}, {}", count(workload.clients() as usize, "client"), workload.drawn()).lines() {
             line(std::mem::take(&mut name), words.into());
         }
     }
-    line("faults", draw.to_string());
+    line("faults", format!("planned for the first {} s: {draw}", span.as_secs_f64()));
+    line("", "a fault that does not fit the moment is skipped; final checks follow when all are over".into());
     text.trim_end().to_owned()
+}
+
+fn count(number: usize, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 /// The trace's hash and its number of events.
@@ -58,25 +62,73 @@ pub fn summary(report: &Report, took: Took) -> String {
     let Operations { all, answered, .. } = report.operations;
     let (hash, events) = report.trace;
     let seconds = report.time.as_secs_f64();
-    let together = report.together_after.map_or_else(|| "never".into(), |after| format!("after {after:?}"));
-    let (took, busy) = (took.time.as_secs_f64(), took.busy.as_secs_f64());
-    let rate = report.operations.in_storm as f64 / report.scene.span.as_secs_f64();
     let mut text = String::new();
     let mut line = |name: &str, words: String| text += &format!("{name:<11}{words}\n");
     line(
-        "result",
-        format!("a run of {seconds:.1} s, which took {took:.2} s ({:.0} per second and core)", seconds / busy),
+        "run",
+        format!(
+            "{seconds:.0} virtual seconds in {:.1} s of CPU time; trace {hash:016x} of {events} events",
+            took.busy.as_secs_f64()
+        ),
     );
-    line("", format!("{all} operations ({rate:.0} per second of storm), {answered} answered"));
-    line("", format!("{} starts of nodes; together {together}", report.boots));
-    for workload in report.scene.playing() {
-        let counts: Vec<String> = workload.counts().iter().map(|(what, count)| format!("{count} {what}")).collect();
+    if let Some(after) = report.together_after {
+        line(
+            "recovery",
+            format!("{:.1} s after the faults ended, all servers had one leader and one state", after.as_secs_f64()),
+        );
+    }
+    line("registers", format!("{all} reads and writes, of which {answered} were answered"));
+    for workload in &report.scene.workloads {
+        let counts = workload.counts().into_iter().filter(|(_, count)| *count > 0);
+        let counts: Vec<String> = counts.map(|(what, count)| format!("{what}: {count}")).collect();
         if !counts.is_empty() {
-            line("", counts.join(", "));
+            line(workload.about().name, counts.join("; "));
         }
     }
-    line("trace", format!("{hash:016x} of {events} events"));
-    format!("{text}\n{}", report.checks)
+    let mut title = "rare";
+    for (words, count) in report.reached.situations().filter(|(_, count)| *count > 0) {
+        line(std::mem::take(&mut title), format!("{words}: {count}"));
+    }
+    text.trim_end().to_owned()
+}
+
+/// What was checked and whether it held, in one sentence.
+pub fn verdict(report: &Report) -> String {
+    if let Some(alarm) = report.alarms.first() {
+        return format!(
+            "FAILED: seed {} has a violation: {}",
+            report.scene.seed,
+            alarm.text.lines().next().unwrap_or_default()
+        );
+    }
+    let history = match report.checks.gave_up() {
+        0 => "were linearizable".into(),
+        searches => format!("followed the order of their revisions ({searches} searches for another order gave up)"),
+    };
+    let history = format!("{} reads and writes {history}", report.operations.all);
+    let others =
+        report.scene.workloads.iter().filter_map(|workload| claim(workload.about().verdict, &workload.counts()));
+    let held: Vec<&str> = [&*history].into_iter().chain(others).collect();
+    let faults = count(report.faults.values().sum::<u64>() as usize, "fault");
+    wrap(&format!("PASSED: under {faults}, {}, and the cluster recovered.", held.join(", ")))
+}
+
+/// What a workload has shown: nothing, if its clients have achieved nothing.
+fn claim(verdict: &'static str, counts: &[(&str, u64)]) -> Option<&'static str> {
+    let idle = !counts.is_empty() && counts.iter().all(|(_, count)| *count == 0);
+    (!verdict.is_empty() && !idle).then_some(verdict)
+}
+
+/// Breaks a sentence into lines that fit a terminal.
+fn wrap(sentence: &str) -> String {
+    let mut lines: Vec<String> = Vec::new();
+    for word in sentence.split(' ') {
+        match lines.last_mut().filter(|line| line.len() + word.len() < 100) {
+            Some(line) => *line += &format!(" {word}"),
+            None => lines.push(word.into()),
+        }
+    }
+    lines.join("\n")
 }
 
 /// What was wrong, and the command that shows it again.
@@ -124,4 +176,26 @@ impl Stopwatch {
 fn busy() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     Duration::new(time.tv_sec.unsigned_abs(), u32::try_from(time.tv_nsec).unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::evidence::Alarm;
+    use crate::run;
+    use crate::scene::Options;
+    use crate::scene::scenario::Scenario;
+
+    #[test]
+    fn the_verdict_names_only_what_the_run_has_checked() {
+        let verdict = |scenario, alarms| {
+            let options = Options { scenario: Scenario::find(scenario).ok(), ..Options::of_everything() };
+            verdict(&run::failed(Scene::draw(7, &options), alarms)).replace('\n', " ")
+        };
+        let idle = verdict("lock-under-partition", Vec::new());
+        assert!(idle.starts_with("PASSED") && !idle.contains("lock"), "{idle}");
+        assert_eq!([0, 3].map(|locks| claim("held", &[("locks", locks), ("writes", 0)])), [None, Some("held")]);
+        let alarm = Alarm { checker: "locks", text: "L1: two holders\ndetails".into(), at: None };
+        assert_eq!(verdict("held-leaders", vec![alarm]), "FAILED: seed 7 has a violation: L1: two holders");
+    }
 }

@@ -6,6 +6,8 @@
 //!
 //! Start with [`Kind`], then [`Draw`].
 
+mod affected;
+mod describe;
 pub(crate) mod moments;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -105,63 +107,52 @@ enum Target {
     Everyone,
 }
 
-/// What a fault's size means.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Unit {
-    None,
-    Millis,
-    PerMille,
-}
-
 /// What a kind draws from.
 struct Spec {
     target: Target,
     /// Its longest duration in milliseconds; 1 for what is over at once. Elections take 1 to 2 s: both shorter and longer.
     longest: u64,
-    /// The least and the largest size.
+    /// The least and the largest size: milliseconds, thousandths, or a choice.
     sizes: (i64, i64),
-    unit: Unit,
 }
 
 impl Kind {
     fn spec(self) -> Spec {
         use Target::{ClientAgent, Everyone, Node, Server, Site};
-        let spec = |target, longest, sizes, unit| Spec { target, longest, sizes, unit };
+        let spec = |target, longest, sizes| Spec { target, longest, sizes };
         const HOURS: i64 = 10 * 3_600_000;
         match self {
-            Kind::Power | Kind::Kill | Kind::Restart | Kind::Move | Kind::Upgrade => {
-                spec(Node, 4_000, (0, 0), Unit::None)
-            }
-            Kind::Copy | Kind::Rollback => spec(Server, 4_000, (0, 0), Unit::None),
+            Kind::Power | Kind::Kill | Kind::Restart | Kind::Move | Kind::Upgrade => spec(Node, 4_000, (0, 0)),
+            Kind::Copy | Kind::Rollback => spec(Server, 4_000, (0, 0)),
             // It must be away for long enough that the others hear of it.
-            Kind::Leave => spec(ClientAgent, 12_000, (0, 0), Unit::None),
-            Kind::Outage => spec(Everyone, 4_000, (0, 0), Unit::None),
+            Kind::Leave => spec(ClientAgent, 12_000, (0, 0)),
+            Kind::Outage => spec(Everyone, 4_000, (0, 0)),
             // Of one node, or of whoever leads; of connections all, or those with servers; how far apart they go on.
-            Kind::Pause => spec(Node, 8_000, (0, 1), Unit::None),
-            Kind::Hold => spec(Node, 8_000, (0, 15), Unit::None),
-            Kind::Stuck | Kind::Full => spec(Node, 8_000, (0, 0), Unit::None),
-            Kind::Slow => spec(Node, 8_000, (2, 40), Unit::Millis),
-            Kind::Late => spec(Node, 8_000, (10, 400), Unit::Millis),
-            Kind::Sync => spec(Node, 8_000, (20, 2_000), Unit::Millis),
-            Kind::Reset | Kind::Fsync => spec(Node, 1, (0, 0), Unit::None),
-            Kind::Eio => spec(Node, 1_000, (5, 500), Unit::PerMille),
-            Kind::Checkpoint => spec(Server, 8_000, (100, 900), Unit::PerMille),
-            Kind::Clock => spec(Node, 8_000, (-HOURS, HOURS), Unit::Millis),
+            Kind::Pause => spec(Node, 8_000, (0, 1)),
+            Kind::Hold => spec(Node, 8_000, (0, 15)),
+            Kind::Stuck | Kind::Full => spec(Node, 8_000, (0, 0)),
+            Kind::Slow => spec(Node, 8_000, (2, 40)),
+            Kind::Late => spec(Node, 8_000, (10, 400)),
+            Kind::Sync => spec(Node, 8_000, (20, 2_000)),
+            Kind::Reset | Kind::Fsync => spec(Node, 1, (0, 0)),
+            Kind::Eio => spec(Node, 1_000, (5, 500)),
+            Kind::Checkpoint => spec(Server, 8_000, (100, 900)),
+            Kind::Clock => spec(Node, 8_000, (-HOURS, HOURS)),
             // How long the machine is away.
-            Kind::Brownout => spec(Node, 4_000, (10, 2_000), Unit::Millis),
-            Kind::Replace | Kind::Destroy | Kind::Rot | Kind::Misdirect => spec(Server, 1, (10, 3_000), Unit::Millis),
-            Kind::Joint | Kind::Checkpointed | Kind::Installing => spec(Server, 1, (10, 2_000), Unit::Millis),
+            Kind::Brownout => spec(Node, 4_000, (10, 2_000)),
+            Kind::Replace | Kind::Destroy | Kind::Rot | Kind::Misdirect => spec(Server, 1, (10, 3_000)),
+            Kind::Joint | Kind::Checkpointed | Kind::Installing => spec(Server, 1, (10, 2_000)),
             // To this server, or to anyone.
-            Kind::Transfer => spec(Server, 1, (0, 1), Unit::None),
-            Kind::Grow => spec(Everyone, 1, (0, 0), Unit::None),
+            Kind::Transfer => spec(Server, 1, (0, 1)),
+            Kind::Grow => spec(Everyone, 1, (0, 0)),
             // How old the backup is.
-            Kind::Restore => spec(Everyone, 1, (0, 4_000), Unit::Millis),
+            Kind::Restore => spec(Everyone, 1, (0, 4_000)),
             // The longest outlast an election and a lease after it.
-            Kind::Partition => spec(Everyone, 12_000, (0, 0), Unit::None),
-            Kind::Latency => spec(Everyone, 8_000, (50, 800), Unit::Millis),
-            Kind::Loss => spec(Everyone, 8_000, (50, 900), Unit::PerMille),
-            Kind::Trickle => spec(Site, 8_000, (1, 30), Unit::Millis),
-            Kind::Freeze => spec(Site, 8_000, (0, 0), Unit::None),
+            Kind::Partition => spec(Everyone, 12_000, (0, 0)),
+            Kind::Latency => spec(Everyone, 8_000, (50, 800)),
+            Kind::Loss => spec(Everyone, 8_000, (50, 900)),
+            Kind::Trickle => spec(Site, 8_000, (1, 30)),
+            Kind::Freeze => spec(Site, 8_000, (0, 0)),
         }
     }
 
@@ -222,16 +213,21 @@ pub struct Fault {
     pub kind: Kind,
     /// The place of the node or the site that it strikes.
     pub place: usize,
-    /// How bad it is, in the unit of its kind.
+    /// How bad it is. `describe.rs` shows what the number means for each kind.
     pub size: i64,
     /// Of a partition: who no longer reaches whom. None: whoever leads when it begins is alone.
     pub cuts: Vec<(Host, Host)>,
 }
 
 impl Fault {
+    /// A fault without a size, at a node or a site.
+    pub fn of(kind: Kind, place: usize) -> Self {
+        Fault { kind, place, size: 0, cuts: Vec::new() }
+    }
+
     /// Nobody reaches whoever leads when it begins, nor is reached.
     pub fn leader_alone() -> Self {
-        Fault { kind: Kind::Partition, place: 0, size: 0, cuts: Vec::new() }
+        Fault::of(Kind::Partition, 0)
     }
 
     /// Nobody reaches this one of so many nodes, nor is reached.
@@ -284,28 +280,6 @@ impl Fault {
     /// A size that is a time.
     pub fn time(&self) -> Duration {
         Duration::from_millis(self.size.unsigned_abs())
-    }
-}
-
-impl fmt::Display for Fault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Spec { target, unit, .. } = self.kind.spec();
-        write!(f, "{}", self.kind)?;
-        match target {
-            Target::Server if self.kind == Kind::Transfer && self.size == 0 => {}
-            Target::Node | Target::Server | Target::ClientAgent => write!(f, " {}", Host::Node(self.place))?,
-            Target::Site => write!(f, " {}", Host::Site(self.place))?,
-            Target::Everyone => {}
-        }
-        if self.is_among_servers() {
-            write!(f, " servers only")?;
-        }
-        match unit {
-            Unit::Millis => write!(f, " {} ms", self.size)?,
-            Unit::PerMille => write!(f, " {}‰", self.size)?,
-            Unit::None => {}
-        }
-        self.cuts.iter().try_for_each(|(from, to)| write!(f, " {from}→{to}"))
     }
 }
 
@@ -385,6 +359,7 @@ impl Draw {
     pub fn end_by(&mut self, span: Duration) {
         self.plan.retain(|planned| planned.at < span);
         self.plan.iter_mut().for_each(|planned| planned.until = planned.until.min(span));
+        self.plan.sort_by_key(|planned| planned.at);
     }
 
     /// Only the faults at these places of the plan happen.
@@ -396,12 +371,10 @@ impl Draw {
 
 impl fmt::Display for Draw {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.every.is_empty() {
-            return f.write_str("none");
-        }
-        let kinds: Vec<String> =
-            self.every.iter().map(|(kind, pace)| format!("{kind} every {:.1}s", pace.as_secs_f64())).collect();
-        f.write_str(&kinds.join(", "))
+        let mut counts: BTreeMap<Kind, usize> = BTreeMap::new();
+        self.plan.iter().for_each(|planned| *counts.entry(planned.fault.kind).or_default() += 1);
+        let kinds: Vec<String> = counts.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
+        if kinds.is_empty() { f.write_str("none") } else { f.write_str(&kinds.join(", ")) }
     }
 }
 
@@ -434,7 +407,7 @@ fn partition(size: &Size, rng: &mut Rng) -> Vec<(Host, Host)> {
     let nodes = size.nodes;
     let node = rng.below(nodes as u64) as usize;
     let pairs = |cut: &dyn Fn(usize, usize) -> bool| pairs(nodes, cut);
-    match if nodes > 1 { rng.below(9) } else { 8 } {
+    match if nodes > 1 { rng.below(10) } else { 9 } {
         0 => alone(node, nodes),
         1 => {
             let sides: Vec<bool> = (0..nodes).map(|_| rng.chance(500)).collect();
@@ -447,6 +420,8 @@ fn partition(size: &Size, rng: &mut Rng) -> Vec<(Host, Host)> {
             pairs(&|a, b| if deaf { b == node } else { a == node })
         }
         5..=7 => Vec::new(),
+        // Its client agents still reach it.
+        8 if size.servers > 1 => alone(node % size.servers, size.servers),
         _ => {
             let site = Host::Site(rng.below(size.sites as u64) as usize);
             let (there, back) = *rng.pick(&[(true, true), (true, false), (false, true)]);

@@ -66,7 +66,12 @@ impl Restores {
 
     /// Whether anything that was so at a moment may have been replaced since.
     pub fn since(&self, moment: Duration) -> bool {
-        self.attempts.iter().any(|attempt| attempt.ended.is_none_or(|ended| ended > moment))
+        self.horizon() > moment
+    }
+
+    /// Nothing that was so before this time need still be so.
+    pub fn horizon(&self) -> Duration {
+        self.attempts.iter().map(|attempt| attempt.ended.unwrap_or(Duration::MAX)).max().unwrap_or_default()
     }
 
     /// How many restores have ended; `None` while one may come true at any time.

@@ -10,11 +10,15 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate::limits;
+
 use crate::event;
 use crate::nemesis::moments;
-use crate::nemesis::{Fault, Host, Kind, Nemesis, Planned, Step};
+use crate::nemesis::{Fault, Host, Kind, Nemesis, Planned, Size, Step};
 use crate::node::{Exit, Node, RESPAWN};
+use crate::reached::{self, Situation};
 use crate::record::player::Player;
+use crate::scene::Scene;
 use crate::workload::{Shared, Switch};
 use crate::world::disk::{Damage, DiskFaults};
 use crate::world::wires::{Which, Wires};
@@ -63,14 +67,14 @@ pub struct Happening {
 
 impl Happening {
     fn words(&self) -> String {
-        let lasts = |until: Duration| format!(" for {:.3}s", until.saturating_sub(self.at).as_secs_f64());
-        format!("{}{}", self.what, self.until.map(lasts).unwrap_or_default())
+        let lasts = self.until.map(|until| until.saturating_sub(self.at)).filter(|lasts| lasts.as_millis() > 1);
+        format!("{}{}", self.what, lasts.map(|lasts| format!(" for {:.3} s", lasts.as_secs_f64())).unwrap_or_default())
     }
 }
 
 impl fmt::Display for Happening {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:>9.3}  {}", self.at.as_secs_f64(), self.words())
+        write!(f, "{:>7.3} s  {}", self.at.as_secs_f64(), self.words())
     }
 }
 
@@ -96,6 +100,7 @@ struct Damaged {
 /// All nodes, and what is wrong with them.
 pub struct Cluster {
     nodes: Vec<Arc<Node>>,
+    size: Size,
     status: Vec<Status>,
     /// Whether the disk of a node may have given its process a reason to end, since the process started.
     excused: Vec<bool>,
@@ -121,14 +126,8 @@ pub struct Cluster {
 
 impl Cluster {
     /// Nodes that have just been started, and the sites of their clients.
-    pub fn new(
-        nodes: Vec<Arc<Node>>,
-        sites: Vec<Site>,
-        plan: Vec<Planned>,
-        shared: Arc<Shared>,
-        usual_latency: Duration,
-        wires: Arc<Wires>,
-    ) -> Self {
+    pub fn new(scene: &Scene, sites: Vec<Site>, shared: Arc<Shared>, wires: Arc<Wires>) -> Self {
+        let (nodes, plan, usual_latency) = (shared.hosts.clone(), scene.draw.plan.clone(), scene.latency);
         wires.set_latency(usual_latency);
         for Planned { fault, .. } in plan.iter().filter(|planned| planned.fault.kind == Kind::Upgrade) {
             nodes[fault.place].set_old(true);
@@ -139,6 +138,7 @@ impl Cluster {
             excused: vec![false; nodes.len()],
             damaged: vec![None; nodes.len()],
             images: nodes.iter().map(|_| None).collect(),
+            size: scene.size(),
             wires,
             nodes,
             sites,
@@ -169,6 +169,7 @@ impl Cluster {
             }
         }
         self.wires.step(now);
+        super::warnings::judge(&self.shared, now);
         let leader = || leader(&self.shared, &self.nodes);
         for step in self.nemesis.due(now, self.nodes.len(), leader) {
             match step {
@@ -246,12 +247,17 @@ impl Cluster {
     /// Does to a machine what an audit has asked for.
     fn switch(&mut self, hosts: &mut dyn Hosts, now: Duration, machine: IpAddr, switch: Switch) {
         let Some(place) = self.nodes.iter().position(|node| node.ip == machine) else { return };
-        self.note(now, None, format!("{} {}", self.nodes[place].machine.name, switch.words()));
+        self.note(now, None, format!("{:<13}{} {}", "final check", self.nodes[place].machine.name, switch.words()));
+        self.shared.machines.affect(machine, false);
         match (switch, self.status[place]) {
             (Switch::On, Status::Down(_)) => self.status[place] = Status::Down(now),
             // It has left, and its process is about to end.
             (Switch::On, _) => self.status[place] = Status::Stopping(now),
             (Switch::Off, _) => self.drop_process(hosts, place, Duration::MAX, Kind::Power),
+            (Switch::Wipe, _) => {
+                self.nodes[place].replace_machine();
+                self.shared.machines.lose(machine);
+            }
             (Switch::Pause, _) => self.nodes[place].machine.gate.set_paused(true),
             (Switch::Resume, _) => self.nodes[place].machine.gate.set_paused(false),
             (Switch::Isolate, _) => {
@@ -276,7 +282,7 @@ impl Cluster {
                 _ if exit == Exit::Left => Duration::MAX,
                 _ => now + RESPAWN,
             };
-            self.note(now, None, format!("{} ended: {exit}", node.machine.name));
+            self.note(now, None, format!("{:<13}{} ended: {exit}", "", node.machine.name));
             let refused = self.damaged[place].is_some() && exit.refuses_data();
             if let Exit::Failed(error) = &exit
                 && !self.excused[place]
@@ -289,6 +295,7 @@ impl Cluster {
             node.machine.checkpoint.end_process();
             self.status[place] = Status::Down(again);
             if refused {
+                reached::note(Situation::DamageRefused);
                 // What it says is what the operator does.
                 self.damaged[place] = None;
                 node.replace_machine();
@@ -329,6 +336,9 @@ impl Cluster {
         }
         self.note(now, Some(until), fault.to_string());
         self.happens(fault);
+        if until.saturating_sub(now) > limits::TOMBSTONE_TTL && fault.kind != Kind::Freeze {
+            reached::note(Situation::LongOutage);
+        }
         let place = fault.place;
         match fault.kind {
             Kind::Power | Kind::Kill => self.drop_process(hosts, place, until, fault.kind),
@@ -338,6 +348,7 @@ impl Cluster {
                 self.nodes[place].stop(false);
             }
             Kind::Upgrade => {
+                reached::note(Situation::Upgrade);
                 self.nodes[place].set_old(false);
                 if self.status[place] == Status::Up {
                     self.status[place] = Status::Stopping(until);
@@ -426,7 +437,11 @@ impl Cluster {
                     self.nodes[fault.place].machine.put_back(image, fault.kind == Kind::Copy);
                     self.shared.machines.lose(self.nodes[fault.place].ip);
                     self.doubt(fault.place, TOLD);
-                    self.note(now, None, format!("{} is back to what it was", self.nodes[fault.place].machine.name));
+                    self.note(
+                        now,
+                        None,
+                        format!("{:<13}{} restarts with its old data", "", self.nodes[fault.place].machine.name),
+                    );
                 }
             }
             // Processes that are down are started again when their time has come: see `follow`.
@@ -451,7 +466,7 @@ impl Cluster {
                 let damage = if fault.kind == Kind::Rot { Damage::Rot } else { Damage::Misdirected };
                 let what = self.nodes[place].machine.disk.damage(damage);
                 self.shared.machines.lose(self.nodes[place].ip);
-                self.note(now, None, format!("damaged: {}", what.as_deref().unwrap_or("nothing")));
+                self.note(now, None, format!("{:<13}the damage is in {}", "", what.as_deref().unwrap_or("nothing")));
                 self.doubt(place, Duration::ZERO);
             }
             Kind::Copy | Kind::Rollback => match &mut self.images[place] {
@@ -477,6 +492,9 @@ impl Cluster {
 
     fn happens(&mut self, fault: &Fault) {
         *self.happened.entry(fault.kind).or_default() += 1;
+        for place in fault.affected(&self.size) {
+            self.shared.machines.affect(self.nodes[place].ip, fault.is_bridged(&self.size));
+        }
     }
 
     fn drop_process(&mut self, hosts: &mut dyn Hosts, place: usize, until: Duration, how: Kind) {
@@ -490,6 +508,7 @@ impl Cluster {
         self.crash(hosts, node.ip);
         if power {
             hosts.turn_off(node.ip);
+            self.shared.machines.sever(node.ip);
         }
         let healed = others.iter().filter(|other| !self.cuts.contains_key(&(node.ip, **other)));
         healed.for_each(|other| hosts.heal(node.ip, *other));
@@ -529,6 +548,9 @@ impl Cluster {
             self.cuts.remove(&link);
             hosts.heal(link.0, link.1);
             self.wires.cut(link.0, link.1, false);
+            if matches!((from, to), (Host::Site(_), _) | (_, Host::Site(_))) {
+                [link.0, link.1].into_iter().for_each(|end| self.shared.machines.sever(end));
+            }
         }
     }
 

@@ -11,6 +11,7 @@ mod observer;
 pub mod probe;
 mod servers;
 pub mod stage;
+mod warnings;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -21,6 +22,7 @@ use self::engine::Engine;
 use self::stage::Stage;
 use crate::check;
 use crate::nemesis::Kind;
+use crate::reached::{self, Reached};
 use crate::record::evidence::{Alarm, Evidence};
 use crate::record::views::NodeView;
 use crate::scene::{Options, Scene};
@@ -63,6 +65,8 @@ pub struct Report {
     pub alarms: Vec<Alarm>,
     /// What was done to registers, and restores.
     pub seen: Evidence,
+    /// The rare situations and the routes that it reached.
+    pub reached: Reached,
     /// What happened, for those who want to see it.
     pub film: Film,
 }
@@ -177,6 +181,7 @@ fn report(stage: Stage, trace: (u64, u64)) -> Report {
         boots: stage.nodes.iter().map(|node| node.machine.boots()).sum(),
         checks,
         alarms,
+        reached: reached::take(),
         film: Film { happenings: stage.cluster.happenings, views: observations.views },
         seen,
         scene: stage.scene,
@@ -196,6 +201,7 @@ pub(crate) fn failed(scene: Scene, alarms: Vec<Alarm>) -> Report {
         checks: check::Report::default(),
         alarms,
         seen: Evidence::default(),
+        reached: Reached::default(),
         film: Film::default(),
     }
 }

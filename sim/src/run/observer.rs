@@ -40,6 +40,8 @@ const TASKS_FOR_AGENT: usize = 5;
 /// HTTP/2.
 const TASKS_OF_AGENT: usize = 22;
 const TASKS_FOR_LINK: usize = 4;
+/// Tasks that keep one cached answer current, on the client agent or on its server.
+const TASKS_FOR_CACHED: usize = 2;
 /// Tasks of a name server.
 const TASKS_FOR_NAMES: usize = 2;
 /// How long servers may take to let go of what clients left behind.
@@ -55,7 +57,7 @@ pub async fn observe(client: Client, nodes: Vec<Arc<Node>>, workloads: Vec<Arc<d
     };
     shared.enter(Phase::Quiet);
     let verdict = match verdict {
-        Ok(()) => let_go(world, &nodes).await,
+        Ok(()) => let_go(world, &nodes, shared.cached_questions()).await,
         bad => bad,
     };
     hold(&shared.observations).violation = verdict.err();
@@ -99,12 +101,15 @@ async fn come_together(world: &World, shared: &Shared, servers: &[Arc<Node>]) ->
     }
 }
 
-/// A server that is only cut off or slow keeps its vote. Only a machine that was lost may have none.
+/// A server keeps its vote unless its machine is lost or autopilot removes it, which leaves `min_quorum` voters (N6).
 fn all_vote(view: &NodeView, shared: &Shared, servers: &[Arc<Node>]) {
-    let stays = |server: &&Arc<Node>| server.founds() && !shared.machines.lost_since(server.ip, Duration::ZERO);
-    let least = servers.iter().filter(stays).count() as u64;
+    let founders = || servers.iter().filter(|server| server.founds());
+    let lost = |server: &&Arc<Node>| shared.machines.lost_since(server.ip, Duration::ZERO);
+    let stay = founders().filter(|server| !lost(server) && !shared.machines.is_removed(server.ip)).count() as u64;
+    let quorum = shared.setup.autopilot().min_quorum.min(founders().count() as u64);
+    let least = if servers.iter().any(|server| lost(&server)) { stay } else { stay.max(quorum) };
     if view.state == "Leader" && view.voters < least {
-        shared.contradict("R2", format!("{least} servers were never lost, but fewer vote: {view}"));
+        shared.contradict("N6", format!("at least {least} servers must vote, but fewer do: {view}"));
     }
 }
 
@@ -120,7 +125,8 @@ async fn audit(client: &Client, nodes: &[Arc<Node>], workloads: &[Arc<dyn Worklo
 }
 
 /// Once all clients have hung up, nodes have nothing left but what they always have: no connection, no wait, no task.
-async fn let_go(world: &World, nodes: &[Arc<Node>]) -> Result<(), String> {
+/// Only the `cached` answers are still kept current.
+async fn let_go(world: &World, nodes: &[Arc<Node>], cached: usize) -> Result<(), String> {
     let began = world.clock.now();
     let nodes: Vec<&Arc<Node>> = nodes.iter().filter(|node| node.enlisted()).collect();
     let agents = nodes.iter().filter(|node| !node.is_server()).count();
@@ -128,14 +134,14 @@ async fn let_go(world: &World, nodes: &[Arc<Node>]) -> Result<(), String> {
         // First the queries, because asking for them takes a connection. The agents of hosts without a server wait at servers.
         while node.is_server() {
             let waits = blocked(world, node).await;
-            let others = AGENT_WAITS as usize * agents + follows_rights(node);
+            let others = AGENT_WAITS as usize * agents + follows_rights(node) + cached;
             if waits.is_some_and(|waits| waits <= AGENT_WAITS + others as u64) {
                 break;
             }
             held(world, began, || format!("{} still holds {waits:?} blocking queries", node.machine.name))?;
             world.sleep(INTERVAL).await;
         }
-        let most = idle_tasks(node, nodes.len() - agents, agents);
+        let most = idle_tasks(node, nodes.len() - agents, agents) + TASKS_FOR_CACHED * cached;
         event!("idle", "{} has {} tasks, and may keep {most}", node.machine.name, node.machine.gate.tasks());
         while node.machine.gate.tasks() > most {
             let tasks = node.machine.gate.tasks();
@@ -148,15 +154,24 @@ async fn let_go(world: &World, nodes: &[Arc<Node>]) -> Result<(), String> {
 
 /// How many tasks of a server wait for changes of rights.
 fn follows_rights(server: &Node) -> usize {
-    usize::from(server.controls_access())
+    usize::from(server.setup.access)
 }
 
 /// How many tasks a node has at most when nobody asks it for anything.
 fn idle_tasks(node: &Node, servers: usize, agents: usize) -> usize {
-    let names = if node.answers_names() { TASKS_FOR_NAMES } else { 0 };
-    let gossip = if node.gossips() { TASKS_FOR_GOSSIP } else { 0 };
+    let names = if node.setup.names.is_some() { TASKS_FOR_NAMES } else { 0 };
+    let gossip = if node.setup.gossip { TASKS_FOR_GOSSIP } else { 0 };
+    // A server tries to raise the cluster version until that is done.
+    let upgrade = usize::from(node.setup.old_servers > 0);
     let own = match node.is_server() {
-        true => TASKS + follows_rights(node) + gossip + TASKS_FOR_SERVER * (servers - 1) + TASKS_FOR_AGENT * agents,
+        true => {
+            TASKS
+                + upgrade
+                + follows_rights(node)
+                + gossip
+                + TASKS_FOR_SERVER * (servers - 1)
+                + TASKS_FOR_AGENT * agents
+        }
         false => TASKS_OF_AGENT + TASKS_FOR_LINK * servers,
     };
     own + names

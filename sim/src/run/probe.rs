@@ -59,7 +59,7 @@ impl Workload for Echoes {
     }
 
     fn about(&self) -> About {
-        About { name: "echoes", letter: "e", what: "send each other datagrams", checkers: &[] }
+        About { name: "echoes", letter: "e", what: "send each other datagrams", verdict: "", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {

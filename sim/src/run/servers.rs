@@ -9,7 +9,6 @@ use quorate::api::catalog::ServiceEntry;
 use quorate::api::operator::RaftConfiguration;
 
 use crate::node::Node;
-use crate::workload::members::get;
 use crate::workload::{Calm, Client};
 
 /// How soon in calm all lists must be right.
@@ -17,25 +16,21 @@ const SOON: Duration = Duration::from_secs(30);
 
 /// Waits until all lists have exactly these servers.
 pub async fn audit(calm: &Calm, servers: &[&Arc<Node>]) -> Result<(), String> {
-    let (mut client, began) = (calm.client(), calm.world.clock.now());
-    while let Err(why) = compare(&mut client, servers).await {
-        if calm.world.clock.now().since(began) > SOON {
-            return Err(format!("N1: after {SOON:?} {why}"));
-        }
+    let (mut client, retry) = (calm.client(), calm.retry(SOON));
+    while retry.again(compare(&mut client, servers).await).await.map_err(|why| format!("N1: {why}"))? {
         client.turn();
-        client.pause(200, 400).await;
     }
     Ok(())
 }
 
 async fn compare(client: &mut Client, servers: &[&Arc<Node>]) -> Result<(), String> {
-    let raft: RaftConfiguration = get(client, "/v1/operator/raft/configuration").await?;
+    let raft: RaftConfiguration = client.get("/v1/operator/raft/configuration").await?;
     same(
         "raft",
         raft.servers.iter().map(|server| (server.node.clone(), server.address.clone(), server.voter)).collect(),
-        servers.iter().map(|server| (server.machine.name.clone(), server.rpc_addr().to_string(), true)).collect(),
+        servers.iter().map(|it| (it.machine.name.clone(), it.rpc_addr().to_string(), !it.is_read_replica())).collect(),
     )?;
-    let catalog: Vec<ServiceEntry> = get(client, "/v1/health/service/consul").await?;
+    let catalog: Vec<ServiceEntry> = client.get("/v1/health/service/consul?consistent").await?;
     let listed = |ServiceEntry { node, service, checks }| {
         let alive = checks.iter().any(|check| check.check_id == "serfHealth" && check.status == "passing");
         (node.id, format!("{}:{}", node.address, service.port), alive)

@@ -23,7 +23,7 @@ use crate::world::wires::Wires;
 use crate::world::{Machine, hold};
 
 /// How long calm may last before the run is ended: the observer should have ended it long before.
-const PATIENCE: Duration = Duration::from_secs(300);
+const PATIENCE: Duration = Duration::from_secs(900);
 
 /// How soon after all clients have hung up the network repeats what it lost.
 const GOODBYES: Duration = Duration::from_secs(3);
@@ -85,19 +85,13 @@ impl Stage {
             let site = if player.is_staff() { sites.len() - 1 } else { player.number as usize % scene.sites };
             sites[site].players.push((machine, player));
         }
-        let mut setup = scene.setup.clone();
-        setup.servers = scene.servers();
-        scene.playing().for_each(|workload| workload.configure(&mut setup));
-        let nodes = Node::all(&machines, of_nodes, &setup);
-        let addresses = nodes.iter().map(|node| node.http_addr()).collect();
-        let shared = Shared::new(addresses, registers, scene.most);
+        let nodes = Node::all(&machines, of_nodes, &scene.setup);
+        let shared = Shared::new(nodes.clone(), registers, scene.most);
         Stage {
             cluster: Cluster::new(
-                nodes.clone(),
+                &scene,
                 sites.clone(),
-                scene.draw.plan.clone(),
                 shared.clone(),
-                scene.latency,
                 Arc::new(Wires::new(scene.seed, of_nodes[..scene.servers()].iter().copied())),
             ),
             scene,
@@ -139,7 +133,7 @@ impl Stage {
         })
     }
 
-    /// Does what is due before the engine's next step; returns whether the run is over.
+    /// Does what is due before the engine's next step; returns whether the run is over. It ends at its first violation.
     pub fn step(&mut self, hosts: &mut dyn Hosts, now: Duration) -> bool {
         self.ended = now;
         self.cluster.step(hosts, now);
@@ -159,6 +153,7 @@ impl Stage {
         if now > self.scene.span + PATIENCE {
             self.violation = Some("the observer does not come to an end".into());
         }
-        self.violation.is_some() || self.shared.phase() == Phase::Over
+        let contradicted = !hold(&self.shared.contradictions).is_empty();
+        self.violation.is_some() || contradicted || self.shared.phase() == Phase::Over
     }
 }

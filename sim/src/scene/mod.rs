@@ -1,12 +1,14 @@
-//! What a seed draws before a run: nodes, hosts, clients, faults.
+//! What a seed draws before a run: features, nodes, hosts, clients, faults.
 //!
 //! Everything that differs between two runs is in a [`Scene`], so it can be printed, set by hand, and cut down. Who plays in
 //! it is its [cast](Scene::cast). Start with [`Scene::draw`].
 
+pub mod features;
+mod patterns;
 pub mod scenario;
 
 use std::any::{Any, type_name};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,25 +16,31 @@ use quorate::limits;
 
 use clap::ValueEnum;
 
+use self::features::FEATURES;
 use self::scenario::Scenario;
 use crate::nemesis::{Draw, Kind, Size};
 use crate::node::Setup;
 use crate::record::player::{OBSERVER, OPERATOR, Player};
 use crate::rng::Rng;
-use crate::workload::members::Members;
 use crate::workload::registers::Registers;
 use crate::workload::{WORKLOADS, Workload};
 
 /// Cluster sizes, as often as they are to be drawn.
 const DRAWN_NODES: &[usize] = &[1, 3, 3, 5];
-/// In so many of a thousand runs without a name nodes gossip.
-const GOSSIP: u64 = 200;
+/// Of a thousand seeds, so many draw a scenario.
+const WITH_SCENARIO: u64 = 550;
+/// Of a thousand workloads that such a scenario does not name, so many play all the same.
+const BESIDE_SCENARIO: u64 = 350;
+/// These always do.
+const ALWAYS: [&str; 2] = ["locks", "bystanders"];
 
 /// What a person asked for. What is not said here, the seed draws; and it draws the same whatever is said.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Options {
     /// The kind of run: its own choice of faults and clients.
     pub scenario: Option<&'static Scenario>,
+    /// Features that are on or off, whatever the seed draws.
+    pub features: BTreeMap<&'static str, bool>,
     /// Servers.
     pub nodes: Option<usize>,
     /// Virtual time of the storm.
@@ -56,6 +64,7 @@ impl Options {
     pub fn of_everything() -> Self {
         Options {
             scenario: None,
+            features: BTreeMap::new(),
             nodes: None,
             span: None,
             faults: Kind::value_variants().iter().copied().collect(),
@@ -82,6 +91,12 @@ impl Options {
         add("--seed", Some(seed.to_string()));
         let list = |items: Vec<String>| Some(items.join(",")).filter(|list| !list.is_empty());
         add("--scenario", self.scenario.map(|scenario| scenario.name.into()));
+        for (flag, on) in [("--enable", true), ("--disable", false)] {
+            add(
+                flag,
+                list(self.features.iter().filter(|(_, is)| **is == on).map(|(name, _)| (*name).into()).collect()),
+            );
+        }
         add("--nodes", self.nodes.map(|nodes| nodes.to_string()));
         add("--secs", self.span.map(|span| span.as_secs_f64().to_string()));
         let nothing = self.faults.is_empty() || self.only.as_ref().is_some_and(BTreeSet::is_empty);
@@ -107,9 +122,11 @@ pub struct Scene {
     pub founders: usize,
     /// Servers that may join it later.
     pub spare: usize,
-    /// Client agents. See [`Scene::gossip`].
+    /// Client agents.
     pub agents: usize,
-    /// How often servers shorten their log, and what they keep of it.
+    /// The names of the features that are on.
+    pub features: Vec<&'static str>,
+    /// The configuration of the nodes.
     pub setup: Setup,
     /// Virtual time of the storm.
     pub span: Duration,
@@ -135,7 +152,7 @@ pub struct Scene {
     pub headquarters: bool,
     /// Clients that do nothing, by name.
     pub without: BTreeSet<String>,
-    /// The kind of run, if it is one with a name.
+    /// The scenario, if there is one.
     pub scenario: Option<&'static Scenario>,
 }
 
@@ -143,35 +160,30 @@ impl Scene {
     /// Draws a scene.
     pub fn draw(seed: u64, options: &Options) -> Self {
         let mut rng = Rng::named(seed, "scene");
-        let (drawn_nodes, drawn_span) =
-            (DRAWN_NODES[rng.below(DRAWN_NODES.len() as u64) as usize], rng.between(15, 45));
-        let mut swarm = Rng::named(seed, "scenario");
-        let drawn = swarm.chance(400).then(|| *swarm.pick(&Scenario::drawn()));
-        let scenario = options.scenario.or(drawn);
+        let (drawn_nodes, drawn_span) = (*rng.pick(DRAWN_NODES), rng.between(15, 35));
+        let mut swarm = Rng::named(seed, "scenarios");
+        let scenario = options.scenario.or(swarm.chance(WITH_SCENARIO).then(|| Scenario::draw(&mut swarm)));
         let founders = options.nodes.or(scenario.and_then(|scenario| scenario.nodes)).unwrap_or(drawn_nodes);
-        let span = options.span.unwrap_or(Duration::from_secs(drawn_span));
+        let span = Duration::from_secs(drawn_span);
         let mut logs = Rng::named(seed, "logs");
         let often = logs.chance(700);
         let spare = logs.below(2) as usize;
         let setup = Setup {
             founders,
-            servers: 0,
-            gossip: false,
             checkpoint_every: Duration::from_millis(logs.between(200, if often { 3_000 } else { 60_000 })),
             trailing: logs.between(1, if often { 100 } else { 10_000 }),
             history: if logs.chance(400) { logs.between(20, 400) } else { limits::HISTORY_REVISIONS },
-            names: None,
-            encrypted: false,
-            access: false,
+            ..Setup::default()
         };
         let mut scene = Scene {
             seed,
             founders,
             spare,
             agents: 0,
+            features: Vec::new(),
             setup,
             span,
-            tick: Duration::from_millis(*rng.pick(&[2, 3, 5, 10])),
+            tick: Duration::from_millis(*rng.pick(&[2, 5, 5, 10, 10])),
             latency: Duration::from_millis(rng.between(2, 25)),
             jitter: if rng.chance(500) { rng.below(300) } else { 0 },
             late: None,
@@ -184,36 +196,85 @@ impl Scene {
             without: options.without.clone(),
             scenario,
         };
-        let mut hosts = Rng::named(seed, "agents");
-        match scenario {
-            Some(scenario) => (scenario.shape)(&mut scene),
-            None if hosts.chance(GOSSIP) => scene.gossip(hosts.below(4) as usize),
-            None => {}
-        }
-        if let Some(pause) = options.pause {
-            scene.the::<Registers>().pause = Duration::from_millis(pause);
-        }
-        // Large values reach the real bounds, and would take too long in small portions.
-        scene.small_portions &= scene.the::<Registers>().padding == 0;
-        let mut faults = options.faults.clone();
-        // Only the other servers notice that a disk was turned back: one that knows must be left, which a scenario sees to.
-        // An upgrade needs real processes.
-        let usual = |kind: &Kind| ![Kind::Rollback, Kind::Upgrade].contains(kind);
-        faults.retain(|kind| scenario.map_or(usual(kind), |scenario| scenario.faults.contains(kind)));
-        scene.draw = Draw::new(seed, &scene.size(), span, &faults, scenario.is_some_and(Scenario::is_focused));
-        if let Some(scenario) = scenario {
-            let servers = scene.servers();
-            (scenario.aim)(&mut scene.draw.plan, servers);
-            scene.draw.end_by(span);
-        }
-        if let Some(only) = &options.only {
-            scene.draw.keep(only);
-        }
+        scene.shape(options);
+        scene.enable_features(options);
+        scene.choose_workloads(options);
+        scene.plan_faults(options);
         scene
     }
 
+    /// Sets what the scenario and the options do not leave to the seed.
+    fn shape(&mut self, options: &Options) {
+        if let Some(scenario) = self.scenario {
+            (scenario.shape)(self);
+        }
+        self.span = options.span.unwrap_or(self.span);
+        if let Some(pause) = options.pause {
+            self.the::<Registers>().pause = Duration::from_millis(pause);
+        }
+        // Large values reach the real bounds, and would take too long in small portions.
+        self.small_portions &= self.the::<Registers>().padding == 0;
+    }
+
+    fn enable_features(&mut self, options: &Options) {
+        for feature in FEATURES {
+            let mut rng = Rng::named(self.seed, &format!("feature/{}", feature.name));
+            let drawn = rng.chance(feature.percent * 10);
+            let usual = options.scenario.map_or(drawn, |scenario| scenario.features.contains(&feature.name));
+            let needs_gossip = feature.name == "agents" && options.features.get("gossip") == Some(&false);
+            if options.features.get(feature.name).copied().unwrap_or(usual && !needs_gossip) {
+                (feature.enable)(self, &mut rng);
+                self.features.push(feature.name);
+            }
+        }
+        if !self.features.contains(&"agents") {
+            self.agents = 0;
+        } else if !self.features.contains(&"gossip") {
+            self.features.insert(1, "gossip");
+        }
+    }
+
+    /// Drops the workloads that this cluster or this scenario has no use for.
+    fn choose_workloads(&mut self, options: &Options) {
+        let only = self.scenario.map_or(&[][..], |scenario| scenario.only);
+        self.setup.servers = self.servers();
+        self.workloads.retain(|workload| {
+            let name = workload.about().name;
+            let drawn = Rng::named(self.seed, &format!("beside/{name}")).chance(BESIDE_SCENARIO);
+            let beside = options.scenario.is_none() && (drawn || ALWAYS.contains(&name));
+            (only.is_empty() || only.contains(&name) || beside) && workload.fits(&self.setup) && workload.clients() > 0
+        });
+        self.workloads.iter().for_each(|workload| workload.configure(&mut self.setup));
+    }
+
+    fn plan_faults(&mut self, options: &Options) {
+        let (scenario, of_features) = (self.scenario, std::mem::take(&mut self.draw.plan));
+        let mut faults = options.faults.clone();
+        // Only the other servers notice that a disk was turned back: one that knows must be left, which a scenario sees to.
+        // An upgrade needs an old node.
+        let usual = |kind: &Kind| ![Kind::Rollback, Kind::Upgrade].contains(kind);
+        faults.retain(|kind| scenario.map_or(usual(kind), |scenario| scenario.faults.contains(kind)));
+        self.draw = Draw::new(self.seed, &self.size(), self.span, &faults, scenario.is_some_and(Scenario::is_focused));
+        if let Some(scenario) = scenario {
+            (scenario.aim)(self);
+        }
+        self.draw.plan.extend(of_features);
+        // Otherwise hardly a node would be a bystander to the end.
+        if self.agents > 1 && Rng::named(self.seed, "spared").chance(400) {
+            let (spared, size) = (self.nodes() - 1, self.size());
+            self.draw.plan.retain(|planned| !planned.fault.affected(&size).contains(&spared));
+        }
+        if options.faults.is_empty() {
+            self.draw.plan.clear();
+        }
+        self.draw.end_by(self.span);
+        if let Some(only) = &options.only {
+            self.draw.keep(only);
+        }
+    }
+
     /// How many hosts of each kind there are.
-    fn size(&self) -> Size {
+    pub fn size(&self) -> Size {
         Size { founders: self.founders, servers: self.servers(), nodes: self.nodes(), sites: self.sites }
     }
 
@@ -225,12 +286,6 @@ impl Scene {
     /// All nodes: the servers, and behind them the client agents.
     pub fn nodes(&self) -> usize {
         self.servers() + self.agents
-    }
-
-    /// Nodes find each other by gossip, and so many of them are client agents.
-    pub fn gossip(&mut self, agents: usize) {
-        (self.setup.gossip, self.agents) = (true, agents);
-        self.the::<Members>().clients = 1;
     }
 
     /// The hosts' names: nodes, the clients' sites, headquarters.
@@ -250,13 +305,6 @@ impl Scene {
         found.next().unwrap_or_else(|| panic!("no {} can be changed", type_name::<W>()))
     }
 
-    /// The workloads that have clients in this run.
-    pub fn playing(&self) -> impl Iterator<Item = &Arc<dyn Workload>> {
-        let wanted = self.scenario.map_or(&[][..], |scenario| scenario.only);
-        let plays = move |name| wanted.is_empty() || wanted.contains(&name);
-        self.workloads.iter().filter(move |workload| plays(workload.about().name) && workload.clients() > 0)
-    }
-
     /// The workload of a client; the staff has none.
     pub fn workload_of(&self, player: Player) -> Option<Arc<dyn Workload>> {
         self.workloads.iter().find(|workload| workload.about().letter == player.role).cloned()
@@ -264,7 +312,7 @@ impl Scene {
 
     /// The clients. Operator and observer come last.
     pub fn cast(&self) -> Vec<Player> {
-        let clients = self.playing().flat_map(|workload| {
+        let clients = self.workloads.iter().flat_map(|workload| {
             let letter = workload.about().letter;
             (1..=workload.clients()).map(move |nth| (letter, nth))
         });
@@ -277,6 +325,35 @@ impl Scene {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_workload_plays_with_and_without_every_feature_that_it_can_do_without() {
+        let scenes: Vec<Scene> = (1..=2_000).map(|seed| Scene::draw(seed, &Options::of_everything())).collect();
+        let has = |scene: &Scene, feature: &str| scene.features.contains(&feature);
+        for feature in ["agents", "gossip", "acl"] {
+            assert!(scenes[..500].iter().filter(|scene| has(scene, feature)).count() >= 250, "{feature}");
+        }
+        for workload in WORKLOADS.iter().map(|draw| draw(1)) {
+            let name = workload.about().name;
+            let plays = || scenes.iter().filter(|scene| scene.workloads.iter().any(|one| one.about().name == name));
+            for feature in FEATURES.iter().map(|feature| feature.name) {
+                let off = Options { features: [(feature, false)].into(), ..Options::of_everything() };
+                let needed = !(1..200).any(|seed| workload.fits(&Scene::draw(seed, &off).setup));
+                assert!(plays().any(|scene| has(scene, feature)), "{name} never plays with {feature}");
+                assert!(needed || plays().any(|scene| !has(scene, feature)), "{name} never plays without {feature}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_feature_that_is_turned_off_leaves_the_others_as_they_were_drawn() {
+        let off = Options { features: [("acl", false)].into(), ..Options::of_everything() };
+        for seed in 1..=50 {
+            let (mut drawn, scene) = (Scene::draw(seed, &Options::of_everything()), Scene::draw(seed, &off));
+            drawn.features.retain(|name| *name != "acl");
+            assert_eq!((drawn.features, drawn.draw.plan, false), (scene.features, scene.draw.plan, scene.setup.access));
+        }
+    }
 
     #[test]
     fn no_two_players_have_the_same_name() {

@@ -1,14 +1,19 @@
-//! Kinds of runs with a name: each chooses among the faults and shapes the clients; the seed draws the rest.
+//! Scenarios: few kinds of faults, often or in a pattern, and the clients that they matter most for.
+//!
+//! Half of all seeds draw one, and draw their features and further clients as all seeds do. A scenario that is asked for by
+//! its name has only its own features and clients.
 
 use std::time::Duration;
 
 use quorate::limits;
 
-use crate::nemesis::{Fault, Kind, Planned};
-use crate::scene::Scene;
+use super::{Scene, patterns};
+use crate::nemesis::Kind;
+use crate::rng::Rng;
 use crate::workload::counters::Counters;
 use crate::workload::crowd::Crowd;
 use crate::workload::locks::Locks;
+use crate::workload::members::Members;
 use crate::workload::readers::Readers;
 use crate::workload::registers::Registers;
 use crate::workload::rights::Rights;
@@ -26,23 +31,40 @@ pub struct Scenario {
     pub about: &'static str,
     /// Servers, unless somebody says otherwise.
     pub nodes: Option<usize>,
+    /// Its features when it is asked for by its name.
+    pub features: &'static [&'static str],
     /// Kinds of faults that may happen.
     pub faults: &'static [Kind],
     /// The workloads that play, by their names: [`ALL`], or a few.
     pub only: &'static [&'static str],
     /// What else is not left to the seed.
     pub shape: fn(&mut Scene),
-    /// Which of the faults that were drawn happen, and how exactly, on so many servers.
-    pub aim: fn(&mut Vec<Planned>, usize),
-    /// Whether a seed draws it by itself. Some are for one question, for which they leave out nearly all others.
-    pub drawn: bool,
+    /// Which of the faults that were drawn happen, and how exactly.
+    pub aim: fn(&mut Scene),
+    /// How often seeds draw it, compared with the others.
+    pub weight: usize,
 }
 
 /// Every workload plays, also those to come.
 const ALL: &[&str] = &[];
 
+/// The workloads that need nothing but HTTP and DNS of real processes.
+const REAL: &[&str] = &[
+    "registers",
+    "locks",
+    "watchers",
+    "readers",
+    "counters",
+    "tenants",
+    "services",
+    "members",
+    "stale",
+    "queries",
+    "lists",
+];
+
 /// The faults happen as they were drawn.
-const AS_DRAWN: fn(&mut Vec<Planned>, usize) = |_, _| {};
+const AS_DRAWN: fn(&mut Scene) = |_| {};
 
 /// Faults of networks and machines that are over soon.
 const USUAL: &[Kind] =
@@ -62,8 +84,8 @@ const CROWD: &[&str] = &["registers", "crowd"];
 
 /// So many nodes gossip, on a few hosts: an engine looks at each pair of hosts in every step.
 fn crowd(scene: &mut Scene, nodes: u32) {
-    scene.gossip(0);
-    scene.the::<Crowd>().nodes = nodes;
+    let crowd = scene.the::<Crowd>();
+    (crowd.nodes, crowd.mortal) = (nodes, false);
     let registers = scene.the::<Registers>();
     (registers.clients, registers.padding) = (1, 0);
     (scene.spare, scene.sites, scene.headquarters) = (0, 8, false);
@@ -72,7 +94,7 @@ fn crowd(scene: &mut Scene, nodes: u32) {
 
 /// A cluster and clients that one machine can run in real time.
 fn real_processes(scene: &mut Scene) {
-    scene.gossip(1);
+    (scene.agents, scene.the::<Members>().clients) = (1, 1);
     scene.the::<Registers>().padding = 0;
     scene.the::<Counters>().clients = 3;
     scene.the::<Readers>().clients = 2;
@@ -91,6 +113,7 @@ pub const SCENARIOS: &[Scenario] = &[
         name: "lock-under-partition",
         about: "many lockers on one lock, while servers are cut off, stand still and hand over the lead",
         nodes: Some(3),
+        features: &[],
         faults: &[
             Kind::Partition,
             Kind::Hold,
@@ -110,12 +133,13 @@ pub const SCENARIOS: &[Scenario] = &[
             scene.spare = 0;
         },
         aim: AS_DRAWN,
-        drawn: true,
+        weight: 3,
     },
     Scenario {
         name: "elections",
         about: "whoever leads is cut off, and machines lose power while their votes and entries are not synced",
         nodes: Some(3),
+        features: &[],
         faults: &[Kind::Partition, Kind::Brownout, Kind::Power, Kind::Sync, Kind::Transfer],
         only: &["registers", "locks", "watchers", "readers", "counters"],
         shape: |scene| {
@@ -126,12 +150,13 @@ pub const SCENARIOS: &[Scenario] = &[
             scene.spare = 0;
         },
         aim: AS_DRAWN,
-        drawn: true,
+        weight: 3,
     },
     Scenario {
         name: "hand-overs",
         about: "counters under locks that pass on all the time, from clients that stand still between read and write",
         nodes: Some(3),
+        features: &[],
         faults: &[Kind::Partition, Kind::Pause, Kind::Kill, Kind::Power, Kind::Transfer, Kind::Clock],
         only: &["registers", "counters"],
         shape: |scene| {
@@ -142,12 +167,13 @@ pub const SCENARIOS: &[Scenario] = &[
             (scene.spare, scene.latency) = (0, Duration::from_millis(2));
         },
         aim: AS_DRAWN,
-        drawn: false,
+        weight: 1,
     },
     Scenario {
         name: "hand-over-stalls",
         about: "stale readers ask servers that have handed over the lead, and whose disks keep them from stepping down",
         nodes: Some(3),
+        features: &[],
         faults: &[Kind::Transfer, Kind::Stuck, Kind::Sync, Kind::Brownout, Kind::Slow, Kind::Restart],
         only: &["registers", "stale"],
         shape: |scene| {
@@ -157,12 +183,13 @@ pub const SCENARIOS: &[Scenario] = &[
             (scene.spare, scene.latency) = (0, Duration::from_millis(5));
         },
         aim: AS_DRAWN,
-        drawn: false,
+        weight: 2,
     },
     Scenario {
         name: "held-leaders",
         about: "whoever leads is held up while somebody else is elected, and readers come to it before it learns of that",
         nodes: Some(3),
+        features: &[],
         faults: &[Kind::Hold],
         only: &["registers"],
         shape: |scene| {
@@ -177,22 +204,14 @@ pub const SCENARIOS: &[Scenario] = &[
             // bring the news, are not back before those that were held.
             (scene.latency, scene.late) = (Duration::from_millis(100), None);
         },
-        aim: |plan, _| {
-            // Longer than an election takes, and not so long that the leader gives up waiting.
-            let (least, most) = (Duration::from_millis(2_000), Duration::from_millis(4_500));
-            plan.retain(|planned| planned.until - planned.at >= least);
-            for planned in plan {
-                // The answers must come before the news of who leads now.
-                planned.fault.hold_leader(1 + u64::from(planned.at.subsec_millis()));
-                planned.until = planned.until.min(planned.at + most);
-            }
-        },
-        drawn: false,
+        aim: patterns::held_leaders,
+        weight: 2,
     },
     Scenario {
         name: "forgotten-votes",
         about: "whoever leads is cut off while a voter's disk stands still; who was elected is cut off when the voter loses power",
         nodes: Some(3),
+        features: &[],
         faults: &[Kind::Brownout],
         only: &["registers", "readers"],
         shape: |scene| {
@@ -200,31 +219,14 @@ pub const SCENARIOS: &[Scenario] = &[
             (registers.clients, registers.padding) = (6, 0);
             scene.spare = 0;
         },
-        aim: |plan, servers| {
-            // Longer than an election takes, and than the old leader and the voter take to acknowledge something.
-            const TERM: Duration = Duration::from_secs(3);
-            let mut free = Duration::ZERO;
-            for voter in std::mem::take(plan) {
-                let (at, turn) = (voter.at, voter.at + TERM);
-                if at < free {
-                    continue;
-                }
-                let others = [1, 2].map(|step| (voter.fault.place + step) % servers);
-                let elected = others[at.subsec_millis() as usize % 2];
-                plan.extend([
-                    Planned { at, until: turn, fault: Fault::leader_alone() },
-                    Planned { until: turn, ..voter },
-                    Planned { at: turn, until: turn + TERM, fault: Fault::alone(elected, servers) },
-                ]);
-                free = turn + 2 * TERM;
-            }
-        },
-        drawn: false,
+        aim: patterns::forgotten_votes,
+        weight: 2,
     },
     Scenario {
         name: "lost-majority",
         about: "two of three servers are killed under writes, and stay away for longer than a request waits for a leader",
         nodes: Some(3),
+        features: &[],
         faults: &[Kind::Kill],
         only: &["registers", "readers"],
         shape: |scene| {
@@ -233,24 +235,14 @@ pub const SCENARIOS: &[Scenario] = &[
             (registers.pause, registers.padding) = (Duration::from_millis(10), 0);
             scene.spare = 0;
         },
-        aim: |plan, servers| {
-            let mut free = Duration::ZERO;
-            for Planned { at, fault, .. } in std::mem::take(plan) {
-                if at < free {
-                    continue;
-                }
-                let until = at + limits::LEADER_WAIT + Duration::from_secs(1);
-                let second = Fault { place: (fault.place + 1) % servers, ..fault.clone() };
-                plan.extend([fault, second].map(|fault| Planned { at, until, fault }));
-                free = until + Duration::from_secs(3);
-            }
-        },
-        drawn: false,
+        aim: patterns::lost_majority,
+        weight: 2,
     },
     Scenario {
         name: "old-disks",
         about: "two servers are cut off while the others acknowledge; when they are back, one of those has its old data, and the leader is cut off",
         nodes: Some(5),
+        features: &[],
         faults: &[Kind::Copy, Kind::Rollback],
         only: &["registers", "readers"],
         shape: |scene| {
@@ -258,32 +250,14 @@ pub const SCENARIOS: &[Scenario] = &[
             (registers.clients, registers.padding) = (6, 0);
             scene.spare = 0;
         },
-        aim: |plan, servers| {
-            // Longer than an election takes, and than a server takes that is replaced.
-            const TERM: Duration = Duration::from_secs(4);
-            const PAUSE: Duration = Duration::from_secs(12);
-            let mut free = Duration::ZERO;
-            for old in std::mem::take(plan) {
-                let (at, turn) = (old.at, old.at + TERM);
-                if at < free {
-                    continue;
-                }
-                let away = [1, 2].map(|step| (old.fault.place + step) % servers);
-                plan.extend([
-                    Planned { until: turn, ..old },
-                    // The operator looks first whether all is well.
-                    Planned { at: at + TERM / 4, until: turn, fault: Fault::cut_off(&away, servers) },
-                    Planned { at: turn, until: turn + TERM, fault: Fault::leader_alone() },
-                ]);
-                free = turn + PAUSE;
-            }
-        },
-        drawn: false,
+        aim: patterns::old_disks,
+        weight: 2,
     },
     Scenario {
         name: "slow-restores",
         about: "backups are restored while syncs take long, under locks that many want as soon as syncs are fast again",
         nodes: Some(1),
+        features: &[],
         faults: &[Kind::Restore],
         only: &["registers", "locks"],
         shape: |scene| {
@@ -293,28 +267,14 @@ pub const SCENARIOS: &[Scenario] = &[
             (registers.clients, registers.padding) = (1, 0);
             scene.spare = 0;
         },
-        aim: |plan, _| {
-            let mut free = Duration::ZERO;
-            for restore in std::mem::take(plan) {
-                let at = restore.at + restore.fault.time();
-                if restore.at < free {
-                    continue;
-                }
-                // A restore is four entries, each of which may wait for the one before it and then for its own sync: whichever
-                // of them is on its way when syncs are fast again, the others have taken long.
-                let drawn = restore.at.subsec_millis();
-                let sync = Duration::from_millis(300 + u64::from(drawn) % 700);
-                let until = at + sync * (3 + drawn / 7 % 6);
-                plan.extend([restore, Planned { at, until, fault: Fault::slow_sync(0, sync) }]);
-                free = until + Duration::from_secs(2);
-            }
-        },
-        drawn: false,
+        aim: patterns::slow_restores,
+        weight: 2,
     },
     Scenario {
         name: "restores",
         about: "backups are taken and restored, under locks and readers, while servers fail and hand over the lead",
         nodes: None,
+        features: &[],
         faults: &[
             Kind::Restore,
             Kind::Restart,
@@ -333,12 +293,13 @@ pub const SCENARIOS: &[Scenario] = &[
             readers.clients = readers.clients.max(1);
         },
         aim: AS_DRAWN,
-        drawn: true,
+        weight: 3,
     },
     Scenario {
         name: "catch-up",
         about: "servers fall behind again and again, and come back by snapshot while they take checkpoints of their own",
         nodes: Some(3),
+        features: &[],
         faults: &[
             Kind::Partition,
             Kind::Pause,
@@ -360,12 +321,13 @@ pub const SCENARIOS: &[Scenario] = &[
             (registers.pause, registers.padding) = (Duration::from_millis(5), 0);
         },
         aim: AS_DRAWN,
-        drawn: true,
+        weight: 3,
     },
     Scenario {
         name: "bad-disks",
         about: "large values, short logs, and everything that a disk does to them",
         nodes: None,
+        features: &[],
         faults: &[
             Kind::Power,
             Kind::Kill,
@@ -386,12 +348,13 @@ pub const SCENARIOS: &[Scenario] = &[
             scene.setup.trailing = 20;
         },
         aim: AS_DRAWN,
-        drawn: true,
+        weight: 2,
     },
     Scenario {
         name: "new-servers",
         about: "servers are removed, lost, moved and added, while the usual things go wrong",
         nodes: None,
+        features: &[],
         faults: &[
             Kind::Replace,
             Kind::Destroy,
@@ -408,12 +371,13 @@ pub const SCENARIOS: &[Scenario] = &[
         only: ALL,
         shape: |scene| scene.spare = 1,
         aim: AS_DRAWN,
-        drawn: true,
+        weight: 3,
     },
     Scenario {
         name: "services",
         about: "programs register, fail and are looked for, while their agents go away and the lead changes hands",
         nodes: None,
+        features: &[],
         faults: &[
             Kind::Power,
             Kind::Brownout,
@@ -440,12 +404,13 @@ pub const SCENARIOS: &[Scenario] = &[
             scene.spare = 0;
         },
         aim: AS_DRAWN,
-        drawn: false,
+        weight: 3,
     },
     Scenario {
         name: "agents",
         about: "programs and readers at client agents, which fail, leave and return, while the gossip between nodes is cut",
         nodes: None,
+        features: &["agents"],
         faults: &[
             Kind::Power,
             Kind::Kill,
@@ -465,7 +430,7 @@ pub const SCENARIOS: &[Scenario] = &[
         ],
         only: &["registers", "locks", "services", "members"],
         shape: |scene| {
-            scene.gossip(3);
+            scene.the::<Members>().clients = 1;
             let services = scene.the::<Services>();
             (services.programs, services.watchers) = (4, 1);
             scene.the::<Locks>().lockers = 2;
@@ -474,85 +439,114 @@ pub const SCENARIOS: &[Scenario] = &[
             scene.spare = 0;
         },
         aim: AS_DRAWN,
-        drawn: false,
+        weight: 3,
     },
     Scenario {
         name: "isolated-host",
         about: "in calm, one of five client agents is cut off for 8 to 15 s, while the others have sessions without a TTL",
         nodes: Some(1),
+        features: &["agents"],
         faults: &[],
         only: &["registers", "members"],
         shape: |scene| {
-            scene.gossip(5);
+            (scene.agents, scene.the::<Members>().clients) = (5, 1);
             let registers = scene.the::<Registers>();
             (registers.clients, registers.padding) = (1, 0);
             scene.spare = 0;
         },
         aim: AS_DRAWN,
-        drawn: false,
+        weight: 0,
     },
     Scenario {
         name: "lost-answers",
         about: "many clients write through client agents, whose connections to the servers break before the answers come",
         nodes: Some(3),
+        features: &["agents"],
         faults: &[Kind::Reset, Kind::Kill],
         only: &["registers"],
         shape: |scene| {
-            scene.gossip(3);
             let registers = scene.the::<Registers>();
             (registers.clients, registers.keys, registers.pairs, registers.machines) = (12, 2, 0, 0);
             (registers.reads, registers.waits, registers.abandons) = (400, 0, 0);
             (registers.pause, registers.padding) = (Duration::from_millis(10), 0);
             (scene.spare, scene.latency) = (0, Duration::from_millis(25));
         },
-        // A fault at a client agent would end the connections of its clients, too.
-        aim: |plan, servers| plan.iter_mut().for_each(|planned| planned.fault.place %= servers),
-        drawn: false,
+        aim: patterns::at_servers,
+        weight: 2,
     },
     Scenario {
         name: "broken-links",
         about: "single links between servers stay broken, so the leader does not hear a server that the others hear",
         nodes: Some(5),
+        features: &["gossip"],
         faults: &[Kind::Partition],
         only: &["registers"],
         shape: |scene| {
-            scene.gossip(0);
             let registers = scene.the::<Registers>();
             (registers.clients, registers.padding) = (2, 0);
             scene.spare = 0;
         },
-        aim: |plan, servers| {
-            plan.truncate(1);
-            for planned in plan {
-                (planned.until, planned.fault) = (Duration::MAX, Fault::broken_links(servers));
-            }
+        aim: patterns::broken_links,
+        weight: 1,
+    },
+    Scenario {
+        name: "failed-nodes",
+        about: "a node is away until the others have marked it as failed, while a server is down or the leader is cut off",
+        nodes: None,
+        features: &["agents"],
+        faults: &[Kind::Power, Kind::Kill, Kind::Pause, Kind::Hold, Kind::Partition],
+        only: &["registers", "locks", "answers", "services", "members", "bystanders"],
+        shape: |scene| {
+            let registers = scene.the::<Registers>();
+            (registers.clients, registers.padding) = (2, 0);
+            scene.span += Duration::from_secs(10);
         },
-        drawn: false,
+        aim: patterns::failures,
+        weight: 5,
+    },
+    Scenario {
+        name: "long-outage",
+        about: "a node or all servers are away for a minute or so, or for longer than every timeout of the product",
+        nodes: None,
+        features: &["agents", "short-timeouts"],
+        faults: &[Kind::Power, Kind::Pause, Kind::Partition, Kind::Freeze],
+        only: ALL,
+        shape: |scene| {
+            let mut rng = Rng::named(scene.seed, "outage/length");
+            let (some, all) = (Duration::from_secs(rng.between(25, 90)), limits::TOMBSTONE_TTL.mul_f64(1.1));
+            scene.span = if rng.chance(250) { all } else { some } + 2 * patterns::AROUND_OUTAGE;
+            scene.tick = Duration::from_millis(10);
+        },
+        aim: patterns::long_outage,
+        weight: 4,
     },
     Scenario {
         name: "crowd",
         about: "200 nodes that only gossip, to which nothing happens: how soon they know each other, and of a death",
         nodes: Some(3),
+        features: &["gossip"],
         faults: &[],
         only: CROWD,
         shape: |scene| crowd(scene, 200),
         aim: AS_DRAWN,
-        drawn: false,
+        weight: 0,
     },
     Scenario {
         name: "large-crowd",
         about: "the same with 1,000",
         nodes: Some(3),
+        features: &["gossip"],
         faults: &[],
         only: CROWD,
         shape: |scene| crowd(scene, 1_000),
         aim: AS_DRAWN,
-        drawn: false,
+        weight: 0,
     },
     Scenario {
         name: "restless-crowd",
         about: "50 nodes that only gossip die, leave and return, while sites stand still and the network fails",
         nodes: Some(3),
+        features: &["gossip"],
         faults: &[Kind::Partition, Kind::Freeze, Kind::Loss, Kind::Latency, Kind::Pause, Kind::Kill, Kind::Clock],
         only: CROWD,
         shape: |scene| {
@@ -560,12 +554,13 @@ pub const SCENARIOS: &[Scenario] = &[
             scene.the::<Crowd>().mortal = true;
         },
         aim: AS_DRAWN,
-        drawn: false,
+        weight: 0,
     },
     Scenario {
         name: JEPSEN,
         about: "the runs of `cargo jepsen`: three servers and a client agent, all kinds of clients, and many faults",
         nodes: Some(3),
+        features: &["agents"],
         faults: &[
             Kind::Power,
             Kind::Kill,
@@ -583,15 +578,16 @@ pub const SCENARIOS: &[Scenario] = &[
             Kind::Transfer,
             Kind::Clock,
         ],
-        only: ALL,
+        only: REAL,
         shape: real_processes,
         aim: AS_DRAWN,
-        drawn: false,
+        weight: 0,
     },
     Scenario {
         name: REPAIRS,
         about: "for `cargo jepsen`: disks fail and return wrong bytes, servers are replaced, and backups are restored",
         nodes: Some(3),
+        features: &["agents"],
         faults: &[
             Kind::Power,
             Kind::Brownout,
@@ -608,45 +604,41 @@ pub const SCENARIOS: &[Scenario] = &[
             Kind::Grow,
             Kind::Restore,
         ],
-        only: ALL,
+        only: REAL,
         shape: |scene| {
             real_processes(scene);
             scene.spare = 1;
         },
         aim: AS_DRAWN,
-        drawn: false,
+        weight: 0,
     },
     Scenario {
         name: UPGRADES,
         about: "for `cargo jepsen`: all nodes begin with the program in QUORATE_OLD, and are upgraded one by one",
         nodes: Some(3),
+        features: &["agents"],
         faults: &[Kind::Power, Kind::Kill, Kind::Partition, Kind::Transfer, Kind::Clock],
-        only: ALL,
+        only: REAL,
         shape: real_processes,
-        aim: |plan, servers| {
-            // The client agent comes after the servers.
-            plan.extend((0..=servers).map(|place| {
-                let at = Duration::from_secs(8) * (place as u32 + 1);
-                Planned { at, until: at, fault: Fault { kind: Kind::Upgrade, place, size: 0, cuts: Vec::new() } }
-            }));
-            plan.sort_by_key(|planned| planned.at);
-        },
-        drawn: false,
+        aim: patterns::upgrades,
+        weight: 0,
     },
     Scenario {
         name: "encrypted",
         about: "servers share a key, and encrypt what they say to each other",
         nodes: Some(3),
+        features: &["encryption"],
         faults: USUAL,
         only: ALL,
-        shape: |scene| scene.setup.encrypted = true,
+        shape: |_| {},
         aim: AS_DRAWN,
-        drawn: false,
+        weight: 0,
     },
     Scenario {
         name: "rights",
         about: "rights are given and taken while they are used, by way of servers that are behind, cut off or gone",
         nodes: Some(3),
+        features: &["agents", "acl"],
         faults: &[
             Kind::Power,
             Kind::Kill,
@@ -665,20 +657,20 @@ pub const SCENARIOS: &[Scenario] = &[
         ],
         only: &["registers", "rights"],
         shape: |scene| {
-            scene.gossip(1);
             let rights = scene.the::<Rights>();
-            (rights.keepers, rights.guests) = (2, 8);
+            (rights.keepers, rights.guests) = (2, 6);
             let registers = scene.the::<Registers>();
             (registers.clients, registers.padding) = (1, 0);
             scene.spare = 0;
         },
         aim: AS_DRAWN,
-        drawn: false,
+        weight: 2,
     },
     Scenario {
         name: SPEED,
         about: "three servers and four clients, to measure the simulator itself",
         nodes: Some(3),
+        features: &[],
         faults: USUAL,
         only: &["registers"],
         shape: |scene| {
@@ -694,7 +686,7 @@ pub const SCENARIOS: &[Scenario] = &[
             (scene.tick, scene.latency, scene.jitter) = (Duration::from_millis(7), Duration::ZERO, 0);
         },
         aim: AS_DRAWN,
-        drawn: false,
+        weight: 0,
     },
 ];
 
@@ -705,9 +697,10 @@ impl PartialEq for Scenario {
 }
 
 impl Scenario {
-    /// Those that a seed may draw by itself.
-    pub fn drawn() -> Vec<&'static Self> {
-        SCENARIOS.iter().filter(|scenario| scenario.drawn).collect()
+    /// Draws one, by their weights.
+    pub fn draw(rng: &mut Rng) -> &'static Self {
+        let lots = SCENARIOS.iter().flat_map(|scenario| std::iter::repeat_n(scenario, scenario.weight));
+        rng.pick::<&Self>(&lots.collect::<Vec<_>>())
     }
 
     /// Whether its faults come more often than in a run without a name.
@@ -729,12 +722,16 @@ impl Scenario {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::nemesis::Host;
+    use crate::nemesis::{Host, Planned};
     use crate::scene::Options;
+    use crate::scene::features::Feature;
     use crate::workload::WORKLOADS;
 
     #[test]
-    fn every_workload_that_a_scenario_names_is_there() {
+    fn every_workload_and_feature_that_a_scenario_names_is_there() {
+        for name in SCENARIOS.iter().flat_map(|scenario| scenario.features) {
+            Feature::find(name).unwrap();
+        }
         let known: Vec<&str> = WORKLOADS.iter().map(|draw| draw(1).about().name).collect();
         for name in SCENARIOS.iter().flat_map(|scenario| scenario.only) {
             assert!(known.contains(name), "{name}");

@@ -7,13 +7,20 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::Method;
-use quorate::world::World;
+use quorate::world::{Instant, World};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use super::Shared;
-use super::http::{Http, Sending};
+use super::http::{Http, Reply, Sending};
 use crate::record::player::Player;
 use crate::rng::Rng;
 use crate::world::Machine;
+
+/// How long [`Client::call`] waits for an answer.
+const PATIENCE: Duration = Duration::from_secs(4);
+/// Between two attempts of [`Calm::retry`].
+const AGAIN: Duration = Duration::from_millis(250);
 
 /// A client.
 pub struct Client {
@@ -73,6 +80,42 @@ impl Client {
     ) -> Sending<'a> {
         self.http.send(method, path, None, body, patience)
     }
+
+    /// Sends JSON, or no body for null. Returns the answer, which is null unless it is JSON.
+    ///
+    /// # Errors
+    /// What came in place of status 200.
+    pub async fn call(&mut self, method: Method, path: &str, body: Value) -> Result<Value, String> {
+        let body = if body.is_null() { String::new() } else { body.to_string() };
+        match self.send(method.clone(), path, body, PATIENCE).await {
+            Reply::Answer { status: 200, body, .. } => Ok(serde_json::from_slice(&body).unwrap_or_default()),
+            reply => Err(format!("{method} {path} at {} is answered {reply:?}", self.http.server())),
+        }
+    }
+
+    /// [`Client::call`] with `PUT`.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn put(&mut self, path: &str, body: Value) -> Result<Value, String> {
+        self.call(Method::PUT, path, body).await
+    }
+
+    /// Reads a JSON answer.
+    ///
+    /// # Errors
+    /// What came in its place.
+    pub async fn get<T: DeserializeOwned>(&mut self, path: &str) -> Result<T, String> {
+        let answer = self.call(Method::GET, path, Value::Null).await?;
+        serde_json::from_value(answer).map_err(|error| format!("{path}: {error}"))
+    }
+
+    /// Waits until no backup is being restored.
+    pub async fn await_restores(&self) {
+        while self.shared.restored_since(crate::trace::now()) {
+            self.world.sleep(AGAIN).await;
+        }
+    }
 }
 
 /// Calm, for those who audit: nothing goes wrong any more, and all servers agree.
@@ -100,11 +143,23 @@ impl Calm {
     /// One more client. What it writes is its own.
     pub fn client(&self) -> Client {
         let number = self.player.number + self.clients.fetch_add(1, Ordering::Relaxed);
-        let (player, rng) = (Player { number, ..self.player }, Rng::named(number.into(), "audit"));
+        let (player, rng) = (Player { number, ..self.player }, Rng::new(self.world.entropy.u64()));
         let client = Client::new(player, self.world.clone(), self.machine.clone(), self.shared.clone(), rng);
         let mut client = Client { nodes: self.nodes.clone(), ..client };
         client.turn();
         client
+    }
+
+    /// One more client, of this node.
+    pub fn client_of(&self, node: SocketAddr) -> Client {
+        let mut client = self.client();
+        client.http.turn_to(node);
+        client
+    }
+
+    /// Attempts that go on for this long: `while retry.again(attempt).await? {}`.
+    pub fn retry(&self, time: Duration) -> Retry {
+        Retry { world: self.world.clone(), began: self.world.clock.now(), time }
     }
 
     /// Waits until it is so.
@@ -120,5 +175,27 @@ impl Calm {
                 Err(_) => self.world.sleep(Duration::from_millis(20)).await,
             }
         }
+    }
+}
+
+/// See [`Calm::retry`].
+pub struct Retry {
+    world: World,
+    began: Instant,
+    time: Duration,
+}
+
+impl Retry {
+    /// Whether to try again after this outcome. It pauses first.
+    ///
+    /// # Errors
+    /// The outcome, when time is up.
+    pub async fn again<T>(&self, outcome: Result<T, String>) -> Result<bool, String> {
+        let Err(why) = outcome else { return Ok(false) };
+        if self.world.clock.now().since(self.began) > self.time {
+            return Err(format!("after {:?} {why}", self.time));
+        }
+        self.world.sleep(AGAIN).await;
+        Ok(true)
     }
 }

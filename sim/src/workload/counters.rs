@@ -21,6 +21,7 @@ use super::locks;
 use super::{About, Client, Workload};
 use crate::check::{self, Report};
 use crate::event;
+use crate::reached::{self, Situation};
 use crate::record::book::{Book, Grant};
 use crate::record::evidence::Evidence;
 use crate::rng::Rng;
@@ -61,7 +62,7 @@ impl Workload for Counters {
 
     fn about(&self) -> About {
         let what = "increment numbers under locks, and stand still between read and write";
-        About { name: "counters", letter: "i", what, checkers: &[] }
+        About { name: "counters", letter: "i", what, verdict: "", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -69,7 +70,7 @@ impl Workload for Counters {
     }
 
     fn drawn(&self) -> String {
-        format!("{} locks, still in {}‰ of their holds", self.locks, self.pauses)
+        format!("which pause between read and write in {} % of their increments", self.pauses / 10)
     }
 
     async fn play(&self, mut client: Client) {
@@ -89,7 +90,11 @@ impl Workload for Counters {
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
         let Tally { grants, lost, stale, .. } = &*hold(&self.tally);
-        vec![("counts under a lock", *grants), ("updates lost without a fence", *lost), ("late writes outside", *stale)]
+        vec![
+            ("increments under a lock", *grants),
+            ("updates lost without a fence", *lost),
+            ("late writes that a fence stops", *stale),
+        ]
     }
 }
 
@@ -208,6 +213,7 @@ impl Counter<'_> {
         if status == 200 && !hold(&self.of.tally).left.insert((key.into(), count, generation)) {
             if condition.is_empty() {
                 hold(&self.of.tally).lost += 1;
+                reached::note(Situation::LostUpdate);
             } else {
                 let sentence =
                     format!("{}: {key} was set to {count} twice, each time under a fence", self.client.player);

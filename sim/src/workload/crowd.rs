@@ -10,9 +10,11 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use hyper::Method;
 use quorate::api::catalog::Check;
-use quorate::config::Encrypt;
+use quorate::config::{Encrypt, Secret};
 use quorate::gossip::{Gossip, Keyring, Life, Settings};
 use quorate::identity::{Identity, VERSION};
 use quorate::{limits, rpc};
@@ -21,7 +23,7 @@ use uuid::Uuid;
 use super::http::Reply;
 use super::{About, Calm, Client, Workload};
 use crate::event;
-use crate::node::GOSSIP;
+use crate::node::{KEY, Setup};
 use crate::record::player::Player;
 use crate::rng::Rng;
 use crate::trace;
@@ -69,13 +71,18 @@ impl std::fmt::Debug for Seen {
 
 #[async_trait]
 impl Workload for Crowd {
-    fn draw(_: u64) -> Self {
-        Crowd::default()
+    fn draw(seed: u64) -> Self {
+        let mut rng = Rng::named(seed, "crowd");
+        Crowd { nodes: if rng.chance(200) { rng.between(4, 12) as u32 } else { 0 }, mortal: true, ..Crowd::default() }
+    }
+
+    fn fits(&self, setup: &Setup) -> bool {
+        setup.gossip
     }
 
     fn about(&self) -> About {
         let what = "gossip, as the agents of many hosts do, and nothing else";
-        About { name: "crowd", letter: "g", what, checkers: &[] }
+        About { name: "crowd", letter: "g", what, verdict: "", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -83,7 +90,7 @@ impl Workload for Crowd {
     }
 
     fn drawn(&self) -> String {
-        if self.mortal { "which die and leave".into() } else { "to which nothing happens".into() }
+        if self.mortal { "which only gossip, and die, leave and return".into() } else { "which only gossip".into() }
     }
 
     async fn play(&self, mut client: Client) {
@@ -98,7 +105,7 @@ impl Workload for Crowd {
                 client.world.sleep(AGAIN).await;
                 continue;
             }
-            let Some(gossip) = start(&client, id).await else {
+            let Some(gossip) = start(&client, player.to_string(), id).await else {
                 client.world.sleep(AGAIN).await;
                 continue;
             };
@@ -157,7 +164,10 @@ impl Workload for Crowd {
     fn counts(&self) -> Vec<(&'static str, u64)> {
         let seen = hold(&self.seen);
         let millis = |time: Option<Duration>| time.map_or(0, |time| time.as_millis() as u64);
-        vec![("ms until a crowd knew itself", millis(seen.agreed)), ("ms until it knew of a death", millis(seen.heard))]
+        vec![
+            ("ms until a crowd knew all its members", millis(seen.agreed)),
+            ("ms until it had detected a failure", millis(seen.heard)),
+        ]
     }
 }
 
@@ -207,24 +217,17 @@ impl Crowd {
     }
 }
 
-/// A node, at its start.
-async fn start(client: &Client, id: Uuid) -> Option<Gossip> {
-    let Client { player, world, nodes, .. } = client;
+/// Starts a node that only gossips, on the host of a client.
+pub(super) async fn start(client: &Client, name: String, id: Uuid) -> Option<Gossip> {
+    let Client { player, world, shared, .. } = client;
     let advertise = world.net.interfaces().ok()?.first()?.addr;
-    let own = Identity {
-        id,
-        name: player.to_string(),
-        datacenter: "dc1".into(),
-        server: false,
-        advertise,
-        server_port: 0,
-        version: VERSION,
-    };
+    let own =
+        Identity { id, name, datacenter: "dc1".into(), server: false, advertise, server_port: 0, version: VERSION };
     let settings = Settings {
         listen: SocketAddr::new(advertise, PORTS + player.nth as u16),
         advertise,
-        join: nodes.iter().map(|node| SocketAddr::new(node.ip(), GOSSIP).to_string()).collect(),
-        port: GOSSIP,
+        join: shared.hosts.iter().map(|node| node.gossip_addr().to_string()).collect(),
+        port: limits::GOSSIP_PORT,
         interval: Duration::from_secs(1),
         most: 0,
         reconnect: limits::RECONNECT,
@@ -233,8 +236,10 @@ async fn start(client: &Client, id: Uuid) -> Option<Gossip> {
         from: Vec::new(),
         coordinates: false,
     };
-    let keyring = Keyring::open(world, vec![rpc::Guard::default()], &Encrypt::default(), None).await.ok()?;
-    match Gossip::start(world, &own, &rpc::Identity::new(id), keyring, settings).await {
+    let key = STANDARD.decode(KEY).ok().filter(|_| shared.setup.encrypted).map(Secret);
+    let (known_as, encrypt) = (rpc::Identity::new(id), Encrypt { key, ..Encrypt::default() });
+    let keyring = Keyring::open(world, vec![rpc::Guard::default()], &encrypt, None).await.ok()?;
+    match Gossip::start(world, &own, &known_as, keyring, settings).await {
         Ok(gossip) => Some(gossip),
         Err(error) => {
             event!("crowd", "{player} does not start: {error}");

@@ -17,6 +17,8 @@ pub struct Http {
     server: SocketAddr,
     /// The secret of its token, or nothing.
     pub token: String,
+    /// `Cache-Control`, or nothing.
+    pub cache_control: &'static str,
     open: Option<SendRequest<Full<Bytes>>>,
 }
 
@@ -44,6 +46,8 @@ pub enum Reply {
         epoch: u64,
         /// `X-Consul-LastContact`, or 0.
         contact: Duration,
+        /// Of an answer that has passed a cache: `Age`, or 0.
+        age: Option<Duration>,
         /// The body.
         body: Bytes,
     },
@@ -52,7 +56,12 @@ pub enum Reply {
 impl Http {
     /// Speaks to this server.
     pub fn new(world: &World, server: SocketAddr) -> Self {
-        Http { world: world.clone(), server, token: String::new(), open: None }
+        Http { world: world.clone(), server, token: String::new(), cache_control: "", open: None }
+    }
+
+    /// Whom it speaks to.
+    pub fn server(&self) -> SocketAddr {
+        self.server
     }
 
     /// Hangs up and speaks to another server.
@@ -94,18 +103,24 @@ impl Http {
         patience: Duration,
     ) -> Reply {
         let world = self.world.clone();
-        let mut request = Request::builder().method(method).uri(path).header("Host", "simulated");
+        let mut request = Request::builder().method(&method).uri(path).header("Host", "simulated");
         if let Some(id) = id {
             request = request.header("X-Quorate-Request-Id", id);
         }
         if !self.token.is_empty() {
             request = request.header("X-Consul-Token", &self.token);
         }
+        if !self.cache_control.is_empty() {
+            request = request.header("Cache-Control", self.cache_control);
+        }
         let request = request.body(Full::new(body)).expect("the parts are well-formed");
         let mut sent = false;
         let answered = world.timeout(patience, self.exchange(request, &mut sent)).await.flatten();
         match answered {
-            Some(answer) => answer,
+            Some(answer) => {
+                crate::reached::answered(&method, path);
+                answer
+            }
             None => {
                 self.open = None;
                 if sent { Reply::Lost } else { Reply::NotSent }
@@ -134,7 +149,8 @@ impl Http {
         let time = |name| number(name).map(Duration::from_millis);
         let (fence, lease) = (number("X-Quorate-Fence"), time("X-Quorate-Lease-Ms"));
         let contact = time("X-Consul-LastContact").unwrap_or_default();
+        let age = answer.headers().contains_key("X-Cache").then(|| Duration::from_secs(number("Age").unwrap_or(0)));
         let body = answer.into_body().collect().await.ok()?.to_bytes();
-        Some(Reply::Answer { status, index, fence, lease, epoch, contact, body })
+        Some(Reply::Answer { status, index, fence, lease, epoch, contact, age, body })
     }
 }

@@ -40,7 +40,7 @@ impl Workload for Lists {
 
     fn about(&self) -> About {
         let what = "change keys under a prefix, wait for the change, and read the keys in pages";
-        About { name: "lists", letter: "d", what, checkers: &[] }
+        About { name: "lists", letter: "d", what, verdict: "", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -48,7 +48,7 @@ impl Workload for Lists {
     }
 
     fn drawn(&self) -> String {
-        "a prefix each".into()
+        "each lists its keys in pages".into()
     }
 
     async fn play(&self, mut client: Client) {
@@ -64,7 +64,7 @@ impl Workload for Lists {
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
         let [pages, wake_ups] = [&self.pages, &self.wake_ups].map(|count| count.load(Ordering::Relaxed));
-        vec![("pages of lists", pages), ("wake-ups judged in the storm", wake_ups)]
+        vec![("pages of lists", pages), ("wake-ups checked between faults", wake_ups)]
     }
 }
 

@@ -64,7 +64,7 @@ impl Workload for Locks {
 
     fn about(&self) -> About {
         let what = "make sessions, hold locks, and believe in them as long as their leases allow";
-        About { name: "locks", letter: "l", what, checkers: &[CHECKER] }
+        About { name: "locks", letter: "l", what, verdict: "no lock had two holders", checkers: &[CHECKER] }
     }
 
     fn clients(&self) -> u32 {
@@ -72,7 +72,7 @@ impl Workload for Locks {
     }
 
     fn drawn(&self) -> String {
-        format!("{} locks, sessions of up to {} s", self.locks, self.ttl)
+        format!("which contend for locks, with TTLs of up to {} s", self.ttl)
     }
 
     async fn play(&self, mut client: Client) {
@@ -110,7 +110,10 @@ impl Workload for Locks {
         };
         loop {
             match client.send(Method::GET, "/v1/session/list", "", LONG).await {
-                Reply::Answer { status: 200, body, .. } if &body[..] == b"[]" => break,
+                // Sessions of other workloads have names, and no TTL.
+                Reply::Answer { status: 200, body, .. } if !String::from_utf8_lossy(&body).contains(r#""Name":"""#) => {
+                    break;
+                }
                 Reply::Answer { body, .. } => {
                     late(&format!("sessions live on that nobody renews: {}", String::from_utf8_lossy(&body)))?
                 }
@@ -119,6 +122,9 @@ impl Workload for Locks {
             calm.world.sleep(RETRY).await;
         }
         ends_in_time(&mut client).await?;
+        if let Some(most) = calm.shared.setup.sessions_per_client {
+            limit_holds(&mut client, most as usize).await?;
+        }
         for lock in (0..self.locks).map(|number| format!("lock/{number}")) {
             let session = loop {
                 if let Some(session) = session(&mut client, "60s").await {
@@ -152,7 +158,7 @@ impl Workload for Locks {
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
         let book = hold(&self.book);
-        vec![("holds of locks", book.claims.len() as u64), ("fenced writes", book.writes.len() as u64)]
+        vec![("locks acquired", book.claims.len() as u64), ("fenced writes", book.writes.len() as u64)]
     }
 
     /// A row for each lock and each who believed to hold it, so that two at once are seen.
@@ -557,6 +563,19 @@ async fn ends_in_time(client: &mut Client) -> Result<(), String> {
         }
         _ => Ok(()),
     }
+}
+
+/// A client gets no more sessions than `limits.sessions_per_client`, whichever nodes it asks.
+async fn limit_holds(client: &mut Client, most: usize) -> Result<(), String> {
+    let mut sessions = Vec::new();
+    for _ in 0..most + client.nodes.len() {
+        client.turn();
+        sessions.extend(session(client, "60s").await);
+    }
+    for id in &sessions {
+        client.put(&format!("/v1/session/destroy/{id}"), Value::Null).await?;
+    }
+    if sessions.len() <= most { Ok(()) } else { Err(format!("a client has {} sessions, above {most}", sessions.len())) }
 }
 
 /// Makes a session that nobody renews.

@@ -21,6 +21,8 @@ use serde_json::{Value, json};
 use super::http::Reply;
 use super::{About, Calm, Client, Switch, Workload};
 use crate::event;
+use crate::node::Setup;
+use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;
 
@@ -50,7 +52,7 @@ const SERVICE: &str = "mortal";
 /// What the seed drew, and what came of it.
 #[derive(Debug, Default)]
 pub struct Members {
-    /// Clients that look. There are some where nodes gossip: see [`Scene::gossip`](crate::scene::Scene::gossip).
+    /// Clients that look.
     pub clients: u32,
     counts: Mutex<Counts>,
 }
@@ -96,13 +98,17 @@ enum Fate {
 
 #[async_trait]
 impl Workload for Members {
-    fn draw(_: u64) -> Self {
-        Members::default()
+    fn draw(seed: u64) -> Self {
+        Members { clients: Rng::named(seed, "members").chance(800).into(), ..Members::default() }
+    }
+
+    fn fits(&self, setup: &Setup) -> bool {
+        setup.gossip
     }
 
     fn about(&self) -> About {
         let what = "look at the lists of members; in calm a node dies or leaves, and comes back while another one pauses; then one is cut off";
-        About { name: "members", letter: "m", what, checkers: &[] }
+        About { name: "members", letter: "m", what, verdict: "all nodes agreed on the members", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -110,21 +116,28 @@ impl Workload for Members {
     }
 
     fn drawn(&self) -> String {
-        "every list".into()
+        "which compares the member lists".into()
     }
 
     async fn play(&self, mut client: Client) {
         while client.goes_on() {
             let node = client.rng.below(client.nodes.len() as u64) as usize;
             client.http.turn_to(client.nodes[node]);
-            if let Ok(listed) = get::<Vec<Listed>>(&mut client, "/v1/agent/members").await {
+            if let Ok(listed) = client.get::<Vec<Listed>>("/v1/agent/members").await {
                 hold(&self.counts).looks += 1;
                 let own = name(node);
                 // It may be leaving.
                 let answers = |one: &Listed| one.name == own && [ALIVE, LEFT].contains(&one.status);
-                if !listed.iter().any(answers) {
+                // Without servers, this down policy hides everything.
+                let hidden = listed.is_empty() && client.shared.setup.has_down_policy("deny");
+                if !hidden && !listed.iter().any(answers) {
                     client.shared.contradict("N1", format!("{own} does not count itself among the living: {listed:?}"));
                 }
+            }
+            if client.rng.chance(50) {
+                let other = client.rng.pick(&client.shared.hosts).gossip_addr();
+                // Either node may be down.
+                let _ = client.put(&format!("/v1/agent/join/{other}"), Value::Null).await;
             }
             client.pause(50, 1_000).await;
         }
@@ -142,8 +155,10 @@ impl Workload for Members {
         let listed: Vec<Listed> = judge.ask(0, "/v1/agent/members").await?;
         let is_server = |place: &usize| listed.iter().any(|one| one.name == judge.nodes[*place].0 && one.is_server());
         let (servers, agents): (Vec<usize>, Vec<usize>) = (0..judge.nodes.len()).partition(is_server);
-        // The others must be able to agree without it.
-        let mortal = [&agents[..], if servers.len() > 2 { &servers[..] } else { &[] }].concat();
+        // The others must be able to agree without it, and must not remove it at once.
+        let setup = &calm.shared.setup;
+        let spare = setup.founders > 2 && setup.autopilot.is_none_or(|autopilot| !autopilot.cleanup);
+        let mortal = [&agents[..], if spare { &servers[..] } else { &[] }].concat();
         if mortal.is_empty() {
             return Ok(());
         }
@@ -165,6 +180,8 @@ impl Workload for Members {
                 let (query, fate) = *judge.client.rng.pick(&[("", Fate::Left), ("?prune", Fate::Forgotten)]);
                 judge.put(judge.other(), &format!("/v1/agent/force-leave/{odd}{query}"), String::new()).await?;
                 judge.wait(fate, true, HEARD).await?;
+            } else if let Some(timeouts) = setup.timeouts.filter(|_| agents.contains(&judge.odd)) {
+                judge.wait(Fate::Forgotten, true, timeouts.reconnect + HEARD).await?;
             }
         }
         match agents.iter().find(|agent| **agent != judge.odd) {
@@ -190,11 +207,11 @@ impl Workload for Members {
     fn counts(&self) -> Vec<(&'static str, u64)> {
         let Counts { looks, deaths, leaves, pauses, isolations } = &*hold(&self.counts);
         vec![
-            ("looks at members", *looks),
-            ("deaths in calm", *deaths),
-            ("leaves in calm", *leaves),
-            ("pauses in calm", *pauses),
-            ("isolations in calm", *isolations),
+            ("member lists read", *looks),
+            ("nodes killed in a final check", *deaths),
+            ("nodes that left in a final check", *leaves),
+            ("nodes paused in a final check", *pauses),
+            ("nodes cut off in a final check", *isolations),
         ]
     }
 }
@@ -202,13 +219,6 @@ impl Workload for Members {
 /// The name of the node at a place.
 fn name(place: usize) -> String {
     format!("n{}", place + 1)
-}
-
-/// Reads a JSON answer.
-pub(crate) async fn get<T: DeserializeOwned>(client: &mut Client, path: &str) -> Result<T, String> {
-    let reply = client.send(Method::GET, path, "", PATIENCE).await;
-    let Reply::Answer { status: 200, body, .. } = &reply else { return Err(format!("{path} is answered {reply:?}")) };
-    serde_json::from_slice(body).map_err(|error| format!("{path}: {error}"))
 }
 
 /// Who looks in calm.
@@ -224,7 +234,7 @@ impl Judge {
     async fn ask<T: DeserializeOwned>(&mut self, node: usize, path: &str) -> Result<T, String> {
         let (name, address) = &self.nodes[node];
         self.client.http.turn_to(*address);
-        get(&mut self.client, path).await.map_err(|why| format!("{name}: {why}"))
+        self.client.get(path).await.map_err(|why| format!("{name}: {why}"))
     }
 
     /// Returns null for an answer without JSON.

@@ -6,15 +6,23 @@
 //!
 //! The operator, who changes the cluster, is no workload: every run has one.
 
+pub mod answers;
+pub mod backups;
+pub mod bystanders;
 pub mod client;
 pub mod counters;
 pub mod crowd;
+pub mod dns;
 pub mod errands;
+pub mod events;
 pub mod http;
+pub mod keyring;
 pub mod lists;
 pub mod locks;
+pub mod machines;
 pub mod members;
 pub mod operator;
+pub mod outsiders;
 pub mod queries;
 pub mod readers;
 pub mod registers;
@@ -23,6 +31,7 @@ pub mod services;
 pub mod shared;
 pub mod stale;
 pub mod tenants;
+pub mod tokens;
 pub mod watchers;
 
 use std::any::Any;
@@ -31,7 +40,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 pub use client::{Calm, Client};
-pub use shared::{Phase, Shared, Switch};
+pub use machines::Switch;
+pub use shared::{Phase, Shared};
 
 use crate::check::{Checker, Report};
 use crate::node::Setup;
@@ -44,18 +54,25 @@ pub type Drawn = fn(u64) -> Arc<dyn Workload>;
 /// All workloads. Their clients are numbered, and their audits run, in this order.
 pub const WORKLOADS: &[Drawn] = &[
     draw::<registers::Registers>,
+    draw::<answers::Answers>,
     draw::<locks::Locks>,
     draw::<watchers::Watchers>,
     draw::<readers::Readers>,
     draw::<counters::Counters>,
     draw::<tenants::Tenants>,
+    draw::<tokens::Tokens>,
     draw::<services::Services>,
+    draw::<keyring::Keyring>,
+    draw::<events::Events>,
     draw::<members::Members>,
     draw::<crowd::Crowd>,
     draw::<stale::Stale>,
     draw::<rights::Rights>,
     draw::<queries::Queries>,
     draw::<lists::Lists>,
+    draw::<outsiders::Outsiders>,
+    draw::<bystanders::Bystanders>,
+    draw::<backups::Backups>,
 ];
 
 fn draw<W: Workload>(seed: u64) -> Arc<dyn Workload> {
@@ -71,6 +88,8 @@ pub struct About {
     pub letter: &'static str,
     /// What they do, for `cargo sim list`.
     pub what: &'static str,
+    /// What a run without a violation has shown, for its last sentence. Empty if it is a detail.
+    pub verdict: &'static str,
     /// Checkers that only this workload calls.
     pub checkers: &'static [Checker],
 }
@@ -91,6 +110,11 @@ pub trait Workload: Any + Send + Sync {
 
     /// What else was drawn, in words.
     fn drawn(&self) -> String;
+
+    /// Whether such a cluster has what its clients use.
+    fn fits(&self, _setup: &Setup) -> bool {
+        true
+    }
 
     /// Says what its clients need of the servers.
     fn configure(&self, _setup: &mut Setup) {}

@@ -31,6 +31,9 @@ const PATIENCE: Duration = Duration::from_secs(20);
 /// Attempts to find the cluster able to lose a machine, before the errand is dropped.
 const ATTEMPTS: u32 = 10;
 
+/// Answers 200 if all servers are healthy.
+const HEALTH: &str = "/v1/operator/autopilot/health";
+
 /// Runs errands until the run is over. What was begun in the storm is finished in calm.
 pub async fn run(client: Client, nodes: Vec<Arc<Node>>) {
     let Client { player, world, shared, mut http, rng, .. } = client;
@@ -68,6 +71,11 @@ impl Operator {
             Kind::Replace => {
                 let Some(server) = self.expendable(place).await else { return };
                 self.shared.machines.give_up(self.nodes[place].ip);
+                if self.rng.chance(400) {
+                    self.http.turn_to(self.nodes[place].http_addr());
+                    self.call(Method::PUT, "/v1/agent/leave").await;
+                    self.turn();
+                }
                 self.remove(&server).await;
                 self.shared.errands.done(fault);
                 self.joined(place, Some(server.id)).await;
@@ -129,9 +137,11 @@ impl Operator {
     async fn expendable(&mut self, node: usize) -> Option<RaftServer> {
         for _ in 0..ATTEMPTS {
             if let Some(servers) = self.agreed().await
-                && servers.len() > 2
-                && servers.iter().all(|server| server.voter)
+                && servers.iter().filter(|server| server.voter).count() > 2
+                && servers.iter().all(|server| self.has_its_role(server))
                 && let Some(server) = self.at(node, &servers)
+                // A quick autopilot may be about to remove another one.
+                && (self.shared.setup.autopilot.is_none() || self.call(Method::GET, HEALTH).await.is_some())
             {
                 return Some(server);
             }
@@ -172,12 +182,17 @@ impl Operator {
     async fn joined(&mut self, node: usize, lost: Option<Uuid>) {
         loop {
             let mut servers = self.agreed().await.unwrap_or_default();
-            servers.retain(|server| Some(server.id) != lost && server.voter);
+            servers.retain(|server| Some(server.id) != lost && self.has_its_role(server));
             if self.at(node, &servers).is_some() {
                 return;
             }
             self.pause().await;
         }
+    }
+
+    /// Whether a server votes, or is a read replica.
+    fn has_its_role(&self, server: &RaftServer) -> bool {
+        server.voter || self.nodes.iter().any(|node| node.machine.name == server.node && node.is_read_replica())
     }
 
     /// The server at a machine's address.
@@ -202,10 +217,11 @@ impl Operator {
         }
     }
 
-    /// Goes on with another server.
+    /// Goes on with another node that is not on its way out.
     pub fn turn(&mut self) {
-        let server = *self.rng.pick(&self.shared.nodes);
-        self.http.turn_to(server);
+        let there = |node: &&Arc<Node>| node.enlisted() && !self.shared.machines.lost_since(node.ip, Duration::MAX);
+        let nodes: Vec<&Arc<Node>> = self.nodes.iter().filter(there).collect();
+        self.http.turn_to(self.rng.pick(&nodes).http_addr());
     }
 
     pub async fn pause(&self) {

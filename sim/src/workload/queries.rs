@@ -33,7 +33,7 @@ impl Workload for Queries {
 
     fn about(&self) -> About {
         let what = "create, rename and delete prepared queries, and ask for them by name";
-        About { name: "queries", letter: "q", what, checkers: &[] }
+        About { name: "queries", letter: "q", what, verdict: "", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -41,7 +41,7 @@ impl Workload for Queries {
     }
 
     fn drawn(&self) -> String {
-        "two names each".into()
+        "which renames prepared queries".into()
     }
 
     async fn play(&self, mut client: Client) {

@@ -8,6 +8,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use hyper::Method;
 use quorate::client::address::Address;
 use quorate::client::http::Http;
 use quorate::client::kv::Pair;
@@ -19,6 +20,7 @@ use super::registers::Clerk;
 use super::{About, Calm, Client, Shared, Workload};
 use crate::check::{self, Checker, Report};
 use crate::event;
+use crate::reached::{self, Situation};
 use crate::record::evidence::Evidence;
 use crate::record::history::Outcome;
 use crate::record::player::Player;
@@ -55,7 +57,7 @@ impl Workload for Readers {
 
     fn about(&self) -> About {
         let what = "follow the keys under a prefix by the event stream, with the product's own client";
-        About { name: "readers", letter: "r", what, checkers: &[CHECKER] }
+        About { name: "readers", letter: "r", what, verdict: "the event stream had no gap", checkers: &[CHECKER] }
     }
 
     fn clients(&self) -> u32 {
@@ -63,7 +65,7 @@ impl Workload for Readers {
     }
 
     fn drawn(&self) -> String {
-        "a prefix each".into()
+        "each follows a prefix in the event stream".into()
     }
 
     async fn play(&self, client: Client) {
@@ -113,9 +115,9 @@ impl Workload for Readers {
     }
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
-        let Tapes { tapes, gone, .. } = &*hold(&self.tapes);
+        let Tapes { tapes, .. } = &*hold(&self.tapes);
         let records: usize = tapes.iter().map(|tape| tape.records.len()).sum();
-        vec![("records of event streams", records as u64), ("readers who came too late", *gone)]
+        vec![("records of event streams", records as u64)]
     }
 }
 
@@ -124,8 +126,6 @@ impl Workload for Readers {
 struct Tapes {
     /// In the order of their beginnings.
     tapes: Vec<Tape>,
-    /// How often a reader came too late.
-    gone: u64,
     /// In calm, the nodes to read at.
     at: Option<Vec<SocketAddr>>,
     /// The reader's tape that is being written.
@@ -168,6 +168,7 @@ impl Reader<'_> {
         rng: &mut Rng,
     ) -> Option<u64> {
         let options = WatchOptions { prefix: self.prefix.into(), since, prev: true, datacenter: None };
+        reached::answered(&Method::GET, "/v1/watch?prefix&since&prev");
         let mut follower = Follower::new(http, options);
         loop {
             let told = world.timeout(GLANCE, follower.next()).await;
@@ -233,7 +234,7 @@ impl Reader<'_> {
                     );
                     self.shared.contradict("R5", sentence);
                 }
-                tapes.gone += 1;
+                reached::note(Situation::StreamOvertaken);
                 tapes.begin(self.player, self.prefix, oldest);
                 return Some(oldest);
             }

@@ -101,7 +101,7 @@ impl Workload for Registers {
     fn draw(seed: u64) -> Self {
         let mut rng = Rng::named(seed, "mix");
         Registers {
-            clients: rng.between(9, 16) as u32,
+            clients: rng.between(3, 10) as u32,
             keys: rng.between(1, 6),
             reads: rng.between(200, 700),
             deletes: rng.between(0, 300),
@@ -120,7 +120,7 @@ impl Workload for Registers {
 
     fn about(&self) -> About {
         let what = "put, read, compare-and-set, delete and list keys, pairs of keys and machines";
-        About { name: "registers", letter: "c", what, checkers: CHECKERS }
+        About { name: "registers", letter: "c", what, verdict: "", checkers: CHECKERS }
     }
 
     fn clients(&self) -> u32 {
@@ -128,13 +128,13 @@ impl Workload for Registers {
     }
 
     fn drawn(&self) -> String {
-        let Registers {
-            keys, pairs, machines, reads, deletes, compares, abandons, waits, doomed, pause, padding, ..
-        } = self;
+        let Registers { keys, pairs, machines, reads, deletes, compares, padding, .. } = self;
+        let registers = keys + pairs + machines;
+        let values = if *padding > 0 { format!("; values of {padding} bytes") } else { String::new() };
+        let [reads, deletes, compares] = [reads, deletes, compares].map(|per_mille| per_mille / 10);
         format!(
-            "{keys} keys, {pairs} pairs, {machines} machines, pause to {pause:?}\n\
-             reads {reads}‰ ({waits}‰ of them wait), deletes {deletes}‰, compares {compares}‰\n\
-             abandoned {abandons}‰, doomed {doomed}‰, values of {padding} bytes"
+            "on {registers} shared values: keys, pairs of keys in transactions, or catalog nodes\n\
+             {reads} % reads; of the writes, {deletes} % delete and {compares} % compare-and-set{values}"
         )
     }
 

@@ -2,14 +2,16 @@
 //!
 //! Each keeper has some keys under a prefix, a policy for them, and a token at a time. It changes the rules of the policy, takes the
 //! policy from the token and gives it back, deletes the token and makes a new one. Guests read, write, list, wait and follow the event
-//! stream with these tokens. The [`Ledger`] knows what a token allowed at which moment. So it can tell of each answer whether the token
+//! stream with these tokens. The ledger knows what a token allowed at which moment. So it can tell of each answer whether the token
 //! allowed it after the request was sent, and of each refusal whether a right was missing (A1).
 //!
 //! Moments are numbered, and a value is the number of the moment at which it was sent. So whoever is shown a value must have had the
 //! right to read it after that moment, however long the client has waited (A2). In calm, a client that waits must be refused soon after
 //! it has lost its right.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod ledger;
+
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -25,6 +27,7 @@ use quorate::error::Error;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
+use self::ledger::{Ledger, Level, MANAGER};
 use super::http::Reply;
 use super::registers::entries;
 use super::{About, Calm, Client, Workload};
@@ -48,10 +51,6 @@ const RACES: usize = 12;
 const ROOT: &str = "rights/";
 /// The keys of each keeper, behind its prefix. They are never deleted.
 const KEYS: [&str; 2] = ["a", "b"];
-/// The place in the ledger of whoever sends no token, and so has all rights: see [`Setup::access`].
-const MANAGER: usize = 0;
-/// Guests choose among so many of the newest tokens: those of all keepers, and some that were deleted.
-const NEWEST: u64 = 4;
 
 /// What the seed drew, and what came of it.
 #[derive(Debug)]
@@ -65,14 +64,18 @@ pub struct Rights {
 
 #[async_trait]
 impl Workload for Rights {
-    /// Nobody plays unless a scenario says so, because the nodes need another configuration.
-    fn draw(_: u64) -> Self {
-        Rights { keepers: 0, guests: 0, ledger: Mutex::new(Ledger::new()) }
+    fn draw(seed: u64) -> Self {
+        let mut rng = Rng::named(seed, "rights");
+        Rights {
+            keepers: rng.between(1, 2) as u32,
+            guests: rng.between(2, 4) as u32,
+            ledger: Mutex::new(Ledger::new()),
+        }
     }
 
     fn about(&self) -> About {
         let what = "give and take rights, and use them for reads, writes, lists, transactions, waits and streams";
-        About { name: "rights", letter: "a", what, checkers: &[] }
+        About { name: "rights", letter: "a", what, verdict: "no token exceeded its rights", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -80,24 +83,34 @@ impl Workload for Rights {
     }
 
     fn drawn(&self) -> String {
-        format!("{} of them give and take", self.keepers)
+        "which use tokens while their rights change".into()
     }
 
-    fn configure(&self, setup: &mut Setup) {
-        setup.access = true;
+    fn fits(&self, setup: &Setup) -> bool {
+        setup.access
     }
 
-    async fn play(&self, client: Client) {
+    async fn play(&self, mut client: Client) {
         let nth = client.player.nth;
         if nth > self.keepers {
             return Guest::new(client, &self.ledger).play().await;
         }
-        let mut keeper = Keeper::new(client, &self.ledger, &nth.to_string());
-        keeper.doubts = 500;
-        keeper.prepare().await;
-        while keeper.client.goes_on() {
-            keeper.act().await;
-            keeper.client.pause(20, 800).await;
+        // A restore takes policies and tokens back to an unknown moment, so the keeper begins again.
+        for life in 1.. {
+            client.await_restores().await;
+            let (shared, world, began) = (client.shared.clone(), client.world.clone(), trace::now());
+            let mut keeper = Keeper::new(client, &self.ledger, &format!("{nth}-{life}"));
+            let restored = async {
+                while !shared.restored_since(began) {
+                    world.sleep(Duration::from_millis(100)).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                () = restored => {}
+                () = keeper.play() => return,
+            }
+            client = keeper.client;
         }
     }
 
@@ -148,7 +161,7 @@ impl Workload for Rights {
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
         let Ledger { changes, allowed, refused, .. } = &*hold(&self.ledger);
-        vec![("changes of rights", *changes), ("uses of rights", *allowed), ("refusals", *refused)]
+        vec![("changes of rights", *changes), ("uses allowed", *allowed), ("uses refused", *refused)]
     }
 }
 
@@ -172,172 +185,6 @@ async fn race(calm: &Calm, keeper: &mut Keeper<'_>, node: SocketAddr) -> Result<
     Guest::new(calm.client(), ledger).list(MANAGER, ROOT, since).await
 }
 
-/// What a token allows for the keys under its prefix.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Level {
-    /// There is no such token.
-    Unknown,
-    Nothing,
-    Read,
-    Write,
-}
-
-/// A change of what a token allows.
-#[derive(Debug, Clone, Copy)]
-struct Change {
-    level: Level,
-    /// When it was acknowledged.
-    done: Option<u64>,
-}
-
-#[derive(Debug)]
-struct Token {
-    secret: String,
-    prefix: String,
-    /// One is sent only after the one before it was acknowledged.
-    changes: Vec<Change>,
-}
-
-/// All tokens, and all values.
-#[derive(Debug)]
-struct Ledger {
-    /// The number of the last moment.
-    moment: u64,
-    tokens: Vec<Token>,
-    /// With which token each value was sent.
-    sent: BTreeMap<u64, usize>,
-    shown: BTreeSet<u64>,
-    /// Values whose write was refused.
-    never: BTreeSet<u64>,
-    changes: u64,
-    allowed: u64,
-    refused: u64,
-}
-
-impl Ledger {
-    fn new() -> Ledger {
-        let mut ledger = Ledger {
-            moment: 0,
-            tokens: Vec::new(),
-            sent: BTreeMap::new(),
-            shown: BTreeSet::new(),
-            never: BTreeSet::new(),
-            changes: 0,
-            allowed: 0,
-            refused: 0,
-        };
-        let manager = ledger.issue(String::new(), ROOT);
-        ledger.begin(manager, Level::Write);
-        ledger.end(manager, true);
-        Ledger { changes: 0, ..ledger }
-    }
-
-    fn now(&mut self) -> u64 {
-        self.moment += 1;
-        self.moment
-    }
-
-    /// A new token, which allows nothing yet.
-    fn issue(&mut self, secret: String, prefix: &str) -> usize {
-        let unknown = Change { level: Level::Unknown, done: Some(0) };
-        self.tokens.push(Token { secret, prefix: prefix.into(), changes: vec![unknown] });
-        self.tokens.len() - 1
-    }
-
-    fn begin(&mut self, token: usize, level: Level) {
-        let sent = self.now();
-        event!("right", "token {token} {level:?} from {sent}");
-        self.tokens[token].changes.push(Change { level, done: None });
-    }
-
-    /// The last change is done, or certainly never will be.
-    fn end(&mut self, token: usize, done: bool) {
-        let now = self.now();
-        event!("right", "token {token} {} at {now}", if done { "changed" } else { "unchanged" });
-        let changes = &mut self.tokens[token].changes;
-        if !done {
-            changes.pop();
-        } else if let Some(last) = changes.last_mut() {
-            last.done = Some(now);
-            self.changes += 1;
-        }
-    }
-
-    /// The least and the most that a token may have allowed since a moment.
-    fn since(&self, token: usize, key: &str, moment: u64) -> (Level, Level) {
-        let Token { prefix, changes, .. } = &self.tokens[token];
-        if !key.starts_with(prefix) {
-            return (Level::Unknown, Level::Unknown);
-        }
-        // What was before a change counts until the change is acknowledged.
-        let over = |place: usize| changes.get(place + 1).and_then(|next| next.done).is_some_and(|done| done < moment);
-        let levels = (0..changes.len()).filter(|place| !over(*place)).map(|place| changes[place].level);
-        levels.fold((Level::Write, Level::Unknown), |(least, most), level| (least.min(level), most.max(level)))
-    }
-
-    /// A request did what needs this right.
-    fn allows(&mut self, token: usize, key: &str, needs: Level, since: u64) -> Result<(), String> {
-        self.allowed += 1;
-        let (_, most) = self.since(token, key, since);
-        if most >= needs {
-            return Ok(());
-        }
-        let changes = &self.tokens[token].changes;
-        Err(format!("token {token} allowed {most:?} for {key} since {since}, and was used to {needs:?}: {changes:?}"))
-    }
-
-    /// A request was refused, or something was left out, for want of this right.
-    fn refuses(&mut self, token: usize, key: &str, needs: Level, since: u64) -> Result<(), String> {
-        self.refused += 1;
-        let (least, _) = self.since(token, key, since);
-        if least < needs {
-            return Ok(());
-        }
-        let changes = &self.tokens[token].changes;
-        Err(format!("token {token} allowed {least:?} for {key} since {since}, and was refused {needs:?}: {changes:?}"))
-    }
-
-    /// A value is about to be written.
-    fn send(&mut self, token: usize) -> u64 {
-        let value = self.now();
-        self.sent.insert(value, token);
-        value
-    }
-
-    /// A write was refused, so nobody may ever see its value.
-    fn refuses_write(&mut self, token: usize, key: &str, value: u64) -> Result<(), String> {
-        self.never.insert(value);
-        self.is_consistent(value)?;
-        self.refuses(token, key, Level::Write, value)
-    }
-
-    /// A client was shown a value after a request that was sent at this moment.
-    fn shows(&mut self, token: usize, key: &str, value: &[u8], since: u64) -> Result<(), String> {
-        // The result of a write in a transaction has no value.
-        let Some(value) = std::str::from_utf8(value).ok().and_then(|text| text.parse::<u64>().ok()) else {
-            return Ok(());
-        };
-        self.allows(token, key, Level::Read, since.max(value))?;
-        self.shown.insert(value);
-        self.is_consistent(value)?;
-        let Some(author) = self.sent.get(&value).copied() else { return Err(format!("nobody wrote {value} to {key}")) };
-        self.allows(author, key, Level::Write, value)
-    }
-
-    fn is_consistent(&self, value: u64) -> Result<(), String> {
-        let wrong = self.never.contains(&value) && self.shown.contains(&value);
-        if wrong { Err(format!("the write of {value} was refused, and done")) } else { Ok(()) }
-    }
-
-    /// Chooses a token, and a prefix that it has or had a right for.
-    fn choose(&self, rng: &mut Rng) -> Option<(usize, String)> {
-        let made = self.tokens.len() - 1;
-        let place = made - rng.below(NEWEST.min(made as u64)) as usize;
-        let prefix = self.tokens.get(place).filter(|_| made > 0)?.prefix.clone();
-        Some((if rng.chance(300) { MANAGER } else { place }, prefix))
-    }
-}
-
 /// A client that uses tokens.
 struct Guest<'a> {
     client: Client,
@@ -355,12 +202,12 @@ impl<'a> Guest<'a> {
         self.client.turn();
         while self.client.goes_on() {
             let chosen = hold(self.ledger).choose(&mut self.client.rng);
-            let Some((token, prefix)) = chosen else {
+            let Some((token, prefix, born)) = chosen else {
                 self.client.pause(50, 200).await;
                 continue;
             };
             if let Err(sentence) = self.visit(token, &prefix).await {
-                self.client.shared.contradict("A1", format!("{}: {sentence}", self.client.player));
+                self.client.shared.contradict_since(born, "A1", format!("{}: {sentence}", self.client.player));
             }
             if self.client.rng.chance(200) {
                 self.client.turn();
@@ -391,6 +238,7 @@ impl<'a> Guest<'a> {
         self.client.http.token = hold(self.ledger).tokens[token].secret.clone();
         let reply = self.client.send(method, path, body, PATIENCE).await;
         event!("used", "token {token} {path} {reply:?}");
+        hold(self.ledger).horizon = hold(&self.client.shared.restores).horizon();
         match reply {
             Reply::Answer { status, index, body, .. } => Some((status, index, body.into())),
             _ => {
@@ -476,7 +324,7 @@ impl<'a> Guest<'a> {
 
     /// Follows the event stream for a while, with the product's own client.
     async fn follow(&mut self, token: usize, key: &str, since: u64) -> Result<(), String> {
-        let Client { world, rng, nodes, .. } = &mut self.client;
+        let Client { world, rng, nodes, shared, .. } = &mut self.client;
         let secret = hold(self.ledger).tokens[token].secret.clone();
         let Ok(address) = rng.pick(nodes).to_string().parse::<Address>() else { return Ok(()) };
         let Ok(http) = Http::new(world.clone(), address, Some(&*secret).filter(|secret| !secret.is_empty())) else {
@@ -499,6 +347,7 @@ impl<'a> Guest<'a> {
             let Event::Changes { index, changes } = record.event else { continue };
             event!("used", "token {token} is told of {} changes at {index}", changes.len());
             for pair in changes.into_iter().filter_map(|change| change.entry) {
+                hold(self.ledger).horizon = hold(&shared.restores).horizon();
                 hold(self.ledger).shows(token, &pair.key, &pair.value, since)?;
             }
         }
@@ -521,6 +370,7 @@ struct Keeper<'a> {
     linked: bool,
     /// Of a thousand changes that were certainly not made, so many are not tried again.
     doubts: u64,
+    born: Duration,
     incarnation: Uuid,
     requests: u64,
 }
@@ -531,7 +381,28 @@ impl<'a> Keeper<'a> {
         let incarnation = client.world.entropy.uuid();
         let (prefix, policy) = (format!("{ROOT}{name}/"), (format!("keeper-{name}"), String::new()));
         let (allows, token, linked) = (Level::Write, None, false);
-        Keeper { client, ledger, prefix, policy, allows, token, linked, doubts: 0, incarnation, requests: 0 }
+        Keeper {
+            client,
+            ledger,
+            prefix,
+            policy,
+            allows,
+            token,
+            linked,
+            doubts: 0,
+            born: trace::now(),
+            incarnation,
+            requests: 0,
+        }
+    }
+
+    async fn play(&mut self) {
+        self.doubts = 500;
+        self.prepare().await;
+        while self.client.goes_on() {
+            self.act().await;
+            self.client.pause(20, 800).await;
+        }
     }
 
     /// Makes the keys and the policy.
@@ -613,7 +484,7 @@ impl<'a> Keeper<'a> {
 
     async fn issue(&mut self) {
         let [accessor, secret] = [(); 2].map(|()| self.client.world.entropy.uuid().to_string());
-        let token = hold(self.ledger).issue(secret.clone(), &self.prefix);
+        let token = hold(self.ledger).issue(secret.clone(), &self.prefix, self.born);
         let body = json!({"AccessorID": accessor, "SecretID": secret, "Policies": [{"ID": self.policy.1}]});
         if self.change(Some(token), self.allows, Method::PUT, "/v1/acl/token", body.to_string()).await {
             (self.token, self.linked) = (Some((accessor, token)), true);
@@ -675,56 +546,5 @@ impl<'a> Keeper<'a> {
             hold(self.ledger).end(token, done);
         }
         done
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A token that could write, and lost its right.
-    fn ledger() -> (Ledger, usize, [u64; 3]) {
-        let mut ledger = Ledger::new();
-        let token = ledger.issue("secret".into(), "rights/1/");
-        ledger.begin(token, Level::Write);
-        ledger.end(token, true);
-        let before = ledger.now();
-        ledger.begin(token, Level::Nothing);
-        let meanwhile = ledger.now();
-        ledger.end(token, true);
-        let after = ledger.now();
-        (ledger, token, [before, meanwhile, after])
-    }
-
-    #[test]
-    fn a_right_counts_until_its_end_is_acknowledged_and_no_longer() {
-        let (mut ledger, token, [before, meanwhile, after]) = ledger();
-        for (since, allowed, refused) in [(before, true, true), (meanwhile, true, true), (after, false, true)] {
-            assert_eq!(ledger.allows(token, "rights/1/a", Level::Write, since).is_ok(), allowed, "{since}");
-            assert_eq!(ledger.refuses(token, "rights/1/a", Level::Write, since).is_ok(), refused, "{since}");
-        }
-        assert!(ledger.refuses(token, "rights/1/a", Level::Nothing, after).is_err(), "the token is there");
-        assert!(ledger.allows(token, "rights/2/a", Level::Read, before).is_err(), "another keeper's key");
-        assert!(ledger.refuses(MANAGER, "rights/1/a", Level::Write, before).is_err());
-    }
-
-    #[test]
-    fn who_waits_is_shown_only_what_was_sent_before_the_end_of_its_right() {
-        let (mut ledger, token, [before, ..]) = ledger();
-        let late = ledger.send(MANAGER);
-        assert!(ledger.shows(token, "rights/1/a", late.to_string().as_bytes(), before).is_err());
-        assert!(ledger.shows(MANAGER, "rights/1/a", late.to_string().as_bytes(), before).is_ok());
-        let refused = ledger.send(token);
-        assert!(ledger.refuses_write(token, "rights/1/a", refused).is_ok());
-        assert!(ledger.shows(MANAGER, "rights/1/a", refused.to_string().as_bytes(), 0).is_err());
-    }
-
-    #[test]
-    fn a_change_that_was_not_made_leaves_the_right_as_it_was() {
-        let mut ledger = Ledger::new();
-        ledger.begin(MANAGER, Level::Nothing);
-        ledger.end(MANAGER, false);
-        let now = ledger.now();
-        assert_eq!(ledger.since(MANAGER, "rights/1/a", now), (Level::Write, Level::Write));
     }
 }

@@ -6,7 +6,6 @@
 //! service must learn of the last of many changes (S5).
 
 mod ledger;
-mod names;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -17,13 +16,11 @@ use async_trait::async_trait;
 use hyper::Method;
 use quorate::api::catalog::{Check, ServiceEntry};
 use quorate::state::catalog::Status;
-use quorate::world::Instant;
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use self::ledger::{Found, Glimpse, Known, Ledger, Look, Shape};
 use super::http::{Http, Reply};
-use super::{About, Calm, Client, Shared, Workload};
+use super::{About, Calm, Client, Shared, Workload, dns};
 use crate::event;
 use crate::node::Setup;
 use crate::record::player::Player;
@@ -112,7 +109,7 @@ impl Workload for Services {
 
     fn about(&self) -> About {
         let what = "register services, report their checks, and look for them by HTTP and DNS";
-        About { name: "services", letter: "p", what, checkers: &[] }
+        About { name: "services", letter: "p", what, verdict: "the catalog and DNS followed the agents", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -120,8 +117,8 @@ impl Workload for Services {
     }
 
     fn drawn(&self) -> String {
-        let names = if self.fresh_names { "fresh" } else { "stale" };
-        format!("{} of them watch, {} services, {names} names", self.watchers, self.services)
+        let names = if self.fresh_names { "asks the leader" } else { "may be stale" };
+        format!("which register and look up services; DNS {names}")
     }
 
     fn configure(&self, setup: &mut Setup) {
@@ -148,26 +145,20 @@ impl Workload for Services {
         }
         calm.world.sleep(SILENT).await;
         for server in &calm.nodes {
-            let mut auditor = Auditor::new(calm, *server);
-            while {
-                let looked = self.equal(&mut auditor).await;
-                auditor.again(looked, EQUAL).await?
-            } {}
+            let (mut auditor, retry) = (calm.client_of(*server), calm.retry(EQUAL));
+            while retry.again(self.equal(&mut auditor).await).await? {}
         }
         self.wake(calm).await?;
         for server in &calm.nodes {
-            let mut auditor = Auditor::new(calm, *server);
-            while {
-                let looked = self.resolved(&mut auditor).await;
-                auditor.again(looked, SOON).await?
-            } {}
+            let (mut auditor, retry) = (calm.client_of(*server), calm.retry(SOON));
+            while retry.again(self.resolved(&mut auditor).await).await? {}
         }
         Ok(())
     }
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
         let Counts { changes, looks, names } = &*hold(&self.counts);
-        vec![("changes of instances", *changes), ("looks for services", *looks), ("names resolved", *names)]
+        vec![("changes of instances", *changes), ("lookups", *looks), ("of these, by DNS", *names)]
     }
 }
 
@@ -302,7 +293,8 @@ impl Program<'_> {
             };
             event!("program", "{} {change:?}: {refused}", instance.id);
             // The agent may say that the cluster does not take its node. It never forgets what it has acknowledged.
-            if !refused.starts_with('5') && before.kept.is_some() {
+            let down = refused.starts_with("403") && self.client.shared.setup.has_down_policy("deny");
+            if !refused.starts_with('5') && !down && before.kept.is_some() {
                 let sentence = format!("{} at {}, {change:?}: {refused}", instance.id, self.agent);
                 self.client.shared.contradict("S3", sentence);
             }
@@ -319,7 +311,7 @@ impl Program<'_> {
         let glimpse = hold(&self.of.ledger).glimpse(service);
         let found = match look {
             Look::Names => {
-                let ports = names::ports(&self.client.world, self.reads, service, &mut self.client.rng).await;
+                let ports = dns::ports(&self.client.world, self.reads, service, &mut self.client.rng).await;
                 hold(&self.of.counts).names += u64::from(ports.is_some());
                 ports.map(|ports| ports.into_iter().map(|port| (port, None)).collect())
             }
@@ -330,7 +322,8 @@ impl Program<'_> {
         };
         let Some(found) = found else { return self.turn() };
         hold(&self.of.counts).looks += 1;
-        if look != Look::Names || self.of.fresh_names {
+        let cached = self.client.shared.setup.dns_cache && self.client.shared.is_agent(self.reads);
+        if look != Look::Names || (self.of.fresh_names && !cached) {
             self.of.judge(&self.client.shared, &glimpse, look, &found);
         }
     }
@@ -405,7 +398,8 @@ fn word(status: Status) -> &'static str {
 }
 
 fn path(service: &str, look: Look) -> String {
-    format!("/v1/health/service/{service}{}", if look == Look::Passing { "?passing" } else { "" })
+    // `discovery_max_stale` may be set.
+    format!("/v1/health/service/{service}?leader{}", if look == Look::Passing { "&passing" } else { "" })
 }
 
 /// The index of an answer, and the instances in it.
@@ -479,7 +473,7 @@ impl Services {
     }
 
     /// The agent of a server knows what it has acknowledged, and the catalog has that and nothing else.
-    async fn equal(&self, auditor: &mut Auditor) -> Result<(), String> {
+    async fn equal(&self, auditor: &mut Client) -> Result<(), String> {
         let own: Value = auditor.get("/v1/agent/self").await?;
         let node = own["Config"]["NodeName"].as_str().unwrap_or_default().to_owned();
         let own: BTreeMap<String, Value> = auditor.get("/v1/agent/services").await?;
@@ -498,9 +492,9 @@ impl Services {
         compare(&node, "check", &checks, there.map(|check| (check.check_id.clone(), plain(check))).collect())?;
 
         let ledger = hold(&self.ledger);
-        for (port, entry) in ledger.entries().filter(|(_, entry)| entry.agent == auditor.server.ip()) {
+        for (port, entry) in ledger.entries().filter(|(_, entry)| entry.agent == auditor.http.server().ip()) {
             let Some(known) = entry.kept else { continue };
-            if auditor.client.shared.machines.lost_since(entry.agent, known.since) {
+            if auditor.shared.machines.lost_since(entry.agent, known.since) {
                 continue;
             }
             let id = format!("web-{port}");
@@ -585,15 +579,17 @@ impl Services {
     }
 
     /// Names lead to the instances that are not critical.
-    async fn resolved(&self, auditor: &mut Auditor) -> Result<(), String> {
+    async fn resolved(&self, auditor: &mut Client) -> Result<(), String> {
         for service in (0..self.services).map(|number| format!("web{number}")) {
             let entries: Vec<ServiceEntry> = auditor.get(&path(&service, Look::All)).await?;
             let well = |entry: &&ServiceEntry| entry.checks.iter().all(|check| check.status != "critical");
             let wanted: BTreeSet<u16> = entries.iter().filter(well).map(|entry| entry.service.port).collect();
-            let Client { world, rng, .. } = &mut auditor.client;
-            let found = names::ports(world, auditor.server, &service, rng).await;
+            let found = dns::ports(&auditor.world, auditor.http.server(), &service, &mut auditor.rng).await;
             if found.as_ref() != Some(&wanted) {
-                return Err(format!("S5: {service} is {found:?} by DNS at {}, and not {wanted:?}", auditor.server));
+                return Err(format!(
+                    "S5: {service} is {found:?} by DNS at {}, and not {wanted:?}",
+                    auditor.http.server()
+                ));
             }
         }
         Ok(())
@@ -618,39 +614,4 @@ fn compare<T: PartialEq + std::fmt::Debug>(
         let (own, there) = (agent.get(id), catalog.get(id));
         Err(format!("S4: {what} {id} of {node} is {own:?} to its agent, and {there:?} in the catalog"))
     })
-}
-
-/// Who asks one server in calm.
-struct Auditor {
-    client: Client,
-    server: SocketAddr,
-    began: Instant,
-}
-
-impl Auditor {
-    fn new(calm: &Calm, server: SocketAddr) -> Self {
-        let mut client = calm.client();
-        client.http.turn_to(server);
-        Auditor { client, server, began: calm.world.clock.now() }
-    }
-
-    /// Whether to look again, after a pause; an error once time is up.
-    async fn again(&self, looked: Result<(), String>, time: Duration) -> Result<bool, String> {
-        match looked {
-            Ok(()) => Ok(false),
-            Err(why) if self.client.world.clock.now().since(self.began) > time => Err(format!("after {time:?} {why}")),
-            Err(_) => {
-                self.client.world.sleep(AGAIN).await;
-                Ok(true)
-            }
-        }
-    }
-
-    async fn get<T: DeserializeOwned>(&mut self, path: &str) -> Result<T, String> {
-        let reply = self.client.send(Method::GET, path, "", READ).await;
-        let Reply::Answer { status: 200, body, .. } = &reply else {
-            return Err(format!("{path} of {} is answered {reply:?}", self.server));
-        };
-        serde_json::from_slice(body).map_err(|error| format!("{path} of {}: {error}", self.server))
-    }
 }

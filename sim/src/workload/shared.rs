@@ -1,8 +1,8 @@
 //! What all clients of a run share: where it stands, the history, and what cannot be.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::future::Future;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -11,6 +11,8 @@ use serde_json::Value;
 use tokio::sync::Notify;
 
 use super::errands::Errands;
+use super::machines::Machines;
+use crate::node::{Node, Setup};
 use crate::record::evidence::{Alarm, Evidence, Recorder};
 use crate::record::restores::Restores;
 use crate::record::views::Observations;
@@ -21,6 +23,10 @@ use crate::world::hold;
 pub struct Shared {
     /// Where the nodes answer HTTP.
     pub nodes: Vec<SocketAddr>,
+    /// The nodes, in the same order.
+    pub hosts: Vec<Arc<Node>>,
+    /// How they are set up.
+    pub setup: Setup,
     /// The names of all registers.
     pub registers: Vec<String>,
     /// How many operations each client begins at most.
@@ -41,6 +47,8 @@ pub struct Shared {
     quiet: Notify,
     /// When the last fault so far ends.
     disturbed: Mutex<Duration>,
+    /// What clients have asked the caches of client agents for.
+    cached: Mutex<BTreeSet<(SocketAddr, String)>>,
 }
 
 /// Where a run stands.
@@ -58,15 +66,19 @@ pub enum Phase {
 
 impl Shared {
     /// The beginning of a run.
-    pub fn new(nodes: Vec<SocketAddr>, registers: Vec<String>, most: Option<u32>) -> Arc<Self> {
+    pub fn new(hosts: Vec<Arc<Node>>, registers: Vec<String>, most: Option<u32>) -> Arc<Self> {
+        let setup = hosts[0].setup.clone();
         Arc::new(Shared {
-            nodes,
+            nodes: hosts.iter().map(|node| node.http_addr()).collect(),
+            machines: Machines::new(setup.timeouts.map(|timeouts| timeouts.reconnect)),
+            hosts,
+            setup,
+            cached: Mutex::default(),
             registers,
             most,
             history: Mutex::default(),
             contradictions: Mutex::default(),
             restores: Mutex::default(),
-            machines: Machines::default(),
             observations: Mutex::default(),
             errands: Arc::default(),
             phase: AtomicU8::new(Phase::Storm as u8),
@@ -81,6 +93,28 @@ impl Shared {
         self.nodes.get(number.checked_sub(1)?).copied()
     }
 
+    /// Whether the node that answers HTTP here is a client agent.
+    pub fn is_agent(&self, node: SocketAddr) -> bool {
+        self.nodes[self.setup.servers..].contains(&node)
+    }
+
+    /// A client asks a node for something with `cached`. A client agent then keeps the answer current for minutes,
+    /// for each host of clients.
+    pub fn asks_cache(&self, host: &str, node: SocketAddr, question: &str) {
+        let question = format!("{host} {question}");
+        hold(&self.cached).extend(self.is_agent(node).then_some((node, question)));
+    }
+
+    /// How many such answers there may be.
+    pub fn cached_questions(&self) -> usize {
+        hold(&self.cached).len()
+    }
+
+    /// Whether a backup may have been restored since a moment.
+    pub fn restored_since(&self, moment: Duration) -> bool {
+        hold(&self.restores).since(moment)
+    }
+
     /// Something cannot be.
     pub fn contradict(&self, invariant: &'static str, sentence: String) {
         crate::event!("wrong", "{invariant} {sentence}");
@@ -90,7 +124,7 @@ impl Shared {
 
     /// Something cannot be that was otherwise at an earlier moment, unless a backup was restored since.
     pub fn contradict_since(&self, moment: Duration, invariant: &'static str, sentence: String) {
-        if !hold(&self.restores).since(moment) {
+        if !self.restored_since(moment) {
             self.contradict(invariant, sentence);
         }
     }
@@ -125,8 +159,13 @@ impl Shared {
     pub fn enter(&self, phase: Phase) {
         self.phase.store(phase as u8, Ordering::Relaxed);
         if phase == Phase::Quiet {
-            self.quiet.notify_waiters();
+            self.end_clients();
         }
+    }
+
+    /// All clients but the observer hang up.
+    pub fn end_clients(&self) {
+        self.quiet.notify_waiters();
     }
 
     /// Runs a client until it ends, or hangs up for it when all is to be quiet.
@@ -146,95 +185,4 @@ impl Shared {
         recorder.rename(&restores);
         Evidence { recorder, restores }
     }
-}
-
-/// When machines lost what they kept, or were given something older, and when their nodes left: what was on them alone is gone then.
-#[derive(Debug, Default)]
-pub struct Machines {
-    lost: Mutex<Moments>,
-    left: Mutex<Moments>,
-    /// What audits have asked for, until the run has done it.
-    switched: Mutex<Vec<(IpAddr, Switch)>>,
-}
-
-/// What an audit can do to a machine.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Switch {
-    /// The machine loses its power.
-    Off,
-    /// The power comes back, and the node starts.
-    On,
-    /// The node's process stands still.
-    Pause,
-    /// The process goes on.
-    Resume,
-    /// All messages between the node and the other nodes are lost.
-    Isolate,
-    /// They arrive again.
-    Reconnect,
-}
-
-impl Switch {
-    /// What a report says after the name of the machine.
-    pub fn words(self) -> &'static str {
-        match self {
-            Switch::Off => "is switched off",
-            Switch::On => "is switched on",
-            Switch::Pause => "is paused",
-            Switch::Resume => "goes on",
-            Switch::Isolate => "is cut off",
-            Switch::Reconnect => "is connected again",
-        }
-    }
-}
-
-/// The last moment at which something happened to each machine; `None` while it goes on.
-type Moments = BTreeMap<IpAddr, Option<Duration>>;
-
-impl Machines {
-    /// This one is on its way out. Nobody relies on it until it is [lost](Self::lose).
-    pub fn give_up(&self, machine: IpAddr) {
-        hold(&self.lost).insert(machine, None);
-    }
-
-    /// It was lost, now.
-    pub fn lose(&self, machine: IpAddr) {
-        hold(&self.lost).insert(machine, Some(trace::now()));
-    }
-
-    /// Whether it may have lost what it kept at this moment.
-    pub fn lost_since(&self, machine: IpAddr, moment: Duration) -> bool {
-        is_since(&self.lost, machine, moment)
-    }
-
-    /// Its node leaves for good. The catalog forgets what was registered there.
-    pub fn leaves(&self, machine: IpAddr) {
-        hold(&self.left).insert(machine, None);
-    }
-
-    /// Its node starts. If it had left, it is back.
-    pub fn starts(&self, machine: IpAddr) {
-        if let Some(left) = hold(&self.left).get_mut(&machine) {
-            left.get_or_insert(trace::now());
-        }
-    }
-
-    /// Whether the catalog may have forgotten, or never have had, what its node registered at this moment.
-    pub fn is_forgotten_since(&self, machine: IpAddr, moment: Duration) -> bool {
-        self.lost_since(machine, moment) || is_since(&self.left, machine, moment)
-    }
-
-    /// Asks for a change of a machine. The run makes the change in its next step.
-    pub fn switch(&self, machine: IpAddr, switch: Switch) {
-        hold(&self.switched).push((machine, switch));
-    }
-
-    /// The changes that were asked for since the last call.
-    pub fn take_switched(&self) -> Vec<(IpAddr, Switch)> {
-        std::mem::take(&mut *hold(&self.switched))
-    }
-}
-
-fn is_since(moments: &Mutex<Moments>, machine: IpAddr, moment: Duration) -> bool {
-    hold(moments).get(&machine).is_some_and(|last| last.is_none_or(|last| last >= moment))
 }

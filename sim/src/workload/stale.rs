@@ -40,7 +40,7 @@ impl Workload for Stale {
 
     fn about(&self) -> About {
         let what = "read with stale and max_stale, and compare what they see with the age that the server names";
-        About { name: "stale", letter: "o", what, checkers: &[] }
+        About { name: "stale", letter: "o", what, verdict: "", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -48,7 +48,7 @@ impl Workload for Stale {
     }
 
     fn drawn(&self) -> String {
-        "one writes".into()
+        "one writes, and the others read with stale and max_stale".into()
     }
 
     async fn play(&self, mut client: Client) {

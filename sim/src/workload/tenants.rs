@@ -36,7 +36,7 @@ impl Workload for Tenants {
 
     fn about(&self) -> About {
         let what = "make sessions that live exactly as long as the checks that they name";
-        About { name: "tenants", letter: "t", what, checkers: &[] }
+        About { name: "tenants", letter: "t", what, verdict: "", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -44,7 +44,7 @@ impl Workload for Tenants {
     }
 
     fn drawn(&self) -> String {
-        "a node each".into()
+        "with sessions that depend on health checks".into()
     }
 
     async fn play(&self, mut client: Client) {

@@ -53,7 +53,13 @@ impl Workload for Watchers {
     }
 
     fn about(&self) -> About {
-        About { name: "watchers", letter: "w", what: "follow a register with blocking queries", checkers: &[] }
+        About {
+            name: "watchers",
+            letter: "w",
+            what: "follow a register with blocking queries",
+            verdict: "",
+            checkers: &[],
+        }
     }
 
     fn clients(&self) -> u32 {
@@ -61,7 +67,7 @@ impl Workload for Watchers {
     }
 
     fn drawn(&self) -> String {
-        "a register each".into()
+        "each follows a register with blocking queries".into()
     }
 
     async fn play(&self, mut client: Client) {

@@ -118,7 +118,8 @@ impl Kind {
         let path = match self {
             Kind::Key => format!("/v1/kv/{name}?"),
             Kind::Pair => format!("/v1/kv/{name}/?recurse"),
-            Kind::Machine => format!("/v1/catalog/node/{name}?"),
+            // `discovery_max_stale` may be set.
+            Kind::Machine => format!("/v1/catalog/node/{name}?leader"),
         };
         Ask { method: Method::GET, path, body: String::new() }
     }
@@ -271,7 +272,16 @@ mod tests {
 
     fn answer(status: u16, index: u64, body: &str) -> Reply {
         let contact = Duration::ZERO;
-        Reply::Answer { status, index, fence: None, lease: None, epoch: 0, contact, body: body.to_owned().into() }
+        Reply::Answer {
+            status,
+            index,
+            fence: None,
+            lease: None,
+            epoch: 0,
+            contact,
+            age: None,
+            body: body.to_owned().into(),
+        }
     }
 
     fn row(key: &str, value: &str, modify: u64) -> String {

@@ -1,0 +1,88 @@
+//! `cargo sim coverage`: which lines of the distributed code, which routes and which rare situations does a sweep reach?
+//!
+//! It builds a copy of the sources in which the product counts its lines, and runs one engine for each core.
+
+mod report;
+
+use std::ffi::OsString;
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use crate::copy;
+use crate::engines::{self, Aim, ENGINES};
+use crate::patch::Sources;
+
+/// Seeds, unless `--seeds` says otherwise.
+const SEEDS: u64 = 500;
+/// With this variable, the driver is cargo's wrapper around rustc.
+pub const WRAPPER: &str = "SIM_COVERAGE_WRAPPER";
+/// The crates that count their lines. The engine is among them because it links the code that writes the counts.
+const COUNTED: [&str; 4] = ["quorate", "quorate_cluster", "quorate_state", "quorate_sim_turmoil"];
+
+/// Runs rustc for cargo. Flags for all crates would build the libraries a second time, and slow them down.
+///
+/// # Errors
+/// If rustc cannot be started.
+pub fn rustc(arguments: &[OsString]) -> io::Result<bool> {
+    let (rustc, arguments) = arguments.split_first().ok_or_else(|| io::Error::other("cargo has named no rustc"))?;
+    let counted =
+        arguments.windows(2).any(|pair| pair[0] == "--crate-name" && COUNTED.iter().any(|name| pair[1] == *name));
+    Ok(Command::new(rustc).args(arguments).args(counted.then_some("-Cinstrument-coverage")).status()?.success())
+}
+
+/// Runs the sweep and prints the report; returns whether all seeds passed. Other arguments go to the engine.
+///
+/// # Errors
+/// If a tool is missing or fails, or the copy does not build.
+pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from) as u64;
+    let seeds = crate::take_number(&mut arguments, "--seeds", SEEDS)?;
+    let from = crate::take_number(&mut arguments, "--from", 1)?;
+    let jobs = crate::take_number(&mut arguments, "--jobs", cores)?.clamp(1, seeds.max(1));
+    let (profdata, cov) = (engines::llvm_tool("llvm-profdata")?, engines::llvm_tool("llvm-cov")?);
+    let home = engines::target()?.join("coverage");
+    let programs = copy::build_in(&Sources::new(engines::root()), &home, Aim::Counted, &ENGINES[..1])?;
+    let (raw, profile, pages) = (home.join("raw"), home.join("profile"), home.join("pages"));
+    engines::empty(&raw)?;
+
+    // Processes, because threads would wait for each other at every counter.
+    let start = |job: u64| {
+        let (first, end) = (seeds * job / jobs, seeds * (job + 1) / jobs);
+        let mut run = engines::program(&programs, ENGINES[0]);
+        run.args(["--jobs", "1", "--from", &(from + first).to_string(), "--seeds", &(end - first).to_string()]);
+        run.arg("--reached").arg(raw.join(format!("{job}.tsv"))).args(&arguments);
+        run.env("LLVM_PROFILE_FILE", raw.join(format!("{job}.profraw"))).spawn()
+    };
+    let mut passed = true;
+    for mut run in (0..jobs).map(start).collect::<io::Result<Vec<_>>>()? {
+        passed &= run.wait()?.success();
+    }
+    let files = |extension: &'static str| (0..jobs).map(move |job| PathBuf::from(format!("{job}.{extension}")));
+    output(
+        Command::new(profdata).arg("merge").args(files("profraw").map(|file| raw.join(file))).arg("-o").arg(&profile),
+    )?;
+    let tree = home.join("tree");
+    let cov = |verb: &str| {
+        let mut command = Command::new(&cov);
+        command.arg(verb).arg(programs.join(ENGINES[0].package)).arg("-instr-profile").arg(&profile);
+        command.args(report::paths().map(|path| tree.join(path)));
+        command
+    };
+    let lines = output(cov("export").args(["-format=lcov", "-skip-functions"]))?;
+    output(cov("show").args(["-format=html", "-show-instantiations=false", "-output-dir"]).arg(&pages))?;
+    let reached = files("tsv").map(|file| fs::read_to_string(raw.join(file))).collect::<io::Result<String>>()?;
+    print!("{}{}", report::unreached(&reached), report::lines(&lines, &tree));
+    println!("\n{seeds} seeds. The sources with their counts: {}", Path::new(&pages).join("index.html").display());
+    Ok(passed)
+}
+
+/// What a tool prints.
+fn output(command: &mut Command) -> io::Result<String> {
+    let output = command.stderr(Stdio::inherit()).output()?;
+    if !output.status.success() {
+        return Err(io::Error::other(format!("{} has failed", command.get_program().display())));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}

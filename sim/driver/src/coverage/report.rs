@@ -1,0 +1,135 @@
+//! Turns the counts of a sweep into a report of what it did not reach.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+/// The distributed code, by its directories and files.
+const AREAS: &[(&str, &[&str])] = &[
+    ("raft", &["crates/cluster/src/raft"]),
+    ("leader", &["crates/cluster/src/leader"]),
+    ("gossip", &["crates/cluster/src/gossip"]),
+    ("forwarding", &["src/forward"]),
+    (
+        "anti-entropy",
+        &[
+            "src/agent/calls.rs",
+            "src/agent/cluster.rs",
+            "src/agent/distant.rs",
+            "src/agent/http_fallback.rs",
+            "src/agent/local/unsent.rs",
+            "src/agent/place.rs",
+            "src/agent/refusals.rs",
+            "src/agent/resync.rs",
+            "src/agent/servers.rs",
+            "src/agent/sync_service.rs",
+            "src/agent/tell.rs",
+            "src/node/anti_entropy.rs",
+        ],
+    ),
+    ("store", &["crates/cluster/src/store"]),
+    (
+        "ACL",
+        &[
+            "crates/state/src/acl",
+            "crates/state/src/state/acl.rs",
+            "src/http/authorize.rs",
+            "src/http/enforcement.rs",
+            "src/http/remote_rights.rs",
+            "src/http/token_cache.rs",
+        ],
+    ),
+];
+
+/// All directories and files that the report is about.
+pub fn paths() -> impl Iterator<Item = &'static str> {
+    AREAS.iter().flat_map(|(_, paths)| paths.iter().copied())
+}
+
+/// The routes, parameters and situations that no engine has counted. Each line has a count, a heading, a name, and a
+/// parameter or nothing, with tabs between them.
+pub fn unreached(counts: &str) -> String {
+    let mut sums: BTreeMap<(&str, &str), BTreeMap<&str, u64>> = BTreeMap::new();
+    for line in counts.lines() {
+        if let [count, heading, name, parameter] = line.split('\t').collect::<Vec<_>>()[..] {
+            *sums.entry((heading, name)).or_default().entry(parameter).or_default() += count.parse().unwrap_or(0);
+        }
+    }
+    let mut sections: BTreeMap<&str, String> = BTreeMap::new();
+    for ((heading, name), counts) in sums {
+        let missing: Vec<&str> = counts.into_iter().filter(|(_, count)| *count == 0).map(|(name, _)| name).collect();
+        let section = sections.entry(heading).or_default();
+        match missing[..] {
+            [] => {}
+            ["", ..] => *section += &format!("  {name}\n"),
+            _ => *section += &format!("  {name} with {}\n", missing.join(", ")),
+        }
+    }
+    let section = |(heading, rows): (&str, String)| {
+        format!("\n{heading} that no seed reached\n{}", if rows.is_empty() { "  none\n" } else { &rows })
+    };
+    sections.into_iter().map(section).collect()
+}
+
+/// The lines that no seed has reached, and the share of the others in each area. `lcov` names files below `tree`.
+pub fn lines(lcov: &str, tree: &Path) -> String {
+    let mut text = String::from("\nlines that no seed reached\n");
+    let mut sums = vec![(0, 0); AREAS.len()];
+    for record in lcov.split("SF:").skip(1) {
+        let file = Path::new(record.lines().next().unwrap_or_default());
+        let file = file.strip_prefix(tree).unwrap_or(file);
+        let area = AREAS.iter().position(|(_, paths)| paths.iter().any(|path| file.starts_with(path)));
+        let Some(area) = area else { continue };
+        let counts = record.lines().filter_map(|line| line.strip_prefix("DA:")?.split_once(','));
+        let lines: Vec<(&str, bool)> = counts.map(|(line, count)| (line, count != "0")).collect();
+        sums[area].0 += lines.iter().filter(|(_, reached)| *reached).count();
+        sums[area].1 += lines.len();
+        let range = |run: &[(&str, bool)]| match run {
+            [(only, false)] => Some(only.to_string()),
+            [(first, false), .., (last, _)] => Some(format!("{first}-{last}")),
+            _ => None,
+        };
+        let ranges: Vec<String> = lines.chunk_by(|one, next| one.1 == next.1).filter_map(range).collect();
+        if !ranges.is_empty() {
+            text += &format!("  {}: {}\n", file.display(), ranges.join(", "));
+        }
+    }
+    text += &format!("\n{:<14}{:>8}{:>8}\n", "area", "reached", "lines");
+    let all = sums.iter().fold((0, 0), |sum, area| (sum.0 + area.0, sum.1 + area.1));
+    for (name, (reached, lines)) in AREAS.iter().map(|(name, _)| *name).zip(sums).chain([("all", all)]) {
+        text += &format!("{name:<14}{reached:>8}{lines:>8}{:>7.1} %\n", 100.0 * reached as f64 / lines.max(1) as f64);
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_path_of_an_area_exists() {
+        let missing: Vec<&str> = paths().filter(|path| !crate::engines::root().join(path).exists()).collect();
+        assert_eq!(missing, [""; 0]);
+    }
+
+    #[test]
+    fn lines_are_counted_by_area_and_gaps_are_joined() {
+        let lcov = "SF:/t/src/forward/a.rs\nDA:1,5\nDA:2,0\nDA:4,0\nDA:5,10\nDA:9,0\nend_of_record\n\
+                    SF:/t/src/cli/b.rs\nDA:1,0\nend_of_record\nSF:/t/src/agent/tell.rs\nDA:1,1\nend_of_record\n";
+        let report = lines(lcov, Path::new("/t"));
+        let rows: Vec<String> =
+            report.lines().map(|row| row.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
+        for row in ["src/forward/a.rs: 2-4, 9", "forwarding 2 5 40.0 %", "anti-entropy 1 1 100.0 %", "all 3 6 50.0 %"] {
+            assert!(rows.contains(&row.to_owned()), "{row}: {report}");
+        }
+        assert!(!report.contains("b.rs") && !report.contains("tell.rs"), "{report}");
+    }
+
+    #[test]
+    fn what_one_engine_has_reached_is_not_listed() {
+        let one = "1\troutes\tGET /a\t\n0\troutes\tGET /a\tx\n0\troutes\tGET /a\ty\n0\troutes\tGET /b\t\n";
+        let other = "0\troutes\tGET /a\t\n2\troutes\tGET /a\tx\n0\troutes\tGET /b\tz\n3\tsituations\ts\t\n";
+        let wanted =
+            "\nroutes that no seed reached\n  GET /a with y\n  GET /b\n\nsituations that no seed reached\n  none\n";
+        assert_eq!(unreached(&format!("{one}{other}")), wanted);
+    }
+}

@@ -1,0 +1,125 @@
+//! `cargo sim planted --sweep`: does the default sweep find the known bugs, without their arguments?
+//!
+//! Each seed runs with all bugs that are still missing. If it fails, halves of them run until a bug fails it alone. The
+//! seed must pass without bugs. So a bug is found within the time that a sweep with only this bug takes up to its seed.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+use std::sync::{Mutex, PoisonError};
+
+use crate::engines::ENGINES;
+use crate::planted::{self, Bug, NO_BUG, Outcome};
+
+/// CPU seconds of the sweep, unless `--seconds` says otherwise. The runs that tell the bugs apart do not count.
+pub const SECONDS: u64 = 600;
+
+#[derive(Default)]
+struct Progress<'a> {
+    /// The CPU seconds of each seed that has begun.
+    costs: BTreeMap<u64, f64>,
+    /// The first seed and the checker that have found each bug.
+    found: BTreeMap<&'a str, (u64, String)>,
+    /// Whether a seed has failed without a bug.
+    fails: bool,
+}
+
+impl Progress<'_> {
+    /// The CPU seconds of the sweep before a seed begins.
+    fn before(&self, seed: u64) -> f64 {
+        self.costs.range(..seed).fold(0.0, |sum, (_, cost)| sum + cost)
+    }
+}
+
+/// Hunts the bugs and prints a table. Returns whether all bugs without arguments were found, and no seed fails by itself.
+///
+/// # Errors
+/// If the engine cannot be started.
+pub fn main(programs: &Path, bugs: &[&Bug], from: u64, seconds: u64) -> io::Result<bool> {
+    let progress = Mutex::new(Progress::default());
+    let hold = || progress.lock().unwrap_or_else(PoisonError::into_inner);
+    let work = || -> io::Result<()> {
+        loop {
+            let mut state = hold();
+            let seed = from + state.costs.len() as u64;
+            let missing: Vec<&str> =
+                bugs.iter().map(|bug| &*bug.name).filter(|bug| !state.found.contains_key(bug)).collect();
+            if missing.is_empty() || state.before(seed) >= seconds as f64 {
+                return Ok(());
+            }
+            state.costs.insert(seed, 0.0);
+            drop(state);
+            let run = |bugs: &[&str]| planted::hunt(&bugs.join(","), ENGINES[0], programs, &[], seed, 0);
+            let all = run(&missing)?;
+            let plain = if all.found.is_some() { run(&[NO_BUG])? } else { all.clone() };
+            hold().costs.insert(seed, plain.seconds);
+            if let Some((_, checker)) = plain.found {
+                println!("seed {seed} fails without a bug ({checker}). Fix the product or the checker first.");
+                hold().fails = true;
+                continue;
+            }
+            for (bug, checker) in culprits(&missing, all, &run)? {
+                eprintln!("seed {seed} finds {bug}");
+                let mut state = hold();
+                let first = state.found.entry(bug).or_insert((seed, checker.clone()));
+                *first = first.clone().min((seed, checker));
+            }
+        }
+    };
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    std::thread::scope(|scope| {
+        let workers: Vec<_> = (0..cores).map(|_| scope.spawn(work)).collect();
+        workers.into_iter().try_for_each(|worker| worker.join().unwrap_or_else(|_| Err(io::Error::other("a panic"))))
+    })?;
+
+    let state = hold();
+    let (mut found, mut good) = (0, !state.fails);
+    println!("{:<30} {:<15} {:>6} {:>8}", "bug", "found by", "seed", "seconds");
+    for bug in bugs {
+        let first = state.found.get(&*bug.name).map(|(seed, checker)| (seed, checker, state.before(seed + 1)));
+        match first.filter(|(.., time)| *time <= seconds as f64) {
+            Some((seed, checker, time)) => {
+                found += 1;
+                println!("{:<30} {checker:<15} {seed:>6} {time:>8.0}", bug.name);
+            }
+            None => {
+                good &= !bug.arguments.is_empty();
+                println!("{:<30} MISSED {}", bug.name, bug.arguments.join(" "));
+            }
+        }
+    }
+    let (seeds, time) = (state.costs.len(), state.before(u64::MAX));
+    println!("\n{found} of {} bugs were found in {seeds} seeds, which take {time:.0} CPU seconds", bugs.len());
+    Ok(good)
+}
+
+/// The bugs that fail a seed alone, each with its checker. `outcome` is that of a run with all of them.
+fn culprits<'a>(
+    bugs: &[&'a str],
+    outcome: Outcome,
+    run: &dyn Fn(&[&str]) -> io::Result<Outcome>,
+) -> io::Result<Vec<(&'a str, String)>> {
+    let Some((_, checker)) = outcome.found else { return Ok(Vec::new()) };
+    if let [bug] = bugs {
+        return Ok(vec![(bug, checker)]);
+    }
+    let (left, right) = bugs.split_at(bugs.len() / 2);
+    Ok([culprits(left, run(left)?, run)?, culprits(right, run(right)?, run)?].concat())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_bug_that_fails_a_seed_alone_counts() {
+        // `a` and `b` fail it only together.
+        let run = |bugs: &[&str]| {
+            let fails = bugs.contains(&"c") || bugs.contains(&"e") || (bugs.contains(&"a") && bugs.contains(&"b"));
+            Ok(Outcome { found: fails.then(|| (1, "locks".into())), runs: 1, seconds: 1.0 })
+        };
+        let bugs = ["a", "b", "c", "d", "e"];
+        let found = culprits(&bugs, run(&bugs).unwrap(), &run).unwrap();
+        assert_eq!(found, [("c", "locks".into()), ("e", "locks".into())]);
+    }
+}

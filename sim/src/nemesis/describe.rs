@@ -1,0 +1,86 @@
+//! A fault in words, after the name that `--faults` has for it.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use super::{Fault, Host, Kind};
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (node, site) = (Host::Node(self.place), Host::Site(self.place));
+        let (ms, percent) = (self.size, (self.size + 5) / 10);
+        let words = match self.kind {
+            Kind::Power => format!("{node} has no power"),
+            Kind::Brownout => format!("{node} will lose power, and until then cannot sync its disk"),
+            Kind::Kill => format!("{node} is killed, and stays down"),
+            Kind::Restart => format!("{node} is stopped, and stays down"),
+            Kind::Pause => format!("the process of {node} is paused"),
+            Kind::Slow => format!("tasks of {node} stall by up to {ms} ms"),
+            Kind::Late => format!("new tasks of {node} start up to {ms} ms late"),
+            Kind::Partition => partition(&self.cuts),
+            Kind::Latency => format!("messages take up to {ms} ms"),
+            Kind::Loss => format!("{percent} % of all datagrams are lost"),
+            Kind::Reset => format!("the connections of {node} are reset"),
+            Kind::Hold if self.is_among_servers() => format!("traffic between {node} and the servers is held back"),
+            Kind::Hold => format!("all traffic of {node} is held back"),
+            Kind::Trickle => format!("the clients on {site} read slowly"),
+            Kind::Freeze => format!("the clients on {site} are paused"),
+            Kind::Sync => format!("fsync on {node} takes up to {ms} ms longer"),
+            Kind::Stuck => format!("fsync on {node} hangs"),
+            Kind::Fsync => format!("the next fsync on {node} fails and loses data"),
+            Kind::Eio => format!("{percent} % of the disk operations of {node} fail"),
+            Kind::Full => format!("the disk of {node} is full"),
+            Kind::Checkpoint => format!("{percent} % of the checkpoints of {node} fail"),
+            Kind::Rot => format!("a bit flips on the disk of {node}, which restarts"),
+            Kind::Misdirect => format!("a sector of {node} is written to the wrong place, and it restarts"),
+            Kind::Clock => format!("the wall clock of {node} is off by {:.1} hours", ms as f64 / 3_600_000.0),
+            Kind::Transfer if self.size == 0 => "the leader hands over to another server".into(),
+            Kind::Transfer => format!("the leader hands over to {node}"),
+            Kind::Replace => format!("{node} is removed and wiped, and joins as a new server"),
+            Kind::Destroy => format!("{node} loses its disk, and joins as a new server"),
+            Kind::Move => format!("{node} moves to a new address, and is down"),
+            Kind::Grow => "another server joins".into(),
+            Kind::Restore => "a backup is restored".into(),
+            Kind::Copy => format!("the data directory of {node} will be replaced by a copy of now"),
+            Kind::Rollback => format!("the disk of {node} will be rolled back to now"),
+            Kind::Leave => format!("{node} leaves the cluster, and stays away"),
+            Kind::Outage => "all nodes have no power".into(),
+            Kind::Joint => format!("in the middle of a membership change, {node} has no power"),
+            Kind::Checkpointed => format!("just after a checkpoint, {node} has no power"),
+            Kind::Installing => format!("while it installs a snapshot, {node} has no power"),
+            Kind::Upgrade => format!("{node} restarts with the current version"),
+        };
+        write!(f, "{:<13}{words}", self.kind.to_string())
+    }
+}
+
+/// Names each broken link once, at the host with the most of them.
+fn partition(cuts: &[(Host, Host)]) -> String {
+    let degree = |host: Host| cuts.iter().filter(|(from, to)| *from == host || *to == host).count();
+    let mut groups: BTreeMap<(Host, &str), Vec<String>> = BTreeMap::new();
+    for &(from, to) in cuts {
+        let first = (degree(from), to) > (degree(to), from);
+        let (host, verb, other) = match (cuts.contains(&(to, from)), first) {
+            (true, false) => continue,
+            (true, true) => (from, "is cut off from", to),
+            (false, true) => (from, "cannot send to", to),
+            (false, false) => (to, "cannot receive from", from),
+        };
+        groups.entry((host, verb)).or_default().push(other.to_string());
+    }
+    let groups = groups.iter().map(|((host, verb), others)| format!("{host} {verb} {}", others.join(", ")));
+    groups.collect::<Vec<_>>().join("; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_partition_names_each_link_once() {
+        assert_eq!(partition(&Fault::alone(1, 4).cuts), "n2 is cut off from n1, n3, n4");
+        let [one, two, three] = [0, 1, 2].map(Host::Node);
+        assert_eq!(partition(&[(one, three), (two, three)]), "n3 cannot receive from n1, n2");
+        assert_eq!(partition(&Fault::broken_links(4).cuts), "n1 is cut off from n2; n3 is cut off from n4");
+    }
+}

@@ -1,0 +1,175 @@
+//! The configuration of the nodes: what the seed has drawn, and the keys that an operator would write for it.
+
+use std::time::Duration;
+
+use quorate::config::{FlagValue, Flags};
+use quorate::limits;
+use serde_json::{Value, json};
+
+use super::{DATA, DNS, GOSSIP, HTTP, Node, RPC};
+use crate::world::hold;
+
+/// A key, if they have one.
+pub const KEY: &str = "YSBzaW11bGF0ZWQga2V5IQ==";
+
+/// The secret of the first token, if there is access control.
+const MANAGEMENT: &str = "10000000-0000-4000-8000-000000000001";
+
+/// How all nodes of a run are set up.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Setup {
+    /// How many of them found the cluster; other servers join it later.
+    pub founders: usize,
+    /// How many are servers. Behind them come the client agents.
+    pub servers: usize,
+    /// Whether they find each other by gossip; otherwise each server is told where the others are.
+    pub gossip: bool,
+    /// `raft_snapshot_interval`
+    pub checkpoint_every: Duration,
+    /// `raft_trailing_logs`
+    pub trailing: u64,
+    /// `history.revisions`
+    pub history: u64,
+    /// Whether they answer DNS, and if so, whether they ask the leader first.
+    pub names: Option<bool>,
+    /// `encrypt`: whether they have a key, and encrypt what they say to each other.
+    pub encrypted: bool,
+    /// `acl`: whether there is access control. A request without a token has all rights then, so only those who send one notice.
+    pub access: bool,
+    /// So many of the first servers begin as servers of an earlier release.
+    pub old_servers: usize,
+    /// `read_replica`: whether the server that joins later gets no vote.
+    pub read_replica: bool,
+    /// `dns_config.use_cache`
+    pub dns_cache: bool,
+    /// `discovery_max_stale` and `dns_config.max_stale`
+    pub max_stale: Option<Duration>,
+    /// `limits.sessions_per_client`
+    pub sessions_per_client: Option<u32>,
+    /// `autopilot`, unless it has its defaults.
+    pub autopilot: Option<Autopilot>,
+    /// Timeouts that a run can outlast, unless they have their defaults.
+    pub timeouts: Option<Timeouts>,
+}
+
+/// The settings of autopilot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Autopilot {
+    /// `cleanup_dead_servers`
+    pub cleanup: bool,
+    /// `min_quorum`
+    pub min_quorum: u64,
+    /// `server_stabilization_time`
+    pub stabilization: Duration,
+}
+
+/// Timeouts, and what happens after them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Timeouts {
+    /// `acl.token_ttl`
+    pub token_ttl: Duration,
+    /// `acl.down_policy`
+    pub down_policy: &'static str,
+    /// `max_query_time`
+    pub max_query_time: Duration,
+    /// `reconnect_timeout`
+    pub reconnect: Duration,
+}
+
+impl Setup {
+    /// The settings of autopilot that count.
+    pub fn autopilot(&self) -> Autopilot {
+        let min_quorum = if self.founders >= 3 { 3 } else { 0 };
+        self.autopilot.unwrap_or(Autopilot { cleanup: true, min_quorum, stabilization: limits::STABILIZATION_TIME })
+    }
+
+    /// Whether client agents have this `acl.down_policy`.
+    pub fn has_down_policy(&self, name: &str) -> bool {
+        self.access && self.timeouts.is_some_and(|timeouts| timeouts.down_policy == name)
+    }
+}
+
+impl Node {
+    /// Its configuration file, for a real process.
+    pub fn configuration(&self) -> Value {
+        let Flags { scalars, lists, .. } = self.flags();
+        let mut file = json!({});
+        for FlagValue { key, value, .. } in scalars.into_iter().chain(lists) {
+            *key.split('.').fold(&mut file, |place, part| &mut place[part]) = value;
+        }
+        file
+    }
+
+    pub(super) fn flags(&self) -> Flags {
+        let places = hold(&self.places).clone();
+        let set = |key, value: Value| FlagValue { flag: "-simulated", key, value };
+        let time = |time: Duration| json!(format!("{}ms", time.as_millis()));
+        let mut scalars = vec![
+            set("server", json!(self.is_server())),
+            set("node_name", json!(self.machine.name)),
+            set("data_dir", json!(DATA)),
+            set("bind_addr", json!(self.ip.to_string())),
+            set("client_addr", json!("0.0.0.0")),
+            set("ports.http", json!(HTTP)),
+            set("ports.dns", json!(self.setup.names.map_or(-1, |_| i32::from(DNS)))),
+            set("dns_config.allow_stale", json!(self.setup.names != Some(true))),
+            set("ports.server", json!(places[self.place].at(RPC).port())),
+            set(
+                "ports.serf_lan",
+                if self.setup.gossip { json!(places[self.place].at(GOSSIP).port()) } else { json!(-1) },
+            ),
+            set("retry_interval", json!("1s")),
+            // As small as may be: files are full and reused more often.
+            set("raft_logstore.wal.segment_size_mb", json!(limits::MIN_SEGMENT_BYTES / limits::MIB)),
+            set("raft_snapshot_interval", time(self.setup.checkpoint_every)),
+            set("raft_trailing_logs", json!(self.setup.trailing)),
+            set("history.revisions", json!(self.setup.history)),
+        ];
+        if self.is_read_replica() {
+            scalars.push(set("read_replica", json!(true)));
+        }
+        if self.setup.dns_cache {
+            scalars.push(set("dns_config.use_cache", json!(true)));
+        }
+        if let Some(most) = self.setup.max_stale {
+            scalars.extend(["discovery_max_stale", "dns_config.max_stale"].map(|key| set(key, time(most))));
+        }
+        if let Some(most) = self.setup.sessions_per_client.filter(|_| self.is_server()) {
+            scalars.push(set("limits.sessions_per_client", json!(most)));
+        }
+        if let Some(Autopilot { cleanup, min_quorum, stabilization }) = self.setup.autopilot {
+            scalars.extend([
+                set("autopilot.cleanup_dead_servers", json!(cleanup)),
+                set("autopilot.min_quorum", json!(min_quorum)),
+                set("autopilot.server_stabilization_time", time(stabilization)),
+            ]);
+        }
+        if let Some(Timeouts { token_ttl, down_policy, max_query_time, reconnect }) = self.setup.timeouts {
+            scalars.extend([
+                set("acl.token_ttl", time(token_ttl)),
+                set("acl.down_policy", json!(down_policy)),
+                set("max_query_time", time(max_query_time)),
+                set("reconnect_timeout", time(reconnect)),
+            ]);
+        }
+        if self.setup.encrypted {
+            scalars.push(set("encrypt", json!(KEY)));
+        }
+        if self.setup.access {
+            let tokens = ["acl.tokens.initial_management", "acl.tokens.default"];
+            scalars.extend([set("acl.enabled", json!(true)), set("acl.default_policy", json!("deny"))]);
+            scalars.extend(tokens.map(|key| set(key, json!(MANAGEMENT))));
+        }
+        if self.setup.founders == 1 && self.place == 0 {
+            scalars.push(set("bootstrap", json!(true)));
+        } else if self.place < self.setup.founders {
+            scalars.push(set("bootstrap_expect", json!(self.setup.founders)));
+        }
+        // A new node names the servers that were there before it; they need not name it.
+        let port = if self.setup.gossip { GOSSIP } else { RPC };
+        let known = places.iter().take(self.setup.founders).enumerate().filter(|(place, _)| *place != self.place);
+        let others: Vec<String> = known.map(|(_, place)| place.at(port).to_string()).collect();
+        let lists = if others.is_empty() { Vec::new() } else { vec![set("retry_join", json!(others))] };
+        Flags { scalars, lists, ..Flags::default() }
+    }
+}

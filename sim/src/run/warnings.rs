@@ -1,0 +1,39 @@
+//! Judges the warnings and errors in the logs of the nodes: no request meets a bug, and autopilot removes no server
+//! without a cause (N6).
+
+use std::time::Duration;
+
+use crate::node::Node;
+use crate::trace;
+use crate::workload::Shared;
+
+/// Looks at the lines since the last call.
+pub fn judge(shared: &Shared, now: Duration) {
+    for (host, line) in trace::take_warnings() {
+        if line.contains("because of a bug") {
+            shared.contradict("bug", format!("{host} logs: {line}"));
+        }
+        if line.contains("autopilot a server is removed")
+            && let Some(server) =
+                shared.hosts.iter().find(|node| line.ends_with(&format!(" name={}", node.machine.name)))
+        {
+            shared.machines.remove(server.ip);
+            if let Err(why) = may_remove(shared, server, now) {
+                shared.contradict("N6", format!("autopilot on {host} removes {}, {why}", server.machine.name));
+            }
+        }
+    }
+}
+
+fn may_remove(shared: &Shared, server: &Node, now: Duration) -> Result<(), String> {
+    let settings = shared.setup.autopilot();
+    match shared.machines.unreachable_since(server.ip) {
+        _ if !settings.cleanup => Err("although cleanup_dead_servers is off".into()),
+        None => Err("which the others could reach all the time".into()),
+        // The leader's clock may be fast.
+        Some(since) if now - since < settings.stabilization.mul_f64(0.99) => {
+            Err(format!("which was well {:?} ago, within server_stabilization_time", now - since))
+        }
+        Some(_) => Ok(()),
+    }
+}

@@ -1,0 +1,96 @@
+//! The features of a cluster. Each seed draws each of them by itself, so a sweep has every combination.
+//!
+//! A new feature is a row of [`FEATURES`].
+
+use std::time::Duration;
+
+use super::Scene;
+use crate::nemesis::{Fault, Kind, Planned};
+use crate::node::{Autopilot, Timeouts};
+use crate::rng::Rng;
+
+/// Something that a cluster has or has not.
+#[derive(Debug)]
+pub struct Feature {
+    /// As `--enable` and `--disable` name it.
+    pub name: &'static str,
+    /// The share of the seeds that draw it.
+    pub percent: u64,
+    /// What it is.
+    pub about: &'static str,
+    /// Turns it on, and draws its settings.
+    pub enable: fn(&mut Scene, &mut Rng),
+}
+
+const fn row(name: &'static str, percent: u64, about: &'static str, enable: fn(&mut Scene, &mut Rng)) -> Feature {
+    Feature { name, percent, about, enable }
+}
+
+/// All of them.
+pub const FEATURES: &[Feature] = &[
+    row("agents", 60, "one to four client agents, which need gossip", agents),
+    row("gossip", 55, "nodes find each other by gossip", |scene, _| scene.setup.gossip = true),
+    row("acl", 60, "access control with default deny, and rights that change", |scene, _| scene.setup.access = true),
+    row("encryption", 25, "nodes encrypt their traffic", |scene, _| scene.setup.encrypted = true),
+    row("autopilot", 35, "autopilot has other settings, and acts within seconds", autopilot),
+    row("mixed-versions", 20, "servers begin as an earlier release, and most are upgraded under faults", versions),
+    row("short-timeouts", 40, "tokens, blocking queries and failed nodes time out within a run", timeouts),
+    row("dns-cache", 30, "client agents cache DNS answers", |scene, _| scene.setup.dns_cache = true),
+    row("max-stale", 25, "discovery accepts old data up to a bound", |scene, rng| {
+        scene.setup.max_stale = Some(time(rng, 0, 2))
+    }),
+    row("session-limit", 20, "a client has at most 40 sessions", |scene, _| scene.setup.sessions_per_client = Some(40)),
+    row("read-replica", 20, "a server that joins later gets no vote", |scene, _| scene.setup.read_replica = true),
+];
+
+impl Feature {
+    /// The name of a feature.
+    ///
+    /// # Errors
+    /// With the names that there are.
+    pub fn find(name: &str) -> Result<&'static str, String> {
+        let names = || FEATURES.iter().map(|feature| feature.name);
+        names()
+            .find(|known| *known == name)
+            .ok_or_else(|| format!("there are: {}", names().collect::<Vec<_>>().join(", ")))
+    }
+}
+
+/// A time between so many seconds, and above zero.
+fn time(rng: &mut Rng, least: u64, most: u64) -> Duration {
+    Duration::from_millis(rng.between(least * 1_000 + 1, most * 1_000))
+}
+
+fn agents(scene: &mut Scene, rng: &mut Rng) {
+    scene.setup.gossip = true;
+    // A scenario may have its own number.
+    if scene.agents == 0 {
+        scene.agents = *rng.pick(&[1, 2, 2, 3, 3, 4]);
+    }
+}
+
+fn autopilot(scene: &mut Scene, rng: &mut Rng) {
+    let (cleanup, min_quorum) = (rng.chance(800), *rng.pick(&[0, 0, 3, 4]));
+    scene.setup.autopilot = Some(Autopilot { cleanup, min_quorum, stabilization: time(rng, 2, 5) });
+}
+
+/// An old server that is removed could not return after the others have raised the version. So all are upgraded, or none.
+fn versions(scene: &mut Scene, rng: &mut Rng) {
+    if rng.chance(300) {
+        scene.setup.old_servers = scene.founders;
+        return;
+    }
+    for place in 0..rng.between(1, scene.founders as u64) as usize {
+        let at = rng.within(scene.span);
+        scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Upgrade, place) });
+    }
+}
+
+fn timeouts(scene: &mut Scene, rng: &mut Rng) {
+    scene.setup.timeouts = Some(Timeouts {
+        token_ttl: time(rng, 0, 3),
+        down_policy: rng.pick::<&str>(&["extend-cache", "async-cache", "deny", "allow"]),
+        max_query_time: time(rng, 5, 12),
+        reconnect: time(rng, 20, 30),
+    });
+}

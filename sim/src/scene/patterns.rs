@@ -1,0 +1,166 @@
+//! Patterns of faults that chance would seldom arrange. Each rewrites the plan that the seed has drawn.
+
+use std::time::Duration;
+
+use quorate::limits;
+
+use super::Scene;
+use crate::nemesis::{Fault, Kind, Planned};
+use crate::rng::Rng;
+
+/// The time before and after a long outage.
+pub const AROUND_OUTAGE: Duration = Duration::from_secs(8);
+
+/// The leader is held for as long as an election takes.
+pub fn held_leaders(scene: &mut Scene) {
+    let plan = &mut scene.draw.plan;
+    // Longer than an election takes, and not so long that the leader gives up waiting.
+    let (least, most) = (Duration::from_millis(2_000), Duration::from_millis(4_500));
+    plan.retain(|planned| planned.until - planned.at >= least);
+    for planned in plan {
+        // The answers must come before the news of who leads now.
+        planned.fault.hold_leader(1 + u64::from(planned.at.subsec_millis()));
+        planned.until = planned.until.min(planned.at + most);
+    }
+}
+
+/// A voter loses power just when the server that it has elected is cut off.
+pub fn forgotten_votes(scene: &mut Scene) {
+    let (plan, servers) = (&mut scene.draw.plan, scene.founders);
+    // Longer than an election takes, and than the old leader and the voter take to acknowledge something.
+    const TERM: Duration = Duration::from_secs(3);
+    let mut free = Duration::ZERO;
+    for mut voter in std::mem::take(plan) {
+        voter.fault.place %= servers;
+        let (at, turn) = (voter.at, voter.at + TERM);
+        if at < free {
+            continue;
+        }
+        let others = [1, 2].map(|step| (voter.fault.place + step) % servers);
+        let elected = others[at.subsec_millis() as usize % 2];
+        plan.extend([
+            Planned { at, until: turn, fault: Fault::leader_alone() },
+            Planned { until: turn, ..voter },
+            Planned { at: turn, until: turn + TERM, fault: Fault::alone(elected, servers) },
+        ]);
+        free = turn + 2 * TERM;
+    }
+}
+
+/// Two servers are killed together.
+pub fn lost_majority(scene: &mut Scene) {
+    let (plan, servers) = (&mut scene.draw.plan, scene.founders);
+    let mut free = Duration::ZERO;
+    for Planned { at, mut fault, .. } in std::mem::take(plan) {
+        fault.place %= servers;
+        if at < free {
+            continue;
+        }
+        let until = at + limits::LEADER_WAIT + Duration::from_secs(1);
+        let second = Fault { place: (fault.place + 1) % servers, ..fault.clone() };
+        plan.extend([fault, second].map(|fault| Planned { at, until, fault }));
+        free = until + Duration::from_secs(3);
+    }
+}
+
+/// A server goes back to old data while two others have missed writes.
+pub fn old_disks(scene: &mut Scene) {
+    let (plan, servers) = (&mut scene.draw.plan, scene.founders);
+    // Longer than an election takes, and than a server takes that is replaced.
+    const TERM: Duration = Duration::from_secs(4);
+    const PAUSE: Duration = Duration::from_secs(12);
+    let mut free = Duration::ZERO;
+    for old in std::mem::take(plan) {
+        let (at, turn) = (old.at, old.at + TERM);
+        if at < free {
+            continue;
+        }
+        let away = [1, 2].map(|step| (old.fault.place + step) % servers);
+        plan.extend([
+            Planned { until: turn, ..old },
+            // The operator looks first whether all is well.
+            Planned { at: at + TERM / 4, until: turn, fault: Fault::cut_off(&away, servers) },
+            Planned { at: turn, until: turn + TERM, fault: Fault::leader_alone() },
+        ]);
+        free = turn + PAUSE;
+    }
+}
+
+/// Syncs are slow during each restore.
+pub fn slow_restores(scene: &mut Scene) {
+    let plan = &mut scene.draw.plan;
+    let mut free = Duration::ZERO;
+    for restore in std::mem::take(plan) {
+        let at = restore.at + restore.fault.time();
+        if restore.at < free {
+            continue;
+        }
+        // A restore is four entries, each of which may wait for the one before it and then for its own sync: whichever
+        // of them is on its way when syncs are fast again, the others have taken long.
+        let drawn = restore.at.subsec_millis();
+        let sync = Duration::from_millis(300 + u64::from(drawn) % 700);
+        let until = at + sync * (3 + drawn / 7 % 6);
+        plan.extend([restore, Planned { at, until, fault: Fault::slow_sync(0, sync) }]);
+        free = until + Duration::from_secs(2);
+    }
+}
+
+/// Single links break for the whole run.
+pub fn broken_links(scene: &mut Scene) {
+    let (plan, servers) = (&mut scene.draw.plan, scene.founders);
+    *plan = vec![Planned { at: Duration::from_secs(3), until: Duration::MAX, fault: Fault::broken_links(servers) }];
+}
+
+/// All faults strike servers. One at a client agent would end the connections of its clients, too.
+pub fn at_servers(scene: &mut Scene) {
+    scene.draw.plan.iter_mut().for_each(|planned| planned.fault.place %= scene.founders);
+}
+
+/// The nodes are upgraded one by one.
+pub fn upgrades(scene: &mut Scene) {
+    for place in 0..scene.nodes() {
+        let at = Duration::from_secs(8) * (place as u32 + 1);
+        scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Upgrade, place) });
+    }
+}
+
+/// Each fault outlasts the failure detector. Half of the time a server is down as well, so that nobody else is elected
+/// while the leader is cut off.
+pub fn failures(scene: &mut Scene) {
+    let (mut rng, nodes) = (Rng::named(scene.seed, "failures"), scene.nodes());
+    let (mut at, mut plan) = (Duration::from_secs(5), Vec::new());
+    while at < scene.span {
+        let (until, node) = (at + Duration::from_millis(rng.between(8_000, 25_000)), rng.below(nodes as u64) as usize);
+        let fault = match rng.below(8) {
+            0..3 => Fault::leader_alone(),
+            3 => Fault::alone(node, nodes),
+            4 => Fault::cut_off(&[0, nodes - 1], nodes),
+            _ => Fault::of(*rng.pick(&[Kind::Power, Kind::Pause, Kind::Hold]), node),
+        };
+        plan.push(Planned { at, until, fault });
+        if rng.chance(500) {
+            plan.push(Planned { at, until, fault: Fault::of(Kind::Kill, rng.below(scene.founders as u64) as usize) });
+        }
+        at = until + Duration::from_millis(rng.between(3_000, 8_000));
+    }
+    scene.draw.plan = plan;
+}
+
+/// One node, or all servers, are down or cut off for most of the run. The clients sleep through the middle of it.
+pub fn long_outage(scene: &mut Scene) {
+    let mut rng = Rng::named(scene.seed, "outage");
+    let (at, until) = (AROUND_OUTAGE, scene.span.saturating_sub(AROUND_OUTAGE).max(AROUND_OUTAGE));
+    let (node, nodes, servers) =
+        (rng.below(scene.nodes() as u64) as usize, scene.nodes(), Vec::from_iter(0..scene.servers()));
+    let faults = match rng.below(5) {
+        0 => vec![Fault::of(Kind::Power, node)],
+        1 => vec![Fault::of(Kind::Pause, node)],
+        2 if nodes > 1 => vec![Fault::alone(node, nodes)],
+        3 if scene.agents > 0 => vec![Fault::cut_off(&servers, nodes)],
+        _ => servers.iter().map(|server| Fault::of(Kind::Power, *server)).collect(),
+    };
+    let sleep = (at + AROUND_OUTAGE, until.saturating_sub(AROUND_OUTAGE));
+    let sleepers = (0..scene.sites).filter(|_| sleep.0 < sleep.1);
+    let sleepers = sleepers.map(|site| Planned { at: sleep.0, until: sleep.1, fault: Fault::of(Kind::Freeze, site) });
+    scene.draw.plan = faults.into_iter().map(|fault| Planned { at, until, fault }).chain(sleepers).collect();
+}

@@ -1,0 +1,93 @@
+//! The majority of the servers or all of them are lost, and the operator does what `docs/recovery.md` says.
+//!
+//! It happens in calm, when the survivors have every write. So nothing may be lost, and the checkers need no exception.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use hyper::Method;
+use quorate::api::operator::RaftConfiguration;
+use quorate::limits;
+use serde_json::{Value, json};
+
+use super::{PATIENCE, announce};
+use crate::trace;
+use crate::workload::http::Reply;
+use crate::workload::{Calm, Client, Switch};
+use crate::world::hold;
+
+/// How soon the cluster works again.
+pub const TIME: Duration = Duration::from_secs(60);
+const LOCK: &str = "/v1/kv/recovered";
+
+/// A minority continues with `peers.json`. Returns false if this cluster cannot be recovered: it has too few servers, or old ones.
+pub async fn recover(calm: &Calm) -> Result<bool, String> {
+    let (shared, mut client) = (&calm.shared, calm.client());
+    if shared.setup.founders < 3 || shared.hosts.iter().any(|host| host.is_old()) {
+        return Ok(false);
+    }
+    let raft: RaftConfiguration = client.get("/v1/operator/raft/configuration").await?;
+    let (first, count) = (client.rng.below(2) as usize, client.rng.between(1, 2) as usize);
+    let survivors = &shared.hosts[first..first + count];
+    let survives = |name: &str| survivors.iter().any(|host| host.machine.name == name);
+    let peers = raft.servers.iter().filter(|server| survives(&server.node));
+    let peers: Value = peers.map(|server| json!({"id": server.id, "address": server.address})).collect();
+    let before = lock(&mut client).await?.ok_or("a free lock is not granted")?;
+
+    let attempt = announce(calm);
+    let servers = || shared.hosts.iter().filter(|host| host.is_server() && host.enlisted());
+    servers().for_each(|host| shared.machines.switch(host.ip, Switch::Off));
+    for host in survivors {
+        client.pause(100, 2_000).await;
+        host.recover_with(peers.to_string());
+        shared.machines.switch(host.ip, Switch::On);
+    }
+    // It is safe to do it again after a crash.
+    if client.rng.chance(400) {
+        client.pause(1, 2_500).await;
+        [Switch::Off, Switch::On].into_iter().for_each(|switch| shared.machines.switch(survivors[0].ip, switch));
+    }
+    let (mut client, retry) = (calm.client_of(survivors[0].http_addr()), calm.retry(TIME));
+    while retry.again(client.put("/v1/kv/recovery", Value::Null).await).await? {}
+    hold(&shared.restores).end(attempt, trace::now(), None);
+
+    if let Some(fence) = lock(&mut client).await? {
+        return Err(format!("G1: a lock is granted with the fence {fence} just after a recovery"));
+    }
+    client.put("/v1/operator/cluster", json!({"LockDelay": "0s"})).await?;
+    let after = lock(&mut client).await?;
+    if after < Some(before + limits::FOREIGN_JUMP) {
+        return Err(format!("G2: the fence is {before} before a recovery, and {after:?} after it"));
+    }
+    for host in servers().filter(|host| !survives(&host.machine.name)) {
+        [Switch::Wipe, Switch::On].into_iter().for_each(|switch| shared.machines.switch(host.ip, switch));
+    }
+    Ok(true)
+}
+
+/// New servers found a cluster, and get the backup. The client agents must follow them without a restart.
+pub async fn rebuild(calm: &Calm, backup: Bytes) -> Result<(), String> {
+    let shared = &calm.shared;
+    // Until the restore, they would see an empty cluster.
+    shared.end_clients();
+    for switch in [Switch::Off, Switch::Wipe, Switch::On] {
+        let servers = shared.hosts.iter().filter(|host| host.is_server() && host.enlisted());
+        servers.for_each(|host| shared.machines.switch(host.ip, switch));
+        calm.client().pause(100, 5_000).await;
+    }
+    let (mut client, retry) = (calm.client_of(shared.nodes[0]), calm.retry(TIME));
+    while retry.again(client.put("/v1/kv/recovery", Value::Null).await).await? {}
+    match client.send(Method::PUT, "/v1/snapshot", backup, PATIENCE).await {
+        Reply::Answer { status: 200, .. } => Ok(()),
+        reply => Err(format!("a restore into a new cluster is answered {reply:?}")),
+    }
+}
+
+/// Tries the lock with a new session, and releases it; the fence if it was granted.
+async fn lock(client: &mut Client) -> Result<Option<u64>, String> {
+    let session = client.put("/v1/session/create", json!({"Node": "backups", "Checks": [], "LockDelay": "0s"})).await?;
+    let id = session["ID"].as_str().unwrap_or_default();
+    let reply = client.send(Method::PUT, &format!("{LOCK}?acquire={id}"), "", PATIENCE).await;
+    let Reply::Answer { status: 200, fence, .. } = reply else { return Err(format!("a lock is answered {reply:?}")) };
+    client.put(&format!("/v1/session/destroy/{id}"), Value::Null).await.map(|_| fence)
+}

@@ -1,0 +1,155 @@
+//! What has happened to the machines of the nodes. Clients ask here whether something that they see has a cause.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use crate::trace;
+use crate::world::hold;
+
+/// When machines lost what they kept, or were given something older, and when their nodes left: what was on them alone is gone then.
+#[derive(Debug, Default)]
+pub struct Machines {
+    lost: Mutex<Moments>,
+    left: Mutex<Moments>,
+    /// When a fault first affected each node, and when one first made it unreachable for all others.
+    affected: Mutex<BTreeMap<IpAddr, (Duration, Option<Duration>)>>,
+    /// Servers that autopilot has removed.
+    removed: Mutex<BTreeSet<IpAddr>>,
+    /// When the connections of clients last broke without a word.
+    severed: Mutex<Moments>,
+    /// `reconnect_timeout`
+    reconnect: Option<Duration>,
+    /// What audits have asked for, until the run has done it.
+    switched: Mutex<Vec<(IpAddr, Switch)>>,
+}
+
+/// What an audit can do to a machine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Switch {
+    /// The machine loses its power.
+    Off,
+    /// The power comes back, and the node starts.
+    On,
+    /// The machine, which is off, loses its disk.
+    Wipe,
+    /// The node's process stands still.
+    Pause,
+    /// The process goes on.
+    Resume,
+    /// All messages between the node and the other nodes are lost.
+    Isolate,
+    /// They arrive again.
+    Reconnect,
+}
+
+impl Switch {
+    /// What a report says after the name of the machine.
+    pub fn words(self) -> &'static str {
+        match self {
+            Switch::Off => "is switched off",
+            Switch::On => "is switched on",
+            Switch::Wipe => "loses its disk",
+            Switch::Pause => "is paused",
+            Switch::Resume => "resumes",
+            Switch::Isolate => "is cut off",
+            Switch::Reconnect => "is connected again",
+        }
+    }
+}
+
+/// The last moment at which something happened to each machine; `None` while it goes on.
+type Moments = BTreeMap<IpAddr, Option<Duration>>;
+
+impl Machines {
+    /// Machines to which nothing has happened. The catalog forgets a failed node after `reconnect`.
+    pub fn new(reconnect: Option<Duration>) -> Self {
+        Machines { reconnect, ..Machines::default() }
+    }
+
+    /// A fault is a cause for this node to be marked as failed. If it is `bridged`, gossip must still reach the node.
+    pub fn affect(&self, machine: IpAddr, bridged: bool) {
+        let mut affected = hold(&self.affected);
+        let (_, unreachable) = affected.entry(machine).or_insert((trace::now(), None));
+        *unreachable = unreachable.or((!bridged).then(trace::now));
+    }
+
+    /// Whether no fault has affected this node so far.
+    pub fn is_bystander(&self, machine: IpAddr) -> bool {
+        !hold(&self.affected).contains_key(&machine) && !self.lost_since(machine, Duration::ZERO)
+    }
+
+    /// When this node first had a cause to seem dead to all others.
+    pub fn unreachable_since(&self, machine: IpAddr) -> Option<Duration> {
+        hold(&self.affected).get(&machine)?.1
+    }
+
+    /// Autopilot removes this server. It joins again if it lives.
+    pub fn remove(&self, machine: IpAddr) {
+        hold(&self.removed).insert(machine);
+    }
+
+    /// Whether that has happened.
+    pub fn is_removed(&self, machine: IpAddr) -> bool {
+        hold(&self.removed).contains(&machine)
+    }
+
+    /// Answers of this node may have been lost. The engines do not send them again, so a client can wait for ever.
+    pub fn sever(&self, machine: IpAddr) {
+        hold(&self.severed).insert(machine, Some(trace::now()));
+    }
+
+    /// Whether that has happened since a moment.
+    pub fn severed_since(&self, machine: IpAddr, moment: Duration) -> bool {
+        is_since(&self.severed, machine, moment)
+    }
+
+    /// This one is on its way out. Nobody relies on it until it is [lost](Self::lose).
+    pub fn give_up(&self, machine: IpAddr) {
+        hold(&self.lost).insert(machine, None);
+    }
+
+    /// It was lost, now.
+    pub fn lose(&self, machine: IpAddr) {
+        hold(&self.lost).insert(machine, Some(trace::now()));
+    }
+
+    /// Whether it may have lost what it kept at this moment.
+    pub fn lost_since(&self, machine: IpAddr, moment: Duration) -> bool {
+        is_since(&self.lost, machine, moment)
+    }
+
+    /// Its node leaves for good. The catalog forgets what was registered there.
+    pub fn leaves(&self, machine: IpAddr) {
+        hold(&self.left).insert(machine, None);
+    }
+
+    /// Its node starts. If it had left, it is back.
+    pub fn starts(&self, machine: IpAddr) {
+        if let Some(left) = hold(&self.left).get_mut(&machine) {
+            left.get_or_insert(trace::now());
+        }
+    }
+
+    /// Whether the catalog may have forgotten, or never have had, what its node registered at this moment.
+    pub fn is_forgotten_since(&self, machine: IpAddr, moment: Duration) -> bool {
+        let affected = hold(&self.affected).get(&machine).map(|(first, _)| trace::now() - *first);
+        let reaped = affected.zip(self.reconnect).is_some_and(|(affected, reconnect)| affected >= reconnect);
+        reaped || self.is_removed(machine) || self.lost_since(machine, moment) || is_since(&self.left, machine, moment)
+    }
+
+    /// Asks for a change of a machine. The run makes the change in its next step.
+    pub fn switch(&self, machine: IpAddr, switch: Switch) {
+        hold(&self.switched).push((machine, switch));
+    }
+
+    /// The changes that were asked for since the last call.
+    pub fn take_switched(&self) -> Vec<(IpAddr, Switch)> {
+        std::mem::take(&mut *hold(&self.switched))
+    }
+}
+
+fn is_since(moments: &Mutex<Moments>, machine: IpAddr, moment: Duration) -> bool {
+    hold(moments).get(&machine).is_some_and(|last| last.is_none_or(|last| last >= moment))
+}

@@ -1,0 +1,207 @@
+//! Tokens as a deployment uses them (A3, A4): a program gets one for its service, registers with it at an agent, and may
+//! lose it before it deregisters. What its token does not allow never reaches the catalog.
+//!
+//! In calm, each agent gets a token for its node and one for DNS. A deleted token stops working at a client agent after
+//! `acl.token_ttl`, and one with an `ExpirationTTL` after that time.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use hyper::Method;
+use quorate::limits;
+use serde_json::{Value, json};
+
+use super::http::Reply;
+use super::{About, Calm, Client, Workload, dns};
+use crate::node::Setup;
+use crate::reached::{self, Situation};
+use crate::rng::Rng;
+
+/// The service that the tokens allow. The ids of all instances begin with it.
+const SERVICE: &str = "deployed";
+/// The service that no token allows.
+const FORBIDDEN: &str = "forbidden";
+/// How soon in calm a node has a change.
+const SOON: Duration = Duration::from_secs(3);
+/// How soon in calm every agent reaches a server.
+const CONNECTED: Duration = Duration::from_secs(40);
+
+/// What the seed drew, and what came of it.
+#[derive(Debug, Default)]
+pub struct Tokens {
+    clients: u32,
+    deployments: AtomicU64,
+}
+
+#[async_trait]
+impl Workload for Tokens {
+    fn draw(seed: u64) -> Self {
+        Tokens { clients: Rng::named(seed, "tokens").chance(600).into(), ..Tokens::default() }
+    }
+
+    fn about(&self) -> About {
+        let what = "register services at agents with tokens that are too weak, are deleted, or expire";
+        About { name: "tokens", letter: "k", what, verdict: "", checkers: &[] }
+    }
+
+    fn clients(&self) -> u32 {
+        self.clients
+    }
+
+    fn drawn(&self) -> String {
+        "which registers services with tokens of their own".into()
+    }
+
+    fn fits(&self, setup: &Setup) -> bool {
+        setup.access
+    }
+
+    fn configure(&self, setup: &mut Setup) {
+        setup.names.get_or_insert(false);
+    }
+
+    async fn play(&self, mut client: Client) {
+        for number in 0.. {
+            if !client.goes_on() {
+                return;
+            }
+            client.turn();
+            client.http.token.clear();
+            self.deployments.fetch_add(deploy(&mut client, number).await.is_ok().into(), Ordering::Relaxed);
+            client.pause(100, 1_000).await;
+        }
+    }
+
+    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+        let retry = calm.retry(CONNECTED);
+        for host in calm.shared.hosts.iter().filter(|host| host.enlisted()) {
+            let mut client = calm.client_of(host.http_addr());
+            while retry.again(clean_up(&mut client).await).await? {}
+            let own = json!({"NodeIdentities": [{"NodeName": host.machine.name, "Datacenter": "dc1"}]});
+            let (_, secret) = create(&mut client, own).await?;
+            client.put("/v1/agent/token/agent", json!({"Token": secret})).await?;
+        }
+        let mut client = calm.client();
+        dns_follows_its_token(calm, client.http.server()).await?;
+        let policy = json!({"Name": "agents", "Rules": r#"{"agent_prefix": {"": {"policy": "read"}}}"#});
+        client.put("/v1/acl/policy", policy).await?;
+        if let Some(timeouts) = calm.shared.setup.timeouts {
+            let (path, secret) = create(&mut client, json!({"Policies": [{"Name": "agents"}]})).await?;
+            all_answer(calm, &secret, true).await?;
+            client.call(Method::DELETE, &path, Value::Null).await?;
+            calm.world.sleep(timeouts.token_ttl.mul_f64(1.02)).await;
+            all_answer(calm, &secret, false).await.map_err(|why| format!("A4: acl.token_ttl is over, and {why}"))?;
+        }
+        if client.rng.chance(200) {
+            let life = limits::TOKEN_LIFE_MIN;
+            let body = json!({"Policies": [{"Name": "agents"}], "ExpirationTTL": format!("{}s", life.as_secs())});
+            let (_, secret) = create(&mut client, body).await?;
+            all_answer(calm, &secret, true).await?;
+            calm.world.sleep(life.mul_f64(1.02)).await;
+            all_answer(calm, &secret, false).await.map_err(|why| format!("A3: a token has expired, and {why}"))?;
+            reached::note(Situation::ExpiredToken);
+        }
+        Ok(())
+    }
+
+    fn counts(&self) -> Vec<(&'static str, u64)> {
+        vec![("services deployed with a token", self.deployments.load(Ordering::Relaxed))]
+    }
+}
+
+/// Creates a token; returns its path and its secret.
+async fn create(client: &mut Client, body: Value) -> Result<(String, String), String> {
+    let token = client.put("/v1/acl/token", body).await?;
+    let [accessor, secret] = ["AccessorID", "SecretID"].map(|field| token[field].as_str().unwrap_or_default());
+    Ok((format!("/v1/acl/token/{accessor}"), secret.into()))
+}
+
+/// The life of one instance at the client's node, until a step fails.
+async fn deploy(client: &mut Client, number: u32) -> Result<(), String> {
+    let id = format!("{SERVICE}-{number}");
+    let role = client.put("/v1/acl/role", json!({"Name": id, "ServiceIdentities": [{"ServiceName": SERVICE}]})).await?;
+    let (token, secret) = create(client, json!({"Roles": [{"Name": id}]})).await?;
+    client.http.token = secret.clone();
+    let checks = json!([{"CheckID": id, "TTL": "1h"}, {"CheckID": format!("{id}-alias"), "AliasNode": "n1"}]);
+    client.put("/v1/agent/service/register", json!({"ID": id, "Name": SERVICE, "Checks": checks})).await?;
+    // The agent takes it if its down policy allows everything.
+    let _ = client.put("/v1/agent/service/register", json!({"ID": format!("{id}-x"), "Name": FORBIDDEN})).await;
+    client.pause(10, 1_500).await;
+    client.put(&format!("/v1/agent/check/update/{id}"), json!({"Status": "passing", "Output": id})).await?;
+    client.http.token.clear();
+    let role = format!("/v1/acl/role/{}", role["ID"].as_str().unwrap_or_default());
+    match client.rng.below(3) {
+        0 => drop(client.call(Method::DELETE, &token, Value::Null).await?),
+        1 => drop(client.call(Method::DELETE, &role, Value::Null).await?),
+        _ => client.http.token = secret,
+    }
+    client.put(&format!("/v1/agent/check/fail/{id}?note=stopping"), Value::Null).await?;
+    client.pause(10, 1_500).await;
+    client.put(&format!("/v1/agent/service/deregister/{id}"), Value::Null).await?;
+    client.http.token.clear();
+    let cluster: Value = client.get("/v1/operator/cluster").await?;
+    let found: Vec<Value> = client.get(&format!("/v1/catalog/service/{FORBIDDEN}?consistent")).await?;
+    if cluster["EnforceAgentTokens"] == true && !found.is_empty() {
+        client
+            .shared
+            .contradict("A4", format!("an agent has synced a service that its token does not allow: {found:?}"));
+    }
+    Ok(())
+}
+
+/// Removes what interrupted deployments have left at an agent.
+async fn clean_up(client: &mut Client) -> Result<(), String> {
+    client.get::<Value>("/v1/acl/token/self").await?;
+    let services: BTreeMap<String, Value> = client.get("/v1/agent/services").await?;
+    for id in services.keys().filter(|id| id.starts_with(SERVICE)) {
+        client.put(&format!("/v1/agent/service/deregister/{id}"), Value::Null).await?;
+    }
+    Ok(())
+}
+
+/// Soon every node allows or refuses a request about itself with this token. A cache may first have to be refreshed.
+async fn all_answer(calm: &Calm, secret: &str, allowed: bool) -> Result<(), String> {
+    let cached = calm.shared.setup.timeouts.map_or(Duration::from_secs(31), |_| Duration::ZERO);
+    let retry = calm.retry(SOON + cached);
+    for node in &calm.nodes {
+        let mut client = calm.client_of(*node);
+        client.http.token = secret.into();
+        loop {
+            let reply = client.send(Method::GET, "/v1/agent/self", "", SOON).await;
+            let status = if let Reply::Answer { status, .. } = reply { Some(status) } else { None };
+            let wanted = if allowed { 200 } else { 403 };
+            let wrong = || format!("{node} answers a request with the token with {status:?}, and not {wanted}");
+            if !retry.again((status == Some(wanted)).then_some(()).ok_or_else(wrong)).await? {
+                break;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// DNS shows the servers while its token may read them, and no longer, also if the agent has a cache (A1).
+async fn dns_follows_its_token(calm: &Calm, node: SocketAddr) -> Result<(), String> {
+    let mut client = calm.client_of(node);
+    let (path, secret) = create(&mut client, json!({"ServiceIdentities": [{"ServiceName": SERVICE}]})).await?;
+    client.put("/v1/agent/token/dns", json!({"Token": secret})).await?;
+    for (shown, time) in [(true, CONNECTED), (false, SOON)] {
+        if !shown {
+            client.call(Method::DELETE, &path, Value::Null).await?;
+        }
+        let retry = calm.retry(time);
+        loop {
+            let ports = dns::ports(&calm.world, node, "consul", &mut client.rng).await;
+            let right = ports.as_ref().filter(|ports| ports.is_empty() != shown);
+            if !retry
+                .again(right.ok_or(format!("A1: DNS at {node} finds {ports:?}, and its token exists: {shown}")))
+                .await?
+            {
+                break;
+            }
+        }
+    }
+    client.put("/v1/agent/token/dns", json!({"Token": ""})).await.map(drop)
+}
