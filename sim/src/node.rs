@@ -22,6 +22,7 @@ use quorate::state::BASE_VERSION;
 use quorate::storage::{CheckpointStore, small};
 use quorate::world::World;
 use tokio::sync::Notify;
+use uuid::Uuid;
 
 pub use self::setup::{Autopilot, KEY, Setup, Timeouts};
 use crate::event;
@@ -60,6 +61,8 @@ pub struct Node {
     leaves: AtomicBool,
     /// Whether it has come to serve since this was last asked.
     ready: AtomicBool,
+    /// The node id of its last process.
+    id: Mutex<Option<Uuid>>,
     exit: Mutex<Option<Exit>>,
     /// The `peers.json` that its next process finds.
     peers: Mutex<Option<String>>,
@@ -125,6 +128,7 @@ impl Node {
                 stop: Notify::new(),
                 leaves: AtomicBool::new(false),
                 ready: AtomicBool::new(false),
+                id: Mutex::default(),
                 exit: Mutex::default(),
                 peers: Mutex::default(),
                 recovers: AtomicBool::new(false),
@@ -201,6 +205,11 @@ impl Node {
         self.stop.notify_one();
     }
 
+    /// The node id of its last simulated process.
+    pub fn id(&self) -> Option<Uuid> {
+        *hold(&self.id)
+    }
+
     /// Whether a process of it has come to serve since this was asked last.
     pub fn take_ready(&self) -> bool {
         self.ready.swap(false, Ordering::Relaxed)
@@ -272,6 +281,7 @@ async fn life(own: Arc<Node>, world: World, time: Arc<dyn Time>) -> Result<Exit>
     });
     let mut node = quorate::node::start_with(world.clone(), config, open).await?;
     event!("ready", "{} {}", own.machine.name, node.node_id());
+    *hold(&own.id) = Some(node.node_id());
     own.serves();
     loop {
         tokio::select! {

@@ -89,7 +89,8 @@ impl Operator {
             Kind::Rot | Kind::Misdirect | Kind::Copy | Kind::Rollback => {
                 let Some(server) = self.expendable(place).await else { return };
                 self.shared.errands.done(fault);
-                if self.damaged().await {
+                // A copy from before the server had data starts as a new server.
+                if self.damaged().await || self.nodes[place].id().is_some_and(|id| id != server.id) {
                     self.joined(place, Some(server.id)).await;
                     self.remove(&server).await;
                 }

@@ -276,6 +276,8 @@ impl Program<'_> {
                     if matches!(change, Change::Register | Change::Replace) {
                         instance.taken = soon;
                     }
+                    // A later report that changes nothing does not wait for the maintenance.
+                    instance.taken &= soon || !matches!(change, Change::Maintain(_));
                     let heard = soon && instance.taken;
                     event!("program", "{} {change:?} {heard}", instance.id);
                     let known = Known { shape, since: answered, until: instance.until };
