@@ -385,15 +385,18 @@ impl Clerk {
     async fn send(&mut self, kind: Kind, ask: &Ask, patience: Duration) -> Outcome {
         // Only a numbered write may be repeated without risk.
         let id = self.client.rng.chance(500).then(|| self.next_id());
+        // A client can stand still until the servers have forgotten it. With an early `born`, they refuse its repeat then.
+        let repeat = id.as_ref().map(|id| format!("{id}/0"));
         let mut maybe_applied = false;
         for attempt in 1..=ATTEMPTS {
-            let outcome = self.send_once(kind, ask, id.as_deref(), patience).await;
+            let sent_id = if maybe_applied { &repeat } else { &id };
+            let outcome = self.send_once(kind, ask, sent_id.as_deref(), patience).await;
             match outcome {
                 Outcome::Failed if maybe_applied => {}
                 Outcome::Unknown => maybe_applied = true,
                 Outcome::Written { .. } if id.is_some() && self.client.rng.chance(50) => {
                     self.client.turn();
-                    let again = self.send_once(kind, ask, id.as_deref(), patience).await;
+                    let again = self.send_once(kind, ask, repeat.as_deref(), patience).await;
                     if matches!(again, Outcome::Written { .. }) && again != outcome {
                         let sentence = format!("{id:?} was answered with {outcome}, then with {again}: {}", ask.path);
                         self.client.shared.contradict("L13", sentence);
