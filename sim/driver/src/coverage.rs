@@ -18,9 +18,8 @@ use crate::patch::Sources;
 const SEEDS: u64 = 500;
 /// With this variable, the driver is cargo's wrapper around rustc.
 pub const WRAPPER: &str = "SIM_COVERAGE_WRAPPER";
-/// The crates that count their lines. Some async functions of the product are compiled in the simulator, which calls them.
-/// The engine links the code that writes the counts.
-const COUNTED: [&str; 5] = ["quorate", "quorate_cluster", "quorate_state", "quorate_sim", "quorate_sim_turmoil"];
+/// The crates that count their lines. The engine is among them because it links the code that writes the counts.
+const COUNTED: [&str; 4] = ["quorate", "quorate_cluster", "quorate_state", "quorate_sim_turmoil"];
 
 /// Runs rustc for cargo. Flags for all crates would build the libraries a second time, and slow them down.
 ///
