@@ -32,7 +32,7 @@ const WITH_SCENARIO: u64 = 550;
 /// Of a thousand workloads that such a scenario does not name, so many play all the same.
 const BESIDE_SCENARIO: u64 = 350;
 /// These always do.
-const ALWAYS: [&str; 2] = ["locks", "bystanders"];
+const ALWAYS: [&str; 3] = ["locks", "bystanders", "minority"];
 
 /// What a person asked for. What is not said here, the seed draws; and it draws the same whatever is said.
 #[derive(Debug, Clone, PartialEq)]
@@ -259,6 +259,9 @@ impl Scene {
             (scenario.aim)(self);
         }
         self.draw.plan.extend(of_features);
+        if options.faults.contains(&Kind::Kill) {
+            patterns::boots_with_wrong_clocks(self);
+        }
         // Otherwise hardly a node would be a bystander to the end.
         if self.agents > 1 && Rng::named(self.seed, "spared").chance(400) {
             let (spared, size) = (self.nodes() - 1, self.size());

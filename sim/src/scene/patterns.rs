@@ -164,3 +164,16 @@ pub fn long_outage(scene: &mut Scene) {
     let sleepers = sleepers.map(|site| Planned { at: sleep.0, until: sleep.1, fault: Fault::of(Kind::Freeze, site) });
     scene.draw.plan = faults.into_iter().map(|fault| Planned { at, until, fault }).chain(sleepers).collect();
 }
+
+/// A wall clock is most often wrong after a start. So some of its jumps come with the end of the process.
+pub fn boots_with_wrong_clocks(scene: &mut Scene) {
+    let (mut rng, plan) = (Rng::named(scene.seed, "boots"), &mut scene.draw.plan);
+    let jumps = plan.iter().filter(|planned| planned.fault.kind == Kind::Clock && rng.chance(400));
+    let kill = |Planned { at, until, fault }: &Planned| Planned {
+        at: *at,
+        until: *at + (*until - *at) / 4,
+        fault: Fault::of(Kind::Kill, fault.place),
+    };
+    let kills: Vec<Planned> = jumps.map(kill).collect();
+    plan.extend(kills);
+}

@@ -73,7 +73,7 @@ impl std::fmt::Debug for Seen {
 impl Workload for Crowd {
     fn draw(seed: u64) -> Self {
         let mut rng = Rng::named(seed, "crowd");
-        Crowd { nodes: if rng.chance(200) { rng.between(4, 12) as u32 } else { 0 }, mortal: true, ..Crowd::default() }
+        Crowd { nodes: if rng.chance(300) { rng.between(4, 12) as u32 } else { 0 }, mortal: true, ..Crowd::default() }
     }
 
     fn fits(&self, setup: &Setup) -> bool {
@@ -124,7 +124,7 @@ impl Workload for Crowd {
                 gossip.leave().await;
             }
             gossip.shutdown().await;
-            if client.rng.chance(100) {
+            if client.rng.chance(500) {
                 // The host was built anew.
                 id = client.world.entropy.uuid();
             }

@@ -21,6 +21,7 @@ pub mod lists;
 pub mod locks;
 pub mod machines;
 pub mod members;
+pub mod minority;
 pub mod operator;
 pub mod outsiders;
 pub mod queries;
@@ -72,6 +73,7 @@ pub const WORKLOADS: &[Drawn] = &[
     draw::<lists::Lists>,
     draw::<outsiders::Outsiders>,
     draw::<bystanders::Bystanders>,
+    draw::<minority::Minority>,
     draw::<backups::Backups>,
 ];
 

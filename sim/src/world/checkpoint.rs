@@ -132,7 +132,8 @@ impl SimCheckpoint {
         rows.each(&mut |row| next.apply(row));
         next.meta = meta;
         // Nothing of `next` is kept until the last step: that is the unsynced part.
-        self.rest(40).await?;
+        let slow = self.powered()?.rng.chance(200);
+        self.rest(if slow { 1_500 } else { 40 }).await?;
         let failed = self.sync(next)?;
         moments::reached(Kind::Checkpointed, trace::host());
         // The process may end after the sync and before the caller hears of it.

@@ -1,0 +1,131 @@
+//! Without a majority, nothing is answered that needs one (R1, G1.1), and nothing is refused for the lack of it (A1).
+//!
+//! In calm, all servers but one stand still. That one and a client agent then get a request of each kind. Each must fail
+//! as unavailable: success would be a guess, and a 4xx would tell the client that its key, session or token is gone.
+
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures_util::future::{join, join_all};
+use hyper::Method;
+use quorate::limits;
+use serde_json::{Value, json};
+
+use super::http::Reply;
+use super::{About, Calm, Client, Switch, Workload, dns};
+use crate::node::Setup;
+use crate::rng::Rng;
+
+/// Until the servers stand still, and their last messages have arrived.
+const SETTLE: Duration = Duration::from_millis(100);
+/// Longer than a request waits for a leader.
+const PATIENCE: Duration = limits::LEADER_WAIT.saturating_add(Duration::from_secs(1));
+/// How long the cluster may take to work again.
+const RECOVERY: Duration = Duration::from_secs(30);
+/// Linearizable reads of each table.
+const READS: [&str; 6] = [
+    "/v1/kv/minority",
+    "/v1/session/list",
+    "/v1/catalog/nodes?consistent",
+    "/v1/health/service/consul?consistent",
+    "/v1/query",
+    "/v1/snapshot",
+];
+const ACL_READS: [&str; 2] = ["/v1/acl/token/self", "/v1/acl/policies"];
+
+/// What the seed drew, and what came of it.
+#[derive(Debug)]
+pub struct Minority {
+    plays: bool,
+    failed: AtomicU64,
+}
+
+#[async_trait]
+impl Workload for Minority {
+    fn draw(seed: u64) -> Self {
+        Minority { plays: Rng::named(seed, "minority").chance(400), failed: AtomicU64::new(0) }
+    }
+
+    fn fits(&self, setup: &Setup) -> bool {
+        setup.founders > 1
+    }
+
+    fn about(&self) -> About {
+        let what = "ask a server and a client agent in calm, while all other servers stand still";
+        About { name: "minority", letter: "mi", what, verdict: "", checkers: &[] }
+    }
+
+    fn clients(&self) -> u32 {
+        self.plays.into()
+    }
+
+    fn drawn(&self) -> String {
+        "which asks a server without a majority at the end".into()
+    }
+
+    async fn play(&self, _: Client) {}
+
+    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+        let mut client = calm.client();
+        let configuration: Value = client.get("/v1/operator/raft/configuration").await?;
+        let voters = configuration["Servers"].as_array().into_iter().flatten().filter(|server| server["Voter"] == true);
+        let voters: Vec<&Value> = voters.collect();
+        let leader = voters.iter().find(|server| server["Leader"] == true).filter(|_| client.rng.chance(700));
+        let lone = leader.or(voters.first()).and_then(|server| calm.shared.node(&server["Node"]));
+        let Some(lone) = lone.filter(|_| voters.len() > 1) else { return Ok(()) };
+        client.http.turn_to(lone);
+        let session = client.put("/v1/session/create", json!({"Name": "minority", "TTL": "60s"})).await?;
+        let session = session["ID"].as_str().unwrap_or_default();
+
+        let (agents, servers): (Vec<SocketAddr>, _) = calm.nodes.iter().partition(|node| calm.shared.is_agent(**node));
+        let switch = |switch| {
+            let others = servers.iter().filter(|server| **server != lone);
+            others.for_each(|server| calm.shared.machines.switch(server.ip(), switch));
+        };
+        switch(Switch::Pause);
+        calm.world.sleep(SETTLE).await;
+        let asked = [&lone].into_iter().chain(agents.first()).map(|node| self.ask(calm, *node, session));
+        let outcomes = join_all(asked).await;
+        switch(Switch::Resume);
+        outcomes.into_iter().collect::<Result<(), _>>()?;
+
+        let retry = calm.retry(RECOVERY);
+        for node in &calm.nodes {
+            client.http.turn_to(*node);
+            while retry.again(client.put(&format!("/v1/session/destroy/{session}"), Value::Null).await).await? {}
+        }
+        Ok(())
+    }
+
+    fn counts(&self) -> Vec<(&'static str, u64)> {
+        vec![("requests without a majority", self.failed.load(Ordering::Relaxed))]
+    }
+}
+
+impl Minority {
+    /// Sends all requests to a node at once.
+    async fn ask(&self, calm: &Calm, node: SocketAddr, session: &str) -> Result<(), String> {
+        let setup = &calm.shared.setup;
+        let reads = READS.iter().chain(ACL_READS.iter().filter(|_| setup.access));
+        let reads = reads.map(|path| (Method::GET, (*path).to_string()));
+        let writes = [format!("/v1/session/renew/{session}"), "/v1/kv/minority".into()].map(|path| (Method::PUT, path));
+        let requests = reads.chain(writes).map(|(method, path)| async move {
+            match calm.client_of(node).send(method.clone(), &path, "", PATIENCE).await {
+                Reply::Answer { status: ..500, body, .. } => {
+                    Err(format!("R1: without a majority, {node} answers {method} {path} with {body:?}"))
+                }
+                _ => Ok(self.failed.fetch_add(1, Ordering::Relaxed)),
+            }
+        });
+        let resolved = async {
+            let fresh = setup.names == Some(true) && !setup.dns_cache;
+            if fresh { dns::ports(&calm.world, node, "consul", &mut calm.client().rng).await } else { None }
+        };
+        match join(join_all(requests), resolved).await {
+            (_, Some(_)) => Err(format!("S1: without a majority, {node} resolves a name although allow_stale is off")),
+            (answers, None) => answers.into_iter().try_for_each(|answer| answer.map(drop)),
+        }
+    }
+}
