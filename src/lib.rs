@@ -16,8 +16,10 @@ pub mod http;
 #[doc(hidden)]
 pub mod limits;
 pub mod node;
+mod replication;
 #[doc(hidden)]
 pub mod telemetry;
+mod wan;
 
 pub use quorate_api::api;
 pub use quorate_base::error;

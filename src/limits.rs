@@ -338,3 +338,40 @@ pub const EXEC_HEARTBEAT_MIN: Duration = Duration::from_millis(100);
 pub const EXEC_HEARTBEAT_MAX: Duration = Duration::from_secs(10);
 /// How long an agent tries to send the output of a remote command. The session of the waiting client lasts as long.
 pub const EXEC_PATIENCE: Duration = LOCK_TTL;
+
+// --- Datacenters -----------------------------------------------------------------------------------------------------
+
+/// Memory for the requests that wait at one server for one other datacenter: 12,288 of them without a body.
+pub(crate) const WAN_QUEUE_BYTES: usize = 96 * MIB;
+/// What a request counts there besides its body.
+pub(crate) const WAN_REQUEST_BYTES: u32 = 8 * 1024;
+/// How long requests for an unknown datacenter wait at a server that has just started, and is still joining.
+pub(crate) const WAN_JOIN: Duration = Duration::from_secs(5);
+/// How often a server looks for new datacenters, and for servers of its own that are not in the WAN pool.
+pub(crate) const WAN_UPKEEP: Duration = Duration::from_millis(500);
+/// The pause before it asks the same server again to join.
+pub(crate) const WAN_FLOOD_PAUSE: Duration = Duration::from_secs(5);
+/// How long a prepared query waits for one datacenter. Within [`DNS_LOOK`] there is still time for the next.
+pub(crate) const WAN_FAILOVER: Duration = Duration::from_millis(1_500);
+/// How long another datacenter may take to ask all its agents for their keys.
+pub(crate) const WAN_KEYRING: Duration = Duration::from_secs(30);
+/// Largest answer whose addresses an agent translates: more than 100,000 instances.
+pub(crate) const MAX_TRANSLATED: usize = 256 * MIB;
+/// The size of the parts of a replicated batch. With the largest value, a part still fits into [`MAX_ENTRY`].
+pub(crate) const REPLICA_PART: usize = MIB;
+/// Batches of one replica that wait for the log together.
+pub(crate) const REPLICA_PIPELINE: usize = 64;
+/// How often a server asks the source of a replica for its newest change, and a source checks that it has a leader.
+pub(crate) const REPLICA_CHECK: Duration = Duration::from_secs(1);
+/// The shortest time for which such a check counts for tokens, whatever `acl.token_ttl` says.
+pub(crate) const REPLICA_TTL_MIN: Duration = Duration::from_secs(3);
+/// How often a server looks whether it has that change, and the shortest pause between two checks.
+pub(crate) const REPLICA_POLL: Duration = Duration::from_millis(20);
+/// After this time without the change, it reports an error.
+pub(crate) const REPLICA_BEHIND: Duration = Duration::from_secs(10);
+/// How long a request waits for the newest tokens of the primary datacenter.
+pub(crate) const REPLICA_CATCH_UP: Duration = Duration::from_secs(3);
+/// The pause before the leader subscribes again.
+pub(crate) const REPLICA_RETRY: Duration = Duration::from_millis(500);
+/// How often a server compares its replicas with the state and with its role.
+pub(crate) const REPLICA_UPKEEP: Duration = Duration::from_millis(250);

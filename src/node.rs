@@ -11,12 +11,13 @@ mod protection;
 mod recovery;
 mod server;
 mod service;
+mod wan;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
@@ -32,18 +33,20 @@ use crate::error::{Error, Result};
 use crate::forward::{Data, Forwarder};
 use crate::gossip::{self, Gossip, Keyring};
 use crate::http::ui::Ui;
-use crate::http::{self, HttpConfig, Served};
+use crate::http::{self, Federation, HttpConfig, Served};
 use crate::identity::{Identity, VERSION};
 use crate::leader::Nodes;
 use crate::limits;
 use crate::meter::Meter;
 use crate::raft::{Cluster, Member};
+use crate::replication::Replication;
 use crate::rpc;
 use crate::state::catalog;
 use crate::storage::checkpoint::{CheckpointStore, FjallCheckpoint, MemoryCheckpoint};
 use crate::store::Store;
 use crate::telemetry::audit::Audit;
 use crate::tls::Certificates;
+use crate::wan::Wan;
 use crate::world::{Lock, MemoryDisk, World};
 
 use protection::Protection;
@@ -64,6 +67,8 @@ pub struct Node {
     server: Option<Server>,
     /// `None` if the node does not gossip.
     gossip: Option<Gossip>,
+    /// `None` on a client agent.
+    wan: Option<Wan>,
     agent: Agent,
     tokens: Arc<Tokens>,
     http: http::Server,
@@ -141,7 +146,7 @@ async fn launch(mut world: World, mut config: Config, open_checkpoint: OpenCheck
         let gossip = gossip(&world, &config, &identity, (&known_as, keyring)).await?;
         let gossip = gossip.ok_or_else(|| Error::Bug("the port for gossip is on".into()))?;
         let carrier = Forwarder::new(&world, &known_as, &identity.name, &gossip);
-        let others = (None, Some(gossip));
+        let others = (None, Some(gossip), None);
         let data = Data::Elsewhere(carrier);
         return edges(&world, &config, identity, data, others, (ui, audit, protection), lock).await;
     }
@@ -156,13 +161,15 @@ async fn launch(mut world: World, mut config: Config, open_checkpoint: OpenCheck
     let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, guard).await?;
     let bound = server::bind(&world, &config, cluster).await?;
     let identity = own(&config, id, bound.port());
-    let gossip = gossip(&world, &config, &identity, (bound.cluster.identity(), keyring)).await?;
+    let gossip = gossip(&world, &config, &identity, (bound.cluster.identity(), keyring.clone())).await?;
+    let in_wan = rpc::Identity { guard: protection.wan.clone(), ..bound.cluster.identity().clone() };
     gossip.iter().for_each(|gossip| bound.set_gossip_port(gossip.address().port()));
     let nodes = gossip.as_ref().map(|gossip| Nodes { members: gossip.follow(), dismissals: gossip.dismissals() });
     let data = (&*dir, wal, copied);
     let server = Box::pin(bound.start(&world, &config, &identity, nodes, data, open_checkpoint)).await?;
     let data = Data::Here(server.store.clone());
-    edges(&world, &config, identity, data, (Some(server), gossip), (ui, audit, protection), lock).await
+    let wan = wan::start(&config, &identity, &server, (in_wan, keyring, gossip.clone())).await?;
+    edges(&world, &config, identity, data, (Some(server), gossip, Some(wan)), (ui, audit, protection), lock).await
 }
 
 /// Starts the parts that serve clients: the agent, HTTP and DNS.
@@ -171,13 +178,15 @@ async fn edges(
     config: &Config,
     identity: Identity,
     data: Data,
-    (server, gossip): (Option<Server>, Option<Gossip>),
+    (server, gossip, wan): (Option<Server>, Option<Gossip>, Option<Wan>),
     (ui, audit, protection): (Option<Ui>, Option<Audit>, Protection),
     lock: Box<dyn Lock>,
 ) -> Result<Node> {
     let Identity { id, name, datacenter, advertise, version, .. } = &identity;
     let mut node = catalog::Node::with_agent(*id, name, datacenter, *advertise, Some(version));
     node.meta.extend(config.node_meta.clone());
+    node.tagged_addresses
+        .extend(config.wan.advertise.iter().map(|(tag, address)| ((*tag).into(), address.to_string())));
     let files = config.data_dir.as_ref().map(|dir| dir.join("agent"));
     let defined = defined(config, protection.for_checks(config).await?);
     let file =
@@ -192,7 +201,12 @@ async fn edges(
     let (names, settings) = (config.dns_addrs(), config.dns.clone());
     let access = Arc::new(access_control(config));
     let rights = (access.clone(), tokens.clone());
-    let dns = dns::serve(world, &identity, data.clone(), rights, &names, settings, answered.clone()).await?;
+    let replication = server.as_ref().zip(wan.clone());
+    let replication =
+        replication.map(|(server, wan)| Replication::start(server.store.clone(), wan, &access, tokens.clone(), config));
+    let (translate, primary) = (config.wan.translate, config.other_primary.clone());
+    let (source, settings) = ((data.clone(), wan.clone()), (settings, translate));
+    let dns = dns::serve_federated(world, &identity, source, rights, &names, settings, answered.clone()).await?;
     dns.configure_cache(config.dns_cache);
     let id = identity.id;
     let served = Served {
@@ -208,7 +222,9 @@ async fn edges(
         audit: audit.clone(),
     };
     let secure = protection.https(config.https_addrs());
-    let (http, carried) = http::serve(served, HttpConfig { ui, secure, ..http_config(config) }).await?;
+    let federation = Federation { wan: wan.clone(), replication, translate, primary };
+    let (http, carried) =
+        http::serve_federated(served, HttpConfig { ui, secure, ..http_config(config) }, federation).await?;
     http.report_expiry(protection.expiry());
     if let Some(server) = &server {
         let sync = Arc::new(SyncService::new(carried.store()?, audit, config));
@@ -219,7 +235,7 @@ async fn edges(
     let watches = Watches::through(world, &inside, own.clone());
     watches.run(watches::read(&config.watches)?);
     let exec = config.remote_exec.then(|| exec::serve(&inside, &config.node_name, own, tokens.clone(), agent.events()));
-    Ok(Node { id, server, gossip, agent, tokens, http, dns, watches, protection, exec, asks, _lock: lock })
+    Ok(Node { id, server, gossip, wan, agent, tokens, http, dns, watches, protection, exec, asks, _lock: lock })
 }
 
 /// Starts gossip, unless its port is off.
@@ -279,6 +295,10 @@ fn access_control(config: &Config) -> AccessControl {
 }
 
 fn http_config(config: &Config) -> HttpConfig {
+    let mut headers = config.http.headers.clone();
+    if config.wan.translate {
+        headers.insert("x-consul-translate-addresses", ::http::HeaderValue::from_static("true"));
+    }
     HttpConfig {
         listen: config.http_addrs(),
         handshake: config.limits.https_handshake_timeout,
@@ -297,7 +317,7 @@ fn http_config(config: &Config) -> HttpConfig {
             write: config.limits.requests.write,
             permissive: config.limits.requests.permissive,
         },
-        headers: config.http.headers.clone(),
+        headers,
         default_acl_policy: if config.acl.enabled && config.acl.default_policy == Access::Deny {
             "deny"
         } else {
@@ -349,6 +369,11 @@ impl Node {
         self.gossip.as_ref().map(Gossip::address)
     }
 
+    /// The address for other datacenters. `None` until its port is open.
+    pub fn wan_addr(&self) -> Option<SocketAddr> {
+        Some(self.wan.as_ref()?.pool()?.address())
+    }
+
     /// The store. `None` on a client agent.
     pub fn store(&self) -> Option<&Store> {
         self.server.as_ref().map(|server| &server.store)
@@ -368,8 +393,15 @@ impl Node {
                 None => std::future::pending().await,
             }
         };
+        let gave_up_wan = async {
+            match &self.wan {
+                Some(wan) => wan.gave_up().await,
+                None => std::future::pending().await,
+            }
+        };
         tokio::select! {
             error = failed => Event::Failed(error),
+            error = gave_up_wan => Event::Failed(error),
             error = gave_up => Event::Failed(error),
             Some(ask) = self.asks.recv() => Event::Asked(ask),
         }
@@ -412,8 +444,10 @@ impl Node {
             Some(server) => server.raft.leave().await,
             None => Ok(()),
         };
-        if let (Ok(()), Some(gossip)) = (&left, &self.gossip) {
-            gossip.leave().await;
+        if left.is_ok() {
+            let pools: Vec<Gossip> =
+                self.gossip.clone().into_iter().chain(self.wan.as_ref().and_then(Wan::pool)).collect();
+            join_all(pools.iter().map(Gossip::leave)).await;
         }
         left
     }
@@ -430,6 +464,9 @@ impl Node {
         self.dns.shutdown().await;
         if let Some(server) = self.server {
             server.shutdown().await;
+        }
+        if let Some(wan) = self.wan {
+            wan.shutdown().await;
         }
         if let Some(gossip) = self.gossip {
             gossip.shutdown().await;

@@ -17,7 +17,24 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("crates/api", &["limits", "api", "filter", "hcl"]),
     ("crates/state", &["limits", "state", "archive", "convert", "prepared_query", "acl"]),
     ("crates/cluster", &["limits", "storage", "rpc", "gossip", "raft", "leader", "store"]),
-    (".", &["limits", "config", "telemetry", "forward", "agent", "dns", "http", "node", "cli", "compat", "main"]),
+    (
+        ".",
+        &[
+            "limits",
+            "config",
+            "telemetry",
+            "forward",
+            "wan",
+            "agent",
+            "replication",
+            "dns",
+            "http",
+            "node",
+            "cli",
+            "compat",
+            "main",
+        ],
+    ),
 ];
 
 /// The modules of `src/compat.rs`, which are for other programs.

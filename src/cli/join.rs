@@ -2,7 +2,6 @@
 
 use std::process::ExitCode;
 
-use anyhow::bail;
 use clap::Args;
 
 use super::context::Context;
@@ -14,7 +13,8 @@ use super::http_flags::HttpFlags;
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate join 10.0.0.1\n  \
-    quorate join 10.0.0.1 10.0.0.2:8301\n\n\
+    quorate join 10.0.0.1 10.0.0.2:8301\n  \
+    quorate join -wan 198.51.100.7       a server of another datacenter\n\n\
     An agent with retry_join (-retry-join) in its configuration joins by itself, also after a restart.")]
 pub struct Join {
     /// The gossip address of another agent, HOST[:PORT]
@@ -73,17 +73,18 @@ pub struct ForceLeave {
     /// Also remove it from the list of members
     #[arg(long)]
     prune: bool,
-    /// A server of another datacenter
-    #[arg(long, hide = true)]
+    /// A server of the WAN pool, named as NODE.DATACENTER
+    #[arg(long)]
     wan: bool,
     #[command(flatten)]
     http: HttpFlags,
 }
 
 pub async fn force_leave(cx: &mut Context, command: ForceLeave) -> anyhow::Result<ExitCode> {
-    if command.wan {
-        bail!("-wan: other datacenters are not supported yet; leave it out to remove a node of this one");
+    let client = command.http.agent_client(cx).await?;
+    match command.wan {
+        true => client.force_leave_wan(&command.node, command.prune).await?,
+        false => client.force_leave(&command.node, command.prune).await?,
     }
-    command.http.agent_client(cx).await?.force_leave(&command.node, command.prune).await?;
     Ok(ExitCode::SUCCESS)
 }

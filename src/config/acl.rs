@@ -14,7 +14,7 @@ pub struct Acl {
     pub enabled: bool,
     /// The rights where no policy matches: all or none.
     pub default_policy: Access,
-    /// What a client agent does if no server can tell the rights of a token.
+    /// What a client agent does without servers, and a secondary datacenter without the primary one.
     pub down_policy: DownPolicy,
     /// Whether listing keys needs the right `list`.
     pub key_lists: bool,
@@ -39,14 +39,9 @@ const PURPOSES: [(&str, Purpose); 6] = [
 ];
 
 /// The primary datacenter, if it is not ours.
-pub(super) fn other_primary(read: &Read, ours: &str, warnings: &mut Vec<String>) -> Option<String> {
+pub(super) fn other_primary(read: &Read, ours: &str) -> Option<String> {
     let named = |key| read.text(key).filter(|name| !name.is_empty()).map(str::to_ascii_lowercase);
-    let primary = named("primary_datacenter").or_else(|| named("acl_datacenter")).filter(|name| name != ours)?;
-    warnings.push(format!(
-        "the primary datacenter is {primary}, but other datacenters are not supported yet: its tokens do not count here, \
-         and only acl.tokens.initial_management creates a first one"
-    ));
-    Some(primary)
+    named("primary_datacenter").or_else(|| named("acl_datacenter")).filter(|name| name != ours)
 }
 
 pub(super) fn read(read: &Read) -> Result<Acl> {

@@ -105,6 +105,8 @@ pub struct Config {
     /// How this node finds others.
     pub join: Join,
     pub(crate) gossip_lan: GossipLan,
+    pub(crate) wan: super::wan::Wan,
+    pub(crate) replication: super::Replication,
     /// How the traffic between agents is encrypted.
     pub encrypt: Encrypt,
     /// Whether the node refuses to start if strangers could use it.
@@ -348,6 +350,7 @@ impl Config {
             "acl.tokens.agent_recovery",
             "acl.tokens.config_file_service_registration",
             "acl.tokens.dns",
+            "acl.tokens.replication",
             "alt_domain",
             "recursors",
             "services",

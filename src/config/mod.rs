@@ -24,6 +24,7 @@ pub mod raw;
 mod repeated;
 mod rules;
 mod server_only;
+mod wan;
 
 #[cfg(test)]
 mod tests;
@@ -48,6 +49,7 @@ pub use meant::{
 use merge::Merged;
 use raw::{Format, Layer};
 pub use rules::log_level;
+pub(crate) use wan::Replication;
 
 /// The flags of the command line.
 #[derive(Debug, Clone, Default)]

@@ -20,19 +20,19 @@ use super::meant::{
     Ports, Rates, Ui,
 };
 use super::merge::{Merged, Setting};
-use super::{acl, address, audit, certificates, dns};
+use super::{acl, address, audit, certificates, dns, wan};
 use crate::api::decode::{self, Unknown};
 use crate::api::definition::ServiceDefinition;
 use crate::api::duration::GoDuration;
 use crate::error::{Error, Result};
-use crate::gossip::{Encrypt, Secret};
+use crate::gossip::{Encrypt, GossipLan, Secret};
 use crate::limits;
 use crate::world::Network;
 
 /// Consul's port.
 const HTTP_PORT: u16 = 8500;
 /// Consul's pause between attempts to join.
-const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 /// The fewest voters that tolerate a failure.
 const FEW: u32 = 3;
 /// The longest node name, as in Consul.
@@ -68,7 +68,9 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         node_meta: read.labels("node_meta"),
         datacenter: datacenter(&read)?,
         async_token_cache: read.text("acl.down_policy") == Some("async-cache"),
-        other_primary: acl::other_primary(&read, &datacenter(&read)?, &mut warnings),
+        other_primary: acl::other_primary(&read, &datacenter(&read)?),
+        wan: wan::read(&read, server && ports.serf_wan.is_some(), &mut warnings)?,
+        replication: wan::replication(&read, &datacenter(&read)?)?,
         audit: audit::read(&read, data_dir.as_deref())?,
         data_dir,
         server,
@@ -117,7 +119,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
             reconnect: read.duration("reconnect_timeout", limits::RECONNECT)?,
             from: networks(&read, "serf_lan_allowed_cidrs")?,
         },
-        gossip_lan: super::gossip::read(&read)?,
+        gossip_lan: super::gossip::read(&read, "gossip_lan", GossipLan::default())?,
         encrypt: Encrypt {
             key: read.parsed("encrypt", cluster_key)?,
             accepts_plain: !read.flag("encrypt_verify_incoming", true),
@@ -399,7 +401,7 @@ fn http_rules(read: &Read) -> Result<HttpRules> {
 }
 
 /// Networks and single addresses.
-fn networks(read: &Read, key: &str) -> Result<Vec<IpNet>> {
+pub(super) fn networks(read: &Read, key: &str) -> Result<Vec<IpNet>> {
     let network = |text: String| {
         let single = text.parse().map(|address: IpAddr| address.into());
         text.parse().or(single).map_err(|_| read.wrong(key, format!("\"{text}\" is not a network, such as 10.0.0.0/8")))

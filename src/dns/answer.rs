@@ -18,6 +18,7 @@ use super::question::Question;
 use super::settings::Settings;
 use super::wire::{Answer, Data, Found, Name, Record, encode};
 use crate::acl::{AccessControl, Authorizer, Filtered};
+use crate::api::query::Query;
 use crate::limits;
 use crate::prepared_query::{self, near};
 use crate::state::catalog::{Node, ServiceRow, Status};
@@ -43,6 +44,10 @@ pub struct Facts<'a> {
     pub authorizer: &'a Authorizer,
     /// Finds the rights of another token. A prepared query can have its own token, which decides what it finds.
     pub access: &'a AccessControl,
+    /// Whether the client is in another datacenter, and wants WAN addresses.
+    pub translate: bool,
+    /// The prepared query that the name stands for, if it fails over from another datacenter.
+    pub query: Option<&'a Query>,
 }
 
 /// An answer, and what other name servers could add to it.
@@ -61,6 +66,8 @@ pub enum Better {
     Aliases(Vec<Name>),
     /// The whole answer, because the name is not in our zones.
     All,
+    /// The instances that this prepared query finds in other datacenters.
+    Failover(Box<Query>),
 }
 
 pub fn answer(question: &Question, facts: &Facts<'_>) -> Reply {
@@ -70,8 +77,9 @@ pub fn answer(question: &Question, facts: &Facts<'_>) -> Reply {
     let client = question.subnet.map(|subnet| subnet.addr()).or(facts.client);
     let asking = near::Asking { agent: facts.node, client };
     let followed = vec![question.name.clone()];
-    let mut search = Search { facts, asking, luck, most, followed, unknown: Vec::new(), local: false };
+    let mut search = Search { facts, asking, luck, most, followed, unknown: Vec::new(), local: false, failover: None };
     let (answer, better) = match search.name(&question.name, question.kind) {
+        Some(answer) if let Some(query) = search.failover.take() => (answer, Better::Failover(query)),
         Some(answer) if search.unknown.is_empty() => (answer, Better::Nothing),
         Some(answer) => (answer, Better::Aliases(search.unknown)),
         None => return foreign(question, facts.settings),
@@ -105,6 +113,8 @@ struct Search<'a> {
     unknown: Vec<Name>,
     /// Whether the answer depends on the client's network.
     local: bool,
+    /// The prepared query of the question, if it has no instance here.
+    failover: Option<Box<Query>>,
 }
 
 /// The address of a node or a service.
@@ -130,6 +140,9 @@ impl<'a> Search<'a> {
         }
         let settings = self.facts.settings;
         let found = match names::in_zone(name, &zone, kind, &settings.datacenter) {
+            _ if let Some(query) = self.facts.query.filter(|_| self.followed.len() == 1) => {
+                self.execute(name, &zone, kind, query)
+            }
             Some(Asked::Node(node)) => self.node(name, kind, &node),
             Some(Asked::Service { name: service, tag }) => self.service(name, &zone, kind, (&service, tag.as_deref())),
             Some(Asked::Query(query)) => self.query(name, &zone, kind, &query),
@@ -147,7 +160,7 @@ impl<'a> Search<'a> {
         let ttl = self.facts.settings.dns.node_ttl;
         let mut answer = ours(OptRcode::NOERROR);
         if matches!(kind, Rtype::A | Rtype::AAAA | Rtype::ANY) {
-            let place = place_of_node(node, kind);
+            let place = place_of_node(node, kind, self.facts.translate);
             answer.found = self.reach(name, kind, place, ttl).into_iter().map(Found::from).collect();
         }
         match kind {
@@ -174,9 +187,17 @@ impl<'a> Search<'a> {
 
     /// `QUERY.query.consul`
     fn query(&mut self, name: &Name, zone: &Name, kind: Rtype, query: &str) -> Option<Answer> {
-        let (state, settings) = (self.facts.state, self.facts.settings);
         // Resolvers can change the case of letters, and templates use parts of the name.
-        let query = prepared_query::resolve(state, &query.to_ascii_lowercase()).ok().flatten()?;
+        let query = prepared_query::resolve(self.facts.state, &query.to_ascii_lowercase()).ok().flatten()?;
+        let found = self.execute(name, zone, kind, &query);
+        if found.is_none() && self.followed.len() == 1 && query.service.failover != Default::default() {
+            self.failover = Some(query.into());
+        }
+        found
+    }
+
+    fn execute(&mut self, name: &Name, zone: &Name, kind: Rtype, query: &Query) -> Option<Answer> {
+        let (state, settings) = (self.facts.state, self.facts.settings);
         let ttl = prepared_query::ttl(&query.dns).ok().flatten();
         let ttl = ttl.unwrap_or_else(|| settings.dns.service_ttl(&query.service.service));
         self.local |= query.service.near == near::CLIENT;
@@ -227,7 +248,7 @@ impl<'a> Search<'a> {
         let most = if limit == 0 { self.most } else { self.most.min(limit) };
         let (mut seen, mut found, mut alias) = (BTreeSet::new(), Vec::new(), None);
         for instance in instances {
-            match place_of(&instance, kind) {
+            match place_of(&instance, kind, self.facts.translate) {
                 Some(Place::At(address)) => {
                     if let Some(record) = address_record(name, kind, address, ttl).filter(|_| seen.insert(address)) {
                         found.push(record);
@@ -259,24 +280,27 @@ impl<'a> Search<'a> {
         let mut seen = BTreeSet::new();
         for Instance { row, node, weight } in instances {
             let service = &row.service;
+            let wan = service.tagged_addresses.get("wan").filter(|_| self.facts.translate);
+            let port = wan.map(|wan| wan.port).filter(|port| *port > 0).unwrap_or(service.port);
+            let has_address = !service.address.is_empty() || wan.is_some_and(|wan| !wan.address.is_empty());
             let host = names::within(zone.as_slice(), &[&node.name, "node", datacenter]);
-            let place = place_of(&Instance { row, node, weight }, Rtype::SRV);
+            let place = place_of(&Instance { row, node, weight }, Rtype::SRV, self.facts.translate);
             let target = match &place {
                 // If the node's name is invalid in DNS, its address becomes the name.
                 Some(Place::At(address)) => host
                     .clone()
-                    .filter(|_| service.address.is_empty())
+                    .filter(|_| !has_address)
                     .or_else(|| names::within(zone.as_slice(), &[&names::hexadecimal(*address), "addr", datacenter])),
                 Some(Place::Alias(to)) => Some(to.clone()),
                 None => None,
             };
-            let Some(target) = target.filter(|target| seen.insert((target.clone(), service.port))) else { continue };
+            let Some(target) = target.filter(|target| seen.insert((target.clone(), port))) else { continue };
             let addresses = match place {
                 Some(Place::At(address)) => address_record(&target, Rtype::ANY, address, ttl).into_iter().collect(),
                 _ => self.follow(&target),
             };
             let weight = u16::try_from(weight).unwrap_or(u16::MAX);
-            let record = record(name, ttl, Srv::new(1, weight, service.port, target).into());
+            let record = record(name, ttl, Srv::new(1, weight, port, target).into());
             answer.found.push(Found { record, addresses });
             if let Some(host) = host {
                 answer.extra.extend(self.notes(&host, node, ttl));
@@ -336,7 +360,7 @@ impl<'a> Search<'a> {
         for row in servers.into_iter().take(limits::DNS_NAME_SERVERS) {
             let server = names::within(zone.as_slice(), &[&row.node_name, "node", &settings.datacenter]);
             let (Some(server), Some(node)) = (server, catalog.node(&row.node_name)) else { continue };
-            if let Some(Place::At(address)) = place_of_node(&node.node, Rtype::ANY) {
+            if let Some(Place::At(address)) = place_of_node(&node.node, Rtype::ANY, self.facts.translate) {
                 addresses.extend(address_record(&server, Rtype::ANY, address, ttl));
             }
             names.push(record(zone, ttl, Ns::new(server).into()));
@@ -426,26 +450,32 @@ fn instance<'a>(catalog: &'a Catalog, row: &'a ServiceRow, worst: Status) -> Opt
 }
 
 /// The address of an instance, or else of its node.
-fn place_of(instance: &Instance<'_>, kind: Rtype) -> Option<Place> {
+fn place_of(instance: &Instance<'_>, kind: Rtype, wan: bool) -> Option<Place> {
     let service = &instance.row.service;
-    let tagged = family(kind).and_then(|tag| service.tagged_addresses.get(tag)).map(|tagged| &tagged.address);
+    let tagged = tagged(kind, wan, |tag| Some(&service.tagged_addresses.get(tag)?.address));
     match tagged.unwrap_or(&service.address) {
-        own if own.is_empty() => place_of_node(instance.node, kind),
+        own if own.is_empty() => place_of_node(instance.node, kind, wan),
         own => place(own),
     }
 }
 
-fn place_of_node(node: &Node, kind: Rtype) -> Option<Place> {
-    place(family(kind).and_then(|tag| node.tagged_addresses.get(tag)).unwrap_or(&node.address))
+fn place_of_node(node: &Node, kind: Rtype, wan: bool) -> Option<Place> {
+    place(tagged(kind, wan, |tag| node.tagged_addresses.get(tag)).unwrap_or(&node.address))
 }
 
-/// The tag for the address of this type, if a node or a service has addresses of both types.
-fn family(kind: Rtype) -> Option<&'static str> {
-    match kind {
-        Rtype::A => Some("lan_ipv4"),
-        Rtype::AAAA => Some("lan_ipv6"),
-        _ => None,
+/// The tagged address that replaces the usual one: that for the WAN, or that of the type which the client asks for.
+fn tagged<'a>(kind: Rtype, wan: bool, get: impl Fn(&str) -> Option<&'a String>) -> Option<&'a String> {
+    let (of_wan, of_lan) = match kind {
+        Rtype::A => (Some("wan_ipv4"), Some("lan_ipv4")),
+        Rtype::AAAA => (Some("wan_ipv6"), Some("lan_ipv6")),
+        _ => (None, None),
+    };
+    if !wan {
+        return of_lan.and_then(get);
     }
+    let get = |tag: &str| get(tag).filter(|address| !address.is_empty());
+    let fits = |address: &&String| address.parse().map_or(true, |ip: IpAddr| ip.is_ipv6() == (kind == Rtype::AAAA));
+    get("wan").filter(fits).or_else(|| of_wan.and_then(get)).or_else(|| get("wan")).or_else(|| of_lan.and_then(get))
 }
 
 fn place(text: &str) -> Option<Place> {

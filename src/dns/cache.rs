@@ -56,7 +56,8 @@ struct Entries {
 impl Key {
     pub fn new(question: &Question, settings: &Settings, client: IpAddr, token: &str) -> Key {
         let Question { name, kind, .. } = question;
-        let asked = settings.zone_of(name).and_then(|zone| names::in_zone(name, &zone, *kind, &settings.datacenter));
+        let datacenter = names::datacenter(question, settings).unwrap_or_default();
+        let asked = settings.zone_of(name).and_then(|zone| names::in_zone(name, &zone, *kind, &datacenter));
         Key {
             name: name.as_slice().to_ascii_lowercase(),
             kind: *kind,

@@ -1,5 +1,5 @@
-//! A client agent has no data, so it sends DNS questions to a server. The server answers with the settings of the
-//! agent. The agent itself asks other name servers, because it can reach other ones than the server.
+//! A client agent sends DNS questions to a server, and a server to another datacenter. They are answered with the
+//! settings of the agent that the client asked. That agent itself asks other name servers, because it can reach other ones than the server.
 
 use std::net::IpAddr;
 
@@ -7,12 +7,13 @@ use bytes::Bytes;
 use domain::base::MessageBuilder;
 use serde::{Deserialize, Serialize};
 
-use super::answer::{Aliases, Better, Facts, Reply, answer};
+use super::answer::{Aliases, Better, Reply};
 use super::outside::records;
 use super::question::{Question, Way};
+use super::resolver::{Request, Resolver};
 use super::settings::Settings;
 use super::wire::{Name, Record};
-use crate::acl::{AccessControl, Authorizer};
+use crate::acl::AccessControl;
 use crate::codec::{Grown, Stored};
 use crate::config::Dns;
 use crate::error::{Error, Result};
@@ -20,8 +21,7 @@ use crate::forward::{Forwarder, Retry};
 use crate::limits;
 use crate::rpc::{Call, CallKind};
 use crate::secret::Secret;
-use crate::state::State;
-use crate::store::{Caller, Store};
+use crate::store::Store;
 
 /// The number of this call in [`rpc`](crate::rpc).
 pub const CALL: u8 = CallKind::Dns.number();
@@ -52,13 +52,23 @@ struct Ask {
     /// The address of the client.
     #[serde(default)]
     client: Option<IpAddr>,
+    /// `translate_wan_addrs`
+    #[serde(default)]
+    translate: bool,
+    /// [`Request::query`], as JSON.
+    #[serde(default)]
+    query: Option<String>,
 }
 
 impl Stored for Ask {
     const NAME: &'static str = "question to the DNS of a server";
-    const VERSION: u8 = 3;
-    const GROWN: &'static [Grown] =
-        &[Grown { name: "Ask", until: 1, fields: 8 }, Grown { name: "Ask", until: 2, fields: 9 }];
+    const VERSION: u8 = 4;
+    const OLDEST: u8 = 3;
+    const GROWN: &'static [Grown] = &[
+        Grown { name: "Ask", until: 1, fields: 8 },
+        Grown { name: "Ask", until: 2, fields: 9 },
+        Grown { name: "Ask", until: 3, fields: 10 },
+    ];
 }
 
 /// The encoded form of [`Reply`].
@@ -93,28 +103,29 @@ fn written(all: &[Record]) -> Vec<u8> {
     message.finish().to_vec()
 }
 
-pub async fn ask(
-    forwarder: &Forwarder,
-    settings: &Settings,
-    (message, way, client): (&[u8], Way, IpAddr),
-    (node, seed, now): (&str, u64, u64),
-    aliases: &Aliases,
-    token: String,
-) -> Result<Reply> {
-    let ask = Ask {
+pub async fn ask(forwarder: &Forwarder, request: Request<'_>) -> Result<Reply> {
+    let Request { message, question, settings, agent: (node, datacenter), client, token, seed, now, aliases, query } =
+        request;
+    let mut ask = Ask {
         message: message.into(),
-        tcp: way == Way::Tcp,
+        tcp: question.way == Way::Tcp,
         dns: settings.dns.clone(),
-        datacenter: settings.datacenter.clone(),
+        datacenter: datacenter.into(),
         node: node.into(),
         seed,
         now,
         aliases: aliases.iter().map(|(name, all)| (name.as_slice().to_vec(), written(all))).collect(),
-        token: Secret(token),
-        client: Some(client),
+        token: Secret(token.into()),
+        client,
+        translate: settings.translate,
+        query: query.and_then(|query| serde_json::to_string(query).ok()),
     };
-    let EncodedReply { alone, foreign, aliases } =
-        forwarder.request::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await?;
+    let mut response = forwarder.request::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await;
+    // A server of an older version cannot read the setting, and knows no other datacenter.
+    if matches!(response, Err(Error::Request(_))) && std::mem::take(&mut ask.translate) {
+        response = forwarder.request::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await;
+    }
+    let EncodedReply { alone, foreign, aliases } = response?;
     let better = match foreign {
         true => Better::All,
         false if aliases.is_empty() => Better::Nothing,
@@ -128,24 +139,30 @@ pub async fn ask(
 /// # Errors
 /// If the question is invalid, or this server cannot answer it.
 pub async fn look(store: &Store, access: &AccessControl, body: &[u8]) -> Result<Bytes> {
-    let Ask { message, tcp, dns, datacenter, node, seed, now, aliases, token, client } = DnsCall::decode_request(body)?;
-    let options = super::server::freshness(&dns);
-    let settings = Settings::new(dns, &datacenter)?;
-    let way = if tcp { Way::Tcp } else { Way::Udp };
-    let question = Question::read(&message, way, &settings).map_err(|_| unreadable("it asks for nothing"))?;
-    let aliases = aliases.into_iter().take(limits::DNS_ALIAS_RECORDS);
-    let aliases =
-        aliases.map(|(of, all)| Ok((name(of)?, records(&all).unwrap_or_default()))).collect::<Result<Aliases>>()?;
-    let caller = Caller::client(token, client, node.as_str().into(), datacenter.as_str().into());
-    let look = |state: &State, authorizer: &Authorizer| {
-        let (settings, node, aliases) = (&settings, &node, &aliases);
-        answer(&question, &Facts { settings, state, node, client, seed, now, aliases, authorizer, access })
-    };
-    let Reply { alone, better } = store.glance_as(access, &caller, &options, look).await?;
-    let (foreign, aliases) = match better {
-        Better::All => (true, Vec::new()),
-        Better::Nothing => (false, Vec::new()),
-        Better::Aliases(names) => (false, names.iter().map(|name| name.as_slice().to_vec()).collect()),
-    };
-    DnsCall::encode_response(&EncodedReply { alone, foreign, aliases })
+    Resolver { store, access, wan: None }.answer_call(body).await
+}
+
+impl Resolver<'_> {
+    /// Answers [`CALL`], of a client agent or of another datacenter.
+    pub(crate) async fn answer_call(&self, body: &[u8]) -> Result<Bytes> {
+        let Ask { message, tcp, dns, datacenter, node, seed, now, aliases, token, client, translate, query } =
+            DnsCall::decode_request(body)?;
+        let settings = &Settings { translate, ..Settings::new(dns, &self.store.identity().datacenter)? };
+        let way = if tcp { Way::Tcp } else { Way::Udp };
+        let question = &Question::read(&message, way, settings).map_err(|_| unreadable("it asks for nothing"))?;
+        let aliases = aliases.into_iter().take(limits::DNS_ALIAS_RECORDS);
+        let aliases = &aliases
+            .map(|(of, all)| Ok((name(of)?, records(&all).unwrap_or_default())))
+            .collect::<Result<Aliases>>()?;
+        let query = query.map(|query| serde_json::from_str(&query)).transpose().map_err(unreadable)?;
+        let (message, agent, token, query) = (&message, (&*node, &*datacenter), &token.0, query.as_ref());
+        let request = Request { message, question, settings, agent, client, token, seed, now, aliases, query };
+        let Reply { alone, better } = self.resolve(request, &request.caller()).await?;
+        let (foreign, aliases) = match better {
+            Better::All => (true, Vec::new()),
+            Better::Nothing | Better::Failover(_) => (false, Vec::new()),
+            Better::Aliases(names) => (false, names.iter().map(|name| name.as_slice().to_vec()).collect()),
+        };
+        DnsCall::encode_response(&EncodedReply { alone, foreign, aliases })
+    }
 }

@@ -2,8 +2,8 @@
 //!
 //! `question.rs` reads a message, `answer.rs` answers it from the state, and `wire.rs` encodes as much of the answer as
 //! fits. These three are pure. `server.rs` has the sockets. `outside.rs` asks other name servers about names outside
-//! our zones. `distant.rs` sends the questions of a client agent to a server, and `cache.rs` caches the answers. DNS
-//! never changes anything, and no message can stop the server.
+//! our zones. `resolver.rs` decides on a server which datacenter answers. `distant.rs` sends questions to other
+//! nodes, and `cache.rs` caches the answers. DNS never changes anything, and no message can stop the server.
 //!
 //! Start with `answer.rs` and one of the scripts in `testscripts/`.
 
@@ -13,6 +13,7 @@ mod distant;
 mod names;
 mod outside;
 mod question;
+mod resolver;
 mod server;
 mod settings;
 #[cfg(test)]
@@ -20,4 +21,6 @@ mod tests;
 mod wire;
 
 pub use distant::{CALL, look};
+pub(crate) use resolver::Resolver;
+pub(crate) use server::serve_federated;
 pub use server::{Server, serve};

@@ -5,6 +5,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use bytes::Bytes;
 use domain::base::iana::Rtype;
 
+use super::question::Question;
+use super::settings::Settings;
 use super::wire::Name;
 
 /// The meaning of a name in one of our zones.
@@ -30,6 +32,16 @@ pub enum Asked {
 pub fn in_zone(name: &Name, zone: &Name, kind: Rtype, datacenter: &str) -> Option<Asked> {
     let labels: Vec<&str> = name.iter().map(|label| str::from_utf8(label.as_slice()).ok()).collect::<Option<_>>()?;
     read(&labels[..labels.len().saturating_sub(zone.label_count())], kind, datacenter)
+}
+
+/// The datacenter in the name of a question, in lower case.
+pub fn datacenter(Question { name, kind, .. }: &Question, settings: &Settings) -> Option<String> {
+    let zone = settings.zone_of(name)?;
+    let last = name.iter().rev().skip(zone.label_count()).take(2);
+    let mut candidates = last.filter_map(|label| str::from_utf8(label.as_slice()).ok());
+    let needs =
+        |label: &&str| in_zone(name, &zone, *kind, label).is_some() && in_zone(name, &zone, *kind, "").is_none();
+    candidates.find(needs).map(str::to_ascii_lowercase)
 }
 
 /// Reads the labels before the zone. `None` if no name can have this form.

@@ -11,13 +11,14 @@ use domain::base::iana::OptRcode;
 use futures_util::future::join_all;
 use tokio::sync::{Semaphore, watch};
 
-use super::answer::{Aliases, Better, Facts, Reply, answer, foreign, reverse_lookup};
+use super::answer::{Aliases, Better, Reply, foreign, reverse_lookup};
 use super::cache::{Cache, Cached, Key};
 use super::question::{Question, Way};
+use super::resolver::{Request, Resolver};
 use super::settings::Settings;
 use super::wire::{Answer, encode};
 use super::{distant, outside};
-use crate::acl::{AccessControl, Authorizer};
+use crate::acl::AccessControl;
 use crate::agent::tokens::Tokens;
 use crate::config::{Dns, DnsCache};
 use crate::error::{Error, Result};
@@ -27,8 +28,8 @@ use crate::limits;
 use crate::meter::Meter;
 use crate::seats::{Admission, Seats, affordable};
 use crate::secret::Secret;
-use crate::state::State;
-use crate::store::{Caller, Consistency, ReadOptions};
+use crate::store::Caller;
+use crate::wan::Wan;
 use crate::world::{BoxListener, BoxStream, Socket, World};
 
 /// A running DNS server. Dropping it stops it without waiting.
@@ -46,9 +47,22 @@ pub async fn serve(
     world: &World,
     identity: &Identity,
     data: Data,
-    (access, tokens): (Arc<AccessControl>, Arc<Tokens>),
+    rights: (Arc<AccessControl>, Arc<Tokens>),
     listen: &[SocketAddr],
     dns: Dns,
+    answered: Arc<Meter>,
+) -> Result<Server> {
+    serve_federated(world, identity, (data, None), rights, listen, (dns, false), answered).await
+}
+
+/// [`serve`] with other datacenters, and with `translate_wan_addrs`.
+pub(crate) async fn serve_federated(
+    world: &World,
+    identity: &Identity,
+    (data, wan): (Data, Option<Wan>),
+    (access, tokens): (Arc<AccessControl>, Arc<Tokens>),
+    listen: &[SocketAddr],
+    (dns, translate): (Dns, bool),
     answered: Arc<Meter>,
 ) -> Result<Server> {
     let mut open = Vec::new();
@@ -58,13 +72,14 @@ pub async fn serve(
         open.push(both.map_err(|error| Error::Operator(format!("cannot listen on {addr} for DNS: {error}; {cure}")))?);
     }
     let addrs: Vec<SocketAddr> = open.iter().map(|(addr, ..)| *addr).collect();
-    let settings = settings(identity, &addrs, dns)?;
+    let settings = Settings { translate, ..settings(identity, &addrs, dns)? };
     let most = affordable(world.disk.open_files(), limits::DNS_CONNECTIONS, limits::DNS_FILES);
     let edge = Arc::new(Edge {
         world: world.clone(),
         names: (identity.name.as_str().into(), identity.datacenter.as_str().into()),
         identity: identity.clone(),
         data,
+        wan,
         access,
         tokens,
         settings: ArcSwap::from_pointee(settings),
@@ -117,7 +132,8 @@ impl Server {
     /// # Errors
     /// `Operator` if the settings are invalid. The old ones stay then.
     pub fn configure(&self, dns: Dns) -> Result<()> {
-        self.edge.settings.store(Arc::new(settings(&self.edge.identity, &self.addrs, dns)?));
+        let translate = self.edge.settings.load().translate;
+        self.edge.settings.store(Arc::new(Settings { translate, ..settings(&self.edge.identity, &self.addrs, dns)? }));
         Ok(())
     }
 
@@ -146,6 +162,7 @@ struct Edge {
     /// The name and the datacenter of this node, which the callers of its questions share.
     names: (Arc<str>, Arc<str>),
     data: Data,
+    wan: Option<Wan>,
     access: Arc<AccessControl>,
     /// DNS questions have no token, so clients have the rights of this one.
     tokens: Arc<Tokens>,
@@ -199,12 +216,18 @@ impl Edge {
         }
         let reply = match reply {
             Some(reply) => reply,
-            None if in_zone => return Some(encode(question, &Answer::only(OptRcode::SERVFAIL), settings)),
+            None if in_zone => {
+                return Some(encode(
+                    question,
+                    &Answer { authoritative: true, ..Answer::only(OptRcode::SERVFAIL) },
+                    settings,
+                ));
+            }
             None => foreign(question, settings),
         };
         match reply.better {
             Better::All => outside::forward(&self.world, &settings.dns, question, &message).await.or(Some(reply.alone)),
-            Better::Nothing | Better::Aliases(_) => Some(reply.alone),
+            Better::Nothing | Better::Aliases(_) | Better::Failover(_) => Some(reply.alone),
         }
     }
 
@@ -247,31 +270,17 @@ impl Edge {
     async fn look(&self, lookup: Lookup<'_>, aliases: &Aliases) -> Option<Reply> {
         let Lookup { message, question, client, token, settings, seed } = lookup;
         let now = self.world.clock.wall().0 / 1000;
-        let node = &*self.identity.name;
+        let (client, agent) = (Some(client), (&*self.identity.name, &*self.identity.datacenter));
+        let request = Request { message, question, settings, agent, client, token, seed, now, aliases, query: None };
         let found = match &self.data {
             Data::Here(store) => {
-                let (client, access, (agent, datacenter)) = (Some(client), &*self.access, self.names.clone());
+                let (agent, datacenter) = self.names.clone();
                 let caller = Caller::client(Secret(token.into()), client, agent, datacenter);
-                let look = |state: &State, authorizer: &Authorizer| {
-                    answer(question, &Facts { settings, state, node, client, seed, now, aliases, authorizer, access })
-                };
-                store.glance_as(access, &caller, &freshness(&settings.dns), look).await
+                Resolver { store, access: &self.access, wan: self.wan.as_ref() }.resolve(request, &caller).await
             }
-            Data::Elsewhere(carrier) => {
-                let asked = (message, question.way, client);
-                let asked = distant::ask(carrier, settings, asked, (node, seed, now), aliases, token.into());
-                asked.await
-            }
+            Data::Elsewhere(carrier) => distant::ask(carrier, request).await,
         };
         found.inspect_err(|error| tracing::debug!(%error, "no state to answer DNS from")).ok()
-    }
-}
-
-/// The freshness that the operator has configured.
-pub fn freshness(dns: &Dns) -> ReadOptions {
-    match dns.allow_stale {
-        true => ReadOptions { consistency: Consistency::Stale, max_stale: dns.max_stale, ..Default::default() },
-        false => ReadOptions::default(),
     }
 }
 

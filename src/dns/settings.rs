@@ -13,6 +13,8 @@ pub struct Settings {
     pub datacenter: String,
     /// `domain` and `alt_domain`.
     pub zones: Vec<Name>,
+    /// `translate_wan_addrs`
+    pub translate: bool,
 }
 
 impl Settings {
@@ -30,7 +32,7 @@ impl Settings {
         };
         let texts = [("domain", &dns.domain)].into_iter().chain(dns.alt_domain.iter().map(|alt| ("alt_domain", alt)));
         let zones = texts.map(zone).collect::<Result<Vec<Name>>>()?;
-        Ok(Settings { dns, datacenter: datacenter.into(), zones })
+        Ok(Settings { dns, datacenter: datacenter.into(), zones, translate: false })
     }
 
     /// The zone at the end of a name, in the spelling of the name.

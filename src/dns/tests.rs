@@ -64,7 +64,19 @@ impl Runner {
         let (settings, state, aliases) = (&self.settings, &self.state, &self.aliases);
         let (authorizer, access) = (&Authorizer::open(), &AccessControl::off());
         let client = Some([10, 0, 0, 1].into());
-        let facts = Facts { settings, state, node: "n1", client, seed, now: 7, aliases, authorizer, access };
+        let facts = Facts {
+            settings,
+            state,
+            node: "n1",
+            client,
+            seed,
+            now: 7,
+            aliases,
+            authorizer,
+            access,
+            translate: false,
+            query: None,
+        };
         match Question::read(message, way, &self.settings) {
             Ok(question) => {
                 let reply = answer(&question, &facts);

@@ -105,7 +105,7 @@ fn write(question: &Question, answer: &Answer, settings: &Settings, part: Part) 
     header.set_rd(question.recursion);
     header.set_aa(answer.authoritative);
     // If we could not find a name elsewhere, we did try.
-    header.set_ra(!settings.dns.recursors.is_empty() || answer.code == OptRcode::SERVFAIL);
+    header.set_ra(!settings.dns.recursors.is_empty() || (answer.code == OptRcode::SERVFAIL && !answer.authoritative));
     header.set_rcode(answer.code.rcode());
     writer.put(head.as_slice());
 

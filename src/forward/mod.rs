@@ -1,4 +1,5 @@
-//! The one way from a client agent to a server, for whole HTTP requests and for calls.
+//! The one way from a client agent to a server, and from a server to another datacenter (`remote.rs`), for whole HTTP
+//! requests and for calls.
 //!
 //! A client agent has no data. It sends requests as HTTP/2 over a stream of [`rpc`], and the answers come back the same
 //! way, also if they wait or never end. One connection to each server carries all requests, and another one all calls.
@@ -15,6 +16,7 @@ mod calls;
 mod health;
 mod pipe;
 mod question;
+mod remote;
 mod request_ids;
 mod retry;
 mod shared_queries;
@@ -48,6 +50,7 @@ use crate::sync::{Mutex, PoisonError};
 use crate::world::{Instant, Task, World};
 
 use health::{Health, Status};
+use remote::Remote;
 use request_ids::{OpenWrite, RequestIds};
 use retry::{Outcome, Rule};
 
@@ -68,6 +71,14 @@ pub const CLIENT: HeaderName = HeaderName::from_static("x-quorate-client");
 pub const ITSELF: HeaderName = HeaderName::from_static("x-quorate-itself");
 /// The header of a refusal that says: nothing was done, and another server may be able to do it.
 pub const ELSEWHERE: HeaderName = HeaderName::from_static("x-quorate-elsewhere");
+/// Its value if asking the same server again is of no use.
+pub(crate) const ONCE: HeaderValue = HeaderValue::from_static("once");
+/// The header with the datacenters that a request has passed, its client's first.
+pub(crate) const ORIGIN: HeaderName = HeaderName::from_static("x-quorate-origin");
+
+/// Marks a request of a client agent for another datacenter. Request ids of this one mean nothing there.
+#[derive(Clone)]
+pub(crate) struct OtherDatacenter;
 
 /// The way to the servers. Cloning it returns another handle.
 #[derive(Clone)]
@@ -99,6 +110,8 @@ struct Inner {
     links: Mutex<BTreeMap<Server, Link>>,
     health: Health,
     request_ids: RequestIds,
+    /// `None` for the servers of this datacenter.
+    remote: Option<Remote>,
 }
 
 /// The connection to a server, if there is one, and the value of [`Guard::shown`](rpc::Guard::shown) when it was
@@ -153,6 +166,16 @@ impl Forwarder {
     }
 
     fn following(world: &World, identity: &rpc::Identity, name: &str, members: watch::Receiver<Members>) -> Forwarder {
+        Forwarder::start(world, identity, name, members, None)
+    }
+
+    fn start(
+        world: &World,
+        identity: &rpc::Identity,
+        name: &str,
+        members: watch::Receiver<Members>,
+        remote: Option<Remote>,
+    ) -> Forwarder {
         let inner = Arc::new(Inner {
             world: world.clone(),
             identity: identity.clone(),
@@ -163,6 +186,7 @@ impl Forwarder {
             links: Mutex::default(),
             health: Health::default(),
             request_ids: RequestIds::default(),
+            remote,
         });
         Forwarder { _monitor: Arc::new(Monitor(world.spawn(health::monitor(inner.clone())))), inner }
     }
@@ -173,7 +197,8 @@ impl Forwarder {
     /// # Errors
     /// [`Error::Retry`] if no server took the request. [`Error::Unknown`] if a server may have executed it.
     pub async fn send(&self, mut head: Parts, mut content: Content) -> Result<Response<Body>> {
-        head.headers.insert(AGENT, self.inner.name.clone());
+        let _queued = self.inner.remote.as_ref().map(|remote| remote.reserve(&content)).transpose()?;
+        head.headers.entry(AGENT).or_insert_with(|| self.inner.name.clone());
         let harmless = [Method::GET, Method::HEAD, Method::OPTIONS].contains(&head.method);
         let begun = self.inner.world.clock.now();
         let harmless = harmless || head.uri.path().starts_with("/v1/session/renew/");
@@ -183,6 +208,7 @@ impl Forwarder {
         let rule = Rule { harmless, has_id: write.is_some(), whole, retry: Retry::UntilLeaderWait, begun };
         let attempt = |server| {
             inner.ask(server, content.request(&head), whole).map(|outcome| match outcome {
+                Ok(refusal) if refusal.headers().get(&ELSEWHERE) == Some(&ONCE) => Outcome::Unreachable(Ok(refusal)),
                 Ok(refusal) if refusal.headers().contains_key(&ELSEWHERE) => Outcome::Elsewhere(Ok(refusal)),
                 Ok(answer) if harmless || answer.status().is_success() => Outcome::Done(answer),
                 Ok(answer) if answer.status() == StatusCode::GATEWAY_TIMEOUT => Outcome::Unknown(Ok(answer)),

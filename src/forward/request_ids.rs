@@ -54,7 +54,9 @@ pub(super) struct OpenWrite<'a> {
 
 /// Whether an HTTP request can get an id. A client that sends its own id repeats its writes itself.
 pub(super) fn applies_to(head: &Parts) -> bool {
-    !head.headers.contains_key(REQUEST_ID) && PATHS.iter().any(|path| head.uri.path().starts_with(path))
+    !head.headers.contains_key(REQUEST_ID)
+        && head.extensions.get::<super::OtherDatacenter>().is_none()
+        && PATHS.iter().any(|path| head.uri.path().starts_with(path))
 }
 
 impl OpenWrite<'_> {

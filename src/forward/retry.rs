@@ -23,6 +23,8 @@ pub(super) enum Outcome<T> {
     Done(T),
     /// Nothing was done that matters, and another server may be able to do it.
     Elsewhere(Result<T>),
+    /// The server cannot reach the datacenter of the request. Each other server is asked once.
+    Unreachable(Result<T>),
     /// The server has refused it.
     Refused(Result<T>),
     /// The server does not know whether it was done.
@@ -54,8 +56,11 @@ impl Rule {
         // server can refuse a copy before it looks at its id.
         let mut unknown = None;
         loop {
+            if let Some(down) = inner.unreachable() {
+                return unknown.unwrap_or(Err(down));
+            }
             let mut attempts = Attempts::new(inner, repeatable);
-            let (mut last, mut retry) = (Err(nobody()), true);
+            let (mut last, mut retry, mut again) = (Err(nobody()), true, !once);
             while let Some(outcome) = match retry {
                 true => attempts.next(&mut attempt).await,
                 false => attempts.next_open().await,
@@ -63,15 +68,16 @@ impl Rule {
                 match outcome {
                     Outcome::Done(response) => return Ok(response),
                     Outcome::Elsewhere(refusal) => last = if retry { refusal } else { last },
+                    Outcome::Unreachable(refusal) => (last, again) = (if retry { refusal } else { last }, false),
                     // No open copy of a read has to be waited for.
                     Outcome::Refused(refusal) if self.harmless && !once => return refusal,
                     Outcome::Refused(refusal) => (last, retry) = (refusal, retry && once),
                     Outcome::Unknown(response) => (unknown, retry) = (Some(response), false),
                     Outcome::Lost(error) => (unknown, retry) = (Some(Err(error)), retry && repeatable),
                 }
-                retry &= self.whole;
+                retry &= self.whole && inner.unreachable().is_none();
             }
-            if once || !retry || inner.world.clock.now().since(self.begun) >= limits::LEADER_WAIT {
+            if !again || !retry || inner.world.clock.now().since(self.begun) >= limits::LEADER_WAIT {
                 return unknown.unwrap_or(last);
             }
             inner.world.sleep(limits::FORWARD_RETRY).await;
@@ -79,6 +85,6 @@ impl Rule {
     }
 }
 
-fn nobody() -> Error {
+pub(super) fn nobody() -> Error {
     Error::Retry("No known servers: this agent has found none, or all of them have failed".into())
 }

@@ -5,7 +5,7 @@
 
 use super::server::reply::Failure;
 use super::{Backend, Call, Edge, remote_rights};
-use crate::acl::{Authorizer, Denied, Purpose, Rights};
+use crate::acl::{Access, Authorizer, Bearer, Denied, Purpose, Resource, Rights};
 use crate::forward::Forwarder;
 use crate::secret::Secret;
 
@@ -18,11 +18,14 @@ impl Call {
         let (needs, agent) = (self.route.needs, &self.edge.identity.name);
         // Routes that neither need a right nor read the state, such as `/v1/status/leader`, ignore the token.
         if let Backend::Server(store) = &self.edge.backend
-            && store.lacks_acl_state(&self.caller)
+            && (store.lacks_acl_state(&self.caller) || store.needs_primary(self.caller.token()))
             && (!needs.is_empty() || self.route.declares("consistent"))
         {
             // The futures are boxed, so that the future of every other request stays small.
-            Box::pin(store.wait_for_acl()).await?;
+            if self.route.path.starts_with("/v1/agent/token/") && Box::pin(self.manages_primary()).await {
+                return Ok(());
+            }
+            Box::pin(store.wait_for_token(&self.caller)).await?;
         }
         if needs.iter().all(|right| right.fixed(agent).is_none()) {
             return Ok(());
@@ -48,6 +51,19 @@ impl Call {
         let authorizer = Authorizer::new(rights, caller.filtered().clone());
         may(&authorizer)?;
         Ok(authorizer)
+    }
+
+    /// Whether the primary datacenter gives the client `acl:write`. With that, an operator sets the replication token of
+    /// a server that has no copy of the tokens yet.
+    async fn manages_primary(&self) -> bool {
+        let primary = self.edge.federation.wan.as_ref().zip(self.edge.access.primary.as_ref());
+        let Some(link) = primary.and_then(|(wan, primary)| wan.known_link(primary)) else { return false };
+        let rights = remote_rights::resolve(link, Secret(self.caller.token().into())).await;
+        // A datacenter without access control gives that right to anybody, as nobody's.
+        let is_manager = |rights: Rights| {
+            matches!(rights.bearer(), Bearer::Token(_)) && rights.allows(Resource::Acl, "", Access::Write)
+        };
+        rights.ok().flatten().is_some_and(is_manager)
     }
 
     /// Whether the request has this agent's recovery token.

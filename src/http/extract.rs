@@ -253,10 +253,14 @@ impl Query {
         Ok(())
     }
 
-    /// Refuses all datacenters but ours. `datacenter` overrides `dc`.
+    /// The datacenter that the request names. `datacenter` overrides `dc`.
+    pub fn datacenter(&self) -> Option<Cow<'_, str>> {
+        self.filled("datacenter").or_else(|| self.filled("dc"))
+    }
+
+    /// Refuses all datacenters but ours.
     pub fn check_datacenter(&self, ours: &str) -> Result<(), Failure> {
-        let named = self.filled("datacenter").or_else(|| self.filled("dc"));
-        target::check_datacenter(&named.unwrap_or_default(), ours)
+        target::check_datacenter(&self.datacenter().unwrap_or_default(), ours)
     }
 
     /// How fresh the answer must be, and how long it can wait for a change.

@@ -17,6 +17,7 @@
 mod authorize;
 mod enforcement;
 mod extract;
+mod failover;
 mod middleware;
 pub mod parameters;
 pub mod remote_rights;
@@ -51,11 +52,13 @@ use crate::gossip::Gossip;
 use crate::identity::Identity;
 use crate::limits;
 use crate::meter::Meter;
+use crate::replication::Replication;
 use crate::store::{AuthorizedStore, Caller};
 use crate::telemetry::audit::Audit;
 use crate::telemetry::log::Logs;
 use crate::telemetry::metrics::Registry;
 use crate::tls::Acceptor;
+use crate::wan::Wan;
 use crate::world::World;
 
 use extract::Query;
@@ -64,6 +67,7 @@ pub use middleware::rates::Rates;
 use middleware::traffic::Traffic;
 use routes::Route;
 use server::reply::{Failure, Response};
+pub(crate) use server::serve_federated;
 pub use server::{Carried, Server, serve};
 use server::{held, offload, rendered};
 use server_call::ServerCall;
@@ -189,9 +193,22 @@ pub struct Served {
     pub audit: Option<Audit>,
 }
 
+/// What the node knows of other datacenters.
+#[derive(Default)]
+pub(crate) struct Federation {
+    /// `None` on a client agent, like the next.
+    pub wan: Option<Wan>,
+    pub replication: Option<Replication>,
+    /// `translate_wan_addrs`
+    pub translate: bool,
+    /// The primary datacenter, if it is another one.
+    pub primary: Option<String>,
+}
+
 /// What all requests share.
 pub(crate) struct Edge {
     node: Served,
+    federation: Federation,
     backend: Backend,
     /// The name and the datacenter of this node, which the callers of its requests share.
     names: (Arc<str>, Arc<str>),
@@ -279,6 +296,11 @@ impl Call {
         let caller = &self.caller;
         let (filtered, known) = (caller.filtered().clone(), !caller.token().is_empty() || caller.is_agent());
         move || known && filtered.get()
+    }
+
+    /// Whether the client has asked an agent of another datacenter.
+    fn is_from_other_datacenter(&self) -> bool {
+        self.caller.datacenter() != self.edge.identity.datacenter
     }
 
     /// How to lay out the JSON.

@@ -117,6 +117,9 @@ pub(super) async fn resolve_here(store: &AuthorizedStore, request: &[u8]) -> Res
     if !stale && !store.catch_up().await {
         return Err(Error::Retry("No cluster leader".into()));
     }
+    if store.needs_primary(&secret.0) {
+        store.catch_up_with_primary().await;
+    }
     store.require_acl_state()?;
     let response = store.unchecked().here(|state: &State| ResolveTokenResponse {
         rights: store.access().rights(state, &secret.0).ok(),

@@ -21,13 +21,13 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use tower::{Service, service_fn};
 
 use super::middleware::gate::{self, Admitted, Bound};
-use super::middleware::{browser, rules};
+use super::middleware::{browser, datacenter, rules};
 use super::routes::{self, Content, Route};
 use super::server::reply::{self, Response};
 use super::server::{Answers, Client};
 use super::ui;
 use super::{Call, Edge};
-use crate::forward::{AGENT, ITSELF};
+use crate::forward::{AGENT, ITSELF, ORIGIN};
 
 /// Answers the requests to one node.
 pub(crate) struct Router {
@@ -68,7 +68,7 @@ impl Answers for Router {
     // Not an `async fn`: it would hold the request, and hyper copies the future of each request several times.
     fn answer(&self, mut request: Request, client: Client) -> impl Future<Output = Response> + Send {
         // Only agents send these headers, and their requests do not come through this function.
-        for own in [ITSELF, AGENT] {
+        for own in [ITSELF, AGENT, ORIGIN] {
             request.headers_mut().remove(own);
         }
         let (config, method, path) = (&self.edge.config, request.method(), request.uri().path());
@@ -206,24 +206,25 @@ impl Endpoint {
             return ready(self.other_method(&head.method)).boxed();
         };
         let body = if route.body == Content::Nothing { Body::empty() } else { body };
-        let begun = self.edge.world.clock.now();
-        let count = |waits: bool| {
-            let edge = self.edge.clone();
-            move |answer: &Response| {
-                edge.traffic.of(place).add(answer.status(), (!waits).then(|| edge.world.clock.now().since(begun)));
-            }
-        };
-        match gate::admit(&self.edge, route, head, peer) {
-            Ok(Admitted::Here(call, handler)) => {
-                let waits = call.waits;
-                answered(call, handler, body).inspect(count(waits)).boxed()
-            }
-            Ok(Admitted::Elsewhere(carrier, head)) => {
-                let (edge, carrier) = (self.edge.clone(), carrier.clone());
-                async move { gate::carry(&edge, &carrier, route, head, peer, body).await }.inspect(count(true)).boxed()
-            }
-            Err(refused) => ready(refused.into_response()).inspect(count(false)).boxed(),
+        if !datacenter::may_leave(&self.edge, route, &head) {
+            return serve_here(&self.edge, (place, route), head, peer, body);
         }
+        // An answer of this datacenter counts itself.
+        let (edge, count) = (self.edge.clone(), counter(&self.edge, place, true));
+        async move {
+            let mut is_here = false;
+            let here = Box::new(|head, body| {
+                is_here = true;
+                serve_here(&edge, (place, route), head, peer, body)
+            });
+            let answer = datacenter::serve(&edge, route, (head, body), peer, here).await;
+            let answer = answer.unwrap_or_else(reply::Failure::into_response);
+            if !is_here {
+                count(&answer);
+            }
+            answer
+        }
+        .boxed()
     }
 
     /// Answers a method that has no route.
@@ -235,6 +236,33 @@ impl Endpoint {
         response.headers_mut().insert(ALLOW, self.allow.clone());
         response
     }
+}
+
+/// Answers a request in this datacenter. `place` is that of the route in the table.
+fn serve_here(
+    edge: &Arc<Edge>,
+    (place, route): (usize, &'static Route),
+    head: Parts,
+    peer: Option<IpAddr>,
+    body: Body,
+) -> BoxFuture<'static, Response> {
+    match gate::admit(edge, route, head, peer) {
+        Ok(Admitted::Here(call, handler)) => {
+            let count = counter(edge, place, call.waits);
+            answered(call, handler, body).inspect(count).boxed()
+        }
+        Ok(Admitted::Elsewhere(carrier, head)) => {
+            let (count, edge, carrier) = (counter(edge, place, true), edge.clone(), carrier.clone());
+            async move { gate::carry(&edge, &carrier, route, head, peer, body).await }.inspect(count).boxed()
+        }
+        Err(refused) => ready(refused.into_response()).inspect(counter(edge, place, false)).boxed(),
+    }
+}
+
+/// Counts the answer to a request that begins now, and its time unless it `waits`.
+fn counter(edge: &Arc<Edge>, place: usize, waits: bool) -> impl FnOnce(&Response) + use<> {
+    let (edge, begun) = (edge.clone(), edge.world.clock.now());
+    move |answer| edge.traffic.of(place).add(answer.status(), (!waits).then(|| edge.world.clock.now().since(begun)))
 }
 
 /// Calls the handler if the client has the declared rights. A header says if something was left out of the answer.

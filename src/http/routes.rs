@@ -32,6 +32,7 @@ static FAMILIES: &[&[Route]] = &[
     v1::status::ROUTES,
     v1::operator::ROUTES,
     v1::cluster::ROUTES,
+    v1::datacenters::ROUTES,
     v1::autopilot::ROUTES,
     v1::keyring::ROUTES,
     v1::snapshot::ROUTES,

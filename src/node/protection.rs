@@ -23,6 +23,8 @@ pub(super) struct Protection {
     machine: World,
     /// The guard of the port for servers.
     guard: Guard,
+    /// The guard of the port for other datacenters.
+    pub(super) wan: Guard,
     https: Option<Acceptor>,
     expiry: Arc<ExpiryMonitor>,
 }
@@ -40,8 +42,10 @@ impl Protection {
         guard: &Guard,
     ) -> Result<(Protection, Keyring)> {
         let own = own(machine, config).await?;
+        let wan = Guard::default();
+        wan.change(machine, |rules| rules.own = own.clone().map(for_wan))?;
         guard.change(machine, |rules| rules.own = own)?;
-        let guards = vec![guard.clone(), Guard::default()];
+        let guards = vec![guard.clone(), wan.clone(), Guard::default()];
         let keyring = Keyring::open(world, guards, &config.encrypt, Some(dir.join(KEYRING))).await?;
         expose(config, guard.is_closed(), keyring.guard().is_closed())?;
         let https = match config.https_addrs().is_empty() {
@@ -50,7 +54,7 @@ impl Protection {
         };
         let expiry = Arc::<ExpiryMonitor>::default();
         expiry.watch(machine, expiries(machine, config, https.is_some()).await?);
-        Ok((Protection { machine: machine.clone(), guard: guard.clone(), https, expiry }, keyring))
+        Ok((Protection { machine: machine.clone(), guard: guard.clone(), wan, https, expiry }, keyring))
     }
 
     pub(super) fn expiry(&self) -> Arc<ExpiryMonitor> {
@@ -93,6 +97,7 @@ impl Protection {
         if let (Some(https), Some(served)) = (&self.https, served) {
             https.replace(&self.machine, served)?;
         }
+        self.wan.change(&self.machine, |rules| rules.own = own.clone().map(for_wan))?;
         self.guard.change(&self.machine, |rules| rules.own = own)?;
         self.expiry.watch(&self.machine, expiries);
         Ok(())
@@ -134,6 +139,12 @@ async fn own(machine: &World, config: &Config) -> Result<Option<Own>> {
         server_name: wanted.verify_server_hostname.then_some(name),
         keyed_clients: tls.keyed_clients,
     }))
+}
+
+/// The same between datacenters, where each peer is a server of any of them.
+fn for_wan(own: Own) -> Own {
+    let any = |name: String| Some(format!("server.*.{}", name.splitn(3, '.').nth(2)?));
+    Own { server_name: own.server_name.and_then(any), keyed_clients: false, ..own }
 }
 
 /// The certificate for HTTPS.

@@ -25,9 +25,6 @@ use crate::storage::{CheckpointStore, Wal, original};
 use crate::store::{Settings, Store, WatchIndex};
 use crate::world::World;
 
-/// The port of other servers whose address has none.
-const SERVER_PORT: u16 = 8300;
-
 /// A server whose port is open, but that does not take part in raft yet.
 pub(super) struct Bound {
     pub(super) cluster: Cluster,
@@ -41,7 +38,7 @@ pub(super) struct Server {
     pub(super) raft: Raft,
     leader: Leader,
     pub(super) store: Store,
-    service: Service,
+    pub(super) service: Service,
     rpc: Option<rpc::Server>,
 }
 
@@ -166,7 +163,7 @@ fn discovery(config: &Config, members: Option<watch::Receiver<Members>>) -> Disc
         expect: config.bootstrap_expect,
         rejoin: join.rejoin_after_leave || (gossips && !told.is_empty()),
         addresses: if gossips { Vec::new() } else { told },
-        port: config.ports.server.unwrap_or(SERVER_PORT),
+        port: config.ports.server.unwrap_or(limits::SERVER_PORT),
         interval: if gossips { limits::GREETING_PAUSE } else { join.retry_interval },
         most: join.retry_max,
         members,

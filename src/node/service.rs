@@ -3,8 +3,10 @@
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
+use axum::body::Body;
 use bytes::Bytes;
 use futures_util::future::{Either, ready};
+use http::{HeaderMap, Request};
 
 use crate::acl::AccessControl;
 use crate::agent::SyncService;
@@ -16,6 +18,7 @@ use crate::http::Carried;
 use crate::raft;
 use crate::rpc::{self, CallKind, Peer, Receiver, Sender, StreamKind};
 use crate::store::Store;
+use crate::wan::{Wan, WeakWan};
 use crate::world::World;
 
 /// The port opens before the server is ready, so that an occupied port is noticed early.
@@ -27,21 +30,22 @@ pub(super) struct Service {
     edges: Arc<OnceLock<Edges>>,
     pub(super) streams: Streams,
     pub(super) gossip_port: Arc<OnceLock<u16>>,
+    pub(super) wan: Arc<OnceLock<WeakWan>>,
 }
 
 /// What answers client agents.
-struct Edges {
-    store: Store,
-    access: Arc<AccessControl>,
-    http: Carried,
+pub(super) struct Edges {
+    pub store: Store,
+    pub access: Arc<AccessControl>,
+    pub http: Carried,
     sync: Arc<SyncService>,
 }
 
 impl Service {
     pub(super) fn new(world: &World, supported_version: u8) -> Service {
         let (raft, streams) = (raft::Service::default(), Streams::default());
-        let (edges, gossip_port) = Default::default();
-        Service { world: world.clone(), supported_version, raft, edges, streams, gossip_port }
+        let (edges, gossip_port, wan) = Default::default();
+        Service { world: world.clone(), supported_version, raft, edges, streams, gossip_port, wan }
     }
 
     /// Begins to answer client agents.
@@ -49,9 +53,17 @@ impl Service {
         let _ = self.edges.set(Edges { store, access, http, sync });
     }
 
-    fn edges(&self) -> Result<&Edges> {
-        self.edges.get().ok_or_else(|| Error::Retry("this server is starting; ask again".into()))
+    pub(super) fn edges(&self) -> Result<&Edges> {
+        self.edges.get().ok_or_else(starting)
     }
+
+    fn wan(&self) -> Option<Wan> {
+        self.wan.get()?.upgrade()
+    }
+}
+
+fn starting() -> Error {
+    Error::Retry("this server is starting; ask again".into())
 }
 
 #[async_trait]
@@ -81,7 +93,7 @@ impl rpc::Service for Service {
             | CallKind::Recovery => self.raft.call(peer, kind, body).await,
             CallKind::Dns => {
                 let Edges { store, access, .. } = self.edges()?;
-                dns::look(store, access, &body).await
+                dns::Resolver { store, access, wan: self.wan().as_ref() }.answer_call(&body).await
             }
             CallKind::Rights => self.edges()?.http.rights(&body).await,
             CallKind::ResolveToken => self.edges()?.http.resolve_token(&body).await,
@@ -89,25 +101,33 @@ impl rpc::Service for Service {
             CallKind::ReadNode => self.edges()?.sync.answer_read(&body).await,
             CallKind::UpdateCoordinate => self.edges()?.sync.answer_coordinate(&body).await,
             CallKind::Locate => gossip::locate_response(self.gossip_port.get().copied()),
+            CallKind::LocateWan => {
+                gossip::locate_wan_response(Some(self.wan().ok_or_else(starting)?.open().await?.address()))
+            }
+            CallKind::ExecuteQuery | CallKind::ListKeys | CallKind::SourcePosition => {
+                Err(Error::Request("only the port for other datacenters answers this (ports.serf_wan)".into()))
+            }
         }
     }
 
     async fn stream(&self, peer: Peer, kind: u8, incoming: Receiver, outgoing: Sender) {
         match StreamKind::admit(&peer, kind) {
             Some(StreamKind::Append | StreamKind::Snapshot) => self.raft.stream(peer, kind, incoming, outgoing).await,
-            Some(StreamKind::Http) => self.serve_http(incoming, outgoing).await,
-            None => tracing::debug!(peer = %peer.node, kind, "refused a stream"),
+            Some(StreamKind::Http) => self.serve_http(incoming, outgoing, |_| {}).await,
+            Some(StreamKind::Replica) | None => tracing::debug!(peer = %peer.node, kind, "refused a stream"),
         }
     }
 }
 
 impl Service {
-    async fn serve_http(&self, incoming: Receiver, outgoing: Sender) {
+    /// `mark` changes the headers of each request.
+    pub(super) async fn serve_http(&self, incoming: Receiver, outgoing: Sender, mark: fn(&mut HeaderMap)) {
         // A server that is starting refuses each request. If it only ended the stream, the agent would not know whether a
         // write was applied.
         let edges = self.edges.clone();
-        let answer = move |request| {
+        let answer = move |mut request: Request<Body>| {
             let probed = edges.get().and_then(|edges| forward::probe_response(&edges.store, &request));
+            mark(request.headers_mut());
             match probed {
                 Some(response) => Either::Left(ready(response)),
                 None => Either::Right(edges.get().map(|edges| edges.http.clone()).unwrap_or_default().answer(request)),

@@ -50,7 +50,8 @@ impl Http {
         if filter.is_some() {
             path = path.with("filter", filter);
         }
-        self.get_json(&String::from(path)).await
+        // A client agent answers null for the WAN pool.
+        self.get_json::<Option<_>>(&String::from(path)).await.map(Option::unwrap_or_default)
     }
 
     /// The agent's metrics.

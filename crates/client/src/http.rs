@@ -106,6 +106,7 @@ impl Reply {
         match self.status {
             StatusCode::PAYLOAD_TOO_LARGE => Error::TooLarge(message),
             StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => Error::Retry(message),
+            _ if text.ends_with(crate::api::datacenter::NO_PATH) => Error::Request(message),
             // Consul answers 500 for a wrong number as well as for a lost leader. So the client cannot know whether
             // something was done.
             status if status.is_server_error() => Error::Unknown(message),

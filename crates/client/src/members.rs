@@ -27,6 +27,15 @@ impl Http {
         self.change(Path::new("/v1/agent/leave".into())).await
     }
 
+    /// [`Http::force_leave`] for a server of the WAN pool, named as `NODE.DATACENTER`.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn force_leave_wan(&self, server: &str, prune: bool) -> Result<()> {
+        let path = Path::named("/v1/agent/force-leave/", server).with("wan", Some("1"));
+        self.change(if prune { path.with("prune", Some("1")) } else { path }).await
+    }
+
     /// Marks a failed node as left.
     ///
     /// # Errors

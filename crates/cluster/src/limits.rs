@@ -290,6 +290,12 @@ pub const UNKNOWN_NODE_GRACE: Duration = Duration::from_secs(60);
 
 /// The port for gossip. Consul uses the same.
 pub const GOSSIP_PORT: u16 = 8301;
+/// The port for other datacenters. Consul uses the same for its gossip.
+pub const WAN_PORT: u16 = 8302;
+/// The port for servers. Consul uses the same.
+pub const SERVER_PORT: u16 = 8300;
+/// How often a server measures the round trip to each server of the WAN pool, and asks for its cluster.
+pub(crate) const SURVEY_PERIOD: Duration = Duration::from_secs(3);
 /// How long a failed node is remembered, so that it can return. Consul's default (`reconnect_timeout`).
 pub const RECONNECT: Duration = Duration::from_secs(72 * 60 * 60);
 /// How often a node probes another one. The other times of this section depend on this one.

@@ -115,3 +115,6 @@ pub(crate) const MIN_RECOVERY_DELAY: Duration = Duration::from_secs(60);
 pub(crate) const MAX_RECOVERY_DELAY: Duration = MAX_SESSION_TTL.saturating_mul(2).saturating_add(MAX_LOCK_DELAY);
 /// How often the leader writes an entry while all locks are delayed.
 pub(crate) const RECOVERY_TICK: Duration = Duration::from_secs(1);
+
+/// Copies of data of other datacenters. Each has a connection to its source, and every write is compared with all.
+pub const MAX_REPLICAS: usize = 24;

@@ -1,7 +1,7 @@
 //! Checks what the route declares about a request, before the handler gets it.
 //!
 //! 1. It reads the parameters. It ignores those that the route does not declare, as Consul does.
-//! 2. It refuses a request for a target that the route cannot act on, such as another datacenter ([`target`]).
+//! 2. It refuses a request for a target that the route cannot act on, such as a peer ([`target`]).
 //! 3. It finds out who may answer ([`By`]). A client agent has no data, so it sends the whole request to a server, also
 //!    if the answer waits or never ends. Clients that wait for the same change share one request, and `?cached` is
 //!    answered from a cache (`carry`).
@@ -33,7 +33,7 @@ use crate::secret::Secret;
 use crate::store::{AuthorizedStore, Caller, Confirm};
 
 /// The header with the client's token.
-const TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
+pub const TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
 
 /// A request that passed the checks.
 #[allow(clippy::large_enum_variant, reason = "it is taken apart at once, and a box would cost each request")]
@@ -101,6 +101,7 @@ fn caller(
     }
     let text = |name: HeaderName| headers.get(name)?.to_str().ok();
     let agent = text(forward::AGENT).map_or(name, Arc::from);
+    let datacenter = text(forward::ORIGIN).map_or(datacenter, Arc::from);
     // Agents of earlier releases sync through the HTTP API.
     if headers.contains_key(forward::ITSELF) {
         return Caller::syncing_agent(token, agent, datacenter);
@@ -109,7 +110,7 @@ fn caller(
 }
 
 /// The secret of the request's token. Without one, the default token of the agent that the client asked counts.
-fn token(edge: &Edge, query: &Query, headers: &HeaderMap) -> String {
+pub fn token(edge: &Edge, query: &Query, headers: &HeaderMap) -> String {
     // The servers of a client agent can have access control although the agent has none.
     if !edge.access.is_on() && matches!(edge.data, Data::Here(_)) {
         return String::new();
@@ -159,6 +160,18 @@ fn sharing(edge: &Edge, route: &Route, head: &Parts) -> Result<Sharing, Failure>
     })
 }
 
+/// Gives a request without a token the default token, if its client has asked this agent.
+pub fn add_default_token(edge: &Edge, head: &mut Parts) {
+    let named = head.uri.query().is_some_and(|query| query.split('&').any(extract::is_token));
+    if !named
+        && !head.headers.contains_key(forward::AGENT)
+        && borne(&head.headers).is_none()
+        && let Ok(token) = HeaderValue::try_from(edge.tokens.get(Purpose::Default))
+    {
+        head.headers.insert(TOKEN, token);
+    }
+}
+
 /// Sends a request to a server, and returns its answer.
 pub async fn carry(
     edge: &Edge,
@@ -168,13 +181,7 @@ pub async fn carry(
     peer: Option<IpAddr>,
     body: Body,
 ) -> Response {
-    let named = head.uri.query().is_some_and(|query| query.split('&').any(extract::is_token));
-    if !named
-        && borne(&head.headers).is_none()
-        && let Ok(token) = HeaderValue::try_from(edge.tokens.get(Purpose::Default))
-    {
-        head.headers.insert(TOKEN, token);
-    }
+    add_default_token(edge, &mut head);
     if let Some(peer) = peer
         && let Ok(address) = HeaderValue::try_from(peer.to_canonical().to_string())
     {

@@ -1,6 +1,7 @@
 //! What every request passes before its handler: the operator's rules, the checks of its route, the audit log.
 
 pub(super) mod browser;
+pub(super) mod datacenter;
 pub(super) mod forwarded;
 pub(super) mod gate;
 pub(super) mod noted;
@@ -8,3 +9,4 @@ pub(super) mod rates;
 pub(super) mod rules;
 pub(super) mod target;
 pub(super) mod traffic;
+pub(super) mod translate;

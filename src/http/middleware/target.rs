@@ -60,12 +60,12 @@ pub(crate) fn check_body(body: &Value, datacenter: &str) -> Result<(), Failure> 
     fields.filter_map(|(_, value)| value.as_str()).try_for_each(|named| check_datacenter(named, datacenter))
 }
 
-/// Refuses all datacenters but ours. Case does not matter, as in the configuration.
+/// Refuses all datacenters but ours, for a request that was not forwarded. Case does not matter, as in the configuration.
 pub(crate) fn check_datacenter(named: &str, ours: &str) -> Result<(), Failure> {
     if named.is_empty() || named.eq_ignore_ascii_case(ours) {
         return Ok(());
     }
-    Err(Failure::internal("No path to datacenter"))
+    Err(Failure::internal(crate::wan::NO_PATH))
 }
 
 /// Consul's client libraries add their configured datacenter to every request. When a program reads from its own agent,

@@ -37,7 +37,7 @@ use super::middleware::traffic::Traffic;
 use super::remote_rights;
 use super::token_cache::TokenCache;
 use super::v1::{activity, metrics};
-use super::{Backend, Edge, HttpConfig, Served, router};
+use super::{Backend, Edge, Federation, HttpConfig, Served, failover, router};
 use crate::acl::Purpose;
 use crate::error::{Error, Result};
 use crate::forward::{AnswerCache, Data, SharedQueries};
@@ -66,6 +66,15 @@ pub struct Server {
 /// # Errors
 /// [`Error::Operator`] if an address cannot be used. Then the server listens on none.
 pub async fn serve(node: Served, config: HttpConfig) -> Result<(Server, Carried)> {
+    serve_federated(node, config, Federation::default()).await
+}
+
+/// [`serve`] with other datacenters.
+pub(crate) async fn serve_federated(
+    node: Served,
+    config: HttpConfig,
+    federation: Federation,
+) -> Result<(Server, Carried)> {
     let world = node.world.clone();
     let (mut listeners, mut addrs, mut secure) = (Vec::new(), Vec::new(), Vec::new());
     let encrypted =
@@ -105,6 +114,7 @@ pub async fn serve(node: Served, config: HttpConfig) -> Result<(Server, Carried)
         token_cache: TokenCache::new(&world, config.tokens, node.access.async_cache),
         enforcement: Enforcement::load(&node, &config.data_dir).await,
         node,
+        federation,
         traffic: Traffic::new(),
         activity: Default::default(),
         clients: Default::default(),
@@ -198,6 +208,11 @@ impl Carried {
     /// Answers the request to resolve a token.
     pub(crate) async fn resolve_token(&self, request: &[u8]) -> Result<Bytes> {
         remote_rights::resolve_here(&self.store()?, request).await
+    }
+
+    /// Executes a prepared query of another datacenter.
+    pub(crate) async fn execute_query(&self, request: &[u8]) -> Result<Bytes> {
+        failover::answer(&self.store()?, request).await
     }
 
     /// The store of this server, for the calls of agents.

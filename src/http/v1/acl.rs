@@ -45,16 +45,6 @@ pub static ROUTES: &[Route] = &[
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(bootstrap(call, body))),
     },
-    Route {
-        method: Method::GET,
-        path: "/v1/acl/replication",
-        docs: "Shows that tokens are not replicated from another datacenter.",
-        parameters: &[],
-        body: Content::Nothing,
-        needs: &[],
-        by: By::Server,
-        handler: Handler::Server(|call, _| boxed(replication(call))),
-    },
     read_route(
         "/v1/acl/tokens",
         "Lists the tokens (blocking).",
@@ -194,8 +184,6 @@ const fn delete_route(path: &'static str, docs: &'static str, handler: ServerHan
 const TOKEN: &str = "/v1/acl/token/";
 const POLICY: &str = "/v1/acl/policy/";
 const ROLE: &str = "/v1/acl/role/";
-/// How Go writes that there is no time.
-const NEVER: &str = "0001-01-01T00:00:00Z";
 /// Replaces a secret that the client may not see.
 pub(crate) const HIDDEN: &str = "<hidden>";
 
@@ -205,8 +193,8 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
     // The operator expects the tokens of the primary here, and so will never take the first one.
     if let Some(primary) = &call.edge.access.primary {
         return Err(Failure::internal(format!(
-            "Only the primary datacenter {primary} can bootstrap access control, and its tokens are not replicated yet: \
-             set acl.tokens.initial_management on these servers, or set primary_datacenter to their own datacenter"
+            "Only the primary datacenter can bootstrap access control: send the request to {primary}. Its tokens count here \
+             once the servers have acl.tokens.replication"
         )));
     }
     // A configured management token must come first.
@@ -276,7 +264,8 @@ pub async fn own_token(call: ServerCall) -> Outcome {
     let look = |state: &State, _: &Authorizer| {
         let acl = state.acl();
         let (id, row) = acl.borne(call.caller.token()).ok_or_else(no_token)?;
-        Ok(Found { value: Some(token_of(acl, id, row, true)), index: state.index_of(Subject::Acl) })
+        let token = api::Token { secret_id: call.caller.token().into(), ..token_of(acl, id, row, false) };
+        Ok(Found { value: Some(token), index: state.index_of(Subject::Acl) })
     };
     let answer = call.read(&call.query.read_options()?, everything(), look).await?;
     Ok(reply::json(&call.head.headers, reply::indexed(&answer), json::to_vec(&answer.value, call.style())))
@@ -469,11 +458,6 @@ pub async fn delete_role(call: ServerCall) -> Outcome {
     delete(&call, Change::DropRole(id), "role").await
 }
 
-/// `GET /v1/acl/replication`
-pub async fn replication(call: ServerCall) -> Outcome {
-    answer(&call, &api::Replication { last_success: NEVER.into(), last_error: NEVER.into(), ..Default::default() })
-}
-
 /// `PUT /v1/agent/token/:kind`
 pub async fn agent_token(call: Call, body: Body) -> Outcome {
     is_on(&call)?;
@@ -650,7 +634,7 @@ fn life(asked: &api::Token, now: WallTime) -> Result<Option<Duration>, Failure> 
 /// An update cannot change when a token expires. Clients send back the time that they have read, some in whole seconds.
 fn check_same_expiration(written: &str, ends: Option<u64>) -> Result<(), Failure> {
     let same = time::unix_millis(written).zip(ends).is_some_and(|(written, ends)| written.abs_diff(ends) < 1000);
-    if same || written.is_empty() || written == NEVER {
+    if same || written.is_empty() || written == super::datacenters::NEVER {
         return Ok(());
     }
     Err(Failure::internal("The ExpirationTime of a token cannot change: leave it out, or make a new token"))
@@ -710,7 +694,7 @@ fn token_of(acl: &Acl, id: Uuid, row: &TokenRow, secret: bool) -> api::Token {
     api::Token {
         id: String::new(),
         accessor_id: id.to_string(),
-        secret_id: if secret { row.token.secret.0.clone() } else { HIDDEN.into() },
+        secret_id: if secret && !row.token.is_hashed() { row.token.secret.0.clone() } else { HIDDEN.into() },
         description: description.clone(),
         policies: links(acl, grants),
         roles: grants.roles.iter().filter_map(role).collect(),

@@ -67,7 +67,7 @@ pub async fn own(call: Call) -> Outcome {
     let body = AgentSelf {
         config: AgentConfig {
             datacenter: &identity.datacenter,
-            primary_datacenter: &identity.datacenter,
+            primary_datacenter: call.edge.federation.primary.as_ref().unwrap_or(&identity.datacenter),
             node_name: &identity.name,
             node_id: identity.id,
             revision: REVISION,
@@ -102,6 +102,9 @@ fn stats(edge: &Edge) -> Stats {
             ("services", local.services().count()),
         ]
     });
+    if let Some((wan, consul)) = edge.federation.wan.as_ref().zip(stats.get_mut("consul")) {
+        consul.insert("known_datacenters", (wan.datacenters().len() + 1).to_string());
+    }
     stats.insert("agent", agent.into_iter().map(|(name, count)| (name, count.to_string())).collect());
     let runtime = [("arch", std::env::consts::ARCH), ("os", std::env::consts::OS)];
     stats.insert("runtime", runtime.into_iter().map(|(name, text)| (name, text.to_string())).collect());

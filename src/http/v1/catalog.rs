@@ -22,6 +22,7 @@ use crate::http::{Call, Outcome, ServerCall};
 use crate::state::catalog::{ServiceRow, first_id, watch_key};
 use crate::state::{Catalog, Command, Key, Reply, State, Subject};
 use crate::store::Scope;
+use crate::wan::Wan;
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -124,7 +125,9 @@ const NODE_SERVICES: &str = "/v1/catalog/node-services/";
 /// `GET /v1/catalog/datacenters`
 pub async fn datacenters(call: ServerCall) -> Outcome {
     let style = call.style();
-    let body = json::to_vec(&[&call.edge.identity.datacenter], style);
+    let others = call.edge.federation.wan.iter().flat_map(Wan::datacenters).map(|datacenter| datacenter.name);
+    let names: Vec<String> = [call.edge.identity.datacenter.clone()].into_iter().chain(others).collect();
+    let body = json::to_vec(&names, style);
     Ok(reply::json(&call.head.headers, HeaderMap::new(), body))
 }
 

@@ -1,5 +1,7 @@
 //! `/v1/coordinate`: the positions of nodes in the network.
 
+use std::collections::BTreeMap;
+
 use axum::body::Body;
 use http::{HeaderMap, Method, StatusCode};
 
@@ -8,6 +10,7 @@ use crate::api::coordinate::{Datacenter, Place, Update};
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::coordinate::Coordinate;
+use crate::gossip::{Gossip, Life};
 use crate::http::parameters::{FRESH, SEGMENT, WAIT};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
@@ -15,6 +18,7 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall, extract};
 use crate::state::{Key, State, Subject};
 use crate::store::{Found, Scope};
+use crate::wan::Wan;
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -67,20 +71,36 @@ const SERVERS: &str = "consul";
 /// `GET /v1/coordinate/datacenters`
 pub async fn datacenters(call: ServerCall) -> Outcome {
     check_on(&call)?;
-    let datacenter = call.edge.identity.datacenter.clone();
+    let pool = call.edge.federation.wan.as_ref().and_then(Wan::pool).filter(Gossip::has_datacenters);
     let look = |state: &State, sight: &Authorizer| {
-        let catalog = state.catalog();
+        if let Some(pool) = &pool {
+            return Ok(of_wan(pool, sight));
+        }
         // There is only one datacenter, so distances within it are right.
+        let catalog = state.catalog();
         let place = |node: &str| {
             let at = catalog.place(node).map_or_else(Coordinate::default, |at| **at);
             shown(node, &at)
         };
         let servers = catalog.instances(SERVERS).filter(|row| sight.node(&row.node_name));
-        Ok(servers.map(|row| place(&row.node_name)).collect())
+        let coordinates = servers.map(|row| place(&row.node_name)).collect();
+        Ok(vec![Datacenter { datacenter: call.edge.identity.datacenter.clone(), area_id: "wan".into(), coordinates }])
     };
-    let coordinates: Option<Vec<Place>> = call.glance(&call.query.freshness()?, look).await?.value;
-    let all = [Datacenter { datacenter, area_id: "wan".into(), coordinates: coordinates.unwrap_or_default() }];
+    let all = call.glance(&call.query.freshness()?, look).await?.value;
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&all, call.style())))
+}
+
+/// The servers of each datacenter that have a coordinate in the WAN pool.
+fn of_wan(pool: &Gossip, sight: &Authorizer) -> Vec<Datacenter> {
+    let mut datacenters: BTreeMap<String, Vec<Place>> = BTreeMap::new();
+    for member in pool.members().iter().filter(|member| member.life != Life::Left) {
+        let name = super::members::node_name(member);
+        let place = pool.coordinate_of(member.id).or((member.life == Life::Alive).then(Coordinate::default));
+        let places = datacenters.entry(member.datacenter.clone()).or_default();
+        places.extend(place.filter(|_| sight.node(name)).map(|at| shown(name, &at)));
+    }
+    let shown = |(datacenter, coordinates)| Datacenter { datacenter, area_id: "wan".into(), coordinates };
+    datacenters.into_iter().map(shown).collect()
 }
 
 /// `GET /v1/coordinate/nodes`

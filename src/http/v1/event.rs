@@ -51,7 +51,6 @@ pub async fn fire(call: Call, body: Body) -> Outcome {
     if name.is_empty() {
         return Err(Failure::bad_request("Missing name"));
     }
-    call.query.check_datacenter(&call.edge.identity.datacenter)?;
     let known = call.edge.checks_tokens().await || call.edge.enforcement.get().is_some();
     call.demand(&|sight| sight.demand(Resource::Event, &name, Access::Write)).await?;
     // No server sees an event before it spreads.

@@ -10,16 +10,18 @@ use http::{HeaderMap, Method, StatusCode};
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::api::operator::{Key, Keyring};
-use crate::gossip::{Gossip, Held, KeyStep, Member};
+use crate::error::Error;
+use crate::gossip::{Gossip, KeyStep};
 use crate::http::parameters::{Parameter, flag, text};
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall};
+use crate::wan::keyring::PoolKeys;
 
 /// Parameters of requests about keys of the keyring.
 const KEYRING: &[Parameter] = &[
-    flag("local-only", "Leaves out the servers as other datacenters see them."),
+    flag("local-only", "Leaves out the WAN pool and other datacenters."),
     text("relay-factor", "From 0 to 5. It changes nothing: every agent is asked directly."),
 ];
 
@@ -70,28 +72,37 @@ pub static ROUTES: &[Route] = &[
 pub async fn list(call: ServerCall) -> Outcome {
     check(&call)?;
     let held = gossip(&call)?.keys().await;
-    if let Some((member, Err(error))) = held.iter().find(|(_, held)| held.is_err()) {
-        return Err(Failure::internal(format!("{} does not list its keys: {error}", member.name)));
-    }
-    if held.iter().all(|(_, held)| held.as_ref().is_ok_and(Vec::is_empty)) {
+    let servers = PoolKeys::of(held.iter().filter(|(member, _)| member.server_port.is_some()).cloned())?;
+    let own = PoolKeys::of(held)?;
+    if own.0.iter().all(Vec::is_empty) {
         return Err(Failure::internal(
             "There are no keys: the traffic between these agents is not encrypted (encrypt)",
         ));
     }
     let datacenter = &call.edge.identity.datacenter;
-    // Consul lists the servers a second time, for the traffic between datacenters. It uses the same keys here.
-    let wide = counted(datacenter, true, held.iter().filter(|(member, _)| member.server_port.is_some()));
-    let near = counted(datacenter, false, held.iter());
-    let rings = if call.query.switch("local-only")? { vec![near] } else { vec![wide, near] };
+    let mut rings = vec![counted(datacenter, false, &own)];
+    if !call.query.switch("local-only")? {
+        let (servers, others) = of_others(&call).await?.unwrap_or((servers, Vec::new()));
+        rings.insert(0, counted(datacenter, true, &servers));
+        rings.extend(others.iter().map(|(datacenter, keys)| counted(datacenter, false, keys)));
+    }
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&rings, call.style())))
 }
 
-/// Counts how many of these members have each key.
-fn counted<'a>(datacenter: &str, wan: bool, members: impl Iterator<Item = &'a (Member, Held)>) -> Keyring {
+/// See [`Wan::keys`](crate::wan::Wan::keys).
+async fn of_others(call: &Call) -> Result<Option<(PoolKeys, Vec<(String, PoolKeys)>)>, Error> {
+    match &call.edge.federation.wan {
+        Some(wan) => wan.keys().await,
+        None => Ok(None),
+    }
+}
+
+/// Counts how many members of a pool have each key.
+fn counted(datacenter: &str, wan: bool, members: &PoolKeys) -> Keyring {
     let (mut keys, mut primary_keys, mut num_nodes) = (BTreeMap::new(), BTreeMap::new(), 0);
-    for (_, held) in members {
+    for held in &members.0 {
         num_nodes += 1;
-        for (place, key) in held.iter().flatten().enumerate() {
+        for (place, key) in held.iter().enumerate() {
             let key = STANDARD.encode(key);
             if place == 0 {
                 *primary_keys.entry(key.clone()).or_default() += 1;
@@ -113,7 +124,17 @@ pub async fn change(call: ServerCall, step: KeyStep, body: Body) -> Outcome {
     let Key { key } = body::json(&call, &body, Unknown::Ignored)?;
     let key = STANDARD.decode(key).map_err(|_| Failure::internal("The key is not written in base64"))?;
     // Consul answers 500 to any error with a key.
+    if step != KeyStep::Install {
+        // A datacenter that has not got the new key would be shut out for good.
+        let unsure =
+            |error| Failure::internal(format!("Nothing was changed, because a datacenter may lack the key: {error}"));
+        of_others(&call).await.map_err(unsure)?;
+    }
     gossip(&call)?.change_keys(step, &key).await.map_err(|error| Failure::internal(error.to_string()))?;
+    let partly = |error| {
+        Failure::internal(format!("Done here, but not in all datacenters; repeat this before you go on: {error}"))
+    };
+    of_others(&call).await.map_err(partly)?;
     Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
 }
 

@@ -15,6 +15,7 @@ use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Ask, Call, Edge, Outcome, extract};
 use crate::store::Store;
+use crate::wan::Wan;
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -31,7 +32,7 @@ pub static ROUTES: &[Route] = &[
         method: Method::PUT,
         path: "/v1/agent/join/{*address}",
         docs: "Joins the node at an address, and all nodes that it knows.",
-        parameters: &[&[flag("wan", "Joins another datacenter. Not supported yet.")]],
+        parameters: &[&[flag("wan", "Joins a server of another datacenter.")]],
         body: Content::Nothing,
         needs: &[Right::Agent(Access::Write)],
         by: By::Node,
@@ -51,7 +52,10 @@ pub static ROUTES: &[Route] = &[
         method: Method::PUT,
         path: "/v1/agent/force-leave/{*node}",
         docs: "Marks a failed node as left.",
-        parameters: &[&[flag("prune", "Also removes it from the list of members.")]],
+        parameters: &[&[
+            flag("prune", "Also removes it from the list of members."),
+            flag("wan", "A server of the WAN pool, as `NODE.DATACENTER`."),
+        ]],
         body: Content::Nothing,
         needs: &[Right::Operator(Access::Write)],
         by: By::Node,
@@ -68,20 +72,26 @@ pub async fn members(call: Call) -> Outcome {
         // Client agents do not know other datacenters.
         return Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&(), call.style())));
     }
-    let members = match &edge.gossip {
+    let pool = edge.federation.wan.as_ref().filter(|_| wide).and_then(Wan::pool);
+    let mut members = match pool.as_ref().or(edge.gossip.as_ref()) {
         Some(gossip) => (*gossip.members()).clone(),
         None => without_gossip(edge)?.members().await,
     };
+    if wide && pool.is_none() {
+        // No other datacenter has joined, so the WAN pool would have the servers of this one.
+        members.retain(|member| member.server_port.is_some());
+        members.iter_mut().for_each(|member| member.name = format!("{}.{}", member.name, member.datacenter));
+    }
     let sight = call.demand(&|_| Ok(())).await?;
-    // There is only one datacenter, so the list for the wide area has its servers.
-    let members =
-        current(&members).filter(|member| (!wide || member.server_port.is_some()) && sight.node(&member.name));
-    let members = members.map(|member| {
-        let name = if wide { format!("{}.{}", member.name, member.datacenter) } else { member.name.clone() };
-        Member { name, ..shown(member) }
-    });
+    let members = current(&members).filter(|member| sight.node(if wide { node_name(member) } else { &member.name }));
+    let members = members.map(shown);
     let members = filter.of(members.collect());
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&members, call.style())))
+}
+
+/// The name of a member of the WAN pool within its datacenter.
+pub fn node_name(member: &gossip::Member) -> &str {
+    member.name.strip_suffix(&member.datacenter).and_then(|name| name.strip_suffix('.')).unwrap_or(&member.name)
 }
 
 /// This node as a member.
@@ -145,9 +155,14 @@ fn shown(member: &gossip::Member) -> Member {
     }
 }
 
-fn gossip(call: &Call) -> Result<&Gossip, Failure> {
-    let gossip = call.edge.gossip.as_ref();
-    gossip.ok_or_else(|| Failure::internal("This agent does not gossip (ports.serf_lan is -1)"))
+/// The pool that a request is for.
+async fn gossip(call: &Call) -> Result<Gossip, Failure> {
+    if call.query.switch("wan")? {
+        let wan = call.edge.federation.wan.as_ref();
+        let wan = wan.ok_or_else(|| Failure::internal("Only servers are in the WAN pool: send this request to one"))?;
+        return Ok(wan.open().await?);
+    }
+    call.edge.gossip.clone().ok_or_else(|| Failure::internal("This agent does not gossip (ports.serf_lan is -1)"))
 }
 
 fn done() -> Outcome {
@@ -157,10 +172,7 @@ fn done() -> Outcome {
 /// `PUT /v1/agent/join/:address`
 pub async fn join(call: Call) -> Outcome {
     let address = extract::rest(&call.head.uri, "/v1/agent/join/")?;
-    if call.query.switch("wan")? {
-        return Err(Failure::internal("Other datacenters cannot be joined yet"));
-    }
-    match gossip(&call)?.join(&[address]).await {
+    match gossip(&call).await?.join(&[address]).await {
         Ok(_) => done(),
         Err(error) => Err(Failure::internal(error.to_string())),
     }
@@ -169,7 +181,7 @@ pub async fn join(call: Call) -> Outcome {
 /// `PUT /v1/agent/force-leave/:node`
 pub async fn force_leave(call: Call) -> Outcome {
     let node = extract::rest(&call.head.uri, "/v1/agent/force-leave/")?;
-    match gossip(&call)?.dismiss(&node, call.query.has("prune")).await {
+    match gossip(&call).await?.dismiss(&node, call.query.has("prune")).await {
         Ok(()) => done(),
         Err(Error::Request(text)) => Err(Failure::internal(text)),
         Err(error) => Err(error.into()),

@@ -59,7 +59,7 @@ fn is_prometheus(headers: &HeaderMap) -> bool {
 
 /// Registers the parts of the node that the API knows from its start.
 pub fn register(edge: &Arc<Edge>) {
-    for collect in [of_data, of_dns, of_agent, of_http] {
+    for collect in [of_data, of_dns, of_agent, of_http, super::datacenters::metrics] {
         // Weak, because the edge owns the registry.
         let weak = Arc::downgrade(edge);
         edge.metrics.register(move || weak.upgrade().map(|edge| collect(&edge)).unwrap_or_default());

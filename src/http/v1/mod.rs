@@ -8,6 +8,7 @@ pub(super) mod autopilot;
 pub(super) mod catalog;
 pub(super) mod cluster;
 pub(super) mod coordinate;
+pub(super) mod datacenters;
 pub(super) mod event;
 pub(super) mod health;
 pub(super) mod host;

@@ -44,6 +44,8 @@ impl Call {
     pub fn asking(&self) -> Asking<'_> {
         let first = extract::listed(&self.head.headers, FORWARDED_FOR).next();
         let said: Option<IpAddr> = first.and_then(|address| address.trim().parse().ok());
-        Asking { agent: self.caller.agent(), client: said.or(self.peer) }
+        // A node of another datacenter has no coordinate here.
+        let agent = if self.is_from_other_datacenter() { "" } else { self.caller.agent() };
+        Asking { agent, client: said.or(self.peer) }
     }
 }

@@ -2,8 +2,6 @@
 
 use axum::body::Body;
 use http::{HeaderMap, Method, StatusCode};
-use rand::SeedableRng;
-use rand::rngs::StdRng;
 use uuid::Uuid;
 
 use super::acl;
@@ -11,13 +9,12 @@ use crate::acl::{Access, Authorizer, Resource};
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::api::query::{Created, Execution, Explanation, Origin, Query};
-use crate::convert::to_api;
-use crate::http::extract;
 use crate::http::parameters::{CACHED, FRESH, NEAR, WAIT, number};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall};
+use crate::http::{extract, failover};
 use crate::prepared_query;
 use crate::state::{Command, Key, QueryRow, Reply, State, Subject};
 use crate::store::{Answer, Found, Scope};
@@ -156,22 +153,17 @@ pub async fn execute(call: ServerCall) -> Outcome {
     let limit = limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
     let asked_near = call.query.text("near").filter(|near| !near.is_empty()).map(|near| near.into_owned());
     let (identity, seed) = (&call.edge.identity, call.edge.world.entropy.u64());
-    let (origin, headers, mut execution) = resolved(&call, "/execute", |state, sight, query| {
-        // A query can have its own token, which decides what it finds.
-        let own = (!query.token.is_empty())
-            .then(|| call.edge.access.authorizer(state, &query.token, call.caller.filtered()))
-            .transpose()?;
-        let sight = own.as_ref().unwrap_or(sight);
-        let mut service = query.service;
-        service.near = asked_near.clone().unwrap_or(service.near);
-        let catalog = state.catalog();
-        let found = prepared_query::find(catalog, &service, call.asking(), &mut StdRng::seed_from_u64(seed));
-        let found = found.into_iter().filter(|row| sight.instance(row));
-        let nodes = found.take(limit).filter_map(|row| to_api::service_entry(catalog, row)).collect();
-        let datacenter = identity.datacenter.clone();
-        Ok(Execution { service: service.service, nodes, dns: query.dns, datacenter, ..Execution::default() })
-    })
-    .await?;
+    let found = resolved(&call, "/execute", |state, sight, mut query| {
+        query.service.near = asked_near.clone().unwrap_or(query.service.near);
+        let order = (call.asking(), seed, limit);
+        Ok((failover::instances((state, &call.edge.access), (&call.caller, sight), &query, order)?, query))
+    });
+    let (origin, headers, (nodes, query)) = found.await?;
+    let (service, dns, datacenter) = (query.service.service.clone(), query.dns.clone(), identity.datacenter.clone());
+    let mut execution = Execution { service, nodes, dns, datacenter, ..Execution::default() };
+    if execution.nodes.is_empty() {
+        failover::run(&call, query, limit, &call.query.freshness()?, &mut execution).await;
+    }
     execution.origin = Origin { results_filtered_by_acls: call.left_out()(), ..origin };
     Ok(reply::json(&call.head.headers, headers, json::to_vec(&execution, call.style())))
 }

@@ -96,7 +96,15 @@ pub async fn create(call: ServerCall, body: Body) -> Outcome {
     let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
     // An empty body means all defaults.
     let new = if body.is_empty() { NewSession::default() } else { body::json(&call, &body, Unknown::Ignored)? };
-    let new = NewSession { exact: query.has("exact"), ..new };
+    let mut new = NewSession { exact: query.has("exact"), ..new };
+    if call.is_from_other_datacenter() && new.node.is_empty() {
+        // The client's agent is no node here, so no check can tell whether the client lives.
+        if !matches!(new.parsed_ttl(), Ok(Some(_)) | Err(_)) {
+            return Err(Failure::internal("A session in another datacenter needs a TTL, or a Node of that datacenter"));
+        }
+        new.node = call.edge.identity.name.clone();
+        new.node_checks.get_or_insert_default();
+    }
     let request = call.request_id()?;
     let alive = call.store.create_session(&call.caller, request, new, quota(&call)).await.map_err(not_created)?;
     let alive = alive.ok_or_else(|| {

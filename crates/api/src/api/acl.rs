@@ -198,10 +198,10 @@ pub struct AgentToken {
     pub id: IgnoredAny,
 }
 
-/// `GET /v1/acl/replication`: tokens are not replicated from another datacenter.
+/// `GET /v1/acl/replication`: how tokens, policies and roles come from the primary datacenter.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
-#[expect(missing_docs, reason = "the names are Consul's, and nothing is behind them")]
+#[expect(missing_docs, reason = "the names are Consul's")]
 pub struct Replication {
     pub enabled: bool,
     pub running: bool,

@@ -11,6 +11,7 @@ pub mod autopilot;
 pub mod catalog;
 pub mod cluster;
 pub mod coordinate;
+pub mod datacenter;
 pub mod decode;
 pub mod definition;
 pub mod duration;

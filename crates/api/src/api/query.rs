@@ -75,7 +75,7 @@ pub struct Service {
     pub peer: String,
 }
 
-/// Where to look if there are no instances. Only stored, because there are no other datacenters yet.
+/// Where to look if there are no instances.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Failover {

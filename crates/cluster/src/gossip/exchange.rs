@@ -12,9 +12,11 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::area::Area;
 use super::card::{Card, Gone};
 use super::conflict::Standing;
-use super::join::{LOCATE, locate_response};
+use super::datacenters::Description;
+use super::join::{LOCATE, LOCATE_WAN, locate_response, locate_wan_response};
 use super::ring::Ring;
 use super::swim::{self, Known};
 use super::{Inner, Member, events};
@@ -22,10 +24,11 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::{self, Client, Peer, Receiver, RpcError, Sender};
 
-/// The kinds of calls: exchange everything, exchange only the keys, or probe.
+/// The kinds of calls: exchange everything, exchange only the keys, probe, or describe a server of the WAN pool.
 const EXCHANGE: u8 = 1;
 const KEYS: u8 = 2;
 pub(super) const PROBE: u8 = 3;
+pub(super) const DESCRIBE: u8 = 4;
 
 /// Everything that a node knows.
 #[derive(Debug, Serialize, Deserialize)]
@@ -92,6 +95,18 @@ impl Inner {
         Ok(())
     }
 
+    /// The WAN pool admits other clusters, but none with the name of this datacenter.
+    fn check_namesake(&self, peer: &Card, cluster: Option<Uuid>) -> Result<()> {
+        let is_other = cluster.zip(self.identity.cluster()).is_some_and(|(theirs, ours)| theirs != ours);
+        if self.area.is_wan() && is_other && peer.datacenter == self.core().swim.identity().datacenter {
+            return Err(Error::Operator(format!(
+                "two clusters call their datacenter {}: give one of them another name (datacenter)",
+                peer.datacenter
+            )));
+        }
+        Ok(())
+    }
+
     /// A client agent belongs to the first cluster that it meets. Servers learn the id when they join their cluster.
     fn adopt(&self, cluster: Option<Uuid>) -> Result<()> {
         if let Some(cluster) = cluster.filter(|_| !self.server && self.identity.cluster().is_none()) {
@@ -117,6 +132,7 @@ impl Inner {
         if members.is_empty() || peer.run_id == self.run_id() {
             return Ok(());
         }
+        self.check_namesake(&peer, cluster)?;
         self.adopt(cluster)?;
         self.check_cluster(cluster)?;
         self.admit(&peer).await?;
@@ -162,7 +178,7 @@ impl Inner {
         let (members, events, departed) = Default::default();
         let request = Knowledge { own, cluster: None, members, events, keys: None, departed };
         let client = Client::new(&self.world, &self.identity.in_cluster(cluster), at, None);
-        let response = client.call(EXCHANGE, write(&request), limits::EXCHANGE_WAIT).await?;
+        let response = client.call(self.area.number(EXCHANGE), write(&request), limits::EXCHANGE_WAIT).await?;
         Knowledge::decode(&response).map_err(RpcError::Answered)
     }
 
@@ -183,7 +199,7 @@ impl Inner {
             let request = self.knowledge(|card| card.address == with);
             // The connection is not kept, because a node talks to too many others.
             let client = Client::new(&self.world, &self.identity.in_cluster(request.cluster), with, None);
-            let response = client.call(EXCHANGE, write(&request), limits::EXCHANGE_WAIT).await?;
+            let response = client.call(self.area.number(EXCHANGE), write(&request), limits::EXCHANGE_WAIT).await?;
             let response = Knowledge::decode(&response).map_err(RpcError::Answered)?;
             self.learn(response).await.map_err(RpcError::Answered)?;
             if *self.core().swim.identity() == request.own {
@@ -199,7 +215,7 @@ impl Inner {
     pub(super) async fn tell_keys(&self, member: &Member) -> Result<Ring> {
         let keys = self.keyring.told().ok_or_else(|| Error::Request(OPEN.into()))?;
         let client = Client::new(&self.world, &self.identity, member.address, Some(member.id));
-        read(&client.call(KEYS, write(&keys), limits::EXCHANGE_WAIT).await?)
+        read(&client.call(self.area.number(KEYS), write(&keys), limits::EXCHANGE_WAIT).await?)
     }
 }
 
@@ -222,12 +238,16 @@ impl rpc::Service for Service {
     }
 
     async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
-        let inner = self.0.get().and_then(Weak::upgrade);
-        let inner = inner.ok_or_else(|| Error::Retry("this node is starting or stopping".into()))?;
-        if !inner.hears(peer.address.ip()) {
-            return Err(Error::Request("this node does not gossip with your network (serf_lan_allowed_cidrs)".into()));
-        }
-        match kind {
+        let inner = self.admit(&peer)?;
+        let call = match (&inner.area, inner.area.call(kind)) {
+            (_, Some(call)) => call,
+            (_, None) if kind == LOCATE => {
+                return Err(Error::Request("this is a port for other datacenters: join it with -wan".into()));
+            }
+            (Area::Wan { service, .. }, None) if kind != LOCATE_WAN => return service.call(peer, kind, body).await,
+            (_, None) => return locate_wan_response(None),
+        };
+        match call {
             EXCHANGE if inner.core().standing == Standing::Withdrawn => Err(withdrawn()),
             EXCHANGE => {
                 let request = Knowledge::decode(&body)?;
@@ -241,11 +261,38 @@ impl rpc::Service for Service {
                 inner.keyring.hear(&read(&body)?).await?;
                 Ok(write(&inner.keyring.told().ok_or_else(|| Error::Request(OPEN.into()))?))
             }
+            DESCRIBE => {
+                Ok(write(&Description { cluster: inner.identity.cluster(), coordinate: inner.place().known() }))
+            }
+            LOCATE_WAN => {
+                Err(Error::Request("this port is for gossip within its datacenter: name ports.serf_wan".into()))
+            }
             _ => Err(Error::Request(format!("this node knows no exchange of kind {kind}: upgrade it"))),
         }
     }
 
-    async fn stream(&self, _: Peer, _: u8, _: Receiver, _: Sender) {}
+    async fn stream(&self, peer: Peer, kind: u8, incoming: Receiver, outgoing: Sender) {
+        if let Ok(Area::Wan { service, .. }) = self.admit(&peer).as_ref().map(|inner| &inner.area) {
+            service.stream(peer, kind, incoming, outgoing).await;
+        }
+    }
+}
+
+impl Service {
+    fn admit(&self, peer: &Peer) -> Result<Arc<Inner>> {
+        let inner = self.0.get().and_then(Weak::upgrade);
+        let inner = inner.ok_or_else(|| Error::Retry("this node is starting or stopping".into()))?;
+        if !inner.hears(peer.address.ip()) {
+            let area = inner.area.name();
+            return Err(Error::Request(format!(
+                "this node does not gossip with your network (serf_{area}_allowed_cidrs)"
+            )));
+        }
+        if inner.area.is_wan() && !peer.server {
+            return Err(Error::Request("only a peer with the certificate of a server can join datacenters".into()));
+        }
+        Ok(inner)
+    }
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -23,6 +24,14 @@ pub const LOCATE: u8 = rpc::CallKind::Locate.number();
 pub fn locate_response(port: Option<u16>) -> Result<Bytes> {
     let off = || Error::Retry("this server is starting, or does not gossip (ports.serf_lan)".into());
     port.map(|port| write(&port)).ok_or_else(off)
+}
+
+/// The call that asks for the address of a server in the WAN pool.
+pub(super) const LOCATE_WAN: u8 = rpc::CallKind::LocateWan.number();
+
+/// The response to [`rpc::CallKind::LocateWan`]. `None` stands for the address that was called.
+pub fn locate_wan_response(address: Option<SocketAddr>) -> Result<Bytes> {
+    Ok(write(&address))
 }
 
 pub(super) async fn run(inner: Arc<Inner>) {
@@ -52,6 +61,7 @@ async fn first_join(inner: &Inner, mut known: &[SocketAddr]) -> Result<()> {
                 (alone, known) = (false, &[]);
             }
         }
+        inner.joining.store(false, Ordering::Relaxed);
         if joined > 0 {
             tracing::info!(nodes = joined, "joined other nodes");
         }
@@ -67,12 +77,13 @@ async fn first_join(inner: &Inner, mut known: &[SocketAddr]) -> Result<()> {
         let failed = failed.join("; ");
         // A restarted node does not give up if it found nodes that it knew before.
         if settings.most > 0 && rounds > settings.most && !settings.join.is_empty() && alone {
+            let (area, suffix) = (inner.area.name(), if inner.area.is_wan() { "_wan" } else { "" });
             return Err(Error::Operator(format!(
-                "no node to join has answered in {rounds} rounds (retry_max, retry_interval): {failed}. Look whether they run, and \
-                 whether their gossip port (serf_lan) is reached from here by TCP and UDP"
+                "no node to join has answered in {rounds} rounds (retry_max{suffix}, retry_interval{suffix}): {failed}. Look whether they run, and \
+                 whether their gossip port (serf_{area}) is reached from here by TCP and UDP"
             )));
         }
-        tracing::warn!(%failed, again = ?settings.interval, "no node to join has answered yet");
+        tracing::warn!(%failed, pool = inner.area.name(), again = ?settings.interval, "no node to join has answered yet");
         inner.world.sleep(settings.interval).await;
     }
 }
@@ -110,6 +121,10 @@ async fn search(inner: &Inner, known: &[SocketAddr]) {
         let failed = members.iter().filter(|one| one.life == Life::Failed).map(|one| one.address);
         let unlisted = known.iter().copied().filter(|address| members.iter().all(|one| one.address != *address));
         let (servers, others): (_, Vec<_>) = (inner.core().servers.addresses(), failed.chain(unlisted).collect());
+        if inner.area.is_wan() {
+            inner.reconnect(pick(&others).as_slice()).await;
+            continue;
+        }
         let mut chosen: Vec<_> = [pick(&live), pick(&servers), pick(&others)].into_iter().flatten().collect();
         if live.len() <= usize::from(inner.server) {
             chosen.extend(servers.iter().take(limits::SEARCHED_SERVERS));
@@ -120,8 +135,13 @@ async fn search(inner: &Inner, known: &[SocketAddr]) {
 
 impl Inner {
     /// Whether this node misses the other servers. The only server of a cluster misses nobody while it has a client.
+    /// In the WAN pool only those of other datacenters count.
     fn lacks_server(&self) -> bool {
         let core = self.core();
+        if self.area.is_wan() {
+            let own = core.swim.identity();
+            return own.gone == Gone::No && core.swim.iter_members().all(|one| one.id().datacenter == own.datacenter);
+        }
         let only = self.server && core.servers.addresses().is_empty() && core.swim.num_members() > 0;
         core.servers.verified.is_empty() && !only && core.swim.identity().gone == Gone::No
     }
@@ -173,6 +193,9 @@ impl Inner {
 
     /// The gossip address of the node that has this address for gossip, or as its port for servers.
     async fn locate(&self, address: SocketAddr) -> Result<SocketAddr, RpcError> {
+        if self.area.is_wan() {
+            return self.locate_wan(address).await;
+        }
         let began = self.world.clock.now();
         let mut response = self.call_locate(&self.identity, address).await;
         // The port for servers can require certificates that gossip does not use.
@@ -202,8 +225,22 @@ impl Inner {
         Err(RpcError::Answered(Error::Retry(format!("cannot find its gossip port (ports.serf_lan): {error}"))))
     }
 
+    /// The same in the WAN pool. A server that has not needed its usual port so far opens it when it is asked on the port
+    /// for servers.
+    async fn locate_wan(&self, address: SocketAddr) -> Result<SocketAddr, RpcError> {
+        let mut response = self.call_locate(&self.identity, address).await;
+        if matches!(response, Err(RpcError::NotSent { .. }))
+            && address.port() == self.area.default_port()
+            && let opened @ Ok(_) = self.call_locate(&self.identity, (address.ip(), limits::SERVER_PORT).into()).await
+        {
+            response = opened;
+        }
+        Ok(read::<Option<SocketAddr>>(&response?).map_err(RpcError::Answered)?.unwrap_or(address))
+    }
+
     async fn call_locate(&self, identity: &rpc::Identity, address: SocketAddr) -> Result<Bytes, RpcError> {
+        let kind = if self.area.is_wan() { LOCATE_WAN } else { LOCATE };
         let client = Client::new(&self.world, &identity.in_cluster(None), address, None);
-        client.call(LOCATE, Bytes::new(), limits::EXCHANGE_WAIT).await
+        client.call(kind, Bytes::new(), limits::EXCHANGE_WAIT).await
     }
 }

@@ -8,13 +8,17 @@
 //! Each node decides for itself which members have failed (`detector`, `probe`), and which host keeps an id that
 //! two have (`conflict`). A node without a server looks for one (`join`, `successor`).
 //!
+//! Servers also form a second pool with those of other datacenters (`area`, `datacenters`).
+//!
 //! This module decides nothing for the cluster. The leader compares the catalog with the members, and servers find each
 //! other among them.
 //!
 //! Start with [`Gossip`].
 
+mod area;
 mod card;
 mod conflict;
+mod datacenters;
 mod detector;
 mod distance;
 mod events;
@@ -37,6 +41,7 @@ mod vivaldi;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -54,12 +59,14 @@ use crate::rpc;
 use crate::sync::{Mutex, MutexGuard, Notify, PoisonError};
 use crate::world::{Instant, Socket, Task, World};
 
+use area::Area;
 use card::{Card, Gone};
 use conflict::Standing;
+pub use datacenters::Datacenter;
 use detector::Detector;
 use distance::Place;
 pub use events::{Event, Heard, Recent};
-pub use join::{LOCATE, locate_response};
+pub use join::{LOCATE, locate_response, locate_wan_response};
 pub use keyring::Keyring;
 pub use operate::{Held, KeyStep};
 use seal::Seal;
@@ -176,6 +183,7 @@ impl Dismissals {
 
 struct Inner {
     world: World,
+    area: Area,
     identity: rpc::Identity,
     /// The same with the guard of the port for servers.
     rpc_identity: rpc::Identity,
@@ -197,6 +205,8 @@ struct Inner {
     members: watch::Sender<Members>,
     cluster_changes: watch::Sender<()>,
     gave_up: watch::Sender<Option<Error>>,
+    /// Whether the first attempt to join has not ended yet.
+    joining: AtomicBool,
 }
 
 /// The state of the protocol, and its timers.
@@ -257,21 +267,38 @@ impl Gossip {
         settings: Settings,
         timing: GossipLan,
     ) -> BoxFuture<'a, Result<Gossip>> {
-        Box::pin(Self::launch(world, own, identity, keyring, settings, timing))
+        let own_guard = rpc::Identity { guard: keyring.guard(), ..identity.clone() };
+        let identities = (own_guard.with_admission(identity.admission()), identity.clone());
+        Box::pin(Self::launch(world, Area::Lan, own, identities, keyring, settings, timing))
+    }
+
+    /// Starts this server as a member of the WAN pool, under the name `NODE.DATACENTER`. The guard of `identity`
+    /// protects its port, and `service` answers what other servers send there besides gossip.
+    pub fn start_wan<'a>(
+        world: &'a World,
+        own: &Identity,
+        identity: &rpc::Identity,
+        keyring: Keyring,
+        (settings, timing): (Settings, GossipLan),
+        service: Arc<dyn rpc::Service>,
+    ) -> BoxFuture<'a, Result<Gossip>> {
+        let own = Identity { name: format!("{}.{}", own.name, own.datacenter), ..own.clone() };
+        let identity = identity.clone().with_admission(rpc::Admission::ALL);
+        let (area, identities) = (Area::Wan { service, directory: Default::default() }, (identity.clone(), identity));
+        Box::pin(async move { Self::launch(world, area, &own, identities, keyring, settings, timing).await })
     }
 
     async fn launch(
         world: &World,
+        area: Area,
         own: &Identity,
-        identity: &rpc::Identity,
+        (identity, rpc_identity): (rpc::Identity, rpc::Identity),
         keyring: Keyring,
         settings: Settings,
         timing: GossipLan,
     ) -> Result<Gossip> {
-        let (handle, rpc_identity) = (Arc::new(OnceLock::new()), identity.clone());
-        let identity =
-            rpc::Identity { guard: keyring.guard(), ..identity.clone() }.with_admission(identity.admission());
-        let (server, socket) = listen(world, settings.listen, &identity, &handle).await?;
+        let handle = Arc::new(OnceLock::new());
+        let (server, socket) = listen(world, settings.listen, &area, &identity, &handle).await?;
         let last_cluster = if own.server { None } else { known::load_cluster(world, &settings).await };
         let run_id = world.entropy.u64();
         let card = Card {
@@ -291,6 +318,7 @@ impl Gossip {
         let members = watch::Sender::new(Arc::new(swim::members(&swim)));
         let inner = Arc::new(Inner {
             world: world.clone(),
+            area,
             identity,
             rpc_identity,
             server: own.server,
@@ -307,6 +335,7 @@ impl Gossip {
             members,
             cluster_changes: watch::Sender::new(()),
             gave_up: watch::Sender::new(None),
+            joining: AtomicBool::new(true),
         });
         let _ = handle.set(Arc::downgrade(&inner));
         let mut tasks = vec![
@@ -317,6 +346,9 @@ impl Gossip {
             world.spawn(run::mend(inner.clone())),
             world.spawn(known::keep(inner.clone())),
         ];
+        if inner.area.is_wan() {
+            tasks.push(world.spawn(datacenters::survey(inner.clone())));
+        }
         if inner.settings.coordinates {
             tasks.push(world.spawn(distance::measure(inner.clone())));
         }
@@ -365,6 +397,11 @@ impl Gossip {
             0 => Err(Error::Retry(failed.join("; "))),
             joined => Ok(joined),
         }
+    }
+
+    /// Whether this node has not yet tried the configured addresses, and those that it knew before its restart.
+    pub fn is_joining(&self) -> bool {
+        self.inner.joining.load(Ordering::Relaxed)
     }
 
     /// Sends an event to all agents, this one included.
@@ -445,6 +482,7 @@ impl Gossip {
 async fn listen(
     world: &World,
     addr: SocketAddr,
+    area: &Area,
     identity: &rpc::Identity,
     handle: &Arc<OnceLock<std::sync::Weak<Inner>>>,
 ) -> Result<(rpc::Server, Arc<dyn Socket>)> {
@@ -457,7 +495,9 @@ async fn listen(
             Ok(socket) => return Ok((server, socket)),
             Err(_) if tries > 0 => server.shutdown().await,
             Err(error) => {
-                return Err(Error::io(format!("cannot listen on {addr} for gossip (ports.serf_lan)"), &error));
+                server.shutdown().await;
+                let doing = format!("cannot listen on {addr} for gossip (ports.serf_{})", area.name());
+                return Err(Error::io(doing, &error));
             }
         }
     }
@@ -531,6 +571,9 @@ impl Inner {
                 self.members.send_if_modified(|known| {
                     let news = **known != members;
                     if news {
+                        if let Area::Wan { directory, .. } = &self.area {
+                            directory.regroup(&members, &core.swim.identity().datacenter, &self.identity);
+                        }
                         run::tell(known, &members);
                         *known = Arc::new(members);
                     }

@@ -118,7 +118,7 @@ impl Inner {
 
     pub(super) async fn probe(&self, card: &Card, request: &ProbeRequest, timeout: Duration) -> Outcome {
         let client = Client::new(&self.world, &self.identity, card.address, Some(card.id));
-        match client.call(PROBE, write(request), timeout).await {
+        match client.call(self.area.number(PROBE), write(request), timeout).await {
             Ok(response) => Outcome::Answered(read(&response).ok()),
             // The handshake has checked the id. So even the error of a version without this call is a sign of life.
             Err(RpcError::Answered(_) | RpcError::Refused { reason: Refusal::TooManyConnections, .. }) => {

@@ -59,6 +59,16 @@ impl Default for GossipLan {
 }
 
 impl GossipLan {
+    /// The defaults of `gossip_wan`, which are Consul's. A server fails after about half a minute of silence.
+    pub const WAN: GossipLan = GossipLan {
+        gossip_interval: Duration::from_millis(500),
+        gossip_nodes: 4,
+        probe_interval: Duration::from_secs(5),
+        probe_timeout: Duration::from_secs(3),
+        retransmit_mult: None,
+        suspicion_mult: 6,
+    };
+
     /// How long a suspect has to refute. News takes longer to reach everybody in a larger cluster.
     pub(crate) fn suspicion_timeout(&self, members: usize) -> Duration {
         self.probe_interval.mul_f64(f64::from(self.suspicion_mult) * (members as f64).log10().max(1.0))

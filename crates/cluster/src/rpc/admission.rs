@@ -12,6 +12,9 @@ pub struct Admission {
 }
 
 impl Admission {
+    /// The WAN pool.
+    pub(crate) const ALL: Admission = Admission { other_clusters: true, other_datacenters: true };
+
     /// A node without a cluster can talk to all.
     pub(crate) fn admits_cluster(self, own: Option<Uuid>, peer: Option<Uuid>) -> bool {
         self.other_clusters || own.zip(peer).is_none_or(|(own, peer)| own == peer)

@@ -26,7 +26,7 @@ use super::error::Lost;
 use super::hold;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::tls::mutual::{self, Side};
+use crate::tls::mutual::{self, Name, Side};
 use crate::tls::{Certificates, Credential, explain};
 use crate::world::{BoxStream, World};
 
@@ -55,7 +55,7 @@ pub struct Own {
     pub verify_incoming: bool,
     /// Connect only to nodes with such a certificate.
     pub verify_outgoing: bool,
-    /// The name in the certificates of servers, if it is checked.
+    /// The name in the certificates of servers, if it is checked. `server.*.DOMAIN` accepts every datacenter.
     pub server_name: Option<String>,
     /// Whether agents without a certificate can still connect with a key.
     pub keyed_clients: bool,
@@ -86,7 +86,7 @@ struct Made {
     connects_plain: bool,
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
-    server_name: Option<ServerName<'static>>,
+    server_name: Option<Name>,
     /// The first certificate that this node shows.
     certificate: Option<CertificateDer<'static>>,
     /// The number of its changes.
@@ -152,7 +152,7 @@ impl Guard {
         let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
         let server = match (&made.server_name, &shown) {
             (None, _) => true,
-            (Some(name), Some(shown)) => mutual::is_named(shown, name),
+            (Some(name), Some(shown)) => name.verify(shown).is_ok(),
             (Some(_), None) => false,
         };
         Ok(Entrance { stream: self.keep(world, &made, Box::new(stream), shown), welcome: true, server })
@@ -216,7 +216,7 @@ impl Made {
         let accepts_plain = !only_in && (keys.is_empty() || *accepts_plain);
         let keyed_clients = own.as_ref().is_some_and(|own| own.keyed_clients);
         let name = own.as_ref().and_then(|own| own.server_name.clone());
-        let name = name.map(ServerName::try_from).transpose().map_err(|error| failed(&error))?;
+        let name = name.as_deref().map(Name::parse).transpose().map_err(|error| failed(&error))?;
         let server = Side { shows: shows.clone(), believes: believes(only_in && !keyed_clients)? };
         let client = Side { shows: shows.clone(), believes: believes(only_out)? };
         Ok(Made {
@@ -225,7 +225,7 @@ impl Made {
             connects_plain: !only_out && (keys.is_empty() || *connects_plain),
             // If unencrypted connections are allowed, a certificate is optional.
             server: mutual::server(world, server, accepts_plain).map_err(|error| failed(&error))?,
-            client: mutual::client(world, client, name.clone()).map_err(|error| failed(&error))?,
+            client: mutual::client_of(world, client, name.clone()).map_err(|error| failed(&error))?,
             server_name: name,
             certificate: shows.first().map(|first| first.certificate().clone()),
             shown: 0,

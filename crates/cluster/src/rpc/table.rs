@@ -1,8 +1,8 @@
-//! The table of all calls and streams on the port for servers.
+//! The table of all calls and streams on the ports for servers and for other datacenters.
 //!
 //! To add a call, add a row, bind it to its messages where they are ([`Call`](super::Call)), and answer it in the
-//! `match` that no longer compiles. A number is never used again for another call. The port for gossip has its own
-//! numbers (`gossip/exchange.rs`).
+//! `match` that no longer compiles. A number is never used again for another call. Gossip has its own numbers
+//! (`gossip/exchange.rs`). In the WAN pool they are 32 to 63.
 
 use super::Peer;
 use crate::error::{Error, Result};
@@ -95,6 +95,10 @@ table! {
         16 ClusterVersion    Servers  Always  8;
         /// Its request has no bytes.
         17 Recovery          Servers  Always  8;
+        /// Only the port for other datacenters answers this and the next two.
+        18 ExecuteQuery      Servers  Always  8;
+        19 ListKeys          Servers  Always  8;
+        20 SourcePosition    Servers  Always  8;
         65 Dns               All      Always  7;
         /// Resolves a token, and waits for a leader to do so.
         66 Rights            All      Always  7;
@@ -107,6 +111,8 @@ table! {
         73 UpdateCoordinate  All      Never   8;
         /// The port for gossip answers it too, so it has gossip's encoding.
         96 Locate            All      Always  8;
+        /// The same for the WAN pool. A server opens its port for it if it has not yet.
+        97 LocateWan         All      Always  8;
     }
 }
 
@@ -115,7 +121,9 @@ table! {
     StreamKind {
         1  Append            Servers  Always  6;
         2  Snapshot          Servers  Always  6;
-        /// HTTP/2 from a client agent. Each request in it says whether it may be repeated.
+        /// The changes of a replica, from another datacenter.
+        3  Replica           Servers  Always  8;
+        /// HTTP/2 from a client agent or another datacenter. Each request in it says whether it may be repeated.
         64 Http              All      Never   7;
     }
 }
@@ -199,7 +207,7 @@ mod tests {
             assert_eq!(CallKind::admit(&peer(false), kind.number()).is_ok(), kind.number() >= 64, "{kind:?}");
         }
         let streams = |server| (0..=u8::MAX).filter(move |number| StreamKind::admit(&peer(server), *number).is_some());
-        assert!(streams(true).eq([1, 2, 64]) && streams(false).eq([64]));
+        assert!(streams(true).eq([1, 2, 3, 64]) && streams(false).eq([64]));
     }
 
     #[test]

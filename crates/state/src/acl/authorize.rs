@@ -62,6 +62,7 @@ pub fn permit(state: &State, rights: &Rights, command: &Command) -> Result<(), D
         // A backup contains tokens. Only the leader proposes the others.
         Command::Acl(_)
         | Command::Places(_)
+        | Command::Replica { .. }
         | Command::Restore { .. }
         | Command::SessionExpire { .. }
         | Command::KeepRoot(_)

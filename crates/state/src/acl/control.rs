@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use uuid::Uuid;
 
+use super::secondary::Secondary;
 use crate::acl::{Access, Authorizer, Bearer, Denied, Filtered, Resource, Rights, Rules};
 use crate::limits;
 use crate::secret::Secret;
-use crate::state::acl::{ANONYMOUS, Change, Grants, MANAGEMENT, Policy, READ_ONLY, Token};
+use crate::state::acl::{ANONYMOUS, Change, Grants, MANAGEMENT, Policy, READ_ONLY, Token, TokenRow};
 use crate::state::{State, Subject};
 use crate::sync::{Mutex, PoisonError};
 
@@ -52,7 +54,7 @@ pub fn manager(secret: Secret, description: &str, created: u64) -> Token {
     Token { secret, description: description.into(), grants, created, ..Token::default() }
 }
 
-/// What a client agent does if no server can tell the rights of a token.
+/// What a node does if it cannot learn the current rights of a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DownPolicy {
     /// Everybody has all rights.
@@ -75,6 +77,13 @@ impl fmt::Display for UnknownToken {
 
 impl std::error::Error for UnknownToken {}
 
+/// The token with this secret, and its accessor id. An empty secret means the anonymous token.
+pub(super) fn token<'a>(state: &'a State, secret: &str) -> Option<(Uuid, &'a TokenRow)> {
+    let acl = state.acl();
+    let found = if secret.is_empty() { acl.token(ANONYMOUS).map(|row| (ANONYMOUS, row)) } else { acl.borne(secret) };
+    found.map(|(accessor, row)| (accessor, &**row))
+}
+
 /// Finds the rights of tokens on a node.
 #[derive(Debug)]
 pub struct AccessControl {
@@ -94,6 +103,8 @@ pub struct AccessControl {
     kept: Mutex<(u64, BTreeMap<Uuid, Rights>)>,
     /// The index up to which the stored policies have been checked.
     checked: AtomicU64,
+    /// Set on the servers of a secondary datacenter.
+    pub(super) secondary: OnceLock<Secondary>,
 }
 
 impl AccessControl {
@@ -109,6 +120,7 @@ impl AccessControl {
             primary: None,
             kept: Mutex::default(),
             checked: AtomicU64::new(0),
+            secondary: OnceLock::new(),
         }
     }
 
@@ -134,12 +146,13 @@ impl AccessControl {
         if !self.enabled {
             return Ok(self.everything.clone());
         }
-        let borne = match secret {
-            "" => state.acl().token(ANONYMOUS).map(|row| (ANONYMOUS, row)),
-            secret => Some(state.acl().borne(secret).ok_or(UnknownToken)?),
-        };
+        let borne = token(state, secret);
+        if let Some(rights) = self.secondary.get().and_then(|secondary| secondary.down_rights(state, borne)) {
+            return Ok(rights);
+        }
         let Some((accessor, row)) = borne else {
-            return Ok(Rights::new(Bearer::Anonymous, Rules::default(), self.otherwise));
+            let anonymous = secret.is_empty().then(|| Rights::new(Bearer::Anonymous, Rules::default(), self.otherwise));
+            return anonymous.ok_or(UnknownToken);
         };
         if row.until.is_some_and(|until| until <= state.log_time()) {
             return Err(UnknownToken);

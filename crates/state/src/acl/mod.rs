@@ -12,6 +12,7 @@ mod policy;
 mod purpose;
 mod rights;
 mod rules;
+mod secondary;
 mod stored;
 #[cfg(test)]
 mod tests;
@@ -22,3 +23,4 @@ pub use control::{AccessControl, DownPolicy, UnknownToken, founded, manager};
 pub use purpose::{Named, Purpose};
 pub use rights::{Access, Bearer, Denied, Resource, Rights};
 pub use rules::Rules;
+pub use secondary::Primary;

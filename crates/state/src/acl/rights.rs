@@ -105,6 +105,11 @@ pub enum Bearer {
     Agent(String),
 }
 
+impl Bearer {
+    /// Any request while `acl.down_policy` stands in for the primary datacenter.
+    pub(super) const PRIMARY_DOWN: Bearer = Bearer::Token(Uuid::nil());
+}
+
 /// The rights of a token. Cloning copies a pointer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rights(Arc<Held>);
@@ -194,6 +199,9 @@ impl fmt::Display for Denied {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Permission denied: ")?;
         match &self.bearer {
+            down if *down == Bearer::PRIMARY_DOWN => {
+                write!(f, "the primary datacenter is unreachable, and acl.down_policy")?
+            }
             Bearer::Anonymous => write!(f, "a request without a token")?,
             Bearer::Token(accessor) => write!(f, "the token with accessor {accessor}")?,
             Bearer::Recovery(agent) => write!(f, "the recovery token of agent {agent:?}")?,

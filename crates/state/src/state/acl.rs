@@ -6,12 +6,16 @@
 //! If a policy or a role is deleted, tokens keep their links to it. The links have no effect, because ids are never
 //! used again.
 
+mod copy;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
+
+pub(super) use copy::hashed_secret;
 
 use super::catalog::node_key;
 use super::session::key_of;
@@ -205,7 +209,7 @@ pub enum Change {
 impl Change {
     /// Whether the state lacks something that [`Change::Found`] creates.
     pub fn is_missing(&self, state: &State) -> bool {
-        let Change::Found { policies, tokens } = self else { return false };
+        let (Change::Found { policies, tokens }, None) = (self, state.replicas.acl()) else { return false };
         let acl = &state.acl;
         policies.iter().any(|(id, _)| acl.policy(*id).is_none())
             || tokens.iter().any(|(id, token)| acl.token(*id).is_none() && acl.borne(&token.secret.0).is_none())
@@ -233,7 +237,7 @@ impl Acl {
 
     /// The token with this secret, and its accessor id.
     pub fn borne(&self, secret: &str) -> Option<(Uuid, &Arc<TokenRow>)> {
-        let accessor = *self.by_secret.get(secret.as_bytes())?;
+        let accessor = self.accessor_of(secret)?;
         Some((accessor, self.token(accessor)?))
     }
 
@@ -492,7 +496,7 @@ fn rows<R: Row>(table: &Table<R>) -> impl Iterator<Item = (Uuid, &Arc<R>)> {
     table.prefix(b"", None).map(|(key, row)| (id_of(key), row))
 }
 
-fn id_of(key: &Key) -> Uuid {
+pub(super) fn id_of(key: &Key) -> Uuid {
     Uuid::from_slice(key.as_bytes()).unwrap_or_default()
 }
 

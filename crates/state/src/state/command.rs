@@ -18,6 +18,7 @@ use super::cluster::{BASE_VERSION, ClusterChange, SETTINGS_VERSION};
 use super::history::Bounds;
 use super::query::Query;
 use super::quota::Quota;
+use super::replica::{Dataset, ReplicaChange};
 use super::restore::Stage;
 use super::session::Session;
 use super::txn::{Failure, Given, KvVerb, Operation};
@@ -219,6 +220,8 @@ pub enum Command {
     SessionCreateWithin { id: Uuid, session: Box<Session>, quota: Quota },
     /// Changes the version or the settings of the cluster.
     Cluster(ClusterChange),
+    /// Changes the copy of data of another datacenter.
+    Replica { dataset: Dataset, change: Box<ReplicaChange> },
 }
 
 impl Command {
@@ -252,7 +255,7 @@ impl Command {
             | Command::SessionCreateWithin { .. } => BASE_VERSION,
             // The leader has asked all servers.
             Command::Cluster(ClusterChange::Upgrade { .. }) => BASE_VERSION,
-            Command::Cluster(ClusterChange::Configure { .. }) => SETTINGS_VERSION,
+            Command::Cluster(ClusterChange::Configure { .. }) | Command::Replica { .. } => SETTINGS_VERSION,
         }
     }
 }

@@ -23,6 +23,7 @@ pub mod query;
 mod queue;
 mod quota;
 mod recovery;
+pub mod replica;
 mod requests;
 pub mod restore;
 pub mod session;
@@ -80,6 +81,7 @@ pub struct State {
     authority: Authority,
     queries: QueryTable,
     autopilot: Autopilot,
+    replicas: replica::Replicas,
     indexes: Indexes,
     requests: Requests,
     /// The revision at which a backup was last restored.
@@ -221,6 +223,7 @@ impl State {
         if step.revision >= MAX_REVISION {
             return Err(Error::Request(format!("the store has used up its indexes: {MAX_REVISION} is the last")));
         }
+        self.check_writable(command)?;
         let done = match command {
             Command::KvSet { key, value, flags, cas } => self.kv.set(key, value, *flags, *cas, step)?,
             Command::KvDelete { key, cas } => self.kv.delete(key, *cas, step)?,
@@ -270,6 +273,10 @@ impl State {
             Command::AutopilotSet { config, cas } => self.autopilot.set(*config, *cas, step),
             Command::Places(places) => self.place_nodes(places, step),
             Command::Cluster(change) => self.change_cluster(*change, step)?,
+            Command::Replica { dataset, change } => {
+                return self
+                    .all_or_nothing(step, |state, step| state.change_replica(dataset, change, step).map(Reply::Done));
+            }
         };
         Ok(Reply::Done(done))
     }

@@ -283,6 +283,7 @@ impl State {
         let bootstrapped = self.bootstrapped() > 0 || backup.bootstrapped() > 0;
         self.acl = acl.0.renewed(revision, acl.1, step.time);
         self.autopilot = self.autopilot.restored(&backup.autopilot, revision);
+        self.replicas = self.replicas.restored(self.entries);
         self.restore_settings(backup);
         self.indexes = Indexes::all(revision);
         if !bootstrapped {

@@ -138,6 +138,18 @@ static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| state.sessions.owners.load(key, row),
         leave_behind: Some(|state| state.sessions.owners = Default::default()),
     },
+    &Rows {
+        kind: "Replica",
+        of: |state| &state.replicas.rows,
+        load: |state, key, row| drop(state.replicas.rows.insert(key, row)),
+        leave_behind: Some(|state| state.replicas = Default::default()),
+    },
+    &Rows {
+        kind: "Replica",
+        of: |state| &state.replicas.parts,
+        load: |state, key, row| drop(state.replicas.parts.insert(key, row)),
+        leave_behind: Some(|state| state.replicas = Default::default()),
+    },
 ];
 
 trait Declared: Sync {

@@ -50,6 +50,10 @@ pub(super) mod id {
     pub const PLACES: u8 = 19;
     /// The clients of the sessions that count against a quota.
     pub const OWNERS: u8 = 20;
+    /// Copies of data of other datacenters.
+    pub const REPLICAS: u8 = 21;
+    /// The parts of their next batches.
+    pub const REPLICA_PARTS: u8 = 22;
 }
 
 pub(super) trait Row: Stored + Eq {
@@ -150,7 +154,12 @@ impl<R: Row> Table<R> {
     /// Visits the differences from an older table: rows to write and rows to remove. It skips what the two tables
     /// share.
     pub fn visit_changes(&self, older: &Self, visit: &mut dyn FnMut(StoredRow)) {
-        self.rows.changes(&older.rows, &mut |key, row| visit(stored(key, row)));
+        self.changes(older, &mut |key, row| visit(stored(key, row)));
+    }
+
+    /// The same with the rows as they are.
+    pub fn changes(&self, older: &Self, visit: &mut dyn FnMut(&Key, Option<&Arc<R>>)) {
+        self.rows.changes(&older.rows, visit);
     }
 }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{ResolvesClientCert, Resumption, verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, InvalidDnsNameError, ServerName, UnixTime};
 use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
 use rustls::version::TLS13;
@@ -53,6 +53,14 @@ pub fn server(world: &World, side: Side, anybody: bool) -> Result<Arc<ServerConf
 /// # Errors
 /// The library refuses the settings.
 pub fn client(world: &World, side: Side, name: Option<ServerName<'static>>) -> Result<Arc<ClientConfig>, Error> {
+    client_of(world, side, name.map(Name::Exact))
+}
+
+/// [`client`] for any kind of name.
+///
+/// # Errors
+/// The same.
+pub fn client_of(world: &World, side: Side, name: Option<Name>) -> Result<Arc<ClientConfig>, Error> {
     let subjects = side.believes.subjects();
     let believed = Believed { roots: side.believes, subjects, name };
     let builder = ClientConfig::builder_with_details(provider(), Time::of(world)).with_protocol_versions(&[&TLS13])?;
@@ -66,6 +74,45 @@ pub fn client(world: &World, side: Side, name: Option<ServerName<'static>>) -> R
 /// Whether a certificate has this name.
 pub fn is_named(certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> bool {
     ParsedCertificate::try_from(certificate).is_ok_and(|certificate| verify_server_name(&certificate, name).is_ok())
+}
+
+/// The name that the certificate of a server must have.
+#[derive(Debug, Clone)]
+pub enum Name {
+    Exact(ServerName<'static>),
+    /// `server.DATACENTER.DOMAIN` with any datacenter. This is the domain.
+    AnyDatacenter(String),
+}
+
+impl Name {
+    /// Reads a DNS name, or `server.*.DOMAIN`.
+    ///
+    /// # Errors
+    /// It is neither.
+    pub fn parse(text: &str) -> Result<Name, InvalidDnsNameError> {
+        match text.strip_prefix("server.*.") {
+            Some(domain) => Ok(Name::AnyDatacenter(domain.to_ascii_lowercase())),
+            None => ServerName::try_from(text.to_owned()).map(Name::Exact),
+        }
+    }
+
+    /// # Errors
+    /// The certificate lacks this name.
+    pub fn verify(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
+        let domain = match self {
+            Name::Exact(name) => return verify_server_name(&ParsedCertificate::try_from(certificate)?, name),
+            Name::AnyDatacenter(domain) => domain,
+        };
+        let fits = |name: &str| {
+            let labels: Vec<&str> = name.splitn(3, '.').collect();
+            matches!(labels[..], ["server" | "*", _, rest] if rest == domain)
+        };
+        let parsed = webpki::EndEntityCert::try_from(certificate);
+        match parsed.is_ok_and(|parsed| parsed.valid_dns_names().any(|name| fits(&name.to_ascii_lowercase()))) {
+            true => Ok(()),
+            false => Err(Error::General(format!("its certificate has no name like server.DATACENTER.{domain}"))),
+        }
+    }
 }
 
 /// Chooses the certificate to show.
@@ -103,7 +150,7 @@ impl ResolvesClientCert for Shown {
 struct Believed {
     roots: Arc<RootCertStore>,
     subjects: Vec<DistinguishedName>,
-    name: Option<ServerName<'static>>,
+    name: Option<Name>,
 }
 
 impl ServerCertVerifier for Believed {
@@ -115,11 +162,11 @@ impl ServerCertVerifier for Believed {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let server = ParsedCertificate::try_from(server)?;
+        let parsed = ParsedCertificate::try_from(server)?;
         let algorithms = provider().signature_verification_algorithms.all;
-        verify_server_cert_signed_by_trust_anchor(&server, &self.roots, between, now, algorithms)?;
+        verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, between, now, algorithms)?;
         if let Some(name) = &self.name {
-            verify_server_name(&server, name)?;
+            name.verify(server)?;
         }
         Ok(ServerCertVerified::assertion())
     }

@@ -166,18 +166,39 @@ impl AuthorizedStore {
             && !self.0.store.here(|state| self.is_exempt(caller, state))
     }
 
-    /// Waits while [`AuthorizedStore::lacks_acl_state`], so that a valid token is not called unknown.
+    /// Whether this server, in a secondary datacenter, must ask the primary one before it decides about a token.
+    pub fn needs_primary(&self, secret: &str) -> bool {
+        let access = &self.0.access;
+        access.primary.is_some()
+            && self.0.store.here(|state| access.needs_primary(state, secret))
+            && (secret.is_empty() || !(self.0.is_recovery)(secret))
+    }
+
+    /// In a secondary datacenter: waits for the newest tokens of the primary one, if it answers soon.
+    pub async fn catch_up_with_primary(&self) {
+        if let Some(primary) = self.0.store.here(|state| self.0.access.followed(state)) {
+            primary.catch_up().await;
+        }
+    }
+
+    /// Waits while [`AuthorizedStore::lacks_acl_state`] or [`AuthorizedStore::needs_primary`], so that a valid token is
+    /// not called unknown.
     ///
     /// # Errors
     /// As [`AuthorizedStore::wait_for_acl`].
     pub async fn wait_for_token(&self, caller: &Caller) -> Result<(), Error> {
+        if self.needs_primary(caller.token()) {
+            self.catch_up_with_primary().await;
+        }
         if self.lacks_acl_state(caller) { self.wait_for_acl().await } else { Ok(()) }
     }
 
     /// Whether this server can tell that a token does not exist. One entry creates the anonymous token and the
-    /// configured management token.
+    /// configured management token. In a secondary datacenter, the first copy does.
     fn has_acl_state(&self) -> bool {
-        !self.0.access.is_on() || self.0.store.here(|state| state.acl().token(ANONYMOUS).is_some())
+        let awaits_copy = |state: &State| state.replicas().acl().is_some() && state.bootstrapped() == 0;
+        !self.0.access.is_on()
+            || self.0.store.here(|state| state.acl().token(ANONYMOUS).is_some() && !awaits_copy(state))
     }
 
     /// Checks that this server has the first tokens.
@@ -185,7 +206,10 @@ impl AuthorizedStore {
     /// # Errors
     /// [`Error::Retry`] if it does not.
     pub fn require_acl_state(&self) -> Result<(), Error> {
-        let why = "No cluster leader has given this server the tokens yet; repeat the request";
+        let why = match self.0.access.primary {
+            Some(_) => "The primary datacenter has not given this server the tokens yet: see GET /v1/acl/replication",
+            None => "No cluster leader has given this server the tokens yet; repeat the request",
+        };
         if self.has_acl_state() { Ok(()) } else { Err(Error::Retry(why.into())) }
     }
 

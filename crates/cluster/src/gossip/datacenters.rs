@@ -1,0 +1,207 @@
+//! The other datacenters of the WAN pool: their servers, their distance, and which cluster each of them is.
+//!
+//! A name can stand for two clusters: after a recovery whose lost servers return, or by a mistake. Requests that went to
+//! both could give a lock two holders. So each datacenter has an identity whose handshake accepts one cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+use uuid::Uuid;
+
+use super::area::Area;
+use super::exchange::{DESCRIBE, read};
+use super::{Gossip, Inner, Life, Member, Members};
+use crate::coordinate::Coordinate;
+use crate::limits;
+use crate::rpc::{self, Admission, Pool};
+use crate::sync::{Mutex, MutexGuard, PoisonError};
+
+/// Another datacenter.
+#[derive(Clone)]
+pub struct Datacenter {
+    pub name: String,
+    /// Its servers that have not left. [`Member::server`] is the address where they take requests from here.
+    pub servers: watch::Receiver<Members>,
+    /// For connections to them.
+    pub identity: rpc::Identity,
+    /// The round-trip time to the nearest of them that has answered.
+    pub round_trip: Option<Duration>,
+}
+
+/// The response to [`DESCRIBE`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Description {
+    pub(super) cluster: Option<Uuid>,
+    pub(super) coordinate: Option<Coordinate>,
+}
+
+#[derive(Default)]
+pub(super) struct Directory(Mutex<Known>);
+
+#[derive(Default)]
+struct Known {
+    datacenters: BTreeMap<String, Entry>,
+    /// The last response of each live server, and the time that it took.
+    described: BTreeMap<Uuid, (Description, Duration)>,
+}
+
+struct Entry {
+    servers: watch::Sender<Members>,
+    identity: rpc::Identity,
+    /// Other clusters with its name that are in the log.
+    reported: BTreeSet<Uuid>,
+}
+
+impl Directory {
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Follows a change of the members.
+    pub(super) fn regroup(&self, members: &[Member], own: &str, identity: &rpc::Identity) {
+        let mut groups: BTreeMap<&str, Vec<Member>> = BTreeMap::new();
+        for member in members.iter().filter(|member| member.datacenter != own && member.life != Life::Left) {
+            let server = Member { server_port: Some(member.address.port()), ..member.clone() };
+            groups.entry(&member.datacenter).or_default().push(server);
+        }
+        let mut known = self.known();
+        known.datacenters.retain(|name, _| groups.contains_key(name.as_str()));
+        known.described.retain(|id, _| members.iter().any(|member| member.id == *id && member.life == Life::Alive));
+        for (name, servers) in groups {
+            let new = || Entry {
+                servers: watch::Sender::default(),
+                identity: identity.in_cluster(None).with_admission(Admission::default()),
+                reported: BTreeSet::new(),
+            };
+            known.datacenters.entry(name.into()).or_insert_with(new).servers.send_replace(Arc::new(servers));
+        }
+    }
+
+    fn note(&self, responses: Vec<(Uuid, Description, Duration)>) {
+        let Known { datacenters, described } = &mut *self.known();
+        for (id, description, took) in responses {
+            // One slow response must not change the order of the datacenters.
+            let took = described.get(&id).map_or(took, |(_, before)| took.min(*before + *before / 4));
+            described.insert(id, (description, took));
+        }
+        for (name, entry) in datacenters {
+            let servers = entry.servers.borrow().clone();
+            let live = servers.iter().filter_map(|server| described.get(&server.id)?.0.cluster).collect();
+            let Some(chosen) = choose(entry.identity.cluster(), &live) else { continue };
+            if entry.identity.cluster() != Some(chosen) {
+                entry.identity.follow(chosen);
+            }
+            for other in live.iter().filter(|other| **other != chosen && !entry.reported.contains(other)) {
+                tracing::error!(
+                    datacenter = %name, used = %chosen, ignored = %other,
+                    "two clusters have the name of one datacenter: stop the servers of one, or give it another name"
+                );
+            }
+            entry.reported = live;
+        }
+    }
+}
+
+/// The cluster that stands for a datacenter. It stays while it has a live server, unless another one was recovered from it.
+fn choose(current: Option<Uuid>, live: &BTreeSet<Uuid>) -> Option<Uuid> {
+    let is_lost = |id: &Uuid| live.iter().chain(&current).any(|other| rpc::supersedes(*other, *id));
+    let mut candidates = current.iter().filter(|current| live.contains(current)).chain(live);
+    candidates.find(|id| !is_lost(id)).copied().or(current)
+}
+
+/// Asks all servers of the WAN pool for their [`Description`], at once when they are new, and then from time to time.
+pub(super) async fn survey(inner: Arc<Inner>) {
+    let Area::Wan { directory, .. } = &inner.area else { return };
+    let (pool, mut members) = (Pool::new(&inner.world, &inner.identity), inner.members.subscribe());
+    loop {
+        let all = members.borrow_and_update().clone();
+        let others = all.iter().filter(|member| member.life == Life::Alive && member.id != inner.identity.node);
+        let asked: Vec<_> = others.map(|member| inner.describe(&pool, member.address, member.id)).collect();
+        directory.note(join_all(asked).await.into_iter().flatten().collect());
+        inner.world.timeout(limits::SURVEY_PERIOD, members.changed()).await;
+    }
+}
+
+impl Inner {
+    async fn describe(&self, pool: &Pool, address: SocketAddr, id: Uuid) -> Option<(Uuid, Description, Duration)> {
+        let (client, kind) = (pool.get(address, Some(id)), self.area.number(DESCRIBE));
+        // The first call may have to connect.
+        client.call(kind, Bytes::new(), limits::RPC_CONNECT).await.ok()?;
+        let sent = self.world.clock.now();
+        let mut description: Description =
+            read(&client.call(kind, Bytes::new(), limits::RPC_CONNECT).await.ok()?).ok()?;
+        description.coordinate.take_if(|coordinate| coordinate.check().is_err());
+        Some((id, description, self.world.clock.now().since(sent)))
+    }
+}
+
+impl Gossip {
+    /// The other datacenters that have a server which has not left, the nearest first. Empty for a LAN pool.
+    pub fn datacenters(&self) -> Vec<Datacenter> {
+        let Area::Wan { directory, .. } = &self.inner.area else { return Vec::new() };
+        let known = directory.known();
+        let mut all: Vec<_> = known.datacenters.iter().map(|(name, entry)| known.datacenter(name, entry)).collect();
+        all.sort_by_key(|datacenter| datacenter.round_trip.unwrap_or(Duration::MAX));
+        all
+    }
+
+    /// One of [`Gossip::datacenters`].
+    pub fn datacenter(&self, name: &str) -> Option<Datacenter> {
+        let Area::Wan { directory, .. } = &self.inner.area else { return None };
+        let known = directory.known();
+        Some(known.datacenter(name, known.datacenters.get(name)?))
+    }
+
+    /// Whether there are any [`Gossip::datacenters`].
+    pub fn has_datacenters(&self) -> bool {
+        matches!(&self.inner.area, Area::Wan { directory, .. } if !directory.known().datacenters.is_empty())
+    }
+
+    /// The coordinate of a server of the WAN pool. `None` until it has one and has told it.
+    pub fn coordinate_of(&self, id: Uuid) -> Option<Coordinate> {
+        match &self.inner.area {
+            _ if id == self.inner.identity.node => self.coordinate(),
+            Area::Wan { directory, .. } => directory.known().described.get(&id)?.0.coordinate,
+            Area::Lan => None,
+        }
+    }
+}
+
+impl Known {
+    fn datacenter(&self, name: &str, entry: &Entry) -> Datacenter {
+        let round_trip =
+            entry.servers.borrow().iter().filter_map(|server| Some(self.described.get(&server.id)?.1)).min();
+        Datacenter {
+            name: name.into(),
+            servers: entry.servers.subscribe(),
+            identity: entry.identity.clone(),
+            round_trip,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_datacenter_changes_its_cluster_only_for_a_successor_or_when_the_old_one_is_gone() {
+        let [lost, recovered, stranger] = [(9 << 32) + 1, (9 << 32) + 2, 1 << 32].map(Uuid::from_u128);
+        for (current, live, chosen) in [
+            (None, vec![], None),
+            (None, vec![lost, recovered], Some(recovered)),
+            (Some(lost), vec![lost, stranger], Some(lost)),
+            (Some(lost), vec![lost, recovered], Some(recovered)),
+            (Some(recovered), vec![lost], Some(recovered)),
+            (Some(lost), vec![stranger], Some(stranger)),
+        ] {
+            assert_eq!(choose(current, &live.iter().copied().collect()), chosen, "{current:?} {live:?}");
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! Rights in a secondary datacenter, whose tokens are a copy of those of the primary one (D4).
+//!
+//! With token replication the copy always counts. Without it, the copy counts while the primary datacenter has recently
+//! confirmed it, and `acl.down_policy` decides otherwise.
+
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use uuid::Uuid;
+
+use super::control::token;
+use super::{Access, AccessControl, Bearer, DownPolicy, Rights, Rules};
+use crate::limits;
+use crate::state::State;
+use crate::state::acl::TokenRow;
+use crate::sync::{Mutex, PoisonError};
+
+/// The primary datacenter, as a server of a secondary one sees it.
+pub trait Primary: Debug + Send + Sync {
+    /// Whether it has not confirmed this server's copy within `acl.token_ttl`.
+    fn is_down(&self) -> bool;
+
+    /// Waits for a short time, until this server has all changes that the primary datacenter has now.
+    fn catch_up(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>>;
+}
+
+#[derive(Debug)]
+pub(super) struct Secondary {
+    primary: Arc<dyn Primary>,
+    down_policy: DownPolicy,
+    /// The accessor ids of the tokens that were used while the primary datacenter was up. `extend-cache` keeps these.
+    used: Mutex<BTreeSet<Uuid>>,
+}
+
+impl Secondary {
+    /// The rights that the down policy gives in place of the token's own.
+    pub(super) fn down_rights(&self, state: &State, token: Option<(Uuid, &TokenRow)>) -> Option<Rights> {
+        state.replicas().acl().filter(|row| row.source.hashed)?;
+        if token.is_some_and(|(_, row)| row.token.local) {
+            return None;
+        }
+        let (down, accessor) = (self.primary.is_down(), token.map(|(accessor, _)| accessor));
+        let mut used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
+        let access = match self.down_policy {
+            DownPolicy::Extend if !down => {
+                if accessor.is_some_and(|id| used.insert(id)) && used.len() % limits::RIGHTS_KEPT == 0 {
+                    used.retain(|id| state.acl().token(*id).is_some());
+                }
+                return None;
+            }
+            _ if !down => return None,
+            DownPolicy::Extend if accessor.is_some_and(|id| used.contains(&id)) => return None,
+            DownPolicy::Allow => Access::Write,
+            DownPolicy::Deny | DownPolicy::Extend => Access::Deny,
+        };
+        Some(Rights::new(Bearer::PRIMARY_DOWN, Rules::default(), access))
+    }
+}
+
+impl AccessControl {
+    /// Makes this a server of a secondary datacenter.
+    pub fn follow(&self, primary: Arc<dyn Primary>, down_policy: DownPolicy) {
+        let _ = self.secondary.set(Secondary { primary, down_policy, used: Mutex::default() });
+    }
+
+    /// The primary datacenter, if this server copies its tokens.
+    pub fn followed(&self, state: &State) -> Option<Arc<dyn Primary>> {
+        self.secondary.get().filter(|_| state.replicas().acl().is_some()).map(|secondary| secondary.primary.clone())
+    }
+
+    /// Whether the copy must be brought up to date before it decides about a token, which may be new.
+    pub fn needs_primary(&self, state: &State, secret: &str) -> bool {
+        self.secondary.get().filter(|_| state.replicas().acl().is_some()).is_some_and(|secondary| {
+            let token = token(state, secret);
+            (token.is_none() && !secret.is_empty()) || secondary.down_rights(state, token).is_some()
+        })
+    }
+}

@@ -1,0 +1,99 @@
+//! Rows that are copied from the primary datacenter, which has checked them.
+//!
+//! Without token replication a copy has only the digest of a secret. So a secondary datacenter can check tokens by
+//! itself, and neither its disks nor its backups give one away.
+
+use std::time::Duration;
+
+use sha2::{Digest, Sha256};
+use uuid::Uuid;
+
+use super::{Acl, Policy, PolicyRow, Role, RoleRow, Token, TokenRow, key_of, revoke, touch};
+use crate::secret::Secret;
+use crate::state::replica::Item;
+use crate::state::{Key, Step};
+
+/// The beginning of a digest in the place of a secret.
+const HASHED: &str = "\0sha256:";
+
+pub(in crate::state) fn hashed_secret(secret: &str) -> Secret {
+    Secret(if secret.starts_with(HASHED) { secret.into() } else { format!("{HASHED}{:x}", Sha256::digest(secret)) })
+}
+
+impl Token {
+    /// Whether [`Token::secret`] is only a digest.
+    pub fn is_hashed(&self) -> bool {
+        self.secret.0.starts_with(HASHED)
+    }
+}
+
+impl Acl {
+    /// The accessor id for a secret that a client sends. A digest is no secret.
+    pub(super) fn accessor_of(&self, secret: &str) -> Option<Uuid> {
+        if secret.starts_with(HASHED) {
+            return None;
+        }
+        let by_digest = || {
+            let (first, _) = self.by_secret.get_next(&Key::from(HASHED))?;
+            let has_digests = first.as_bytes().starts_with(HASHED.as_bytes());
+            has_digests.then(|| self.by_secret.get(hashed_secret(secret).0.as_bytes()))?
+        };
+        self.by_secret.get(secret.as_bytes()).or_else(by_digest).copied()
+    }
+
+    // Secrets and names are unique. A row that has one of them first is either changed later in the same batch, or
+    // unknown to the primary datacenter. So it makes room.
+
+    pub(in crate::state) fn copy_token(
+        &mut self,
+        id: Uuid,
+        token: &Token,
+        life: Option<Duration>,
+        step: &mut Step<'_>,
+    ) {
+        if let Some(other) = self.by_secret.get(token.secret.0.as_bytes()).copied().filter(|other| *other != id) {
+            self.remove_token(other);
+            revoke(other, step);
+        }
+        let created = self.token(id).map(|old| old.create_index);
+        let (create_index, modify_index) = note_copy(id, created, step);
+        let until = life.map(|life| step.time + life);
+        self.load_token(key_of(id), TokenRow { token: token.clone(), until, create_index, modify_index });
+    }
+
+    pub(in crate::state) fn copy_policy(&mut self, id: Uuid, policy: &Policy, step: &mut Step<'_>) {
+        if let Some(other) = self.policy_named(&policy.name).filter(|other| *other != id) {
+            self.delete_copy(&Item::Policy(other), step);
+        }
+        let (create_index, modify_index) = note_copy(id, self.policy(id).map(|old| old.create_index), step);
+        self.load_policy(key_of(id), PolicyRow { policy: policy.clone(), create_index, modify_index });
+    }
+
+    pub(in crate::state) fn copy_role(&mut self, id: Uuid, role: &Role, step: &mut Step<'_>) {
+        if let Some(other) = self.role_named(&role.name).filter(|other| *other != id) {
+            self.delete_copy(&Item::Role(other), step);
+        }
+        let (create_index, modify_index) = note_copy(id, self.role(id).map(|old| old.create_index), step);
+        self.load_role(key_of(id), RoleRow { role: role.clone(), create_index, modify_index });
+    }
+
+    pub(in crate::state) fn delete_copy(&mut self, item: &Item, step: &mut Step<'_>) {
+        let removed = match *item {
+            Item::Token(id) => {
+                (self.token(id).is_some_and(|row| !row.token.local) && self.remove_token(id)).then_some(id)
+            }
+            Item::Policy(id) => self.remove_policy(id).then_some(id),
+            Item::Role(id) => self.remove_role(id).then_some(id),
+            Item::Key(_) => None,
+        };
+        if let Some(id) = removed {
+            revoke(id, step);
+        }
+    }
+}
+
+/// Notes the change of a row, and returns its two indexes.
+fn note_copy(id: Uuid, created: Option<u64>, step: &mut Step<'_>) -> (u64, u64) {
+    let _ = if created.is_some() { revoke(id, step) } else { touch(id, step) };
+    (created.unwrap_or(step.revision), step.revision)
+}

@@ -1,0 +1,319 @@
+//! Replicas: read-only copies of data of another datacenter, and how far each has come (D3, D4).
+//!
+//! A batch leads a replica from one state of its source to a later one, in one revision. A batch that is too large for
+//! an entry is staged first. Each batch names the position that it follows, so one that comes late or twice is refused.
+//!
+//! Start at [`ReplicaChange`]. `records.rs` has the data that is copied.
+
+mod records;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+pub use records::{Item, Record, Update};
+
+use super::acl::Change;
+use super::table::{self, Row, Table};
+use super::txn::{KvVerb, Operation};
+use super::{Command, Key, State, Step, Subject};
+use crate::codec::Stored;
+use crate::error::{Error, Result};
+use crate::limits::MAX_REPLICAS;
+
+/// What a replica is a copy of.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Dataset {
+    /// Policies, roles, and the tokens that are not local.
+    Acl,
+    /// The keys with a prefix.
+    Prefix(Key),
+}
+
+impl Dataset {
+    fn key(&self) -> Key {
+        match self {
+            Dataset::Acl => Key::from("a"),
+            Dataset::Prefix(prefix) => Key::from(&[b"k", prefix.as_bytes()].concat()[..]),
+        }
+    }
+
+    /// The beginning of the keys of its staged parts.
+    fn staging_key(&self) -> Vec<u8> {
+        let key = self.key();
+        [&(key.as_bytes().len() as u32).to_be_bytes(), key.as_bytes()].concat()
+    }
+}
+
+impl std::fmt::Display for Dataset {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Dataset::Acl => f.write_str("tokens, policies and roles"),
+            Dataset::Prefix(prefix) => write!(f, "the keys under \"{prefix}\""),
+        }
+    }
+}
+
+/// Where a replica comes from.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Source {
+    pub datacenter: String,
+    /// Whether tokens come with the digests of their secrets only.
+    pub hashed: bool,
+}
+
+/// A state of the source. Indexes of different clusters cannot be compared.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Position {
+    pub cluster: Uuid,
+    pub index: u64,
+}
+
+impl Position {
+    /// Whether this state has all changes of the other one.
+    pub fn includes(self, other: Position) -> bool {
+        self.cluster == other.cluster && self.index >= other.index
+    }
+}
+
+/// What a batch must follow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cursor {
+    /// The number of the entry that began the replica, or began it anew.
+    pub generation: u64,
+    /// `None` until the first complete copy, and after a restore.
+    pub position: Option<Position>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaRow {
+    pub dataset: Dataset,
+    pub source: Source,
+    pub cursor: Cursor,
+    /// The batch whose parts are staged.
+    staged: Option<Staged>,
+}
+
+/// A batch that comes in parts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Staged {
+    /// The proposer drew it at random.
+    pub batch: Uuid,
+    /// The number of its parts so far.
+    pub parts: u32,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Part(Vec<Update>);
+
+impl Stored for ReplicaRow {
+    const NAME: &'static str = "replica row";
+    const VERSION: u8 = 1;
+}
+
+impl Stored for Part {
+    const NAME: &'static str = "part of a replicated batch";
+    const VERSION: u8 = 1;
+}
+
+impl Row for ReplicaRow {
+    const TABLE: u8 = table::id::REPLICAS;
+}
+
+impl Row for Part {
+    const TABLE: u8 = table::id::REPLICA_PARTS;
+}
+
+/// A change of a replica. Add new changes at the end. The reply is `false` if a batch does not follow the last one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ReplicaChange {
+    /// Makes the data read-only, or changes its source.
+    Start {
+        source: Source,
+        /// Whether the copy may replace data of this datacenter.
+        overwrite: bool,
+    },
+    /// Makes the data this datacenter's own.
+    Stop,
+    /// Stages the part that follows `staged`. The first part of a batch drops those of another.
+    Stage { staged: Staged, updates: Vec<Update> },
+    /// Applies the staged parts, if there are any, and these updates.
+    Apply { after: Cursor, position: Position, staged: Option<Staged>, updates: Vec<Update> },
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Replicas {
+    pub(super) rows: Table<ReplicaRow>,
+    pub(super) parts: Table<Part>,
+}
+
+impl Replicas {
+    pub fn get(&self, dataset: &Dataset) -> Option<&ReplicaRow> {
+        self.rows.get(dataset.key().as_bytes()).map(|row| &**row)
+    }
+
+    /// The replica of tokens, policies and roles.
+    pub fn acl(&self) -> Option<&ReplicaRow> {
+        self.rows.get(b"a").map(|row| &**row)
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &ReplicaRow> {
+        self.rows.prefix(b"", None).map(|(_, row)| &**row)
+    }
+
+    /// The replica that has this key, or with `tree` any key with this prefix.
+    fn of_key(&self, key: &Key, tree: bool) -> Option<&ReplicaRow> {
+        let key = key.as_bytes();
+        self.iter().find(|row| match &row.dataset {
+            Dataset::Prefix(own) => key.starts_with(own.as_bytes()) || (tree && own.as_bytes().starts_with(key)),
+            Dataset::Acl => false,
+        })
+    }
+
+    fn set(&mut self, row: ReplicaRow) {
+        self.rows.insert(row.dataset.key(), row);
+    }
+
+    fn take_parts(&mut self, dataset: &Dataset) -> Vec<Update> {
+        let keys: Vec<Key> = self.parts.prefix(&dataset.staging_key(), None).map(|(key, _)| key.clone()).collect();
+        keys.iter().filter_map(|key| self.parts.remove(key.as_bytes())).flat_map(|part| part.0.clone()).collect()
+    }
+
+    /// The same replicas after a restore, which has replaced their content.
+    pub(super) fn restored(&self, generation: u64) -> Replicas {
+        let (mut restored, cursor) = (Replicas::default(), Cursor { generation, position: None });
+        self.iter().for_each(|row| restored.set(ReplicaRow { cursor, staged: None, ..row.clone() }));
+        restored
+    }
+}
+
+impl State {
+    pub fn replicas(&self) -> &Replicas {
+        &self.replicas
+    }
+
+    /// Whether [`ReplicaChange::Start`] is possible.
+    ///
+    /// # Errors
+    /// [`Error::Request`] with the cause and the cure.
+    pub fn check_replica(&self, dataset: &Dataset, overwrite: bool) -> Result<()> {
+        let refused = |why: String| Err(Error::Request(format!("{dataset} are not replicated: {why}")));
+        if self.replicas.get(dataset).is_some() {
+            return Ok(());
+        }
+        if self.replicas.rows.len() >= MAX_REPLICAS {
+            return refused(format!("a datacenter has at most {MAX_REPLICAS} replicas"));
+        }
+        if let Dataset::Prefix(prefix) = dataset {
+            if let Some(other) = self.replicas.of_key(prefix, true) {
+                return refused(format!("they overlap with {}", other.dataset));
+            }
+            let mut locks = self.kv.holds().map(|(_, key)| key.clone()).chain(self.queues.locks());
+            if let Some(lock) = locks.find(|lock| lock.as_bytes().starts_with(prefix.as_bytes())) {
+                return refused(format!("\"{lock}\" is in use as a lock"));
+            }
+        }
+        match self.has_own(dataset) && !overwrite {
+            true => refused("this datacenter has its own. Save a backup, and set replication.overwrite".into()),
+            false => Ok(()),
+        }
+    }
+
+    /// Whether a first copy would replace more than the configuration has created.
+    pub fn has_own(&self, dataset: &Dataset) -> bool {
+        match dataset {
+            // The anonymous token and the first one with all rights, and the two built-in policies.
+            Dataset::Acl => self.acl.tokens.len() > 2 || self.acl.policies.len() > 2 || self.acl.roles.len() > 0,
+            Dataset::Prefix(prefix) => self.kv.prefix(prefix.as_bytes()).next().is_some(),
+        }
+    }
+
+    /// Refuses a command that would change a replica.
+    pub(super) fn check_writable(&self, command: &Command) -> Result<()> {
+        let replicas = &self.replicas;
+        if replicas.rows.len() == 0 {
+            return Ok(());
+        }
+        let written = match command {
+            Command::KvSet { key, .. }
+            | Command::KvDelete { key, .. }
+            | Command::KvAcquire { key, .. }
+            | Command::LockQueue { lock: key, .. } => replicas.of_key(key, false),
+            Command::KvDeleteTree { prefix } => replicas.of_key(prefix, true),
+            Command::KvFenced { key, verb, .. } => replicas.of_key(key, *verb == KvVerb::DeleteTree),
+            Command::Txn(operations) => operations.iter().find_map(|operation| match operation {
+                Operation::Kv { key, verb } if !operation.only_reads() => {
+                    replicas.of_key(key, *verb == KvVerb::DeleteTree)
+                }
+                _ => None,
+            }),
+            Command::Acl(change) => replicas.acl().filter(|row| match &**change {
+                Change::SetToken { token, .. } => !token.local || row.source.hashed,
+                Change::DropToken(accessor) => self.acl.token(*accessor).is_some_and(|row| !row.token.local),
+                _ => true,
+            }),
+            _ => None,
+        };
+        let Some(ReplicaRow { dataset, source, .. }) = written else { return Ok(()) };
+        let cure = match dataset {
+            Dataset::Acl => "change primary_datacenter",
+            Dataset::Prefix(_) => "set their source in replication.prefixes to \"\"",
+        };
+        Err(Error::Request(format!(
+            "{dataset} are a read-only copy from datacenter {0}: write them in {0}, or {cure} on the servers",
+            source.datacenter
+        )))
+    }
+
+    pub(super) fn change_replica(
+        &mut self,
+        dataset: &Dataset,
+        change: &ReplicaChange,
+        step: &mut Step<'_>,
+    ) -> Result<bool> {
+        match (change, self.replicas.get(dataset).cloned()) {
+            (ReplicaChange::Start { source, .. }, Some(row)) if row.source == *source => {}
+            (ReplicaChange::Start { source, overwrite }, _) => {
+                self.check_replica(dataset, *overwrite)?;
+                self.replicas.take_parts(dataset);
+                let cursor = Cursor { generation: self.entries, position: None };
+                self.replicas.set(ReplicaRow {
+                    dataset: dataset.clone(),
+                    source: source.clone(),
+                    cursor,
+                    staged: None,
+                });
+            }
+            (ReplicaChange::Stop, _) => {
+                self.replicas.take_parts(dataset);
+                self.replicas.rows.remove(dataset.key().as_bytes());
+            }
+            (ReplicaChange::Stage { staged, updates }, Some(row))
+                if staged.parts == 0 || row.staged == Some(*staged) =>
+            {
+                if staged.parts == 0 {
+                    self.replicas.take_parts(dataset);
+                }
+                let key = [&dataset.staging_key()[..], &staged.parts.to_be_bytes()].concat();
+                self.replicas.parts.insert(Key::from(&key[..]), Part(updates.clone()));
+                let staged = Some(Staged { parts: staged.parts.saturating_add(1), ..*staged });
+                self.replicas.set(ReplicaRow { staged, ..row });
+            }
+            (ReplicaChange::Apply { after, position, staged, updates }, Some(row))
+                if row.cursor == *after && staged.is_none_or(|_| row.staged == *staged) =>
+            {
+                let mut parts = self.replicas.take_parts(dataset);
+                parts.retain(|_| staged.is_some());
+                self.apply_updates(dataset, parts.iter().chain(updates), step)?;
+                // Otherwise anybody could create a first token when this datacenter becomes the primary one.
+                if *dataset == Dataset::Acl && self.bootstrapped() == 0 {
+                    step.touch(Subject::Bootstrap, Key::from(""));
+                }
+                let cursor = Cursor { position: Some(*position), ..*after };
+                self.replicas.set(ReplicaRow { cursor, staged: None, ..row });
+            }
+            (ReplicaChange::Stage { .. } | ReplicaChange::Apply { .. }, _) => return Ok(false),
+        }
+        Ok(true)
+    }
+}

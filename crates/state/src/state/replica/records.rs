@@ -1,0 +1,200 @@
+//! The data of a replica: how its source reads it, and how the copy writes it.
+//!
+//! A record has the content of a row. Indexes and locks belong to one datacenter, and are not copied.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::Dataset;
+use crate::error::{Error, Result};
+use crate::state::acl::{Acl, Grants, Policy, Role, Token, TokenRow, hashed_secret, id_of};
+use crate::state::{Key, KvRow, State, Step};
+
+/// The name of a record.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Item {
+    Key(Key),
+    Token(Uuid),
+    Policy(Uuid),
+    Role(Uuid),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Record {
+    Key {
+        key: Key,
+        value: Bytes,
+        flags: u64,
+    },
+    Token {
+        accessor: Uuid,
+        token: Box<Token>,
+        /// The time that is left until it expires.
+        life: Option<Duration>,
+    },
+    Policy(Uuid, Box<Policy>),
+    Role(Uuid, Box<Role>),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Update {
+    Put(Record),
+    Delete(Item),
+}
+
+impl Record {
+    fn of_key(key: &Key, row: &KvRow) -> Record {
+        Record::Key { key: key.clone(), value: row.value.clone(), flags: row.flags }
+    }
+
+    pub fn item(&self) -> Item {
+        match self {
+            Record::Key { key, .. } => Item::Key(key.clone()),
+            Record::Token { accessor, .. } => Item::Token(*accessor),
+            Record::Policy(id, _) => Item::Policy(*id),
+            Record::Role(id, _) => Item::Role(*id),
+        }
+    }
+
+    fn has_content_of(&self, other: &Record) -> bool {
+        match (self, other) {
+            (Record::Token { token, .. }, Record::Token { token: other, .. }) => token == other,
+            _ => self == other,
+        }
+    }
+}
+
+impl Update {
+    /// The update for a key that has this row now.
+    pub fn of_key(key: &Key, row: Option<&KvRow>) -> Update {
+        row.map_or_else(|| Update::Delete(Item::Key(key.clone())), |row| Update::Put(Record::of_key(key, row)))
+    }
+
+    /// As it leaves its source. `now` is in milliseconds since 1970: log time stands still in an idle cluster, so it
+    /// can overstate the life of a token.
+    pub fn exported(mut self, hashed: bool, now: u64) -> Update {
+        if let Update::Put(Record::Token { token, life, .. }) = &mut self {
+            *life = life.zip(token.ends).map(|(life, ends)| life.min(Duration::from_millis(ends.saturating_sub(now))));
+            if hashed {
+                token.secret = hashed_secret(&token.secret.0);
+            }
+        }
+        self
+    }
+
+    /// At least its encoded size in bytes.
+    pub fn size(&self) -> usize {
+        const FIELDS: usize = 96;
+        let texts = |texts: &[String]| texts.iter().map(|text| text.len() + 4).sum::<usize>();
+        let links = |Grants { policies, roles, services, nodes }: &Grants| {
+            (policies.len() + roles.len()) * 20
+                + services.iter().map(|service| service.name.len() + 8 + texts(&service.datacenters)).sum::<usize>()
+                + nodes.iter().map(|node| node.name.len() + node.datacenter.len() + 8).sum::<usize>()
+        };
+        match self {
+            Update::Put(Record::Key { key, value, .. }) => key.as_bytes().len() + value.len() + 24,
+            Update::Delete(Item::Key(key)) => key.as_bytes().len() + 8,
+            Update::Delete(_) => FIELDS,
+            Update::Put(Record::Token { token, .. }) => {
+                FIELDS + token.secret.0.len() + token.description.len() + links(&token.grants)
+            }
+            Update::Put(Record::Policy(_, policy)) => {
+                FIELDS + policy.name.len() + policy.description.len() + policy.rules.len() + texts(&policy.datacenters)
+            }
+            Update::Put(Record::Role(_, role)) => {
+                FIELDS + role.name.len() + role.description.len() + links(&role.grants)
+            }
+        }
+    }
+}
+
+impl State {
+    /// All records of a dataset.
+    pub fn records<'a>(&'a self, dataset: &Dataset) -> Box<dyn Iterator<Item = Record> + Send + 'a> {
+        match dataset {
+            Dataset::Prefix(prefix) => {
+                Box::new(self.kv.prefix(prefix.as_bytes()).map(|(key, row)| Record::of_key(key, row)))
+            }
+            Dataset::Acl => {
+                let acl = &self.acl;
+                let policies = acl.all_policies().map(|(id, row)| Record::Policy(id, row.policy.clone().into()));
+                let roles = acl.all_roles().map(|(id, row)| Record::Role(id, row.role.clone().into()));
+                Box::new(
+                    policies.chain(roles).chain(acl.all_tokens().filter_map(|(id, row)| self.token_record(id, row))),
+                )
+            }
+        }
+    }
+
+    fn token_record(&self, accessor: Uuid, row: &TokenRow) -> Option<Record> {
+        let life = row.until.map(|until| Duration::from_millis(until.0.saturating_sub(self.log_time.0)));
+        (!row.token.local).then(|| Record::Token { accessor, token: row.token.clone().into(), life })
+    }
+
+    /// What has changed in tokens, policies and roles. It skips what the two states share.
+    pub fn acl_updates(&self, older: &Acl) -> Vec<Update> {
+        let (acl, mut updates) = (&self.acl, Vec::new());
+        let mut push =
+            |item: Item, record: Option<Record>| updates.push(record.map_or(Update::Delete(item), Update::Put));
+        acl.policies.changes(&older.policies, &mut |key, row| {
+            push(Item::Policy(id_of(key)), row.map(|row| Record::Policy(id_of(key), row.policy.clone().into())));
+        });
+        acl.roles.changes(&older.roles, &mut |key, row| {
+            push(Item::Role(id_of(key)), row.map(|row| Record::Role(id_of(key), row.role.clone().into())));
+        });
+        acl.tokens.changes(&older.tokens, &mut |key, row| {
+            push(Item::Token(id_of(key)), row.and_then(|row| self.token_record(id_of(key), row)));
+        });
+        updates
+    }
+
+    /// The updates that give a dataset the content of a complete copy.
+    pub fn updates_to(&self, dataset: &Dataset, copy: Vec<Update>) -> Vec<Update> {
+        let mut own: BTreeMap<Item, Record> = self.records(dataset).map(|record| (record.item(), record)).collect();
+        let mut updates = copy;
+        updates.retain(|update| match update {
+            Update::Put(record) => own.remove(&record.item()).is_none_or(|own| !own.has_content_of(record)),
+            Update::Delete(_) => false,
+        });
+        updates.extend(own.into_keys().map(Update::Delete));
+        updates
+    }
+
+    /// Applies a batch, in which each item comes once.
+    pub(super) fn apply_updates<'a>(
+        &mut self,
+        dataset: &Dataset,
+        updates: impl Iterator<Item = &'a Update>,
+        step: &mut Step<'_>,
+    ) -> Result<()> {
+        for update in updates {
+            let has = |key: &Key| matches!(dataset, Dataset::Prefix(own) if key.as_bytes().starts_with(own.as_bytes()));
+            match update {
+                Update::Put(Record::Key { key, value, flags }) if has(key) => {
+                    self.kv.set(key, value, *flags, None, step)?;
+                }
+                Update::Delete(Item::Key(key)) if has(key) => {
+                    self.kv.delete(key, None, step)?;
+                }
+                Update::Put(Record::Token { accessor, token, life }) if *dataset == Dataset::Acl => {
+                    self.acl.copy_token(*accessor, token, *life, step);
+                }
+                Update::Put(Record::Policy(id, policy)) if *dataset == Dataset::Acl => {
+                    self.acl.copy_policy(*id, policy, step);
+                }
+                Update::Put(Record::Role(id, role)) if *dataset == Dataset::Acl => self.acl.copy_role(*id, role, step),
+                Update::Delete(item @ (Item::Token(_) | Item::Policy(_) | Item::Role(_)))
+                    if *dataset == Dataset::Acl =>
+                {
+                    self.acl.delete_copy(item, step);
+                }
+                _ => return Err(Error::Request(format!("a batch for {dataset} has other data"))),
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,112 @@
+//! The settings for several datacenters: the WAN pool, and what is replicated.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use ipnet::IpNet;
+
+use super::rules::{RETRY_INTERVAL, Read, networks};
+use super::{address, gossip};
+use crate::error::Result;
+use crate::gossip::GossipLan;
+use crate::limits;
+
+/// With one of these keys, a server opens its port for other datacenters when it starts.
+const OPENING: [&str; 6] =
+    ["ports.serf_wan", "serf_wan", "advertise_addr_wan", "retry_join_wan", "start_join_wan", "primary_datacenter"];
+
+#[derive(Debug, Clone)]
+pub(crate) struct Wan {
+    /// Whether the port opens at the start. Otherwise it opens when it is first needed.
+    pub open: bool,
+    /// `serf_wan`: the address to listen on.
+    pub bind: Option<IpAddr>,
+    /// The addresses of this node for other datacenters, by their tags in the catalog: `wan`, `wan_ipv4`, `wan_ipv6`.
+    pub advertise: BTreeMap<&'static str, IpAddr>,
+    pub join: Vec<String>,
+    pub retry_interval: Duration,
+    pub retry_max: u32,
+    pub reconnect: Duration,
+    pub allowed: Vec<IpNet>,
+    pub timing: GossipLan,
+    /// `translate_wan_addrs`
+    pub translate: bool,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Replication {
+    /// `acl.enable_token_replication`
+    pub tokens: bool,
+    /// The source datacenter of each prefix. `None` ends its replication.
+    pub prefixes: BTreeMap<String, Option<String>>,
+    /// Whether a first copy may replace data of this datacenter.
+    pub overwrite: bool,
+}
+
+pub(super) fn read(read: &Read, takes_part: bool, warnings: &mut Vec<String>) -> Result<Wan> {
+    let mut address = |key: &str| match read.parsed(key, |text| address::one(text, read.net)) {
+        // Earlier releases did not read these keys, and started.
+        Err(error) if read.text(key).is_some_and(|text| text.contains("{{")) => {
+            warnings.push(format!("{error}. Other datacenters get the address that this one uses"));
+            Ok(None)
+        }
+        parsed => parsed,
+    };
+    let (bind, mut advertise) = (address("serf_wan")?, BTreeMap::new());
+    if let Some(wan) = address("advertise_addr_wan")?.or(bind.filter(|bind| !bind.is_unspecified())) {
+        advertise.extend([("wan", wan), (if wan.is_ipv4() { "wan_ipv4" } else { "wan_ipv6" }, wan)]);
+    }
+    for (tag, key) in [("wan_ipv4", "advertise_addr_wan_ipv4"), ("wan_ipv6", "advertise_addr_wan_ipv6")] {
+        match address(key)? {
+            Some(own) if own.is_ipv4() != (tag == "wan_ipv4") => {
+                return Err(read.wrong(key, format!("{own} is of the other address family")));
+            }
+            own => advertise.extend(own.map(|own| (tag, own))),
+        }
+    }
+    if advertise.values().any(IpAddr::is_unspecified) {
+        return Err(read.wrong("advertise_addr_wan", "must be one address that other datacenters can reach"));
+    }
+    for key in ["retry_join_wan", "start_join_wan"].into_iter().filter(|key| !takes_part && !read.texts(key).is_empty())
+    {
+        warnings.push(format!("{} has no effect: only servers with ports.serf_wan join datacenters", read.place(key)));
+    }
+    Ok(Wan {
+        open: OPENING.iter().any(|key| read.value(key).is_some()),
+        bind,
+        advertise,
+        join: [read.texts("retry_join_wan"), read.texts("start_join_wan")].concat(),
+        retry_interval: read.duration("retry_interval_wan", RETRY_INTERVAL)?,
+        retry_max: read.number("retry_max_wan", 0, 0, i64::from(u32::MAX))?.unsigned_abs() as u32,
+        reconnect: read.duration("reconnect_timeout_wan", limits::RECONNECT)?,
+        allowed: networks(read, "serf_wan_allowed_cidrs")?,
+        timing: gossip::read(read, "gossip_wan", GossipLan::WAN)?,
+        translate: read.flag("translate_wan_addrs", false),
+    })
+}
+
+pub(super) fn replication(read: &Read, datacenter: &str) -> Result<Replication> {
+    const KEY: &str = "replication.prefixes";
+    let source = |name: String| Some(name.to_ascii_lowercase()).filter(|name| !name.is_empty() && name != datacenter);
+    let prefixes: BTreeMap<_, _> = read.labels(KEY).into_iter().map(|(prefix, name)| (prefix, source(name))).collect();
+    let copied: Vec<&String> =
+        prefixes.iter().filter(|(_, source)| source.is_some()).map(|(prefix, _)| prefix).collect();
+    if let Some(prefix) = copied.iter().find(|prefix| prefix.is_empty() || prefix.starts_with('/')) {
+        return Err(read.wrong(KEY, format!("{prefix:?}: a prefix is the beginning of keys, such as \"global/\"")));
+    }
+    if let Some(pair) = copied.windows(2).find(|pair| pair[1].starts_with(pair[0])) {
+        return Err(
+            read.wrong(KEY, format!("{:?} is a part of {:?}: a key can have only one source", pair[1], pair[0]))
+        );
+    }
+    // Tokens are a replica, too.
+    if copied.len() >= limits::MAX_REPLICAS {
+        return Err(read.wrong(KEY, format!("has more than {} prefixes: use a common one", limits::MAX_REPLICAS - 1)));
+    }
+    Ok(Replication {
+        tokens: read.flag("acl.enable_token_replication", read.flag("enable_acl_replication", false)),
+        overwrite: read.flag("replication.overwrite", false),
+        prefixes,
+    })
+}

@@ -1,0 +1,108 @@
+//! What a datacenter and the source of its replica say to each other.
+
+use serde::{Deserialize, Serialize};
+
+use crate::codec::{self, Stored};
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::rpc::{Call, CallKind, Receiver, Sender};
+use crate::secret::Secret;
+use crate::state::replica::{Dataset, Position, Update};
+
+/// The first message of a stream, and the request of [`SourcePosition`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Subscription {
+    pub dataset: Dataset,
+    pub hashed: bool,
+    pub token: Secret,
+    /// What the replica has.
+    pub position: Option<Position>,
+}
+
+/// The messages of the source.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Message {
+    /// A part of a batch that goes on.
+    Part(Vec<Update>),
+    /// The last part of a batch.
+    Batch {
+        updates: Vec<Update>,
+        position: Position,
+        /// Whether it is a copy of the whole dataset. Otherwise it follows the batch before it.
+        complete: bool,
+    },
+    /// Why the stream ends.
+    Failed(String),
+}
+
+/// Asks for the newest change of a dataset.
+pub(super) struct SourcePosition;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Newest(pub Position);
+
+impl Call for SourcePosition {
+    const KIND: CallKind = CallKind::SourcePosition;
+    type Request = Subscription;
+    type Response = Newest;
+}
+
+impl Stored for Subscription {
+    const NAME: &'static str = "subscription of a replica";
+    const VERSION: u8 = 1;
+}
+
+impl Stored for Message {
+    const NAME: &'static str = "message to a replica";
+    const VERSION: u8 = 1;
+}
+
+impl Stored for Newest {
+    const NAME: &'static str = "position of the source of a replica";
+    const VERSION: u8 = 1;
+}
+
+pub(super) async fn send(stream: &Sender, message: &impl Stored) -> Result<()> {
+    let bytes = codec::seal(message).map_err(|error| Error::TooLarge(error.to_string()))?;
+    Ok(stream.send(bytes.into()).await?)
+}
+
+pub(super) async fn receive<T: Stored>(stream: &mut Receiver) -> Result<T> {
+    let bytes =
+        stream.receive().await?.ok_or_else(|| Error::Retry("the other datacenter has ended the stream".into()))?;
+    codec::open(&bytes)
+        .map_err(|error| Error::Request(format!("the other datacenter sent an invalid message: {error}")))
+}
+
+/// Splits updates into parts that fit into a message and into a log entry. There is at least one, and the last one comes
+/// with `true`.
+pub(super) fn parts(updates: impl Iterator<Item = Update>, size: usize) -> impl Iterator<Item = (Vec<Update>, bool)> {
+    let (mut updates, mut done, size) = (updates.peekable(), false, size.min(limits::REPLICA_PART));
+    std::iter::from_fn(move || {
+        let (mut part, mut bytes) = (Vec::new(), 0);
+        while let Some(update) = updates.next_if(|update| part.is_empty() || bytes + update.size() <= size) {
+            bytes += update.size();
+            part.push(update);
+        }
+        let last = updates.peek().is_none();
+        (!std::mem::replace(&mut done, last)).then_some((part, last))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::replica::Record;
+
+    #[test]
+    fn parts_keep_their_bound_unless_one_update_is_larger() {
+        let split = |sizes: &[usize]| {
+            let put =
+                |size: &usize| Update::Put(Record::Key { key: "k".into(), value: vec![0; *size].into(), flags: 0 });
+            parts(sizes.iter().map(put), 1_000).map(|(part, last)| (part.len(), last)).collect::<Vec<_>>()
+        };
+        assert_eq!(split(&[]), [(0, true)]);
+        assert_eq!(split(&[400, 400]), [(2, true)]);
+        assert_eq!(split(&[400, 400, 400, 5_000, 1]), [(2, false), (1, false), (1, false), (1, true)]);
+    }
+}

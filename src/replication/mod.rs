@@ -1,0 +1,244 @@
+//! Copies data of other datacenters: the tokens, policies and roles of the primary one, and prefixes of keys (D3, D4).
+//!
+//! The leader subscribes at a server of the source (`source.rs`), and writes what it gets to the log (`follow.rs`). The
+//! state has the position, so a new leader goes on from there. Every server finds out for itself how old its copy is
+//! (`monitor.rs`). This file starts and stops all that, as the configuration and the state say.
+//!
+//! Start with [`Replication::start`].
+
+mod follow;
+mod messages;
+mod monitor;
+mod source;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::acl::{AccessControl, Purpose};
+use crate::agent::tokens::Tokens;
+use crate::config::{self, Config};
+use crate::error::{Error, Result};
+use crate::forward::Forwarder;
+use crate::limits;
+use crate::secret::Secret;
+use crate::state::replica::{self, Dataset, Position, ReplicaChange, ReplicaRow};
+use crate::state::{Command, Reply};
+use crate::store::Store;
+use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::wan::Wan;
+use crate::world::Task;
+
+use messages::Subscription;
+pub(crate) use monitor::Health;
+use monitor::Monitor;
+pub(crate) use source::Source;
+
+/// The replicas of a server. They stop with the last handle.
+#[derive(Clone)]
+pub(crate) struct Replication {
+    replicas: Arc<Replicas>,
+    _supervisor: Arc<Stopping>,
+}
+
+type Replicas = Mutex<BTreeMap<Dataset, Arc<Replica>>>;
+
+/// A task that ends when this is dropped.
+struct Stopping(Task<()>);
+
+impl Drop for Stopping {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+/// What all replicas share.
+struct Node {
+    store: Store,
+    wan: Wan,
+    tokens: Arc<Tokens>,
+    config: config::Replication,
+}
+
+struct Replica {
+    node: Arc<Node>,
+    dataset: Dataset,
+    source: replica::Source,
+    monitor: Arc<Monitor>,
+    part_size: usize,
+}
+
+/// A replica, as this server sees it.
+pub(crate) struct ReplicaStatus {
+    pub dataset: Dataset,
+    pub source: replica::Source,
+    /// Whether it has begun.
+    pub running: bool,
+    /// The index of the source up to which it has all changes.
+    pub index: u64,
+    pub lag: Duration,
+    pub health: Health,
+}
+
+impl Replication {
+    pub fn start(store: Store, wan: Wan, access: &AccessControl, tokens: Arc<Tokens>, config: &Config) -> Replication {
+        let world = store.world().clone();
+        let node = Arc::new(Node { store, wan, tokens, config: config.replication.clone() });
+        let of_keys = node.config.prefixes.iter().map(|(prefix, source)| {
+            let source = source.clone().map(|datacenter| replica::Source { datacenter, hashed: false });
+            (Dataset::Prefix(prefix.as_str().into()), source)
+        });
+        let of_tokens =
+            access.primary.clone().map(|datacenter| replica::Source { datacenter, hashed: !node.config.tokens });
+        let (replicas, tokens) = (Arc::<Replicas>::default(), Arc::new(Monitor::new(&world, config.acl.token_ttl)));
+        if of_tokens.is_some() {
+            access.follow(tokens.clone(), config.acl.down_policy);
+        }
+        let configured = of_keys.chain([(Dataset::Acl, of_tokens)]).collect();
+        let supervisor = Supervisor { node, configured, tokens, shown: replicas.clone(), running: BTreeMap::new() };
+        Replication { replicas, _supervisor: Arc::new(Stopping(world.spawn(supervisor.run()))) }
+    }
+
+    /// All replicas, that of the tokens first.
+    pub fn status(&self) -> Vec<ReplicaStatus> {
+        let status = |replica: &Arc<Replica>| {
+            let row = replica.node.row(&replica.dataset);
+            ReplicaStatus {
+                dataset: replica.dataset.clone(),
+                source: replica.source.clone(),
+                running: row.is_some(),
+                index: row.and_then(|row| row.cursor.position).map_or(0, |position| position.index),
+                lag: replica.monitor.lag(),
+                health: replica.monitor.health(),
+            }
+        };
+        hold(&self.replicas).values().map(status).collect()
+    }
+}
+
+fn hold(replicas: &Replicas) -> MutexGuard<'_, BTreeMap<Dataset, Arc<Replica>>> {
+    replicas.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Node {
+    fn row(&self, dataset: &Dataset) -> Option<ReplicaRow> {
+        self.store.here(|state| state.replicas().get(dataset).cloned())
+    }
+
+    async fn change(&self, dataset: &Dataset, change: ReplicaChange) -> Result<bool> {
+        match self.store.write(None, Command::Replica { dataset: dataset.clone(), change: change.into() }).await?.reply
+        {
+            Reply::Done(done) => Ok(done),
+            Reply::Refused(why) => Err(Error::Request(why)),
+            other => Err(Error::Bug(format!("a replica was answered {other:?}"))),
+        }
+    }
+}
+
+impl Replica {
+    async fn link(&self) -> Result<Forwarder> {
+        let name = &self.source.datacenter;
+        let unknown = |_| Error::Operator(format!("this server knows no datacenter {name}: join it (retry_join_wan)"));
+        self.node.wan.link(name).await.map_err(unknown)
+    }
+
+    fn subscription(&self, position: Option<Position>) -> Subscription {
+        let token = Secret(self.node.tokens.get(Purpose::Replication));
+        Subscription { dataset: self.dataset.clone(), hashed: self.source.hashed, token, position }
+    }
+
+    /// Makes the data read-only, if nothing speaks against it. The monitor reports what does.
+    async fn begin(&self) -> Result<()> {
+        let (dataset, overwrite) = (&self.dataset, self.node.config.overwrite);
+        let (possible, has_tokens) =
+            self.node.store.here(|state| (state.check_replica(dataset, overwrite).is_ok(), state.bootstrapped() > 0));
+        // A datacenter that works with its own first token goes on so until the primary one can give it others.
+        if possible && (*dataset != Dataset::Acl || !has_tokens || self.monitor.health().accepted) {
+            self.node.change(dataset, ReplicaChange::Start { source: self.source.clone(), overwrite }).await?;
+        }
+        Ok(())
+    }
+}
+
+struct Supervisor {
+    node: Arc<Node>,
+    /// `None` for what must not be a replica.
+    configured: BTreeMap<Dataset, Option<replica::Source>>,
+    /// The monitor of the tokens, which access control asks.
+    tokens: Arc<Monitor>,
+    shown: Arc<Replicas>,
+    running: BTreeMap<Dataset, Running>,
+}
+
+struct Running {
+    replica: Arc<Replica>,
+    _confirming: Stopping,
+    /// On the leader, with the generation of the row.
+    following: Option<(u64, Stopping)>,
+}
+
+impl Supervisor {
+    async fn run(mut self) {
+        loop {
+            let (store, mut wanted) = (self.node.store.clone(), self.configured.clone());
+            // A replica that this server's configuration does not name goes on. The others may have a newer one.
+            store.here(|state| {
+                for row in state.replicas().iter() {
+                    wanted.entry(row.dataset.clone()).or_insert_with(|| Some(row.source.clone()));
+                }
+            });
+            self.running
+                .retain(|dataset, own| wanted.get(dataset).and_then(Option::as_ref) == Some(&own.replica.source));
+            for (dataset, source) in wanted {
+                match source {
+                    Some(source) => self.tend(dataset, source).await,
+                    None if self.node.row(&dataset).is_some() && store.figures().raft.leads => {
+                        if self.node.change(&dataset, ReplicaChange::Stop).await.is_ok() {
+                            tracing::info!("{dataset} are no longer replicated, and can be written here");
+                        }
+                    }
+                    None => {}
+                }
+            }
+            *hold(&self.shown) =
+                self.running.iter().map(|(dataset, own)| (dataset.clone(), own.replica.clone())).collect();
+            store.world().sleep(limits::REPLICA_UPKEEP).await;
+        }
+    }
+
+    async fn tend(&mut self, dataset: Dataset, source: replica::Source) {
+        let (node, world) = (self.node.clone(), self.node.store.world().clone());
+        let running = self.running.entry(dataset.clone()).or_insert_with(|| {
+            if !self.configured.contains_key(&dataset) {
+                tracing::warn!(
+                    source = source.datacenter,
+                    "{dataset} are still replicated: to end that, set their source in replication.prefixes to \"\""
+                );
+            }
+            let monitor = match dataset {
+                Dataset::Acl => self.tokens.clone(),
+                Dataset::Prefix(_) => Arc::new(Monitor::new(&world, Duration::ZERO)),
+            };
+            let part_size = world.entropy.portion(limits::REPLICA_PART);
+            let replica =
+                Arc::new(Replica { node: node.clone(), dataset: dataset.clone(), source, monitor, part_size });
+            let own = replica.clone();
+            let confirming = Stopping(world.spawn(async move { match own.confirm_forever().await {} }));
+            Running { replica, _confirming: confirming, following: None }
+        });
+        let (replica, leads) = (running.replica.clone(), node.store.figures().raft.leads);
+        let generation =
+            || node.row(&dataset).filter(|row| row.source == replica.source).map(|row| row.cursor.generation);
+        if leads
+            && generation().is_none()
+            && let Err(error) = replica.begin().await
+        {
+            replica.monitor.fail(&replica, &error);
+        }
+        let generation = generation().filter(|_| leads);
+        if running.following.as_ref().map(|(followed, _)| *followed) != generation {
+            let follow = || Stopping(world.spawn(async move { match replica.follow().await {} }));
+            running.following = generation.map(|generation| (generation, follow()));
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! How old this server's copy can be.
+//!
+//! Every server asks the source for its newest change, and waits until it has that itself. Then the copy has everything
+//! that was acknowledged there before the question. No clock of another machine counts, and nothing is written for it.
+
+use std::convert::Infallible;
+use std::fmt;
+use std::pin::Pin;
+use std::time::Duration;
+
+use tokio::sync::{Notify, watch};
+
+use super::Replica;
+use super::messages::{Newest, SourcePosition};
+use crate::acl::Primary;
+use crate::error::{Error, Result};
+use crate::forward::Retry;
+use crate::limits;
+use crate::state::State;
+use crate::world::{Instant, WallTime, World};
+
+pub(super) struct Monitor {
+    world: World,
+    started: Instant,
+    /// How long a confirmation counts for tokens.
+    ttl: Duration,
+    /// Asks for a confirmation now.
+    wanted: Notify,
+    health: watch::Sender<Health>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Health {
+    /// When the last question began that has an outcome.
+    asked: Option<Instant>,
+    /// When the last question began that confirmed the copy.
+    confirmed: Option<Instant>,
+    /// Whether the source has answered the last question.
+    pub(super) accepted: bool,
+    pub last_success: Option<WallTime>,
+    pub last_error: Option<(WallTime, String)>,
+    /// Whether no confirmation has come since that error.
+    pub failing: bool,
+}
+
+impl Monitor {
+    pub fn new(world: &World, ttl: Duration) -> Monitor {
+        let (started, ttl) = (world.clock.now(), ttl.max(limits::REPLICA_TTL_MIN));
+        Monitor { world: world.clone(), started, ttl, wanted: Notify::new(), health: watch::Sender::default() }
+    }
+
+    pub fn health(&self) -> Health {
+        self.health.borrow().clone()
+    }
+
+    /// The copy has all changes that are older than this. Before the first confirmation: the time since the start.
+    pub fn lag(&self) -> Duration {
+        self.world.clock.now().since(self.health.borrow().confirmed.unwrap_or(self.started))
+    }
+
+    pub fn fail(&self, Replica { dataset, source, .. }: &Replica, error: &Error) {
+        let text = error.to_string();
+        self.health.send_modify(|health| {
+            // A server that starts, or a link that is down, has several errors in turn.
+            let known = health.last_error.as_ref().is_some_and(|(_, last)| *last == text || error.may_pass());
+            if !(health.failing && known) {
+                tracing::warn!(source = source.datacenter, %error, "cannot replicate {dataset}");
+            }
+            (health.last_error, health.failing) = (Some((self.world.clock.wall(), text)), true);
+        });
+    }
+}
+
+impl fmt::Debug for Monitor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.health.borrow().fmt(f)
+    }
+}
+
+impl Primary for Monitor {
+    fn is_down(&self) -> bool {
+        self.health.borrow().confirmed.is_none_or(|at| self.world.clock.now().since(at) > self.ttl)
+    }
+
+    fn catch_up(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        Box::pin(async {
+            let (now, mut health) = (self.world.clock.now(), self.health.subscribe());
+            self.wanted.notify_one();
+            let asked = async { health.wait_for(|health| health.asked >= Some(now)).await.is_ok() };
+            self.world.timeout(limits::REPLICA_CATCH_UP, asked).await;
+        })
+    }
+}
+
+impl Replica {
+    /// Runs until it is dropped.
+    pub(super) async fn confirm_forever(&self) -> Infallible {
+        let Monitor { world, wanted, health, .. } = &*self.monitor;
+        loop {
+            let asked = world.clock.now();
+            match self.confirm().await {
+                Ok(()) => health.send_modify(|health| {
+                    if std::mem::take(&mut health.failing) {
+                        tracing::info!(source = self.source.datacenter, "{} are up to date", self.dataset);
+                    }
+                    (health.confirmed, health.last_success) = (Some(asked), Some(world.clock.wall()));
+                }),
+                Err(error) => self.monitor.fail(self, &error),
+            }
+            health.send_modify(|health| health.asked = Some(asked));
+            // Requests with wrong tokens share the questions, so they cannot flood the link.
+            world.sleep(limits::REPLICA_POLL).await;
+            world.timeout((asked + limits::REPLICA_CHECK).since(world.clock.now()), wanted.notified()).await;
+        }
+    }
+
+    async fn confirm(&self) -> Result<()> {
+        let (store, subscription) = (&self.node.store, self.subscription(None));
+        let newest = async {
+            let link = self.link().await?;
+            link.request::<SourcePosition>(&subscription, limits::REPLICA_CATCH_UP, Retry::EachServerOnce).await
+        };
+        let newest = newest.await;
+        self.monitor.health.send_modify(|health| health.accepted = newest.is_ok());
+        let Newest(newest) = newest?;
+        store.here(|state| state.check_replica(&self.dataset, self.node.config.overwrite))?;
+        let has_it = |state: &State| {
+            let row = state.replicas().get(&self.dataset);
+            row.and_then(|row| row.cursor.position).is_some_and(|own| own.includes(newest))
+        };
+        let (world, deadline) = (store.world(), store.world().clock.now() + limits::REPLICA_BEHIND);
+        while !store.here(has_it) {
+            if world.clock.now() >= deadline {
+                return Err(Error::Retry("the copy is behind its source: the log of the leader has the reason".into()));
+            }
+            world.sleep(limits::REPLICA_POLL).await;
+        }
+        Ok(())
+    }
+}
