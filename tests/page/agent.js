@@ -42,6 +42,18 @@ export class Agent {
     return agent;
   }
 
+  /** A datacenter with one server in memory. It joins the datacenter of `other`, if there is one. */
+  static async datacenter(name, other, ...flags) {
+    const agent = new Agent(await freePort());
+    agent.wan = await freePort();
+    const ports = [`-server-port=${await freePort()}`, `-serf-lan-port=${await freePort()}`, '-dns-port=-1'];
+    const join = other ? `retry_join_wan = ["127.0.0.1:${other.wan}"] retry_interval_wan = "1s"` : '';
+    const wan = `-hcl=ports { serf_wan = ${agent.wan} } ${join}`;
+    agent.flags = ['-dev', `-datacenter=${name}`, `-node=${name}-1`, ...ports, wan, ...flags];
+    await agent.start();
+    return agent;
+  }
+
   /** Servers of one cluster, each with its data on disk. */
   static async cluster(size, ...flags) {
     const servers = [];

@@ -47,6 +47,7 @@ test('quick: the overview says what is wrong, newest first', () =>
       'n1',
       'leads',
     );
+    assert.doesNotMatch(await page.text(), /Datacenter|Other datacenters|Replication/, 'there is only one');
     await agent.put('/v1/catalog/register', {
       Node: 'db-1',
       Address: '10.0.2.21',
@@ -276,6 +277,70 @@ test('quick: nothing that is shown runs as a script', async () => {
   await agent.request('DELETE', '/v1/kv/evil?recurse');
 });
 
+test('quick: another datacenter is chosen, changed, and lost', async () => {
+  const east = await Agent.datacenter('east');
+  let west;
+  const choose = async (page, name) => {
+    await until(name, () => page.run(`document.querySelector('.datacenter')?.textContent.includes('${name}')`));
+    await page.run(`{
+      const field = document.querySelector('.datacenter select');
+      field.value = '${name}';
+      field.dispatchEvent(new Event('change'));
+    }`);
+  };
+  const shows = (page, value) =>
+    until(value, async () => (await page.run('document.querySelector("textarea")?.value').catch(() => '')) === value);
+  const look = async (page) => {
+    await shows(page, 'of east');
+    await choose(page, 'west');
+    await shows(page, 'of west');
+    const before = page.requests.length;
+    await page.focus('textarea');
+    await page.type('new');
+    await page.click('Save');
+    await page.sees('Saved.', /motd × 3 B/);
+    assert.deepEqual([await east.value('motd'), await west.value('motd')], ['of east', 'new']);
+    await page.click('Delete');
+    await page.sees('Delete motd?');
+    await page.run('document.querySelector("dialog .danger").click()');
+    await page.sees('motd is deleted.');
+    assert.deepEqual([await east.value('motd'), await west.value('motd')], ['of east', '']);
+    await page.click('Changes');
+    await page.sees('deleted motd');
+    await west.put('/v1/kv/news', 'only in the west');
+    await page.sees('only in the west');
+
+    await page.click('Overview');
+    await page.sees(/Servers passing west-1 leads/, /east 1 of 1 server round trip/, /<b>global\/ from east lag \d/);
+    await fitsAPhone(page, 'two datacenters');
+    await page.call('Emulation.clearDeviceMetricsOverride');
+    await page.click('from east');
+    await page.sees('Read-only: the keys under <b>global/ are copied from east.');
+    await page.click('limit');
+    await shows(page, '5');
+    assert.equal(await page.run('document.querySelector("textarea").readOnly'), true);
+    const local = page.requests.slice(before).filter((url) => url.includes('/v1/') && !/[?&]dc=west$/.test(url));
+    assert.deepEqual(local.filter((url) => !/(catalog\/datacenters|agent\/self)$/.test(url)), []);
+
+    await page.click('Overview');
+    await page.sees('west-1');
+    await west.kill();
+    await page.sees('Datacenter west is unreachable.');
+    await page.seesNo('Everything works');
+    await page.click('Back to east');
+    await page.sees(/Servers passing east-1 leads/, /critical west unreachable/);
+  };
+  try {
+    await east.put('/v1/kv/motd', 'of east');
+    await east.put('/v1/kv/<b>global/limit', '5');
+    west = await Agent.datacenter('west', east, '-hcl=replication { prefixes = { "<b>global/" = "east" } }');
+    await west.put('/v1/kv/motd', 'of west');
+    await at('key/motd', look, { agent: east });
+  } finally {
+    await Promise.all([east.stop(), west?.stop()]);
+  }
+});
+
 test('nodes show what runs there', () =>
   at('nodes', async (page) => {
     await page.sees('web-1', '10.0.1.11', '2 of 3 passing');
@@ -341,7 +406,8 @@ test('earlier versions are compared and come back with one click, also those of 
     await page.sees('Restored.');
     assert.equal(await agent.value('history'), versions[0]);
     await agent.request('DELETE', '/v1/kv/history');
-    await page.sees('Deleted now');
+    // The row of the deletion comes later, and moves the button.
+    await page.sees('Deleted now', 'deleted');
     await page.click('Restore this version');
     await until('the key to be back', async () => (await agent.value('history')) === versions[0]);
   });
@@ -557,6 +623,12 @@ test('both languages, both themes, and links of Consul', async () => {
   await at('dc1/services/shop/instances', (page) => page.sees('10.0.1.12:8080'));
   const page = await browser.open(`${agent.url}/ui/dc1/kv/shop/rates.yaml/edit`);
   await page.sees('shop/rates.yaml', 'History');
+  assert.equal(await page.run('location.search + location.hash'), '?dc=dc1#/key/shop/rates.yaml');
+  await page.go(`${agent.url}/ui/${encodeURIComponent('<i>north')}/kv`);
+  await page.sees('This agent knows no datacenter <i>north.');
+  assert.ok(!(await page.text()).includes('motd'), 'it shows no keys of another datacenter');
+  await page.click('Back to dc1');
+  await page.sees('motd');
   await page.click('Auto');
   assert.equal(await page.run('document.documentElement.dataset.theme'), 'dark');
   await page.go(agent.url);

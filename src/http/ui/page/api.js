@@ -4,6 +4,7 @@
 // tab in the background does not wait for anything. And an action of the user first cancels the waiting requests of its
 // tab, which continue after it. So a save always finds a free connection.
 
+import { datacenter } from './place.js';
 import { remembered, shared } from './shared.js';
 
 /** When the agent stopped answering. Null while it answers. */
@@ -36,6 +37,11 @@ export async function read(response) {
 /** Sends a short request. */
 export async function get(path, signal) {
   return read(await send(path, { signal }));
+}
+
+/** Sends a short request about the agent itself, whichever datacenter is chosen. */
+export async function getLocal(path) {
+  return read(await send(path, { dc: '' }));
 }
 
 /** Sends a request for an action of the user. It cancels all waiting requests first. */
@@ -92,11 +98,11 @@ document.addEventListener('visibilitychange', () => {
   else waits.forEach((wait) => wait.abort());
 });
 
-async function send(path, { signal, ...request }) {
+async function send(path, { signal, dc = datacenter, ...request }) {
   const headers = token.value ? { 'X-Consul-Token': token.value } : {};
   let response;
   try {
-    response = await fetch(path, { ...request, headers, signal, cache: 'no-store' });
+    response = await fetch(query(path, { dc }), { ...request, headers, signal, cache: 'no-store' });
   } catch (error) {
     if (signal?.aborted) throw error;
     lost.value ??= Date.now();

@@ -6,14 +6,14 @@
 import { Access } from './access.js';
 import { leaderless, lost } from './api.js';
 import { Changes } from './changes.js';
-import { agent, cluster, watchCluster } from './cluster.js';
+import { agent, cluster, datacenters, unreachable, useDatacenter, watchCluster } from './cluster.js';
 import { html, render, useEffect, useErrorBoundary, useRef } from './html.js';
 import { Keys } from './keys.js';
 import { Locks } from './locks.js';
 import { Node, Nodes } from './nodes.js';
 import { Overview } from './overview.js';
 import { Said, State } from './parts.js';
-import { link, place } from './place.js';
+import { datacenter, link, linkIn, place } from './place.js';
 import { Service, Services } from './services.js';
 import { remembered, useShared } from './shared.js';
 import { LANGUAGES, language, t } from './texts.js';
@@ -58,7 +58,7 @@ function Page() {
   useEffect(() => {
     document.documentElement.lang = tongue;
     const what = at.name || t(group ?? 'lost.page');
-    document.title = `${what} · quorate`;
+    document.title = [what, datacenter, 'quorate'].filter(Boolean).join(' · ');
   }, [at.view, at.name, tongue]);
   // If the link that had the focus is gone, the focus moves to the new heading.
   useEffect(() => {
@@ -87,6 +87,9 @@ function Aside({ view }) {
   const colours = useShared(theme);
   const tongue = useShared(language);
   const closed = useShared(bearer) !== undefined;
+  const { shown, home } = useDatacenter();
+  // The chosen one can be unknown. The order by distance would change under the pointer.
+  const names = [...new Set([home, ...[...datacenters.value, shown].sort()])].filter(Boolean);
   const nav = useRef();
   // On a phone the menu is wider than the window.
   useEffect(() => {
@@ -97,8 +100,9 @@ function Aside({ view }) {
   return html`<header class="aside">
     <a class="brand" href=${link('overview')}>
       <${Quorum} of=${servers?.servers ?? []} />
-      <span><strong>quorate</strong> <span class="faint">${self?.Config.Datacenter}</span></span>
+      <span><strong>quorate</strong> ${names.length === 1 && html`<span class="faint">${shown}</span>`}</span>
     </a>
+    ${names.length > 1 && html`<${Switch} names=${names} shown=${shown} />`}
     <nav ref=${nav} aria-label=${t('menu')}>
       ${Object.entries(MENU)
         .filter(([name]) => name !== 'access' || closed)
@@ -114,9 +118,25 @@ function Aside({ view }) {
         <svg viewBox="0 0 16 16" aria-hidden="true"><path d="M8 1.5a6.5 6.5 0 1 0 0 13 6.5 6.5 0 0 0 0-13Zm0 1.4v10.2A5.1 5.1 0 0 1 8 2.9Z" fill-rule="evenodd" /></svg>
         ${t(`theme.${colours}`)}
       </button>
-      ${self && html`<p class="faint">${t('agent', { name: self.Config.NodeName })} · <a href="vendor/LICENSES.txt">${t('licences')}</a></p>`}
+      ${self && html`<p class="faint">${t('agent', { name: shown === home ? self.Config.NodeName : `${self.Config.NodeName}.${home}` })} · <a href="vendor/LICENSES.txt">${t('licences')}</a></p>`}
     </div>
   </header>`;
+}
+
+/** Opens the same view in another datacenter. */
+function Switch({ names, shown }) {
+  const choose = ({ target }) => {
+    const chosen = target.value;
+    // This page stays in its datacenter. It is seen again if the user refuses to leave a draft, or goes back.
+    target.value = shown;
+    location.assign(linkIn(chosen, place.value));
+  };
+  return html`<label class="datacenter">
+    <span class="faint">${t('datacenter')}</span>
+    <select value=${shown} autocomplete="off" onChange=${choose}>
+      ${names.map((name) => html`<option key=${name} value=${name}>${name}</option>`)}
+    </select>
+  </label>`;
 }
 
 /** The servers as a ring of points, filled if the server is alive. The leader's point has a ring around it. */
@@ -137,11 +157,21 @@ function Quorum({ of }) {
   </svg>`;
 }
 
-/** Warns that the shown data can be old: the agent does not answer, or there is no leader. */
+/** Warns that the shown data can be old: the agent or the chosen datacenter does not answer, or there is no leader. */
 function Lost({ view }) {
   const since = useShared(lost);
   const stale = useShared(leaderless);
+  const cut = useShared(unreachable);
+  const { shown, home } = useDatacenter();
+  // Consul's clients know these words, so they do not change.
+  const title = cut?.message.includes('No path to datacenter') ? 'datacenter.unknown' : 'datacenter.unreachable';
   return html`<div role="alert">
+    ${since === null &&
+    cut &&
+    html`<p class="lost">
+      <${State} of="critical" hidden /> <strong>${t(title, { name: shown })}</strong> ${t('datacenter.advice')}
+      ${' '}${home && html`<a href=${linkIn(home, place.value)}>${t('datacenter.back', { name: home })}</a>`}
+    </p>`}
     ${since === null && stale && view !== 'overview' && html`<p class="lost"><${State} of="critical" hidden /> ${t('leaderless')}</p>`}
     ${since !== null &&
     html`<p class="lost"><${State} of="critical" hidden /> <strong>${t('lost', { time: clock(new Date(since)) })}</strong> ${t('lost.advice')}</p>`}

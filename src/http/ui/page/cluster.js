@@ -1,9 +1,10 @@
-// The servers of the cluster, and the agent that serves this page. They have no blocking queries, so the page asks for
-// them again and again.
+// The servers of the chosen datacenter, its links to the others, and the agent that serves this page. They have no
+// blocking queries, so the page asks for them again and again.
 
-import { get, leaderless, query } from './api.js';
+import { Refused, get, getLocal, leaderless, query } from './api.js';
 import { repeat } from './live.js';
-import { shared } from './shared.js';
+import { datacenter } from './place.js';
+import { shared, useShared } from './shared.js';
 
 const PAUSE = 2500;
 
@@ -15,14 +16,57 @@ export const cluster = shared(null);
 /** The error if the servers are not known. */
 export const unknown = shared(undefined);
 
+/** The names of all datacenters. That of the agent is the first. */
+export const datacenters = shared([]);
+/** The error if the chosen datacenter is another one and does not answer. */
+export const unreachable = shared(undefined);
+/** The `Links` and `Replicas` of the chosen datacenter. Null if they are not known. */
+export const federation = shared(null);
+
+/** The datacenter of the agent. A token may lack the right to ask the agent, and the list needs a server. */
+const home = () => datacenters.value[0] ?? agent.value?.Config.Datacenter;
+
+/** The name of the datacenter that the page shows, and that of the agent. */
+export function useDatacenter() {
+  useShared(datacenters);
+  useShared(agent);
+  return { shown: datacenter || home(), home: home() };
+}
+
+/**
+ * The replica that a key or a folder belongs to. One without an index is left out: it can be waiting for
+ * `replication.overwrite`, and until then the keys are this datacenter's own.
+ */
+export function useReplica(key) {
+  return useShared(federation)?.Replicas.find(({ Kind, Prefix, Index }) => Kind === 'keys' && Index > 0 && key.startsWith(Prefix));
+}
+
 export function watchCluster() {
   repeat(PAUSE, async () => {
+    datacenters.value = (await getLocal('/v1/catalog/datacenters')).data;
+  });
+  repeat(PAUSE, async () => {
     try {
-      agent.value ??= (await get('/v1/agent/self')).data;
-      const { data: leader } = await get('/v1/status/leader');
+      federation.value = (await get('/v1/operator/datacenters')).data;
+    } catch (error) {
+      // Without `operator:read`, the page shows no links.
+      if (error instanceof Refused) federation.value = null;
+    }
+  });
+  repeat(PAUSE, async () => {
+    try {
+      const [self, asked] = await Promise.allSettled([agent.value ?? describeAgent(), get('/v1/status/leader')]);
+      const elsewhere = datacenter !== '' && datacenter !== home();
+      if (asked.status === 'fulfilled') unreachable.value = undefined;
+      else if (elsewhere && asked.reason.status >= 500) {
+        // The old state of its servers would say that everything works.
+        [unreachable.value, cluster.value, leaderless.value] = [asked.reason, null, false];
+      }
+      for (const { status, reason } of [asked, self]) if (status === 'rejected') throw reason;
+      const leader = asked.value.data;
       // Without a leader, the agent lists the servers that it knows.
-      const [{ data: members }, { data: raft }] = await Promise.all([
-        get('/v1/agent/members'),
+      const [members, { data: raft }] = await Promise.all([
+        elsewhere ? membersElsewhere(leader) : membersHere(),
         get(query('/v1/operator/raft/configuration', { stale: !leader })),
       ]);
       cluster.value = together(members, raft, leader);
@@ -34,19 +78,43 @@ export function watchCluster() {
   });
 }
 
+async function describeAgent() {
+  agent.value = (await getLocal('/v1/agent/self')).data;
+}
+
+async function membersHere() {
+  const { data } = await getLocal('/v1/agent/members');
+  // Consul's numbers: 1 is alive, 0 is unknown.
+  return data.map(({ Tags, Status }) => ({ id: Tags.id, version: Tags.build, state: { 0: 'unknown', 1: 'passing' }[Status] ?? 'critical' }));
+}
+
+/** The agent knows only the members of its own datacenter. In another one, the leader tells which servers are alive. */
+async function membersElsewhere(leader) {
+  if (!leader) return [];
+  const { data } = await get('/v1/operator/autopilot/health').catch((error) => {
+    // If a server is not healthy, the same answer has this status.
+    if (error.status === 429 && error.message.startsWith('{')) return { data: JSON.parse(error.message) };
+    throw error;
+  });
+  return data.Servers.map(({ ID, Version, SerfStatus }) => ({
+    id: ID,
+    version: Version,
+    state: { none: 'unknown', alive: 'passing' }[SerfStatus] ?? 'critical',
+  }));
+}
+
 function together(members, { Servers, Index }, leader) {
   const servers = Servers.map((server) => {
-    const member = members.find((member) => member.Tags.id === server.ID);
+    const member = members.find((member) => member.id === server.ID);
     return {
       id: server.ID,
       name: server.Node,
       address: server.Address,
-      version: member?.Tags.build,
+      version: member?.version,
       leader: server.Address === leader,
       voter: server.Voter,
       behind: Index - server.LastIndex,
-      // Consul's numbers: 1 is alive, 0 is unknown.
-      state: { 0: 'unknown', 1: 'passing' }[member?.Status ?? 0] ?? 'critical',
+      state: member?.state ?? 'unknown',
     };
   });
   servers.sort((a, b) => (a.name < b.name ? -1 : 1));

@@ -1,6 +1,7 @@
 // The keys: one folder at a time, a search through everything below it, and the open key next to the list.
 
 import { act, get, keyPath, query } from './api.js';
+import { useReplica } from './cluster.js';
 import { folderOf } from './entry.js';
 import { html, useEffect, useState } from './html.js';
 import { LongList } from './list.js';
@@ -8,7 +9,7 @@ import { Question, Search, say } from './parts.js';
 import { go, link, refine } from './place.js';
 import { t } from './texts.js';
 import { When, bytes, number } from './time.js';
-import { NewKey, Value } from './value.js';
+import { NewKey, Replicated, Value } from './value.js';
 
 export function Keys({ view, name, search }) {
   const [asking, setAsking] = useState(false);
@@ -17,6 +18,7 @@ export function Keys({ view, name, search }) {
   const { contains } = search;
   // A key that was opened from a search stays next to the results.
   const folder = open ? (search.in ?? folderOf(name)) : name;
+  const replica = useReplica(folder);
   const found = contains ? { contains, in: folder } : {};
   return html`
     <div class="pair ${open || search.new ? 'open' : ''}">
@@ -28,10 +30,11 @@ export function Keys({ view, name, search }) {
           label=${folder ? t('keys.search.in', { folder }) : t('keys.search')}
           onSearch=${(text) => (open ? go('keys', folder, { contains: text }) : refine({ contains: text }))}
         />
+        ${!open && !search.new && html`<${Replicated} replica=${replica} view="keys" name=${folder} />`}
         <p class="buttons">
-          <a class="button" href=${link('keys', folder, { new: 'yes' })}>${t('new')}</a>
+          ${!replica && html`<a class="button" href=${link('keys', folder, { new: 'yes' })}>${t('new')}</a>`}
           <span class="end faint">${total > 0 && t('here', { n: number(total) })}</span>
-          ${folder && total > 0 && !contains && html`<button type="button" class="quiet bad" onClick=${() => setAsking(true)}>${t('delete.folder')}</button>`}
+          ${folder && total > 0 && !contains && !replica && html`<button type="button" class="quiet bad" onClick=${() => setAsking(true)}>${t('delete.folder')}</button>`}
         </p>
         <${LongList}
           path=${query('/v1/summary/keys', { prefix: folder, separator: contains ? '' : '/', contains })}

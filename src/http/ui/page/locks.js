@@ -5,7 +5,7 @@ import { html, useEffect, useState } from './html.js';
 import { LongList } from './list.js';
 import { useLive } from './live.js';
 import { Copy, Question, Search, Trouble, say } from './parts.js';
-import { link, refine } from './place.js';
+import { DATACENTER_FLAG, link, refine } from './place.js';
 import { t } from './texts.js';
 import { When, number, span } from './time.js';
 
@@ -104,7 +104,7 @@ function Lock({ name }) {
         ${lock.Waiting > lock.Queue.length && html`<p class="faint">${t('more.n', { n: number(lock.Waiting - lock.Queue.length) })}</p>`}
       </section>
       <p><a href=${link('key', name)}>${t('lock.value')}</a></p>
-      <${Copy} text=${`quorate lock ${/^[\w./-]+$/.test(name) ? name : `'${name.replaceAll("'", "'\\''")}'`} ./run.sh`} label=${t('lock.take')} />
+      <${Copy} text=${`quorate lock${DATACENTER_FLAG} ${/^[\w./-]+$/.test(name) ? name : `'${name.replaceAll("'", "'\\''")}'`} ./run.sh`} label=${t('lock.take')} />
     `}
   `;
 }

@@ -1,19 +1,21 @@
 // The state of the cluster. Problems come first, with advice.
 
-import { cluster, unknown } from './cluster.js';
+import { cluster, federation, unknown, unreachable } from './cluster.js';
 import { html, useState } from './html.js';
 import { arrows } from './list.js';
 import { useLive } from './live.js';
 import { Copy, State, Trouble } from './parts.js';
-import { link } from './place.js';
+import { DATACENTER_FLAG, link, linkIn } from './place.js';
 import { useShared } from './shared.js';
-import { t } from './texts.js';
+import { language, t } from './texts.js';
 import { When, clock, moments, number, span } from './time.js';
 
 /** A server that is this many entries behind is a problem. */
 const BEHIND = 2000;
 /** A server without a problem can be this many entries behind, because they are on their way. */
 const UNDER_WAY = 100;
+/** A replica that is this many seconds behind is a problem. About one is normal. */
+const LAGGING = 10;
 /** The time that the charts cover, in milliseconds. */
 const CHARTED = 15 * 60_000;
 
@@ -21,8 +23,11 @@ export function Overview() {
   const { data, error } = useLive('/v1/summary?limit=50', '5s');
   const servers = useShared(cluster);
   const reason = useShared(unknown);
-  if (!servers) return html`<h1 tabindex="-1">${t('overview')}</h1><${Trouble} error=${reason} />`;
-  const concerns = concernsOf(servers);
+  const cut = useShared(unreachable);
+  const { Links = [], Replicas = [] } = useShared(federation) ?? {};
+  const others = html`<${Datacenters} links=${Links} /><${Copies} replicas=${Replicas} />`;
+  if (!servers) return html`<h1 tabindex="-1">${t('overview')}</h1>${!cut && html`<${Trouble} error=${reason} />${others}`}`;
+  const concerns = [...concernsOf(servers), ...concernsBetween(Links, Replicas)];
   return html`
     <h1 tabindex="-1" class="verdict">${verdict(data, servers, concerns)}</h1>
     <p class="lead">${standing(servers)}</p>
@@ -51,6 +56,7 @@ export function Overview() {
           <h2 id="servers">${t('servers')}</h2>
           <${Servers} of=${servers} />
         </section>
+        ${others}
         <section aria-labelledby="traffic">
           <h2 id="traffic">${t('traffic')}</h2>
           <${Chart} field="Writes" title=${t('traffic.writes')} />
@@ -92,7 +98,7 @@ function concernsOf({ servers, majority, spare, leader }) {
     });
   }
   for (const { id, name } of servers.filter((server) => server.state === 'critical')) {
-    const [title, command] = [t('concern.silent', { name }), `quorate operator raft remove-peer -id=${id}`];
+    const [title, command] = [t('concern.silent', { name }), `quorate operator raft remove-peer${DATACENTER_FLAG} -id=${id}`];
     if (!leader) concerns.push({ state: 'critical', title, advice: t('concern.silent.start') });
     else if (spare > 0) concerns.push({ state: 'warning', title, advice: t('concern.silent.spare', { n: spare }), command });
     else concerns.push({ state: 'critical', title, advice: t('concern.silent.last'), command });
@@ -113,6 +119,72 @@ function concernsOf({ servers, majority, spare, leader }) {
     });
   }
   return concerns;
+}
+
+/** The problems with other datacenters. This one works without them, so they are warnings. */
+function concernsBetween(links, replicas) {
+  const cut = links
+    .filter((one) => !one.Reachable)
+    .map((one) => ({ title: t('concern.link', { name: one.Datacenter }), advice: t('concern.link.advice'), command: 'quorate members -wan' }));
+  const old = replicas.filter(lags).map((one) => ({
+    title: t('concern.replica', { what: copied(one), name: one.SourceDatacenter }),
+    advice: one.Error || t('concern.replica.advice'),
+  }));
+  return [...cut, ...old].map((concern) => ({ state: 'warning', ...concern }));
+}
+
+function lags(replica) {
+  return replica.Error !== '' || replica.LagSeconds > LAGGING;
+}
+
+/** What a replica has. */
+function copied({ Kind, Prefix }) {
+  return Kind === 'keys' ? Prefix : t(Kind === 'tokens' ? 'tokens' : 'policies');
+}
+
+/** `0.6 ms`, `1.2 sec`, `3 min` */
+function duration(seconds) {
+  if (seconds >= 60) return span(seconds);
+  const [unit, value] = seconds < 0.1 ? ['millisecond', seconds * 1000] : ['second', seconds];
+  return new Intl.NumberFormat(language.value, { style: 'unit', unit, maximumFractionDigits: value < 1 ? 2 : 1 }).format(value);
+}
+
+function Datacenters({ links }) {
+  if (!links.length) return null;
+  return html`<section aria-labelledby="links">
+    <h2 id="links">${t('links')}</h2>
+    <ul class="rows between">
+      ${links.map(
+        ({ Datacenter, Servers: all, AliveServers: n, Reachable, RoundTripSeconds: trip }) => html`<li key=${Datacenter}>
+          <a href=${linkIn(Datacenter, { view: 'overview' })}>
+            <${State} of=${!Reachable ? 'critical' : n < all ? 'warning' : 'passing'} hidden />
+            <strong>${Datacenter}</strong>
+            <span class="faint">${Reachable && t('link.servers', { n, all })}</span>
+            <span class="end faint">${!Reachable ? t('link.unreachable') : trip !== null && t('link.trip', { time: duration(trip) })}</span>
+          </a>
+        </li>`,
+      )}
+    </ul>
+  </section>`;
+}
+
+function Copies({ replicas }) {
+  if (!replicas.length) return null;
+  return html`<section aria-labelledby="replicas">
+    <h2 id="replicas">${t('replicas')}</h2>
+    <ul class="rows between">
+      ${replicas.map(
+        (one) => html`<li key=${`${one.Kind} ${one.Prefix}`}>
+          <a href=${link(one.Kind, one.Prefix)}>
+            <${State} of=${lags(one) ? 'warning' : 'passing'} hidden />
+            <strong class=${one.Prefix && 'mono'}>${copied(one)}</strong>
+            <span class="faint">${t('replica.from', { name: one.SourceDatacenter })}</span>
+            <span class="end faint">${one.Index ? t('replica.lag', { time: duration(one.LagSeconds) }) : t('replica.waits')}</span>
+          </a>
+        </li>`,
+      )}
+    </ul>
+  </section>`;
 }
 
 function Counts({ of }) {

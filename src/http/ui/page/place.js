@@ -1,6 +1,9 @@
 // The current view. It is the part of the address after `#`, so a link to it can be shared.
 //
 // `#/services/web?contains=a` is { view: 'services', name: 'web', search: { contains: 'a' } }.
+//
+// The datacenter comes before the `#`, as in `/ui/?dc=dc2#/keys`. So every link keeps it, and a switch loads the page
+// again. No draft, answer or unfinished action can get from one datacenter to another.
 
 import { shared } from './shared.js';
 
@@ -23,13 +26,15 @@ export function parse(hash) {
   const [, path, search] = /^#?\/?([^?]*)\??(.*)$/s.exec(hash);
   let [view, ...rest] = path.split('/');
   let name = rest.join('/');
+  let dc;
   // There, access control is one level deeper.
   const there = rest[0] === 'acls' ? rest.slice(1) : rest;
   if (!VIEWS.includes(view) && CONSUL[there[0]]) {
+    dc = decode(view).toLowerCase();
     [view, name] = [CONSUL[there[0]], there.slice(1).join('/').replace(CONSUL_ENDS, '')];
     if (view === 'keys' && name && !name.endsWith('/')) view = 'key';
   }
-  return { view: view || 'overview', name: decode(name), search: Object.fromEntries(new URLSearchParams(search)) };
+  return { dc, view: view || 'overview', name: decode(name), search: Object.fromEntries(new URLSearchParams(search)) };
 }
 
 function decode(name) {
@@ -48,11 +53,32 @@ export function link(view, name = '', search = {}) {
   return `#/${view}${name && `/${path}`}${text && `?${text}`}`;
 }
 
+/** The address of a view in a datacenter. */
+export function linkIn(dc, { view, name, search }) {
+  return `?${new URLSearchParams({ dc })}${link(view, name, search)}`;
+}
+
 export const place = shared(parse(location.hash));
 
+// A link of Consul's page names its datacenter.
+if (place.value.dc) history.replaceState(null, '', linkIn(place.value.dc, place.value));
+
+/** The datacenter in the address. Empty for that of the agent. */
+export const datacenter = (new URLSearchParams(location.search).get('dc') ?? '').toLowerCase();
+
 addEventListener('hashchange', () => {
-  place.value = parse(location.hash);
+  const next = parse(location.hash);
+  if (!next.dc || next.dc === datacenter) {
+    place.value = next;
+    return;
+  }
+  // The user can refuse to leave a draft. Then the address must still name what is shown.
+  refine({});
+  location.replace(linkIn(next.dc, next));
 });
+
+/** The flag that sends a command to the chosen datacenter. Only for one that has answered: its name needs no quotes. */
+export const DATACENTER_FLAG = datacenter && ` -datacenter=${datacenter}`;
 
 export function go(view, name, search) {
   location.hash = link(view, name, search);

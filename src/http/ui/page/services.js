@@ -6,7 +6,7 @@ import { html, useState } from './html.js';
 import { LongList, arrows } from './list.js';
 import { useLive } from './live.js';
 import { Choices, Copy, Grow, Instances, Search, State, Trouble, worst } from './parts.js';
-import { link, refine } from './place.js';
+import { datacenter, link, refine } from './place.js';
 import { useShared } from './shared.js';
 import { t } from './texts.js';
 import { When, number } from './time.js';
@@ -101,10 +101,11 @@ function Finding({ name }) {
   if (!config) return null;
   const domain = config.DNSDomain.replace(/\.$/, '');
   // A name with special characters of the shell must be in quotes.
-  const dns = /^[\w.-]+$/.test(name) && config.DNSPort > 0;
-  const url = `${location.origin}/v1/health/service/${encodeURIComponent(name).replaceAll("'", '%27')}?passing`;
+  const host = [name, 'service', datacenter, domain].filter(Boolean).join('.');
+  const dns = /^[\w.-]+$/.test(host) && config.DNSPort > 0;
+  const url = query(`${location.origin}/v1/health/service/${encodeURIComponent(name).replaceAll("'", '%27')}?passing`, { dc: datacenter });
   return html`<section class="finding" aria-label=${t('finding')}>
-    ${dns && html`<${Copy} label="DNS" text=${`dig @${location.hostname.replaceAll(/[[\]]/g, '')} -p ${config.DNSPort} ${name}.service.${domain} SRV`} />`}
+    ${dns && html`<${Copy} label="DNS" text=${`dig @${location.hostname.replaceAll(/[[\]]/g, '')} -p ${config.DNSPort} ${host} SRV`} />`}
     <${Copy} label="HTTP" text=${`curl '${url}'`} />
   </section>`;
 }

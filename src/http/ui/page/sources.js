@@ -1,14 +1,13 @@
 // What a token or a role gets its rights from: policies, roles, and the services and nodes that need rights of their own.
 
-import { agent } from './cluster.js';
+import { useDatacenter } from './cluster.js';
 import { html, useRef } from './html.js';
 import { link } from './place.js';
-import { useShared } from './shared.js';
 import { t } from './texts.js';
 
 /** Without `onChange` they can only be read. */
 export function Sources({ of, all, onChange }) {
-  const Datacenter = useShared(agent)?.Config.Datacenter;
+  const Datacenter = useDatacenter().shown;
   const linked = (kind) => {
     const known = all[kind] ?? [];
     const make = (text) => known.filter(({ Name }) => Name === text).map(({ ID, Name }) => ({ ID, Name }))[0];

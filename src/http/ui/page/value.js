@@ -2,6 +2,7 @@
 // never overwrites the change of another user.
 
 import { act, keyPath, query } from './api.js';
+import { useReplica } from './cluster.js';
 import { LANGUAGES, languageOf } from './code.js';
 import { Conflict } from './difference.js';
 import { useDraft } from './drafts.js';
@@ -10,7 +11,7 @@ import { folderOf, opened, replace, restored, write } from './entry.js';
 import { html, useEffect, useMemo, useState } from './html.js';
 import { useLive } from './live.js';
 import { Choices, Question, Trouble, say } from './parts.js';
-import { go, link, refine } from './place.js';
+import { go, link, linkIn, refine } from './place.js';
 import { t } from './texts.js';
 import { When, bytes as size } from './time.js';
 import { Versions } from './versions.js';
@@ -22,6 +23,7 @@ export function Value({ name, search }) {
   const live = useLive(keyPath('/v1/kv/', name));
   const entry = live.data?.[0];
   const value = useMemo(() => opened(entry), [entry?.ModifyIndex]);
+  const replica = useReplica(name);
   const history = Boolean(search.history);
   const close = link('keys', search.contains ? (search.in ?? '') : folderOf(name), { contains: search.contains });
 
@@ -41,6 +43,7 @@ export function Value({ name, search }) {
       ${entry.Flags > 0 && html`<span>${t('flags', { flags: entry.Flags })}</span>`}
       ${entry.Session && html`<a href=${link('locks', name)}>${t('key.held')}</a>`}
     </p>`}
+    <${Replicated} replica=${replica} view="key" name=${name} />
     <${Choices}
       label=${t('show')}
       value=${history}
@@ -53,12 +56,22 @@ export function Value({ name, search }) {
     <${Trouble} error=${live.error} />
     ${live.data !== undefined &&
       (history
-        ? html`<${Versions} name=${name} entry=${entry} search=${search} />`
-        : html`<${Change} name=${name} entry=${entry} value=${value} />`)}
+        ? html`<${Versions} name=${name} entry=${entry} search=${search} fixed=${Boolean(replica)} />`
+        : html`<${Change} name=${name} entry=${entry} value=${value} fixed=${Boolean(replica)} />`)}
   `;
 }
 
-function Change({ name, entry, value }) {
+/** Says that a key or a folder is a copy, and leads to the original. */
+export function Replicated({ replica, view, name }) {
+  if (!replica) return null;
+  const values = { prefix: replica.Prefix, name: replica.SourceDatacenter };
+  return html`<p class="replicated">
+    ${t('replica.fixed', values)} <a href=${linkIn(values.name, { view, name })}>${t('replica.source', values)}</a>
+  </p>`;
+}
+
+/** With `fixed`, the value can only be read. */
+function Change({ name, entry, value, fixed }) {
   const index = entry?.ModifyIndex ?? 0;
   const [draft, keep] = useDraft(`key/${name}`);
   const [error, setError] = useState();
@@ -75,7 +88,7 @@ function Change({ name, entry, value }) {
 
   if (!entry && !draft) {
     return html`<p class="empty">${t('key.none')}</p>
-      <p class="buttons"><a class="button" href=${link('keys', folderOf(name), { new: 'yes', wished: name })}>${t('key.create')}</a></p>`;
+      ${!fixed && html`<p class="buttons"><a class="button" href=${link('keys', folderOf(name), { new: 'yes', wished: name })}>${t('key.create')}</a></p>`}`;
   }
   const others = draft && !draft.saved && draft.index !== index && draft.base !== value.text;
   const type = (typed) => {
@@ -126,7 +139,7 @@ function Change({ name, entry, value }) {
         text=${text}
         language=${language}
         label=${t('value.of', { name })}
-        onType=${type}
+        onType=${fixed ? undefined : type}
         onSave=${() => !others && save(draft)}
       />`}
     ${value.mixed && html`<p class="mistake">${t('value.mixed')}</p>`}
@@ -134,7 +147,7 @@ function Change({ name, entry, value }) {
     <div class="buttons">
       ${text !== undefined &&
       html`
-        <button type="button" class="first" disabled=${!draft || draft.saved || others} onClick=${() => save(draft)}>
+        <button type="button" class="first" disabled=${!draft || draft.saved || others || fixed} onClick=${() => save(draft)}>
           ${t('save')}
         </button>
         ${draft && !draft.saved && !others && html`<button type="button" onClick=${() => keep(undefined)}>${t('discard')}</button>`}
@@ -147,9 +160,9 @@ function Change({ name, entry, value }) {
         </label>
       `}
       <span class="end">
-        <label class="button quiet">${t('replace')}<input type="file" class="unseen" onChange=${upload} /></label>
+        ${!fixed && html`<label class="button quiet">${t('replace')}<input type="file" class="unseen" onChange=${upload} /></label>`}
         <button type="button" class="quiet" onClick=${() => download(name, value.bytes)}>${t('download')}</button>
-        <button type="button" class="quiet bad" onClick=${() => setAsking(true)}>${t('delete')}</button>
+        ${!fixed && html`<button type="button" class="quiet bad" onClick=${() => setAsking(true)}>${t('delete')}</button>`}
       </span>
     </div>
     ${asking && html`<${Delete} name=${name} entry=${entry} bytes=${value.bytes} onDone=${() => keep(undefined)} onEnd=${() => setAsking(false)} />`}
@@ -199,6 +212,7 @@ export function NewKey({ folder, wished }) {
   const [name, setName] = useState(wished ?? folder);
   const [text, setText] = useState('');
   const [error, setError] = useState();
+  const replica = useReplica(name);
   const create = async (event) => {
     event?.preventDefault();
     setError(undefined);
@@ -221,10 +235,11 @@ export function NewKey({ folder, wished }) {
         ${t('new.name')}
         <input class="mono" value=${name} onInput=${(event) => setName(event.target.value)} required autofocus autocomplete="off" spellcheck=${false} />
       </label>
+      <${Replicated} replica=${replica} view="key" name=${name} />
       <${Editor} text=${text} language=${languageOf(name, text)} label=${t('value')} onType=${setText} onSave=${create} />
       <${Trouble} error=${error} />
       ${error?.taken && html`<p><a href=${link('key', error.taken)}>${t('new.see')}</a></p>`}
-      <p class="buttons"><button type="submit" class="first" disabled=${name === '' || name === '.' || name === '..'}>${t('create')}</button></p>
+      <p class="buttons"><button type="submit" class="first" disabled=${Boolean(replica) || name === '' || name === '.' || name === '..'}>${t('create')}</button></p>
     </form>
   `;
 }

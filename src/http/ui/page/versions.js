@@ -28,7 +28,7 @@ function useOnce(path, mark) {
   return state.path === path ? state : {};
 }
 
-export function Versions({ name, entry, search }) {
+export function Versions({ name, entry, search, fixed }) {
   const list = useOnce(keyPath('/v1/versions/', name) + `?limit=${MOST}`, entry?.ModifyIndex);
   const [against, setAgainst] = useState('now');
   const rows = list.data?.Rows ?? [];
@@ -83,7 +83,7 @@ export function Versions({ name, entry, search }) {
               ]}
               onChoose=${setAgainst}
             />
-            <button type="button" class="first end" disabled=${!then.data || (chosen === 0 && entry)} onClick=${restore}>${t('restore')}</button>
+            <button type="button" class="first end" disabled=${fixed || !then.data || (chosen === 0 && entry)} onClick=${restore}>${t('restore')}</button>
           </div>
           <${Trouble} error=${then.error ?? other.error} />
           ${then.data &&
