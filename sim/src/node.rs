@@ -24,15 +24,15 @@ use quorate::world::World;
 use tokio::sync::Notify;
 use uuid::Uuid;
 
-pub use self::setup::{Autopilot, KEY, Setup, Timeouts};
+pub use self::setup::{Autopilot, KEY, MANAGEMENT, Setup, Timeouts, WAN_TIMING};
 use crate::event;
 use crate::world::primitives::{Primitives, Time};
 use crate::world::{Machine, hold};
 
 /// Where nodes keep everything.
-const DATA: &str = "/data";
+pub const DATA: &str = "/data";
 /// Port of the HTTP API.
-const HTTP: u16 = 8500;
+pub const HTTP: u16 = 8500;
 /// Port of the name server.
 pub const DNS: u16 = 8600;
 /// Port of the servers for other nodes.

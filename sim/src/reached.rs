@@ -51,6 +51,7 @@ situations! {
     RevokedToken "a deleted or emptied token is used";
     ExpiredToken "a token expires";
     StreamOvertaken "a reader falls behind the history";
+    OldCopy "a copy of another datacenter is more than 5 s old";
     LostUpdate "a write without a fence loses an update";
 }
 

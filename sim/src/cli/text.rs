@@ -11,7 +11,7 @@ pub fn drawn(engine: &str, scene: &Scene) -> String {
     let Scene { seed, founders, spare, agents, setup, span, tick, latency, draw, .. } = scene;
     let Setup { checkpoint_every, trailing, history, .. } = setup;
     let mut text = String::new();
-    let mut line = |name: &str, words: String| text += &format!("{name:<11}{words}\n");
+    let mut line = |name: &str, words: String| text += &format!("{name:<10} {words}\n");
     line("seed", format!("{seed}, on {engine} in steps of {} ms", tick.as_millis()));
     let mut nodes = vec![count(*founders, "server")];
     nodes.extend((*spare > 0).then(|| format!("{spare} more that may join")));
@@ -63,7 +63,7 @@ pub fn summary(report: &Report, took: Took) -> String {
     let (hash, events) = report.trace;
     let seconds = report.time.as_secs_f64();
     let mut text = String::new();
-    let mut line = |name: &str, words: String| text += &format!("{name:<11}{words}\n");
+    let mut line = |name: &str, words: String| text += &format!("{name:<10} {words}\n");
     line(
         "run",
         format!(

@@ -13,7 +13,10 @@ use crate::world::hold;
 pub const KEY: &str = "YSBzaW11bGF0ZWQga2V5IQ==";
 
 /// The secret of the first token, if there is access control.
-const MANAGEMENT: &str = "10000000-0000-4000-8000-000000000001";
+pub const MANAGEMENT: &str = "10000000-0000-4000-8000-000000000001";
+
+/// So fast that a server of the WAN pool fails within a run.
+pub const WAN_TIMING: [(&str, &str); 2] = [("gossip_wan.probe_interval", "1500ms"), ("gossip_wan.probe_timeout", "1s")];
 
 /// How all nodes of a run are set up.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -50,6 +53,8 @@ pub struct Setup {
     pub autopilot: Option<Autopilot>,
     /// Timeouts that a run can outlast, unless they have their defaults.
     pub timeouts: Option<Timeouts>,
+    /// Whether there are other datacenters.
+    pub federated: bool,
 }
 
 /// The settings of autopilot.
@@ -77,6 +82,11 @@ pub struct Timeouts {
 }
 
 impl Setup {
+    /// Whether the cluster copies a prefix of dc2. An earlier release cannot.
+    pub fn replicates(&self) -> bool {
+        self.federated && self.old_servers == 0
+    }
+
     /// The settings of autopilot that count.
     pub fn autopilot(&self) -> Autopilot {
         let min_quorum = if self.founders >= 3 { 3 } else { 0 };
@@ -151,6 +161,22 @@ impl Node {
                 set("max_query_time", time(max_query_time)),
                 set("reconnect_timeout", time(reconnect)),
             ]);
+        }
+        if self.setup.federated && self.is_server() {
+            scalars.extend(WAN_TIMING.map(|(key, time)| set(key, json!(time))));
+            // Without access control, the port opens when it is first needed.
+            if self.setup.access {
+                scalars.extend([
+                    set("primary_datacenter", json!("dc1")),
+                    set("acl.tokens.replication", json!(MANAGEMENT)),
+                ]);
+            }
+            if self.setup.replicates() {
+                scalars.extend([
+                    set("replication.prefixes", json!({"dc2/": "dc2"})),
+                    set("replication.overwrite", json!(true)),
+                ]);
+            }
         }
         if self.setup.encrypted {
             scalars.push(set("encrypt", json!(KEY)));

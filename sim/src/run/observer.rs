@@ -32,7 +32,7 @@ const TOGETHER: Duration = Duration::from_secs(60);
 const AGENT_WAITS: u64 = 2;
 /// Tasks that a server has when nobody asks it for anything; for gossip, for each other server, and for each client agent, which waits
 /// there for changes.
-const TASKS: usize = 29;
+const TASKS: usize = 30;
 const TASKS_FOR_GOSSIP: usize = 10;
 const TASKS_FOR_SERVER: usize = 7;
 const TASKS_FOR_AGENT: usize = 5;
@@ -44,6 +44,8 @@ const TASKS_FOR_LINK: usize = 4;
 const TASKS_FOR_CACHED: usize = 2;
 /// Tasks of a name server.
 const TASKS_FOR_NAMES: usize = 2;
+/// The WAN pool with its links and a replica, and its connections with each other server of the cluster.
+const TASKS_FOR_WAN: (usize, usize) = (16, 3);
 /// How long servers may take to let go of what clients left behind.
 const LET_GO: Duration = Duration::from_secs(10);
 
@@ -169,6 +171,7 @@ fn idle_tasks(node: &Node, servers: usize, agents: usize) -> usize {
                 + upgrade
                 + follows_rights(node)
                 + gossip
+                + usize::from(node.setup.federated) * (TASKS_FOR_WAN.0 + TASKS_FOR_WAN.1 * (servers - 1))
                 + TASKS_FOR_SERVER * (servers - 1)
                 + TASKS_FOR_AGENT * agents
         }

@@ -82,7 +82,7 @@ impl Stage {
             if scene.workload_of(player).is_some_and(|workload| workload.has_clocks()) {
                 drift(&machine);
             }
-            let site = if player.is_staff() { sites.len() - 1 } else { player.number as usize % scene.sites };
+            let site = if player.is_staff() { sites.len() - 1 } else { scene.site_of(player) };
             sites[site].players.push((machine, player));
         }
         let nodes = Node::all(&machines, of_nodes, &scene.setup);

@@ -5,9 +5,10 @@
 use std::time::Duration;
 
 use super::Scene;
-use crate::nemesis::{Fault, Kind, Planned};
+use crate::nemesis::{Fault, Host, Kind, Planned};
 use crate::node::{Autopilot, Timeouts};
 use crate::rng::Rng;
+use crate::workload::datacenters::Datacenters;
 
 /// Something that a cluster has or has not.
 #[derive(Debug)]
@@ -41,6 +42,7 @@ pub const FEATURES: &[Feature] = &[
     }),
     row("session-limit", 20, "a client has at most 40 sessions", |scene, _| scene.setup.sessions_per_client = Some(40)),
     row("read-replica", 20, "a server that joins later gets no vote", |scene, _| scene.setup.read_replica = true),
+    row("datacenters", 25, "one or two other datacenters, whose links fail", datacenters),
 ];
 
 impl Feature {
@@ -93,4 +95,24 @@ fn timeouts(scene: &mut Scene, rng: &mut Rng) {
         max_query_time: time(rng, 5, 12),
         reconnect: time(rng, 20, 30),
     });
+}
+
+/// Each has a site of its own. Its link is cut again and again: in both directions or in one, from all servers or some.
+fn datacenters(scene: &mut Scene, rng: &mut Rng) {
+    scene.setup.federated = true;
+    scene.datacenters = scene.the::<Datacenters>().others as usize;
+    scene.sites += scene.datacenters;
+    for site in (scene.sites - scene.datacenters..scene.sites).map(Host::Site) {
+        let mut at = time(rng, 2, 10);
+        while at < scene.span.min(Duration::from_secs(60)) {
+            let (until, some) = (at + time(rng, 0, 14), rng.chance(250));
+            let (there, back) = *rng.pick(&[(true, true), (true, true), (true, false), (false, true)]);
+            let servers: Vec<Host> =
+                (0..scene.servers()).filter(|place| *place == 0 || !some || rng.chance(500)).map(Host::Node).collect();
+            let out = servers.iter().filter(|_| there).map(|server| (site, *server));
+            let cuts = out.chain(servers.iter().filter(|_| back).map(|server| (*server, site))).collect();
+            scene.draw.plan.push(Planned { at, until, fault: Fault { cuts, ..Fault::leader_alone() } });
+            at = until + time(rng, 2, 8);
+        }
+    }
 }

@@ -23,7 +23,7 @@ use crate::node::Setup;
 use crate::record::player::{OBSERVER, OPERATOR, Player};
 use crate::rng::Rng;
 use crate::workload::registers::Registers;
-use crate::workload::{WORKLOADS, Workload};
+use crate::workload::{WORKLOADS, Workload, datacenters};
 
 /// Cluster sizes, as often as they are to be drawn.
 const DRAWN_NODES: &[usize] = &[1, 3, 3, 5];
@@ -148,6 +148,8 @@ pub struct Scene {
     pub most: Option<u32>,
     /// Hosts that the clients share. A host costs an engine time at every step, whatever runs on it.
     pub sites: usize,
+    /// So many of them, the last ones, are other datacenters.
+    pub datacenters: usize,
     /// Whether operator and observer have a host of their own, to which nothing happens, or share the last site.
     pub headquarters: bool,
     /// Clients that do nothing, by name.
@@ -192,6 +194,7 @@ impl Scene {
             workloads: WORKLOADS.iter().map(|draw| draw(seed)).collect(),
             most: options.most,
             sites: Rng::named(seed, "sites").between(1, 3) as usize,
+            datacenters: 0,
             headquarters: true,
             without: options.without.clone(),
             scenario,
@@ -242,7 +245,9 @@ impl Scene {
             let name = workload.about().name;
             let drawn = Rng::named(self.seed, &format!("beside/{name}")).chance(BESIDE_SCENARIO);
             let beside = options.scenario.is_none() && (drawn || ALWAYS.contains(&name));
-            (only.is_empty() || only.contains(&name) || beside) && workload.fits(&self.setup) && workload.clients() > 0
+            (only.is_empty() || only.contains(&name) || beside || name == datacenters::NAME)
+                && workload.fits(&self.setup)
+                && workload.clients() > 0
         });
         self.workloads.iter().for_each(|workload| workload.configure(&mut self.setup));
     }
@@ -306,6 +311,16 @@ impl Scene {
         let all = self.workloads.iter_mut().filter_map(Arc::get_mut);
         let mut found = all.filter_map(|workload| (workload as &mut dyn Any).downcast_mut());
         found.next().unwrap_or_else(|| panic!("no {} can be changed", type_name::<W>()))
+    }
+
+    /// The site of a client.
+    pub fn site_of(&self, player: Player) -> usize {
+        let shared = self.sites - self.datacenters;
+        let federates = self.workload_of(player).is_some_and(|workload| workload.about().name == datacenters::NAME);
+        match player.nth as usize {
+            nth if federates && nth <= self.datacenters => shared + nth - 1,
+            _ => player.number as usize % shared,
+        }
     }
 
     /// The workload of a client; the staff has none.

@@ -12,6 +12,7 @@ use crate::nemesis::Kind;
 use crate::rng::Rng;
 use crate::workload::counters::Counters;
 use crate::workload::crowd::Crowd;
+use crate::workload::datacenters::Datacenters;
 use crate::workload::locks::Locks;
 use crate::workload::members::Members;
 use crate::workload::readers::Readers;
@@ -78,6 +79,7 @@ pub const JEPSEN: &str = "jepsen";
 /// More scenarios with the same pace.
 const REPAIRS: &str = "repairs";
 const UPGRADES: &str = "upgrades";
+const TWO_DATACENTERS: &str = "two-datacenters";
 
 /// Who plays where many nodes gossip: as few others as possible.
 const CROWD: &[&str] = &["registers", "crowd"];
@@ -624,6 +626,20 @@ pub const SCENARIOS: &[Scenario] = &[
         weight: 0,
     },
     Scenario {
+        name: TWO_DATACENTERS,
+        about: "for `cargo jepsen`: a second datacenter with replicated keys and tokens, whose link is cut",
+        nodes: Some(3),
+        features: &["agents", "acl", "datacenters"],
+        faults: &[Kind::Power, Kind::Kill, Kind::Pause, Kind::Partition, Kind::Latency, Kind::Loss, Kind::Transfer],
+        only: &["registers", "locks"],
+        shape: |scene| {
+            real_processes(scene);
+            scene.the::<Datacenters>().others = 1;
+        },
+        aim: AS_DRAWN,
+        weight: 0,
+    },
+    Scenario {
         name: "encrypted",
         about: "servers share a key, and encrypt what they say to each other",
         nodes: Some(3),
@@ -705,7 +721,7 @@ impl Scenario {
 
     /// Whether its faults come more often than in a run without a name.
     pub fn is_focused(&self) -> bool {
-        ![SPEED, JEPSEN, REPAIRS, UPGRADES].contains(&self.name)
+        ![SPEED, JEPSEN, REPAIRS, UPGRADES, TWO_DATACENTERS].contains(&self.name)
     }
 
     /// The one of this name.

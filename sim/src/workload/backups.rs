@@ -98,6 +98,8 @@ impl Workload for Backups {
         let recovered = match self.disaster {
             Disaster::None => false,
             Disaster::MajorityLost => recovery::recover(calm).await?,
+            // A rebuild ends all clients, and the other datacenters with them.
+            Disaster::AllLost if calm.shared.setup.federated => recovery::recover(calm).await?,
             Disaster::AllLost => recovery::rebuild(calm, backup).await.map(|()| true)?,
         };
         if recovered {

@@ -51,6 +51,16 @@ impl Client {
         Client { player, world, machine, shared, rng, http, nodes, left }
     }
 
+    /// One more client with the same name and host, of these nodes.
+    pub fn beside(&self, role: &str, nodes: &[SocketAddr]) -> Client {
+        let Client { player, world, machine, shared, .. } = self;
+        let rng = Rng::named(world.entropy.u64(), role);
+        let mut client = Client::new(*player, world.clone(), machine.clone(), shared.clone(), rng);
+        client.nodes = nodes.into();
+        client.turn();
+        client
+    }
+
     /// Whether to begin one more operation: the storm lasts, and there have been fewer than `--most`.
     pub fn goes_on(&mut self) -> bool {
         let more = self.left > 0 && self.shared.storms();

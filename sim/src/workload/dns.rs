@@ -24,8 +24,13 @@ const OPTIONS: u16 = 41;
 
 /// The ports of a service's instances, as the name server beside this HTTP server says; `None` without an answer.
 pub async fn ports(world: &World, http: SocketAddr, service: &str, rng: &mut Rng) -> Option<BTreeSet<u16>> {
+    ports_of(world, http, &format!("{service}.service"), rng).await
+}
+
+/// The same for any name before the domain.
+pub async fn ports_of(world: &World, http: SocketAddr, name: &str, rng: &mut Rng) -> Option<BTreeSet<u16>> {
     let (server, id) = (SocketAddr::new(http.ip(), DNS), rng.u64() as u16);
-    let question = question(id, service);
+    let question = question(id, name);
     if rng.chance(150) {
         return world
             .timeout(PATIENCE * TRIES, converse(world, server, &question))
@@ -61,10 +66,10 @@ async fn converse(world: &World, server: SocketAddr, question: &[u8]) -> io::Res
     Ok(answer)
 }
 
-fn question(id: u16, service: &str) -> Vec<u8> {
+fn question(id: u16, name: &str) -> Vec<u8> {
     // One question, and one record of options behind it.
     let mut bytes: Vec<u8> = [id, 0, 1, 0, 0, 1].iter().flat_map(|number: &u16| number.to_be_bytes()).collect();
-    for label in [service, "service", "consul", ""] {
+    for label in name.split('.').chain(["consul", ""]) {
         bytes.push(label.len() as u8);
         bytes.extend(label.as_bytes());
     }
@@ -112,7 +117,7 @@ mod tests {
 
     #[test]
     fn ports_are_read_out_of_an_answer() {
-        let mut answer = question(7, "web");
+        let mut answer = question(7, "web.service");
         answer[2..8].copy_from_slice(&[0x84, 0, 0, 1, 0, 2]);
         // What stood behind the question were its options.
         answer.truncate(answer.len() - 11);

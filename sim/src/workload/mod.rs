@@ -12,6 +12,7 @@ pub mod bystanders;
 pub mod client;
 pub mod counters;
 pub mod crowd;
+pub mod datacenters;
 pub mod dns;
 pub mod errands;
 pub mod events;
@@ -75,6 +76,7 @@ pub const WORKLOADS: &[Drawn] = &[
     draw::<bystanders::Bystanders>,
     draw::<minority::Minority>,
     draw::<backups::Backups>,
+    draw::<datacenters::Datacenters>,
 ];
 
 fn draw<W: Workload>(seed: u64) -> Arc<dyn Workload> {

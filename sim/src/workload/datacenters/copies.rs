@@ -1,0 +1,223 @@
+//! Replicated keys (D3) and tokens (D4).
+//!
+//! A datacenter writes the prefix with its name. Each transaction makes the next version: it counts `n` up, adds the key
+//! of that number, and deletes the one before the last. So `n` says which keys a whole copy has.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use hyper::Method;
+use serde_json::{Value, json};
+
+use super::SOON;
+use super::host::Settings;
+use crate::reached::{self, Situation};
+use crate::trace;
+use crate::workload::http::Reply;
+use crate::workload::{Calm, Client};
+use crate::world::hold;
+
+const PATIENCE: Duration = Duration::from_secs(5);
+/// How long a deleted token works with the down policy `deny`, on a clock that may be slow.
+const TOKEN_TTL: Duration = Duration::from_millis(3_100);
+/// A copy that is older has been cut off.
+const OLD: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Default)]
+pub struct Copies {
+    /// By source: when each version was acknowledged.
+    versions: Mutex<BTreeMap<String, Vec<(Duration, u64)>>>,
+    /// The secrets of the tokens, and when their deletion was acknowledged.
+    tokens: Mutex<Vec<(String, Option<Duration>)>>,
+    compared: AtomicU64,
+}
+
+/// The version of a prefix, and the index of `n`. `None` without an answer.
+///
+/// # Errors
+/// The keys are not those of one version.
+async fn version(client: &mut Client, source: &str) -> Result<Option<(u64, u64)>, String> {
+    let rows: Vec<Value> = match client.send(Method::GET, &format!("/v1/kv/{source}/?recurse"), "", PATIENCE).await {
+        Reply::Answer { status: 200, body, .. } => serde_json::from_slice(&body).map_err(|error| error.to_string())?,
+        _ => return Ok(None),
+    };
+    let counter = rows.iter().find(|row| row["Key"] == format!("{source}/n"));
+    let [version, index] =
+        ["Flags", "ModifyIndex"].map(|field| counter.and_then(|row| row[field].as_u64()).unwrap_or(0));
+    let mut wanted = vec![format!("{source}/n")];
+    wanted.extend((version.max(2) - 1..=version).map(|number| format!("{source}/{number}")));
+    wanted.sort();
+    let keys: Vec<&str> = rows.iter().filter_map(|row| row["Key"].as_str()).collect();
+    if keys == wanted {
+        Ok(Some((version, index)))
+    } else {
+        Err(format!("{} has {keys:?} at version {version}", client.http.server()))
+    }
+}
+
+/// Writes the next version, and returns it.
+async fn advance(client: &mut Client, source: &str) -> Option<u64> {
+    let (last, index) = version(client, source).await.ok()?.unwrap_or_default();
+    let value = STANDARD.encode(vec![7; *client.rng.pick(&[1, 1, 100, 3_000])]);
+    let transaction = json!([
+        {"KV": {"Verb": "cas", "Key": format!("{source}/n"), "Flags": last + 1, "Index": index}},
+        {"KV": {"Verb": "set", "Key": format!("{source}/{}", last + 1), "Value": value}},
+        {"KV": {"Verb": "delete", "Key": format!("{source}/{}", last.saturating_sub(1))}},
+    ]);
+    client.put("/v1/txn", transaction).await.ok().map(|_| last + 1)
+}
+
+/// The moment up to which a server says that its copy is complete.
+async fn complete_until(client: &mut Client, is_of_keys: bool) -> Option<Duration> {
+    let (asked, status) = (trace::now(), client.get::<Value>("/v1/operator/datacenters").await.ok()?);
+    let replica = status["Replicas"].as_array()?.iter().find(|replica| (replica["Kind"] == "keys") == is_of_keys)?;
+    // Its clock may be slow, and each host's time moves in steps.
+    let lag = Duration::from_secs_f64(replica["LagSeconds"].as_f64()? * 1.02 + 0.02);
+    if lag > OLD {
+        reached::note(Situation::OldCopy);
+    }
+    asked.checked_sub(lag)
+}
+
+/// Whether a token works here. `None` without an answer.
+async fn works(client: &mut Client, secret: &str) -> Option<bool> {
+    client.http.token = secret.into();
+    let reply = client.send(Method::GET, "/v1/kv/wan/none", "", PATIENCE).await;
+    client.http.token.clear();
+    match reply {
+        Reply::Answer { status: status @ (403 | 404), .. } => Some(status == 404),
+        _ => None,
+    }
+}
+
+/// Returns the accessor id and the secret.
+async fn create_token(client: &mut Client) -> Result<(String, String), String> {
+    let token = client.put("/v1/acl/token", json!({"Policies": [{"Name": "builtin/global-read-only"}]})).await?;
+    Ok(["AccessorID", "SecretID"].map(|field| token[field].as_str().unwrap_or_default().to_string()).into())
+}
+
+impl Copies {
+    pub fn count(&self) -> u64 {
+        self.compared.load(Ordering::Relaxed)
+    }
+
+    pub async fn write(&self, mut client: Client, source: &str) {
+        while client.goes_on() {
+            match advance(&mut client, source).await {
+                Some(version) => hold(&self.versions).entry(source.into()).or_default().push((trace::now(), version)),
+                None => client.turn(),
+            }
+            client.pause(10, 300).await;
+        }
+    }
+
+    /// Reads the copy of a source. `settings` are those of this datacenter, unless it is dc1.
+    pub async fn read(&self, mut client: Client, source: &str, settings: Option<&Settings>) {
+        let mut seen = 0;
+        while client.goes_on() && (settings.is_some() || client.shared.setup.replicates()) {
+            client.pause(10, 250).await;
+            client.turn();
+            let complete = if client.rng.chance(300) { complete_until(&mut client, true).await } else { None };
+            let version = match version(&mut client, source).await {
+                Ok(Some((version, _))) => version,
+                Ok(None) => continue,
+                Err(why) => return client.shared.contradict("D3", why),
+            };
+            self.compared.fetch_add(1, Ordering::Relaxed);
+            let written = hold(&self.versions).get(source).cloned().unwrap_or_default();
+            let due = written.iter().filter(|(at, _)| Some(*at) < complete).map(|(_, version)| *version).max();
+            if version < seen.max(due.unwrap_or(0)) {
+                let why =
+                    format!("the copy of {source} has version {version}, had {seen}, and its lag promises {due:?}");
+                client.shared.contradict_since(Duration::ZERO, "D3", why);
+            }
+            seen = version;
+            if client.rng.chance(50) && client.put(&format!("/v1/kv/{source}/stray"), Value::Null).await.is_ok() {
+                client.shared.contradict("D3", format!("the copy of {source} can be written"));
+            }
+        }
+    }
+
+    /// Creates and deletes tokens in the primary datacenter.
+    pub async fn keep_tokens(&self, mut client: Client) {
+        while client.goes_on() && client.shared.setup.access {
+            client.pause(100, 500).await;
+            client.turn();
+            let Ok((accessor, secret)) = create_token(&mut client).await else { continue };
+            hold(&self.tokens).push((secret, None));
+            client.pause(500, 2_000).await;
+            if client.call(Method::DELETE, &format!("/v1/acl/token/{accessor}"), Value::Null).await.is_ok()
+                && let Some((_, deleted)) = hold(&self.tokens).last_mut()
+            {
+                *deleted = Some(trace::now());
+            }
+        }
+    }
+
+    /// Uses them in a secondary one.
+    pub async fn use_tokens(&self, mut client: Client, settings: &Settings) {
+        while client.goes_on() && client.shared.setup.access {
+            client.pause(50, 300).await;
+            let tokens = hold(&self.tokens).clone();
+            let Some((secret, deleted)) = tokens.iter().rev().nth(client.rng.below(6) as usize) else { continue };
+            let strict = !settings.token_replication && settings.down_policy == "deny";
+            let known =
+                complete_until(&mut client, false).await.max(trace::now().checked_sub(TOKEN_TTL).filter(|_| strict));
+            if works(&mut client, secret).await == Some(true) && deleted.is_some_and(|deleted| Some(deleted) < known) {
+                let why =
+                    format!("a token that was deleted at {deleted:?} works, in a copy that claims to be of {known:?}");
+                client.shared.contradict_since(Duration::ZERO, "D4", why);
+            }
+        }
+    }
+
+    /// A new version reaches the copy.
+    pub async fn audit(
+        &self,
+        calm: &Calm,
+        (source, mut there): (&str, Client),
+        mut here: Client,
+    ) -> Result<(), String> {
+        let written = advance(&mut there, source).await.ok_or(format!("{source} takes no write in calm"))?;
+        let retry = calm.retry(SOON);
+        loop {
+            let copied =
+                version(&mut here, source).await.map_err(|why| format!("D3: {why}"))?.map(|(version, _)| version);
+            let outcome = (copied == Some(written))
+                .then_some(())
+                .ok_or(format!("D3: the copy of {source} has {copied:?}, and not {written}"));
+            if !retry.again(outcome).await? {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Once a secondary datacenter is up to date, it has no token that the primary lacks, and follows changes at once.
+    pub async fn audit_tokens(&self, calm: &Calm, mut there: Client) -> Result<(), String> {
+        if !calm.shared.setup.access {
+            return Ok(());
+        }
+        let (began, retry, mut home) = (trace::now(), calm.retry(SOON), calm.client());
+        let behind = || "D4: the copy of the tokens does not catch up".to_string();
+        while retry.again(complete_until(&mut there, false).await.filter(|at| *at > began).ok_or_else(behind)).await? {}
+        let secrets: Vec<String> = hold(&self.tokens).iter().map(|(secret, _)| secret.clone()).collect();
+        for secret in secrets.iter().rev().take(20) {
+            if works(&mut there, secret).await != works(&mut home, secret).await {
+                return Err("D4: two datacenters differ about a token".into());
+            }
+        }
+        let (accessor, secret) = create_token(&mut home).await?;
+        let when_new = works(&mut there, &secret).await;
+        there.call(Method::DELETE, &format!("/v1/acl/token/{accessor}"), Value::Null).await?;
+        match (when_new, works(&mut there, &secret).await, works(&mut home, &secret).await) {
+            (Some(true), Some(false), Some(false)) => Ok(()),
+            outcomes => {
+                Err(format!("D4: a token works when new, after its deletion, and in the primary: {outcomes:?}"))
+            }
+        }
+    }
+}

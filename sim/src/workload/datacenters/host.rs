@@ -1,0 +1,120 @@
+//! Another datacenter: one whole server, which runs in a client's world and restarts now and then, and its clients.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate::config::{Config, FlagValue, Flags};
+use quorate::node::{Node, OpenCheckpoint, start_with};
+use quorate::storage::CheckpointStore;
+use quorate::storage::checkpoint::MemoryCheckpoint;
+use serde_json::{Value, json};
+
+use super::{Datacenters, HOME, name};
+use crate::event;
+use crate::node::{DATA, HTTP, KEY, MANAGEMENT, WAN_TIMING};
+use crate::rng::Rng;
+use crate::workload::Client;
+use crate::world::hold;
+
+/// Between two looks whether it is to stop.
+const AGAIN: Duration = Duration::from_millis(250);
+
+/// What the seed draws for it.
+#[derive(Debug)]
+pub struct Settings {
+    pub token_replication: bool,
+    pub down_policy: &'static str,
+    restarts: bool,
+}
+
+impl Settings {
+    pub fn draw(rng: &mut Rng) -> Settings {
+        let down_policy = rng.pick::<&str>(&["deny", "deny", "extend-cache"]);
+        Settings { token_replication: rng.chance(400), down_policy, restarts: rng.chance(400) }
+    }
+}
+
+pub async fn run(of: &Datacenters, mut client: Client, settings: &Settings) {
+    let Some(ip) = client.world.net.interfaces().ok().and_then(|all| Some(all.first()?.addr)) else { return };
+    let (own, address) = (name(client.player.nth), SocketAddr::new(ip, HTTP));
+    let local = |role| client.beside(role, &[address]);
+    let (visitor, writer, reader, guest) = (local("visits"), local("writer"), local("reader"), local("guest"));
+    let targets = [HOME.to_string()];
+    let clients = async {
+        tokio::join!(
+            of.visits.play(visitor, &targets),
+            of.copies.write(writer, &own),
+            of.copies.read(reader, HOME, Some(settings)),
+            of.copies.use_tokens(guest, settings),
+        )
+    };
+    let server = async {
+        client.machine.disk.prepare(Path::new(DATA));
+        let checkpoint = Arc::new(MemoryCheckpoint::default());
+        while !hold(&of.stopped).contains(&own) {
+            let node = match start(&client, &own, address, settings, checkpoint.clone()).await {
+                Ok(node) => node,
+                Err(error) => return client.shared.contradict("D1", format!("{own} does not start: {error}")),
+            };
+            hold(&of.running).insert(own.clone(), address);
+            let until = client.world.clock.now() + Duration::from_millis(client.rng.between(4_000, 30_000));
+            let restarts = || settings.restarts && client.shared.storms() && client.world.clock.now() > until;
+            while !hold(&of.stopped).contains(&own) && !restarts() {
+                client.world.sleep(AGAIN).await;
+            }
+            event!("datacenter", "{own} stops");
+            node.shutdown().await;
+            hold(&of.running).remove(&own);
+            client.pause(500, 5_000).await;
+        }
+    };
+    tokio::join!(clients, server);
+}
+
+async fn start(
+    client: &Client,
+    own: &str,
+    address: SocketAddr,
+    settings: &Settings,
+    checkpoint: Arc<dyn CheckpointStore>,
+) -> quorate::error::Result<Node> {
+    let (shared, setup) = (&client.shared, &client.shared.setup);
+    let founders: Vec<String> =
+        shared.hosts.iter().filter(|node| node.founds()).map(|node| node.ip.to_string()).collect();
+    let mut keys: Vec<(&'static str, Value)> = vec![
+        ("server", json!(true)),
+        ("bootstrap", json!(true)),
+        ("datacenter", json!(own)),
+        ("node_name", json!(client.machine.name)),
+        ("data_dir", json!(DATA)),
+        ("bind_addr", json!(address.ip())),
+        ("client_addr", json!(address.ip())),
+        ("ports.dns", json!(-1)),
+        ("ports.serf_lan", json!(if setup.gossip { 8301 } else { -1 })),
+        ("raft_logstore.wal.segment_size_mb", json!(quorate::limits::MIN_SEGMENT_BYTES / quorate::limits::MIB)),
+        ("history.revisions", json!(setup.history)),
+        ("retry_join_wan", json!(founders)),
+        ("retry_interval_wan", json!("1s")),
+        ("replication.prefixes", json!({format!("{HOME}/"): HOME})),
+    ];
+    keys.extend(WAN_TIMING.map(|(key, time)| (key, json!(time))));
+    keys.extend(setup.encrypted.then(|| ("encrypt", json!(KEY))));
+    if setup.access {
+        keys.extend([
+            ("primary_datacenter", json!(HOME)),
+            ("acl.enabled", json!(true)),
+            ("acl.default_policy", json!("deny")),
+            ("acl.down_policy", json!(settings.down_policy)),
+            ("acl.token_ttl", json!("1s")),
+            ("acl.enable_token_replication", json!(settings.token_replication)),
+            ("acl.tokens.default", json!(MANAGEMENT)),
+            ("acl.tokens.replication", json!(MANAGEMENT)),
+        ]);
+    }
+    let scalars = keys.into_iter().map(|(key, value)| FlagValue { flag: "-simulated", key, value }).collect();
+    let config = Config::load(&client.world, &Flags { scalars, ..Flags::default() }).await?;
+    let open: OpenCheckpoint = Box::new(|_, _| Box::pin(async { Ok(checkpoint) }));
+    client.world.enter(start_with(client.world.clone(), config, open)).await
+}

@@ -1,0 +1,113 @@
+//! Writes and locks in another datacenter (D1). Each write creates a key of its own, so a second copy is answered `false`.
+
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use hyper::Method;
+use serde_json::{Value, json};
+
+use super::HOME;
+use crate::trace;
+use crate::workload::http::Reply;
+use crate::workload::{Calm, Client};
+use crate::world::hold;
+
+/// Longer than two hops take to give up.
+const PATIENCE: Duration = Duration::from_secs(20);
+
+#[derive(Debug, Default)]
+pub struct Visits(Mutex<Vec<Write>>);
+
+/// A write with a certain outcome.
+#[derive(Debug)]
+struct Write {
+    datacenter: String,
+    key: String,
+    sent: Duration,
+    applied: bool,
+}
+
+impl Visits {
+    pub fn count(&self) -> u64 {
+        hold(&self.0).iter().filter(|write| write.applied).count() as u64
+    }
+
+    pub async fn play(&self, mut client: Client, datacenters: &[String]) {
+        for number in 0.. {
+            client.pause(10, 200).await;
+            if !client.goes_on() {
+                return;
+            }
+            let (datacenter, sent) = (client.rng.pick(datacenters).clone(), trace::now());
+            let key = format!("wan/{datacenter}/{}/{number}", client.player);
+            let path = format!("/v1/kv/{key}?dc={datacenter}");
+            let applied = match client.send(Method::PUT, &format!("{path}&cas=0"), "", PATIENCE).await {
+                Reply::Answer { status: 200, body, .. } if body.trim_ascii() == b"true" => Some(true),
+                Reply::Answer { status: 200, .. } => {
+                    client.shared.contradict("R3", format!("{key} was written once, and its check-and-set has failed"));
+                    None
+                }
+                Reply::Answer { status: 504, .. } | Reply::Lost => None,
+                Reply::Answer { body, .. } if body.starts_with(b"Unknown outcome") => None,
+                Reply::Answer { .. } | Reply::NotSent => Some(false),
+            };
+            hold(&self.0).extend(applied.map(|applied| Write { datacenter, key: key.clone(), sent, applied }));
+            client.turn();
+            if applied == Some(true)
+                && let Reply::Answer { status: 404, .. } = client.send(Method::GET, &path, "", PATIENCE).await
+            {
+                client.shared.contradict_since(sent, "R1", format!("{key} was written, and a later read lacks it"));
+            }
+        }
+    }
+
+    /// A datacenter has the keys whose writes were acknowledged, and no others but those with an unknown outcome.
+    pub async fn audit(&self, calm: &Calm, mut client: Client, datacenter: &str) -> Result<(), String> {
+        let keys: BTreeSet<String> = client.get("/v1/kv/wan/?keys").await?;
+        for Write { datacenter: target, key, sent, applied } in hold(&self.0).iter() {
+            let may_be_lost = datacenter == HOME && calm.shared.restored_since(*sent);
+            match (keys.contains(key), *applied && target == datacenter) {
+                (true, false) => return Err(format!("R3: {datacenter} has {key}, which was not written there")),
+                (false, true) if !may_be_lost => return Err(format!("R2: {datacenter} has lost {key}")),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Two clients at different nodes take turns at a lock of another datacenter (G1 to G3).
+pub async fn lock(calm: &Calm, datacenter: &str) -> Result<(), String> {
+    let mut holders = Vec::new();
+    for mut client in [calm.client(), calm.client()] {
+        let created = client
+            .put(&format!("/v1/session/create?dc={datacenter}"), json!({"TTL": "30s", "LockDelay": "0s"}))
+            .await?;
+        holders.push((client, created["ID"].as_str().unwrap_or_default().to_string()));
+    }
+    let mut fences = Vec::new();
+    for turn in 0..2 {
+        for (place, (client, session)) in holders.iter_mut().enumerate().skip(turn) {
+            let path = format!("/v1/lock/wan/lock?dc={datacenter}&session={session}&wait=100ms");
+            match (client.send(Method::PUT, &path, "", PATIENCE).await, place == turn) {
+                (Reply::Answer { status: 200, fence: Some(fence), .. }, true) => fences.push(fence),
+                (Reply::Answer { status: 423, .. }, false) => {}
+                (reply, _) => {
+                    return Err(format!("G1: in turn {turn}, client {place} is answered {reply:?} by {datacenter}"));
+                }
+            }
+        }
+        let (client, session) = &mut holders[turn];
+        for fence in &fences {
+            let path = format!("/v1/kv/wan/fenced?dc={datacenter}&lock=wan/lock&fence={fence}");
+            if client.put(&path, Value::Null).await.is_ok_and(|done| done == true) != (Some(fence) == fences.last()) {
+                return Err(format!(
+                    "G3: {datacenter} has the fences {fences:?}, and is wrong about a write under {fence}"
+                ));
+            }
+        }
+        client.put(&format!("/v1/session/destroy/{session}?dc={datacenter}"), Value::Null).await?;
+    }
+    if fences[0] < fences[1] { Ok(()) } else { Err(format!("G2: {datacenter} gave the fences {fences:?}")) }
+}
