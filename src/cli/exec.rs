@@ -91,7 +91,7 @@ pub async fn run(cx: &mut Context, exec: Exec) -> anyhow::Result<ExitCode> {
     let wait = exec.wait.to_std().filter(|wait| !wait.is_zero()).context("-wait must be above 0s")?;
     let pause = exec.wait_repl.to_std().context("-wait-repl must not be negative")?;
     let job = serde_json::to_vec(&exec.job(cx)?)?;
-    let http = exec.http.agent_client(cx).await?;
+    let http = exec.http.client(cx).await?;
     let options = KeeperOptions { name: "quorate exec".into(), ttl: limits::LOCK_TTL, behavior: Behavior::Delete };
     let keeper = Keeper::start(&http, &options).await?;
     let call = Call { prefix: exec.prefix.clone(), session: keeper.session().to_string() };

@@ -40,8 +40,12 @@ const PURPOSES: [(&str, Purpose); 6] = [
 
 /// The primary datacenter, if it is not ours.
 pub(super) fn other_primary(read: &Read, ours: &str) -> Option<String> {
+    primary(read).filter(|name| name != ours)
+}
+
+pub(super) fn primary(read: &Read) -> Option<String> {
     let named = |key| read.text(key).filter(|name| !name.is_empty()).map(str::to_ascii_lowercase);
-    named("primary_datacenter").or_else(|| named("acl_datacenter")).filter(|name| name != ours)
+    named("primary_datacenter").or_else(|| named("acl_datacenter"))
 }
 
 pub(super) fn read(read: &Read) -> Result<Acl> {

@@ -70,7 +70,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         async_token_cache: read.text("acl.down_policy") == Some("async-cache"),
         other_primary: acl::other_primary(&read, &datacenter(&read)?),
         wan: wan::read(&read, server && ports.serf_wan.is_some(), &mut warnings)?,
-        replication: wan::replication(&read, &datacenter(&read)?)?,
+        replication: wan::replication(&read, &datacenter(&read)?, server && ports.serf_wan.is_none())?,
         audit: audit::read(&read, data_dir.as_deref())?,
         data_dir,
         server,

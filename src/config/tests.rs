@@ -575,3 +575,30 @@ fn an_audit_log_says_where_it_is_written() {
         assert!(said.contains(why), "{said}");
     }
 }
+
+#[test]
+fn wan_addresses_that_cannot_be_used_are_warnings_and_wrong_prefixes_are_errors() {
+    let server = |hcl: &str| load_files(&[("/a.hcl", &format!("server = true\nbind_addr = \"10.0.0.5\"\n{hcl}"))]);
+    for hcl in [
+        r#"advertise_addr_wan = "host.name""#,
+        r#"advertise_addr_wan = "0.0.0.0""#,
+        r#"advertise_addr_wan_ipv4 = "::1""#,
+    ] {
+        let config = server(hcl).unwrap();
+        assert!(
+            config.wan.advertise.is_empty() && config.warnings.iter().any(|text| text.contains("advertise_addr_wan")),
+            "{hcl}"
+        );
+    }
+    let primary = server(r#"primary_datacenter = "DC1""#).unwrap();
+    assert!(primary.replication.is_primary && !primary.wan.open && !server("").unwrap().replication.is_primary);
+    for (prefixes, more, cause) in [
+        (r#""/a" = "dc2""#, "", "the beginning of keys"),
+        (r#""a/" = "dc2", "a/b" = "dc3""#, "", "only one source"),
+        (r#""a/" = "dc 2""#, "", "only letters"),
+        (r#""a/" = "dc2""#, "ports { serf_wan = -1 }", "ports.serf_wan"),
+    ] {
+        let error = message(server(&format!("replication {{ prefixes = {{ {prefixes} }} }}\n{more}")));
+        assert!(error.contains(cause), "{error}");
+    }
+}

@@ -7,14 +7,13 @@ use std::time::Duration;
 use ipnet::IpNet;
 
 use super::rules::{RETRY_INTERVAL, Read, networks};
-use super::{address, gossip};
+use super::{acl, address, gossip};
 use crate::error::Result;
 use crate::gossip::GossipLan;
 use crate::limits;
 
 /// With one of these keys, a server opens its port for other datacenters when it starts.
-const OPENING: [&str; 6] =
-    ["ports.serf_wan", "serf_wan", "advertise_addr_wan", "retry_join_wan", "start_join_wan", "primary_datacenter"];
+const OPENING: [&str; 5] = ["ports.serf_wan", "serf_wan", "advertise_addr_wan", "retry_join_wan", "start_join_wan"];
 
 #[derive(Debug, Clone)]
 pub(crate) struct Wan {
@@ -40,34 +39,40 @@ pub(crate) struct Replication {
     pub tokens: bool,
     /// The source datacenter of each prefix. `None` ends its replication.
     pub prefixes: BTreeMap<String, Option<String>>,
+    /// Whether `primary_datacenter` names this datacenter.
+    pub is_primary: bool,
     /// Whether a first copy may replace data of this datacenter.
     pub overwrite: bool,
 }
 
 pub(super) fn read(read: &Read, takes_part: bool, warnings: &mut Vec<String>) -> Result<Wan> {
-    let mut address = |key: &str| match read.parsed(key, |text| address::one(text, read.net)) {
+    let mut address = |key: &str, fits: fn(&IpAddr) -> bool| {
+        let parsed = read.parsed(key, |text| {
+            let address = address::one(text, read.net)?;
+            if fits(&address) {
+                Ok(address)
+            } else {
+                Err(format!("other datacenters cannot reach {address} by this key"))
+            }
+        });
         // Earlier releases did not read these keys, and started.
-        Err(error) if read.text(key).is_some_and(|text| text.contains("{{")) => {
+        parsed.unwrap_or_else(|error| {
             warnings.push(format!("{error}. Other datacenters get the address that this one uses"));
-            Ok(None)
-        }
-        parsed => parsed,
+            None
+        })
     };
-    let (bind, mut advertise) = (address("serf_wan")?, BTreeMap::new());
-    if let Some(wan) = address("advertise_addr_wan")?.or(bind.filter(|bind| !bind.is_unspecified())) {
+    let (bind, mut advertise) = (address("serf_wan", |_| true), BTreeMap::new());
+    if let Some(wan) =
+        address("advertise_addr_wan", |ip| !ip.is_unspecified()).or(bind.filter(|ip| !ip.is_unspecified()))
+    {
         advertise.extend([("wan", wan), (if wan.is_ipv4() { "wan_ipv4" } else { "wan_ipv6" }, wan)]);
     }
-    for (tag, key) in [("wan_ipv4", "advertise_addr_wan_ipv4"), ("wan_ipv6", "advertise_addr_wan_ipv6")] {
-        match address(key)? {
-            Some(own) if own.is_ipv4() != (tag == "wan_ipv4") => {
-                return Err(read.wrong(key, format!("{own} is of the other address family")));
-            }
-            own => advertise.extend(own.map(|own| (tag, own))),
-        }
-    }
-    if advertise.values().any(IpAddr::is_unspecified) {
-        return Err(read.wrong("advertise_addr_wan", "must be one address that other datacenters can reach"));
-    }
+    advertise.extend(
+        address("advertise_addr_wan_ipv4", |ip| ip.is_ipv4() && !ip.is_unspecified()).map(|ip| ("wan_ipv4", ip)),
+    );
+    advertise.extend(
+        address("advertise_addr_wan_ipv6", |ip| ip.is_ipv6() && !ip.is_unspecified()).map(|ip| ("wan_ipv6", ip)),
+    );
     for key in ["retry_join_wan", "start_join_wan"].into_iter().filter(|key| !takes_part && !read.texts(key).is_empty())
     {
         warnings.push(format!("{} has no effect: only servers with ports.serf_wan join datacenters", read.place(key)));
@@ -86,7 +91,7 @@ pub(super) fn read(read: &Read, takes_part: bool, warnings: &mut Vec<String>) ->
     })
 }
 
-pub(super) fn replication(read: &Read, datacenter: &str) -> Result<Replication> {
+pub(super) fn replication(read: &Read, datacenter: &str, is_excluded: bool) -> Result<Replication> {
     const KEY: &str = "replication.prefixes";
     let source = |name: String| Some(name.to_ascii_lowercase()).filter(|name| !name.is_empty() && name != datacenter);
     let prefixes: BTreeMap<_, _> = read.labels(KEY).into_iter().map(|(prefix, name)| (prefix, source(name))).collect();
@@ -100,12 +105,20 @@ pub(super) fn replication(read: &Read, datacenter: &str) -> Result<Replication> 
             read.wrong(KEY, format!("{:?} is a part of {:?}: a key can have only one source", pair[1], pair[0]))
         );
     }
+    let is_name = |name: &str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    if let Some(name) = prefixes.values().flatten().find(|name| !is_name(name)) {
+        return Err(read.wrong(KEY, format!("{name:?}: the name of a datacenter has only letters, digits, - and _")));
+    }
+    if is_excluded && !copied.is_empty() {
+        return Err(read.wrong(KEY, "needs the port for other datacenters: do not set ports.serf_wan to -1"));
+    }
     // Tokens are a replica, too.
     if copied.len() >= limits::MAX_REPLICAS {
         return Err(read.wrong(KEY, format!("has more than {} prefixes: use a common one", limits::MAX_REPLICAS - 1)));
     }
     Ok(Replication {
         tokens: read.flag("acl.enable_token_replication", read.flag("enable_acl_replication", false)),
+        is_primary: acl::primary(read).is_some_and(|name| name == datacenter),
         overwrite: read.flag("replication.overwrite", false),
         prefixes,
     })

@@ -193,6 +193,7 @@ impl goldenscript::Runner for Runner {
                         names.iter().for_each(|name| writeln!(output, "unknown: {name}").unwrap())
                     }
                     Better::All => output.push_str("other name servers may know\n"),
+                    Better::Failover(_) => output.push_str("other datacenters may know\n"),
                 }
                 Ok(output)
             }

@@ -22,7 +22,8 @@ impl Call {
             && (!needs.is_empty() || self.route.declares("consistent"))
         {
             // The futures are boxed, so that the future of every other request stays small.
-            if self.route.path.starts_with("/v1/agent/token/") && Box::pin(self.manages_primary()).await {
+            let lacks_copy = store.lacks_acl_state(&self.caller) || self.edge.access.primary_refuses();
+            if lacks_copy && self.route.path.starts_with("/v1/agent/token/") && Box::pin(self.manages_primary()).await {
                 return Ok(());
             }
             Box::pin(store.wait_for_token(&self.caller)).await?;
@@ -54,7 +55,7 @@ impl Call {
     }
 
     /// Whether the primary datacenter gives the client `acl:write`. With that, an operator sets the replication token of
-    /// a server that has no copy of the tokens yet.
+    /// a server that cannot copy the tokens.
     async fn manages_primary(&self) -> bool {
         let primary = self.edge.federation.wan.as_ref().zip(self.edge.access.primary.as_ref());
         let Some(link) = primary.and_then(|(wan, primary)| wan.known_link(primary)) else { return false };

@@ -55,8 +55,9 @@ pub(super) async fn start(
     let opens = setup.is_some() && (wan.open || was_joined);
     let wan = Wan::new(server.store.clone(), setup);
     let _ = server.service.wan.set(wan.downgrade());
-    if opens {
-        wan.open().await?;
+    // Its own datacenter needs this server all the same.
+    if opens && let Err(error) = wan.open().await {
+        tracing::error!(%error, "other datacenters cannot reach this server: correct serf_wan");
     }
     Ok(wan)
 }

@@ -54,6 +54,7 @@ impl Replica {
             }
             batch.extend(updates);
             let Some((position, complete)) = end else { continue };
+            self.check_cluster(cursor.position, position)?;
             let (updates, large) = (std::mem::take(&mut batch), std::mem::take(&mut bytes) > self.part_size);
             if complete || large {
                 while proposed.next().await.transpose()?.is_some() {}

@@ -39,7 +39,15 @@ pub(super) enum Message {
 pub(super) struct SourcePosition;
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Newest(pub Position);
+pub(super) enum Newest {
+    At {
+        position: Position,
+        /// [`State::acl_origin`](crate::state::State::acl_origin) of the source.
+        origin: Option<u64>,
+    },
+    /// The reason why an operator must act first.
+    Refused(String),
+}
 
 impl Call for SourcePosition {
     const KIND: CallKind = CallKind::SourcePosition;

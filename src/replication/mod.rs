@@ -21,6 +21,7 @@ use crate::config::{self, Config};
 use crate::error::{Error, Result};
 use crate::forward::Forwarder;
 use crate::limits;
+use crate::rpc;
 use crate::secret::Secret;
 use crate::state::replica::{self, Dataset, Position, ReplicaChange, ReplicaRow};
 use crate::state::{Command, Reply};
@@ -31,7 +32,7 @@ use crate::world::Task;
 
 use messages::Subscription;
 pub(crate) use monitor::Health;
-use monitor::Monitor;
+use monitor::{Monitor, Response};
 pub(crate) use source::Source;
 
 /// The replicas of a server. They stop with the last handle.
@@ -76,7 +77,7 @@ pub(crate) struct ReplicaStatus {
     pub running: bool,
     /// The index of the source up to which it has all changes.
     pub index: u64,
-    pub lag: Duration,
+    pub lag: Option<Duration>,
     pub health: Health,
 }
 
@@ -91,10 +92,10 @@ impl Replication {
         let of_tokens =
             access.primary.clone().map(|datacenter| replica::Source { datacenter, hashed: !node.config.tokens });
         let (replicas, tokens) = (Arc::<Replicas>::default(), Arc::new(Monitor::new(&world, config.acl.token_ttl)));
-        if of_tokens.is_some() {
-            access.follow(tokens.clone(), config.acl.down_policy);
-        }
-        let configured = of_keys.chain([(Dataset::Acl, of_tokens)]).collect();
+        access.follow(tokens.clone(), config.acl.down_policy);
+        // Only a configuration that names this datacenter as the primary one ends the copy of the tokens.
+        let of_tokens = (of_tokens.is_some() || node.config.is_primary).then_some((Dataset::Acl, of_tokens));
+        let configured = of_keys.chain(of_tokens).collect();
         let supervisor = Supervisor { node, configured, tokens, shown: replicas.clone(), running: BTreeMap::new() };
         Replication { replicas, _supervisor: Arc::new(Stopping(world.spawn(supervisor.run()))) }
     }
@@ -147,14 +148,29 @@ impl Replica {
         Subscription { dataset: self.dataset.clone(), hashed: self.source.hashed, token, position }
     }
 
+    /// Refuses another cluster with the name of the source, which may be empty or a mistake.
+    fn check_cluster(&self, own: Option<Position>, theirs: Position) -> Result<()> {
+        match own.map(|own| own.cluster).filter(|own| *own != theirs.cluster && !rpc::supersedes(theirs.cluster, *own))
+        {
+            Some(own) if !self.node.config.overwrite => Err(Error::Operator(format!(
+                "{} is now the cluster {}, and the copy is from {own}: if that is right, restart with replication.overwrite",
+                self.source.datacenter, theirs.cluster
+            ))),
+            _ => Ok(()),
+        }
+    }
+
     /// Makes the data read-only, if nothing speaks against it. The monitor reports what does.
     async fn begin(&self) -> Result<()> {
-        let (dataset, overwrite) = (&self.dataset, self.node.config.overwrite);
-        let (possible, has_tokens) =
-            self.node.store.here(|state| (state.check_replica(dataset, overwrite).is_ok(), state.bootstrapped() > 0));
-        // A datacenter that works with its own first token goes on so until the primary one can give it others.
-        if possible && (*dataset != Dataset::Acl || !has_tokens || self.monitor.health().accepted) {
-            self.node.change(dataset, ReplicaChange::Start { source: self.source.clone(), overwrite }).await?;
+        let overwrite = match (self.monitor.health().response, &self.dataset) {
+            (Response::Accepted { overwrite }, _) => overwrite,
+            // A datacenter works with its own tokens until the primary one can give it others.
+            (_, Dataset::Acl) => return Ok(()),
+            (_, Dataset::Prefix(_)) => self.node.config.overwrite,
+        };
+        if self.node.store.here(|state| state.check_replica(&self.dataset, overwrite).is_ok()) {
+            self.node.change(&self.dataset, ReplicaChange::Start { source: self.source.clone(), overwrite }).await?;
+            tracing::info!(source = self.source.datacenter, "{} are now a read-only copy", self.dataset);
         }
         Ok(())
     }
@@ -210,10 +226,8 @@ impl Supervisor {
         let (node, world) = (self.node.clone(), self.node.store.world().clone());
         let running = self.running.entry(dataset.clone()).or_insert_with(|| {
             if !self.configured.contains_key(&dataset) {
-                tracing::warn!(
-                    source = source.datacenter,
-                    "{dataset} are still replicated: to end that, set their source in replication.prefixes to \"\""
-                );
+                let cure = dataset.how_to_end();
+                tracing::warn!(source = source.datacenter, "{dataset} are still replicated: to end that, {cure}");
             }
             let monitor = match dataset {
                 Dataset::Acl => self.tokens.clone(),

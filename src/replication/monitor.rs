@@ -17,11 +17,11 @@ use crate::error::{Error, Result};
 use crate::forward::Retry;
 use crate::limits;
 use crate::state::State;
+use crate::state::replica::{Dataset, Position};
 use crate::world::{Instant, WallTime, World};
 
 pub(super) struct Monitor {
     world: World,
-    started: Instant,
     /// How long a confirmation counts for tokens.
     ttl: Duration,
     /// Asks for a confirmation now.
@@ -35,27 +35,37 @@ pub(crate) struct Health {
     asked: Option<Instant>,
     /// When the last question began that confirmed the copy.
     confirmed: Option<Instant>,
-    /// Whether the source has answered the last question.
-    pub(super) accepted: bool,
+    /// What the source has answered to the last question.
+    pub(super) response: Response,
     pub last_success: Option<WallTime>,
     pub last_error: Option<(WallTime, String)>,
     /// Whether no confirmation has come since that error.
     pub failing: bool,
 }
 
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Response {
+    #[default]
+    None,
+    /// The source or this datacenter does not allow the copy.
+    Refused,
+    /// With whether the copy may replace data of this datacenter.
+    Accepted { overwrite: bool },
+}
+
 impl Monitor {
     pub fn new(world: &World, ttl: Duration) -> Monitor {
-        let (started, ttl) = (world.clock.now(), ttl.max(limits::REPLICA_TTL_MIN));
-        Monitor { world: world.clone(), started, ttl, wanted: Notify::new(), health: watch::Sender::default() }
+        let ttl = ttl.max(limits::REPLICA_TTL_MIN);
+        Monitor { world: world.clone(), ttl, wanted: Notify::new(), health: watch::Sender::default() }
     }
 
     pub fn health(&self) -> Health {
         self.health.borrow().clone()
     }
 
-    /// The copy has all changes that are older than this. Before the first confirmation: the time since the start.
-    pub fn lag(&self) -> Duration {
-        self.world.clock.now().since(self.health.borrow().confirmed.unwrap_or(self.started))
+    /// The copy has all changes that are older than this. `None` before the first confirmation.
+    pub fn lag(&self) -> Option<Duration> {
+        self.health.borrow().confirmed.map(|at| self.world.clock.now().since(at))
     }
 
     pub fn fail(&self, Replica { dataset, source, .. }: &Replica, error: &Error) {
@@ -79,7 +89,11 @@ impl fmt::Debug for Monitor {
 
 impl Primary for Monitor {
     fn is_down(&self) -> bool {
-        self.health.borrow().confirmed.is_none_or(|at| self.world.clock.now().since(at) > self.ttl)
+        self.lag().is_none_or(|lag| lag > self.ttl)
+    }
+
+    fn refuses(&self) -> bool {
+        self.health.borrow().response == Response::Refused
     }
 
     fn catch_up(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
@@ -120,10 +134,14 @@ impl Replica {
             let link = self.link().await?;
             link.request::<SourcePosition>(&subscription, limits::REPLICA_CATCH_UP, Retry::EachServerOnce).await
         };
-        let newest = newest.await;
-        self.monitor.health.send_modify(|health| health.accepted = newest.is_ok());
-        let Newest(newest) = newest?;
-        store.here(|state| state.check_replica(&self.dataset, self.node.config.overwrite))?;
+        let newest = newest.await.map(|newest| self.accept(newest));
+        let response = match newest {
+            Ok(Ok((_, overwrite))) => Response::Accepted { overwrite },
+            Ok(Err(_)) => Response::Refused,
+            Err(_) => Response::None,
+        };
+        self.monitor.health.send_modify(|health| health.response = response);
+        let (newest, _) = newest??;
         let has_it = |state: &State| {
             let row = state.replicas().get(&self.dataset);
             row.and_then(|row| row.cursor.position).is_some_and(|own| own.includes(newest))
@@ -136,5 +154,22 @@ impl Replica {
             world.sleep(limits::REPLICA_POLL).await;
         }
         Ok(())
+    }
+
+    /// The newest position of the source, and whether its data may replace that of this datacenter.
+    fn accept(&self, newest: Newest) -> Result<(Position, bool)> {
+        let (position, origin) = match newest {
+            Newest::At { position, origin } => (position, origin),
+            Newest::Refused(why) => return Err(Error::Operator(why)),
+        };
+        self.node.store.here(|state| {
+            // A former primary datacenter follows the one that has copied it.
+            let promoted = self.dataset == Dataset::Acl && origin.is_some() && origin == state.acl_origin();
+            let overwrite = self.node.config.overwrite || promoted;
+            state.check_replica(&self.dataset, overwrite)?;
+            let row = state.replicas().get(&self.dataset).filter(|row| row.source == self.source);
+            self.check_cluster(row.and_then(|row| row.cursor.position), position)?;
+            Ok((position, overwrite))
+        })
     }
 }

@@ -29,12 +29,15 @@ impl Source {
     /// Answers [`rpc::CallKind::SourcePosition`].
     pub async fn position(&self, request: &[u8]) -> Result<Bytes> {
         let subscription = SourcePosition::decode_request(request)?;
-        let state = self.newest(&subscription).await?;
+        let state = match self.newest(&subscription).await {
+            Err(Error::Operator(why)) => return SourcePosition::encode_response(&Newest::Refused(why)),
+            state => state?,
+        };
         let index = match &subscription.dataset {
             Dataset::Acl => state.index_of(Subject::Acl),
             Dataset::Prefix(prefix) => state.kv().prefix_index(prefix.as_bytes()),
         };
-        SourcePosition::encode_response(&Newest(self.at(index)?))
+        SourcePosition::encode_response(&Newest::At { position: self.at(index)?, origin: state.acl_origin() })
     }
 
     /// Answers [`rpc::StreamKind::Replica`].

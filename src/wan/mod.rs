@@ -149,15 +149,20 @@ impl Wan {
         links.get(name).cloned()
     }
 
+    /// Whether this server has just started, and may not know all datacenters yet.
+    pub fn is_joining(&self) -> bool {
+        let now = self.0.store.world().clock.now();
+        self.state().as_ref().is_some_and(|open| open.pool.is_joining() && now.since(open.since) < limits::WAN_JOIN)
+    }
+
     /// The way to a datacenter. A server that has just started waits until it has joined the others.
     ///
     /// # Errors
     /// [`Error::Operator`] if there is no such datacenter.
     pub async fn link(&self, name: &str) -> Result<Forwarder> {
         let world = self.0.store.world();
-        let is_joining = |open: &Open| open.pool.is_joining() && world.clock.now().since(open.since) < limits::WAN_JOIN;
         loop {
-            let joining = self.state().as_ref().is_some_and(is_joining);
+            let joining = self.is_joining();
             match self.known_link(name) {
                 Some(link) => return Ok(link),
                 None if joining => world.sleep(limits::FORWARD_RETRY).await,

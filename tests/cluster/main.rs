@@ -7,6 +7,7 @@ mod autopilot;
 mod closed;
 #[path = "../support/cluster.rs"]
 mod cluster;
+mod datacenters;
 mod failover;
 mod forgotten;
 mod gossip;

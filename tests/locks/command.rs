@@ -70,7 +70,7 @@ fn bad_input_is_refused_before_anything_is_done() {
         (&["lock", "job"], "PREFIX and CHILD are missing"),
         (&["lock", "-n=0", "job", "true"], "-n must be at least 1"),
         (&["lock", "-ttl=0s", "job", "true"], "-ttl must be above 0s"),
-        (&["lock", "-datacenter=dc2", "job", "true"], "-datacenter does not work here"),
+        (&["lock", "-datacenter=dc2", "job", "true"], "No path to datacenter"),
         (&["lock", "-ttl=1ms", "job", "true"], "TTL"),
         (&["lock", "-http-addr=127.0.0.1:1", "job", "true"], "is the agent running?"),
         (&["lock-supervisor"], "type: quorate lock PREFIX CHILD"),

@@ -25,9 +25,10 @@ fn example(route: &Route) -> String {
 
 #[test]
 fn every_route_refuses_a_target_that_it_cannot_honour() {
-    const HONOURED: [(&str, &str); 6] = [
+    const HONOURED: [(&str, &str); 7] = [
         ("/v1/acl/tokens", "authmethod"),
         ("/v1/acl/tokens", "servicename"),
+        ("/v1/agent/force-leave/{*node}", "wan"),
         ("/v1/agent/join/{*address}", "wan"),
         ("/v1/agent/members", "wan"),
         ("/v1/coordinate/node/{*node}", "segment"),
@@ -131,8 +132,7 @@ fn every_command_refuses_another_datacenter() {
 #[test]
 fn commands_refuse_other_targets_that_they_cannot_honour() {
     let agent = start();
-    let commands: [&[&str]; 3] =
-        [&["keyring", "-local-only", "-install", KEY], &["force-leave", "-wan", "n1"], &["members", "-segment", "a"]];
+    let commands: [&[&str]; 2] = [&["keyring", "-local-only", "-install", KEY], &["members", "-segment", "a"]];
     for command in commands {
         let error = stderr(&agent.run(command));
         assert!(error.starts_with(&format!("Error! {}", command[1])), "{command:?}: {error}");

@@ -78,7 +78,7 @@ pub async fn serve(
         }
         (Backend::Server(_), Some(_)) if head.headers.contains_key(ORIGIN) => return Err(Failure::internal(NO_PATH)),
         (Backend::Server(_), Some(target)) => forward(edge, &target, route, (head, body), peer).await?,
-        (Backend::Server(store), None) if let Some(primary) = primary_for(store, route, &head, &json)? => {
+        (Backend::Server(store), None) if let Some(primary) = primary_for(edge, store, route, &head, &json)? => {
             retarget(&mut head, primary)?;
             let response = forward(edge, primary, route, (head, body), peer).await?;
             // So the client can use here at once what it has written.
@@ -128,6 +128,7 @@ fn retarget(head: &mut Parts, datacenter: &str) -> Result<(), Failure> {
 
 /// The primary datacenter, if this is a secondary one and cannot answer the request.
 fn primary_for<'a>(
+    edge: &Edge,
     store: &'a AuthorizedStore,
     route: &Route,
     head: &Parts,
@@ -137,11 +138,13 @@ fn primary_for<'a>(
         return Ok(None);
     };
     let (kind, id) = rest.split_once('/').unwrap_or((rest, ""));
+    let is_joined =
+        edge.federation.wan.as_ref().is_some_and(|wan| wan.is_joining() || wan.known_link(primary).is_some());
     let is_for_primary = |state: &State| {
         let hashed = match state.replicas().acl() {
             Some(replica) => replica.source.hashed,
-            // It has its own tokens until replication begins.
-            None if state.bootstrapped() > 0 => return Ok(false),
+            // It has its own tokens until replication begins. That would undo a change made here shortly before.
+            None if state.bootstrapped() > 0 && (route.method == Method::GET || !is_joined) => return Ok(false),
             None => true,
         };
         let accessor = Uuid::try_parse(id.trim_end_matches("/clone")).ok();
@@ -177,7 +180,12 @@ async fn forward(
     (mut head, body): (Parts, Body),
     peer: Option<IpAddr>,
 ) -> Outcome {
-    let wan = edge.federation.wan.as_ref().ok_or_else(|| Failure::internal(NO_PATH))?;
+    let Some(wan) = edge.federation.wan.as_ref().filter(|wan| wan.pool().is_some()) else {
+        // Other servers of this datacenter may be in the WAN pool.
+        let mut refusal = Failure::internal(NO_PATH).into_response();
+        refusal.headers_mut().extend(peer.is_none().then_some((ELSEWHERE, forward::ONCE)));
+        return Ok(refusal);
+    };
     let link = wan.link(target).await?;
     let query = Query::parse(head.uri.query().unwrap_or_default(), route.parameters)?;
     gate::add_default_token(edge, &mut head);
@@ -189,7 +197,7 @@ async fn forward(
     head.headers.append(ORIGIN, text(&edge.identity.datacenter)?);
     let mut response = gate::carry(edge, &link, route, head, peer, body).await;
     // This server has tried all of theirs. Another one here helps only if it has a link that this one lacks.
-    if response.headers_mut().remove(ELSEWHERE).is_some() && link.is_cut_off() {
+    if !*edge.stopping.borrow() && response.headers_mut().remove(ELSEWHERE).is_some() && link.is_cut_off() {
         response.headers_mut().insert(ELSEWHERE, forward::ONCE);
     }
     Ok(response)

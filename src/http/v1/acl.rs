@@ -193,8 +193,8 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
     // The operator expects the tokens of the primary here, and so will never take the first one.
     if let Some(primary) = &call.edge.access.primary {
         return Err(Failure::internal(format!(
-            "Only the primary datacenter can bootstrap access control: send the request to {primary}. Its tokens count here \
-             once the servers have acl.tokens.replication"
+            "Only the primary datacenter {primary} can bootstrap access control: send the request there. Its tokens count \
+             here once the servers have acl.tokens.replication"
         )));
     }
     // A configured management token must come first.
@@ -313,6 +313,8 @@ pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
         (true, None) => world.entropy.uuid().to_string(),
         (true, Some(_)) => String::new(),
         (false, None) => new_secret(&asked.secret_id)?,
+        // What a client has read, it may send back.
+        (false, Some(_)) if asked.secret_id == HIDDEN => String::new(),
         (false, Some(_)) => asked.secret_id,
     };
     let token = Token {

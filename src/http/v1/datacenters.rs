@@ -73,7 +73,8 @@ async fn federation(call: ServerCall) -> Outcome {
     for status in replicas(&call.edge) {
         let mut replica = Replica::default();
         (replica.kind, replica.prefix) = describe(&status);
-        (replica.index, replica.lag_seconds) = (status.index, status.lag.as_secs_f64());
+        (replica.index, replica.lag_seconds) = (status.index, status.lag.as_ref().map(Duration::as_secs_f64));
+        replica.read_only = status.running;
         replica.source_datacenter = status.source.datacenter;
         replica.error =
             status.health.last_error.filter(|_| status.health.failing).map(|(_, text)| text).unwrap_or_default();
@@ -109,12 +110,13 @@ pub(super) fn metrics(edge: &Edge) -> Vec<Metric> {
         let sample = |link: &LinkStatus| Some((Labels::from([("datacenter", link.datacenter.clone())]), value(link)?));
         Metric { name, help, samples: links.iter().filter_map(sample).collect() }
     };
-    let lag = |replica: ReplicaStatus| {
-        let (kind, prefix) = describe(&replica);
-        (
-            Labels::from([("kind", kind), ("prefix", prefix), ("source", replica.source.datacenter)]),
-            Seconds(replica.lag),
-        )
+    let replicas = replicas(edge);
+    let of_replicas = |name, help, value: fn(&ReplicaStatus) -> Option<Value>| {
+        let sample = |replica: &ReplicaStatus| {
+            let ((kind, prefix), source) = (describe(replica), replica.source.datacenter.clone());
+            Some((Labels::from([("kind", kind), ("prefix", prefix), ("source", source)]), value(replica)?))
+        };
+        Metric { name, help, samples: replicas.iter().filter_map(sample).collect() }
     };
     vec![
         of_links("quorate_wan_reachable", "1 if a server of the other datacenter answers, else 0.", |link| {
@@ -129,10 +131,15 @@ pub(super) fn metrics(edge: &Edge) -> Vec<Metric> {
         of_links("quorate_wan_queued_requests", "Requests that wait for the other datacenter.", |link| {
             Some(Gauge(link.queued))
         }),
-        Metric {
-            name: "quorate_replication_lag_seconds",
-            help: "This server's copy has all changes of its source that are older than this.",
-            samples: replicas(edge).into_iter().map(lag).collect(),
-        },
+        of_replicas(
+            "quorate_replication_up",
+            "1 if the source has confirmed this server's copy lately, else 0.",
+            |replica| Some(Gauge((replica.lag.is_some() && !replica.health.failing).into())),
+        ),
+        of_replicas(
+            "quorate_replication_lag_seconds",
+            "The copy has all changes that are older than this.",
+            |replica| replica.lag.map(Seconds),
+        ),
     ]
 }

@@ -15,6 +15,7 @@ use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Outcome, ServerCall};
 use crate::limits;
+use crate::state::replica::READ_ONLY_COPY;
 use crate::state::txn::KvVerb;
 use crate::state::{Command, Key, KvTable, Reply, Subject};
 use crate::store::{Answer, Found, Scope};
@@ -224,7 +225,9 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     };
     match call.write(command).await? {
         // Consul answers 500 for a session that does not exist.
-        Reply::Refused(text) if matches!(lock, Some(Lock::Acquire(_))) => Err(Failure::internal(text)),
+        Reply::Refused(text) if matches!(lock, Some(Lock::Acquire(_))) && !text.contains(READ_ONLY_COPY) => {
+            Err(Failure::internal(text))
+        }
         reply => done(reply),
     }
 }

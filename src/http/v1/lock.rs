@@ -19,6 +19,7 @@ use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall};
 use crate::limits;
+use crate::state::replica::READ_ONLY_COPY;
 use crate::state::{Command, Key, State, Subject};
 use crate::store::{AccessError, Found, Scope};
 
@@ -109,7 +110,7 @@ pub async fn delete(call: ServerCall) -> Outcome {
 /// Answers 500 if the session does not exist, as `?acquire=` does.
 fn not_granted(error: AccessError) -> Failure {
     match error {
-        AccessError::Failed(Error::Request(text)) => Failure::internal(text),
+        AccessError::Failed(Error::Request(text)) if !text.contains(READ_ONLY_COPY) => Failure::internal(text),
         error => error.into(),
     }
 }

@@ -44,10 +44,13 @@ pub struct Replica {
     /// Empty unless it has keys.
     pub prefix: String,
     pub source_datacenter: String,
+    /// Whether it has begun. Until then the data is this datacenter's own.
+    pub read_only: bool,
     /// The index of the source up to which it has all changes.
     pub index: u64,
-    /// It has all changes that are older than this. About a second if all is well.
-    pub lag_seconds: f64,
+    /// It has all changes that are older than this. About a second if all is well. Null until the source has
+    /// confirmed it once since the start of the server.
+    pub lag_seconds: Option<f64>,
     /// Why it is not up to date. Empty if it is.
     pub error: String,
 }

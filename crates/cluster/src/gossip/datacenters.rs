@@ -54,6 +54,8 @@ struct Known {
 struct Entry {
     servers: watch::Sender<Members>,
     identity: rpc::Identity,
+    /// The servers that were last seen in the chosen cluster.
+    chosen: BTreeSet<Uuid>,
     /// Other clusters with its name that are in the log.
     reported: BTreeSet<Uuid>,
 }
@@ -77,6 +79,7 @@ impl Directory {
             let new = || Entry {
                 servers: watch::Sender::default(),
                 identity: identity.in_cluster(None).with_admission(Admission::default()),
+                chosen: BTreeSet::new(),
                 reported: BTreeSet::new(),
             };
             known.datacenters.entry(name.into()).or_insert_with(new).servers.send_replace(Arc::new(servers));
@@ -92,15 +95,24 @@ impl Directory {
         }
         for (name, entry) in datacenters {
             let servers = entry.servers.borrow().clone();
-            let live = servers.iter().filter_map(|server| described.get(&server.id)?.0.cluster).collect();
-            let Some(chosen) = choose(entry.identity.cluster(), &live) else { continue };
+            let (current, cluster) = (entry.identity.cluster(), |id: &Uuid| described.get(id)?.0.cluster);
+            let live: BTreeSet<Uuid> = servers.iter().filter_map(|server| cluster(&server.id)).collect();
+            // A failed server may return, so it counts until it has left.
+            entry.chosen.retain(|id| servers.iter().any(|server| server.id == *id));
+            let may_return = entry.chosen.iter().any(|id| cluster(id).is_none());
+            let present = live.iter().copied().chain(current.filter(|_| may_return)).collect();
+            let Some(chosen) = choose(current, &present) else { continue };
+            let stays = |id: &Uuid| {
+                cluster(id).map_or(current == Some(chosen) && entry.chosen.contains(id), |own| own == chosen)
+            };
+            entry.chosen = servers.iter().map(|server| server.id).filter(stays).collect();
             if entry.identity.cluster() != Some(chosen) {
                 entry.identity.follow(chosen);
             }
             for other in live.iter().filter(|other| **other != chosen && !entry.reported.contains(other)) {
                 tracing::error!(
                     datacenter = %name, used = %chosen, ignored = %other,
-                    "two clusters have the name of one datacenter: stop the servers of one, or give it another name"
+                    "two clusters have the name of one datacenter: rename one, or stop its servers and use force-leave -wan"
                 );
             }
             entry.reported = live;
@@ -108,7 +120,7 @@ impl Directory {
     }
 }
 
-/// The cluster that stands for a datacenter. It stays while it has a live server, unless another one was recovered from it.
+/// The cluster that stands for a datacenter. It stays while it has a server, unless another one was recovered from it.
 fn choose(current: Option<Uuid>, live: &BTreeSet<Uuid>) -> Option<Uuid> {
     let is_lost = |id: &Uuid| live.iter().chain(&current).any(|other| rpc::supersedes(*other, *id));
     let mut candidates = current.iter().filter(|current| live.contains(current)).chain(live);

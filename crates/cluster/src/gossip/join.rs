@@ -229,11 +229,14 @@ impl Inner {
     /// for servers.
     async fn locate_wan(&self, address: SocketAddr) -> Result<SocketAddr, RpcError> {
         let mut response = self.call_locate(&self.identity, address).await;
-        if matches!(response, Err(RpcError::NotSent { .. }))
-            && address.port() == self.area.default_port()
-            && let opened @ Ok(_) = self.call_locate(&self.identity, (address.ip(), limits::SERVER_PORT).into()).await
-        {
-            response = opened;
+        if matches!(response, Err(RpcError::NotSent { .. })) && address.port() == self.area.default_port() {
+            let second = self.call_locate(&self.identity, (address.ip(), limits::SERVER_PORT).into()).await;
+            response = match (response, second) {
+                (Err(RpcError::NotSent { peer, reason }), Err(second)) => {
+                    Err(RpcError::NotSent { peer, reason: format!("{reason}; and at the port for servers: {second}") })
+                }
+                (_, second) => second,
+            };
         }
         Ok(read::<Option<SocketAddr>>(&response?).map_err(RpcError::Answered)?.unwrap_or(address))
     }

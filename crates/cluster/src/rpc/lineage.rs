@@ -21,7 +21,7 @@ pub(crate) fn successor(id: Uuid, entropy: &dyn Entropy) -> Uuid {
 }
 
 /// Whether the cluster `new` was recovered from `old`, in one or more steps.
-pub(crate) fn supersedes(new: Uuid, old: Uuid) -> bool {
+pub fn supersedes(new: Uuid, old: Uuid) -> bool {
     let (new, old) = (split(new), split(old));
     new.0 == old.0 && new.1.wrapping_sub(old.1).cast_signed() > 0
 }

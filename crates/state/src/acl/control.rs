@@ -11,7 +11,7 @@ use super::secondary::Secondary;
 use crate::acl::{Access, Authorizer, Bearer, Denied, Filtered, Resource, Rights, Rules};
 use crate::limits;
 use crate::secret::Secret;
-use crate::state::acl::{ANONYMOUS, Change, Grants, MANAGEMENT, Policy, READ_ONLY, Token, TokenRow};
+use crate::state::acl::{ANONYMOUS, Change, Grants, INITIAL_TOKEN, MANAGEMENT, Policy, READ_ONLY, Token, TokenRow};
 use crate::state::{State, Subject};
 use crate::sync::{Mutex, PoisonError};
 
@@ -44,7 +44,7 @@ pub fn founded(management: Option<(Uuid, Secret)>, created: u64) -> Change {
         created,
         ..Token::default()
     };
-    let first = management.map(|(accessor, secret)| (accessor, manager(secret, "Initial Management Token", created)));
+    let first = management.map(|(accessor, secret)| (accessor, manager(secret, INITIAL_TOKEN, created)));
     Change::Found { policies, tokens: [(ANONYMOUS, anonymous)].into_iter().chain(first).collect() }
 }
 
@@ -103,7 +103,7 @@ pub struct AccessControl {
     kept: Mutex<(u64, BTreeMap<Uuid, Rights>)>,
     /// The index up to which the stored policies have been checked.
     checked: AtomicU64,
-    /// Set on the servers of a secondary datacenter.
+    /// Set on servers.
     pub(super) secondary: OnceLock<Secondary>,
 }
 

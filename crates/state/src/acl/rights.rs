@@ -199,9 +199,10 @@ impl fmt::Display for Denied {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Permission denied: ")?;
         match &self.bearer {
-            down if *down == Bearer::PRIMARY_DOWN => {
-                write!(f, "the primary datacenter is unreachable, and acl.down_policy")?
-            }
+            down if *down == Bearer::PRIMARY_DOWN => write!(
+                f,
+                "the primary datacenter does not confirm the tokens (see /v1/acl/replication). By acl.down_policy, this request"
+            )?,
             Bearer::Anonymous => write!(f, "a request without a token")?,
             Bearer::Token(accessor) => write!(f, "the token with accessor {accessor}")?,
             Bearer::Recovery(agent) => write!(f, "the recovery token of agent {agent:?}")?,

@@ -22,6 +22,9 @@ pub trait Primary: Debug + Send + Sync {
     /// Whether it has not confirmed this server's copy within `acl.token_ttl`.
     fn is_down(&self) -> bool;
 
+    /// Whether it answers, and an operator must act before its tokens can be copied.
+    fn refuses(&self) -> bool;
+
     /// Waits for a short time, until this server has all changes that the primary datacenter has now.
     fn catch_up(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>>;
 }
@@ -52,15 +55,16 @@ impl Secondary {
             }
             _ if !down => return None,
             DownPolicy::Extend if accessor.is_some_and(|id| used.contains(&id)) => return None,
-            DownPolicy::Allow => Access::Write,
-            DownPolicy::Deny | DownPolicy::Extend => Access::Deny,
+            // A wrong replication token must not open the datacenter.
+            DownPolicy::Allow if !self.primary.refuses() => Access::Write,
+            DownPolicy::Allow | DownPolicy::Deny | DownPolicy::Extend => Access::Deny,
         };
         Some(Rights::new(Bearer::PRIMARY_DOWN, Rules::default(), access))
     }
 }
 
 impl AccessControl {
-    /// Makes this a server of a secondary datacenter.
+    /// Tells a server where to ask while its tokens are a copy.
     pub fn follow(&self, primary: Arc<dyn Primary>, down_policy: DownPolicy) {
         let _ = self.secondary.set(Secondary { primary, down_policy, used: Mutex::default() });
     }
@@ -68,6 +72,11 @@ impl AccessControl {
     /// The primary datacenter, if this server copies its tokens.
     pub fn followed(&self, state: &State) -> Option<Arc<dyn Primary>> {
         self.secondary.get().filter(|_| state.replicas().acl().is_some()).map(|secondary| secondary.primary.clone())
+    }
+
+    /// [`Primary::refuses`].
+    pub fn primary_refuses(&self) -> bool {
+        self.secondary.get().is_some_and(|secondary| secondary.primary.refuses())
     }
 
     /// Whether the copy must be brought up to date before it decides about a token, which may be new.

@@ -14,7 +14,7 @@ use rand::seq::SliceRandom;
 use uuid::Uuid;
 
 use crate::api::duration::GoDuration;
-use crate::api::query::{Dns, Failover, Query, Service};
+use crate::api::query::{Dns, Query, Service};
 use crate::state::catalog::{ServiceRow, Status};
 use crate::state::{self, Catalog, QueryRow, State};
 
@@ -35,14 +35,6 @@ pub fn checked(query: Query) -> Result<state::Query, String> {
     }
     if service.failover.nearest_n < 0 {
         return Err(format!("Failover.NearestN must not be below 0, found {}", service.failover.nearest_n));
-    }
-    let Failover { nearest_n, datacenters, targets } = &service.failover;
-    let mut targets = targets.iter().flatten().peekable();
-    if targets.peek().is_some() && (*nearest_n > 0 || datacenters.iter().flatten().next().is_some()) {
-        return Err("Failover has Targets, and also NearestN or Datacenters: use one of the two forms".into());
-    }
-    if targets.any(|target| !target.peer.is_empty()) {
-        return Err("a target of Failover names a Peer, and this cluster has no peers: name a Datacenter".into());
     }
     if name.is_empty() && session.is_empty() && !is_template {
         return Err("the query needs a name, or a session that it ends with".into());

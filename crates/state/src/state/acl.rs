@@ -32,6 +32,8 @@ pub const MANAGEMENT: Uuid = Uuid::from_u128(1);
 pub const READ_ONLY: Uuid = Uuid::from_u128(2);
 /// The accessor id of the token for requests without one. It cannot be deleted.
 pub const ANONYMOUS: Uuid = Uuid::from_u128(2);
+/// The description of the token that `acl.tokens.initial_management` creates.
+pub const INITIAL_TOKEN: &str = "Initial Management Token";
 
 /// The rights of a token or a role, as links.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -84,6 +84,9 @@ pub enum Name {
     AnyDatacenter(String),
 }
 
+/// Labels that name a kind of DNS lookup, and no datacenter. Services have certificates for `*.service.consul`.
+const KINDS: [&str; 7] = ["service", "node", "query", "addr", "connect", "virtual", "ingress"];
+
 impl Name {
     /// Reads a DNS name, or `server.*.DOMAIN`.
     ///
@@ -105,7 +108,7 @@ impl Name {
         };
         let fits = |name: &str| {
             let labels: Vec<&str> = name.splitn(3, '.').collect();
-            matches!(labels[..], ["server" | "*", _, rest] if rest == domain)
+            matches!(labels[..], ["server" | "*", datacenter, rest] if rest == domain && !KINDS.contains(&datacenter))
         };
         let parsed = webpki::EndEntityCert::try_from(certificate);
         match parsed.is_ok_and(|parsed| parsed.valid_dns_names().any(|name| fits(&name.to_ascii_lowercase()))) {
@@ -195,5 +198,28 @@ impl ServerCertVerifier for Believed {
 
     fn root_hint_subjects(&self) -> Option<&[DistinguishedName]> {
         Some(&self.subjects)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_server_of_some_datacenter_has_the_name_for_the_wan() {
+        let any = Name::parse("server.*.consul").unwrap();
+        for (name, fits) in [
+            ("server.dc2.consul", true),
+            ("*.DC2.consul", true),
+            ("client.dc2.consul", false),
+            ("*.service.consul", false),
+            ("server.node.consul", false),
+            ("server.consul", false),
+            ("server.dc2.consul.example", false),
+            ("server.a.dc2.consul", false),
+        ] {
+            let issued = crate::tls::testing::Issued::new(&crate::world::real::world(), &["localhost", name]);
+            assert_eq!(any.verify(&issued.certificate).is_ok(), fits, "{name}");
+        }
     }
 }

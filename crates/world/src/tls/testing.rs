@@ -19,7 +19,7 @@ use crate::world::{BoxListener, BoxStream, Interface, Network, World};
 /// A certificate with its key and its authority.
 pub struct Issued {
     authority: CertificateDer<'static>,
-    certificate: CertificateDer<'static>,
+    pub(super) certificate: CertificateDer<'static>,
     key: PrivateKeyDer<'static>,
 }
 

@@ -33,12 +33,9 @@ export function useDatacenter() {
   return { shown: datacenter || home(), home: home() };
 }
 
-/**
- * The replica that a key or a folder belongs to. One without an index is left out: it can be waiting for
- * `replication.overwrite`, and until then the keys are this datacenter's own.
- */
+/** The replica that a key or a folder belongs to, once it has begun. */
 export function useReplica(key) {
-  return useShared(federation)?.Replicas.find(({ Kind, Prefix, Index }) => Kind === 'keys' && Index > 0 && key.startsWith(Prefix));
+  return useShared(federation)?.Replicas.find(({ Kind, Prefix, ReadOnly }) => Kind === 'keys' && ReadOnly && key.startsWith(Prefix));
 }
 
 export function watchCluster() {

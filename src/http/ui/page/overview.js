@@ -179,7 +179,7 @@ function Copies({ replicas }) {
             <${State} of=${lags(one) ? 'warning' : 'passing'} hidden />
             <strong class=${one.Prefix && 'mono'}>${copied(one)}</strong>
             <span class="faint">${t('replica.from', { name: one.SourceDatacenter })}</span>
-            <span class="end faint">${one.Index ? t('replica.lag', { time: duration(one.LagSeconds) }) : t('replica.waits')}</span>
+            <span class="end faint">${one.LagSeconds !== null ? t('replica.lag', { time: duration(one.LagSeconds) }) : t('replica.waits')}</span>
           </a>
         </li>`,
       )}

@@ -196,7 +196,7 @@ impl AuthorizedStore {
     /// Whether this server can tell that a token does not exist. One entry creates the anonymous token and the
     /// configured management token. In a secondary datacenter, the first copy does.
     fn has_acl_state(&self) -> bool {
-        let awaits_copy = |state: &State| state.replicas().acl().is_some() && state.bootstrapped() == 0;
+        let awaits_copy = |state: &State| self.0.access.primary.is_some() && state.bootstrapped() == 0;
         !self.0.access.is_on()
             || self.0.store.here(|state| state.acl().token(ANONYMOUS).is_some() && !awaits_copy(state))
     }
@@ -221,6 +221,7 @@ impl AuthorizedStore {
         let world = self.0.store.world();
         let begun = world.clock.now();
         while !self.has_acl_state()
+            && !self.0.access.primary_refuses()
             && world.clock.now().since(begun) < limits::LEADER_WAIT
             && !*self.0.stopping.borrow()
         {

@@ -12,13 +12,16 @@ use uuid::Uuid;
 
 pub use records::{Item, Record, Update};
 
-use super::acl::Change;
+use super::acl::{ANONYMOUS, Change, INITIAL_TOKEN};
 use super::table::{self, Row, Table};
 use super::txn::{KvVerb, Operation};
 use super::{Command, Key, State, Step, Subject};
 use crate::codec::Stored;
 use crate::error::{Error, Result};
 use crate::limits::MAX_REPLICAS;
+
+/// A part of the refusal of a write to a replica.
+pub const READ_ONLY_COPY: &str = "are a read-only copy from datacenter";
 
 /// What a replica is a copy of.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -30,6 +33,14 @@ pub enum Dataset {
 }
 
 impl Dataset {
+    /// What an operator does to end its replication.
+    pub fn how_to_end(&self) -> &'static str {
+        match self {
+            Dataset::Acl => "name this datacenter in primary_datacenter",
+            Dataset::Prefix(_) => "set their source in replication.prefixes to \"\"",
+        }
+    }
+
     fn key(&self) -> Key {
         match self {
             Dataset::Acl => Key::from("a"),
@@ -214,7 +225,9 @@ impl State {
             }
         }
         match self.has_own(dataset) && !overwrite {
-            true => refused("this datacenter has its own. Save a backup, and set replication.overwrite".into()),
+            true => {
+                refused("this datacenter has its own. Save a backup, and restart with replication.overwrite".into())
+            }
             false => Ok(()),
         }
     }
@@ -222,10 +235,19 @@ impl State {
     /// Whether a first copy would replace more than the configuration has created.
     pub fn has_own(&self, dataset: &Dataset) -> bool {
         match dataset {
-            // The anonymous token and the first one with all rights, and the two built-in policies.
-            Dataset::Acl => self.acl.tokens.len() > 2 || self.acl.policies.len() > 2 || self.acl.roles.len() > 0,
+            Dataset::Acl => {
+                let created =
+                    self.acl.all_tokens().any(|(id, row)| id != ANONYMOUS && row.token.description != INITIAL_TOKEN);
+                // Two policies are built in.
+                created || self.acl.policies.len() > 2 || self.acl.roles.len() > 0
+            }
             Dataset::Prefix(prefix) => self.kv.prefix(prefix.as_bytes()).next().is_some(),
         }
+    }
+
+    /// When the first tokens were created. Copies have the same value as their source.
+    pub fn acl_origin(&self) -> Option<u64> {
+        self.acl.token(ANONYMOUS).map(|row| row.token.created)
     }
 
     /// Refuses a command that would change a replica.
@@ -255,13 +277,10 @@ impl State {
             _ => None,
         };
         let Some(ReplicaRow { dataset, source, .. }) = written else { return Ok(()) };
-        let cure = match dataset {
-            Dataset::Acl => "change primary_datacenter",
-            Dataset::Prefix(_) => "set their source in replication.prefixes to \"\"",
-        };
         Err(Error::Request(format!(
-            "{dataset} are a read-only copy from datacenter {0}: write them in {0}, or {cure} on the servers",
-            source.datacenter
+            "{dataset} {READ_ONLY_COPY} {0}: write them in {0}, or {1} on the servers",
+            source.datacenter,
+            dataset.how_to_end()
         )))
     }
 

@@ -62,7 +62,8 @@ impl Record {
 
     fn has_content_of(&self, other: &Record) -> bool {
         match (self, other) {
-            (Record::Token { token, .. }, Record::Token { token: other, .. }) => token == other,
+            // A restore gives a token the life that it had in the backup.
+            (Record::Token { life: Some(_), .. }, _) => false,
             _ => self == other,
         }
     }

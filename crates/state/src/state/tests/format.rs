@@ -294,3 +294,28 @@ fn tokens_policies_and_roles_keep_their_format() {
     );
     check(entry(Change::DropRole(id())), "0421c6ccdc00001507100102030405060708090a0b0c0d0e0f100108");
 }
+
+#[test]
+fn replicas_keep_their_format() {
+    use crate::state::replica::{Dataset, Item, Position, Record, ReplicaChange, Source, Staged, Update};
+    let command = |change| Command::Replica { dataset: Dataset::Prefix("g".into()), change: Box::new(change) };
+    let updates = vec![
+        Update::Put(Record::Key { key: "g".into(), value: "v".into(), flags: 1 }),
+        Update::Put(Record::Token { accessor: id(), token: Box::default(), life: None }),
+        Update::Put(Record::Policy(id(), Box::default())),
+        Update::Delete(Item::Role(id())),
+    ];
+    let start =
+        command(ReplicaChange::Start { source: Source { datacenter: "d".into(), hashed: true }, overwrite: false });
+    let stage = command(ReplicaChange::Stage { staged: Staged { batch: id(), parts: 0 }, updates });
+    let mut state = State::default();
+    for command in [&start, &stage] {
+        state.apply(1, &entry(command.clone()), &mut Vec::new());
+    }
+    let row = state.replicas().iter().next().unwrap().clone();
+    let (after, position) = (row.cursor, Position { cluster: id(), index: 9 });
+    let apply = command(ReplicaChange::Apply { after, position, staged: None, updates: Vec::new() });
+    let hex = |bytes: Vec<u8>| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    let entries = [start, stage, apply].map(|command| hex(codec::seal(&entry(command)).unwrap()));
+    assert_eq!(format!("{} {} {}", entries.join(" "), hex(codec::seal(&row).unwrap()), state.digest()), "FORMAT");
+}

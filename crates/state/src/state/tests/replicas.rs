@@ -1,0 +1,156 @@
+//! Replicas: a copy follows random commands of its source, takes only batches in their order, and is read-only.
+
+use proptest::prelude::*;
+
+use super::model::{self, Draw};
+use super::*;
+use crate::secret::Secret;
+use crate::state::acl::{Change as AclChange, Policy, Token};
+use crate::state::replica::{Dataset, Position, ReplicaChange, Source, Staged, Update};
+use crate::state::restore::Stage;
+use crate::state::txn::{KvVerb, Operation};
+
+fn apply(state: &mut State, command: Command) -> Reply {
+    state.apply(model::TERM, &entry(command), &mut Vec::new()).reply
+}
+
+fn change(state: &mut State, dataset: &Dataset, change: ReplicaChange) -> Reply {
+    apply(state, Command::Replica { dataset: dataset.clone(), change: change.into() })
+}
+
+fn start(hashed: bool, overwrite: bool) -> ReplicaChange {
+    ReplicaChange::Start { source: Source { datacenter: "dc1".into(), hashed }, overwrite }
+}
+
+fn started(dataset: &Dataset, hashed: bool) -> State {
+    let mut state = State::default();
+    assert_eq!(change(&mut state, dataset, start(hashed, false)), Reply::Done(true));
+    state
+}
+
+fn batch(state: &State, dataset: &Dataset, staged: Option<Staged>, updates: Vec<Update>) -> ReplicaChange {
+    let after = state.replicas().get(dataset).unwrap().cursor;
+    let position = Position { cluster: Uuid::nil(), index: after.position.map_or(1, |position| position.index + 1) };
+    ReplicaChange::Apply { after, position, staged, updates }
+}
+
+fn follow(copy: &mut State, dataset: &Dataset, updates: Vec<Update>) {
+    let batch = batch(copy, dataset, None, updates);
+    assert_eq!(change(copy, dataset, batch), Reply::Done(true));
+}
+
+fn put(key: &str) -> Update {
+    Update::of_key(&key.into(), Some(&KvRow::default()))
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 64, rng_seed: proptest::test_runner::RngSeed::Fixed(39), ..Default::default() })]
+
+    #[test]
+    fn a_complete_copy_changes_only_what_differs(rounds in prop::collection::vec(prop::collection::vec(model::draw(), 0..20), 1..5)) {
+        let dataset = Dataset::Prefix("a".into());
+        let (mut source, mut copy) = (State::default(), started(&dataset, false));
+        for draws in rounds {
+            draws.into_iter().for_each(|Draw { command, .. }| drop(apply(&mut source, command)));
+            let whole = || source.records(&dataset).map(Update::Put).collect();
+            let updates = copy.updates_to(&dataset, whole());
+            follow(&mut copy, &dataset, updates);
+            prop_assert!(copy.records(&dataset).eq(source.records(&dataset)));
+            prop_assert_eq!((copy.updates_to(&dataset, whole()), copy.kv().holds().count()), (Vec::new(), 0));
+            prop_assert_eq!(load(rows(&copy)).unwrap().digest(), copy.digest());
+        }
+    }
+}
+
+#[test]
+fn a_staged_batch_appears_in_one_revision_and_only_once() {
+    let dataset = Dataset::Prefix("g/".into());
+    let mut state = started(&dataset, false);
+    let (old, new) = (Uuid::from_u128(1), Uuid::from_u128(2));
+    let stage = |batch, parts, key| ReplicaChange::Stage { staged: Staged { batch, parts }, updates: vec![put(key)] };
+    for (part, done) in [
+        (stage(old, 0, "g/old"), true),
+        (stage(new, 0, "g/a"), true),
+        (stage(old, 1, "g/old"), false),
+        (stage(new, 1, "g/b"), true),
+        (stage(new, 1, "g/b"), false),
+        (batch(&state, &dataset, Some(Staged { batch: old, parts: 2 }), Vec::new()), false),
+    ] {
+        assert_eq!((change(&mut state, &dataset, part), state.kv().len()), (Reply::Done(done), 0));
+    }
+    let mut state = load(rows(&state)).unwrap();
+    let last = batch(&state, &dataset, Some(Staged { batch: new, parts: 2 }), vec![put("g/c")]);
+    assert_eq!([(); 2].map(|()| change(&mut state, &dataset, last.clone())), [true, false].map(Reply::Done));
+    let keys: Vec<String> = state.kv().prefix(b"").map(|(key, row)| format!("{key}@{}", row.modify_index)).collect();
+    assert_eq!(keys, ["g/a@2", "g/b@2", "g/c@2"]);
+
+    let stray = batch(&state, &dataset, None, vec![put("g/d"), put("other")]);
+    assert!(matches!(change(&mut state, &dataset, stray), Reply::Refused(_)) && state.kv().len() == 3);
+    let late = batch(&state, &dataset, None, vec![put("g/d")]);
+    apply(&mut state, Command::Restore { id: old, stage: Stage::Again });
+    assert_eq!(change(&mut state, &dataset, late), Reply::Done(false), "a restore asks for a complete copy");
+}
+
+#[test]
+fn a_copy_is_read_only_until_it_is_stopped_and_replaces_nothing_unasked() {
+    let dataset = Dataset::Prefix("g/".into());
+    let mut state = started(&dataset, false);
+    let in_txn = |key: &str, verb| Command::Txn(vec![Operation::Kv { key: key.into(), verb }]);
+    let refuses = |state: &State, command| matches!(apply(&mut state.clone(), command), Reply::Refused(why) if why.contains("read-only"));
+    for (command, refused) in [
+        (set("g/a", "1"), true),
+        (set("g", "1"), false),
+        (Command::KvDeleteTree { prefix: "".into() }, true),
+        (Command::KvDeleteTree { prefix: "h".into() }, false),
+        (Command::LockQueue { lock: "g/a".into(), session: Uuid::nil(), wait: Default::default() }, true),
+        (in_txn("g", KvVerb::DeleteTree), true),
+        (in_txn("g/a", KvVerb::GetOrEmpty), false),
+    ] {
+        assert_eq!(refuses(&state, command.clone()), refused, "{command:?}");
+    }
+    assert!(matches!(change(&mut state, &Dataset::Prefix("g".into()), start(false, true)), Reply::Refused(_)));
+    change(&mut state, &dataset, ReplicaChange::Stop);
+    assert_eq!(apply(&mut state, set("g/a", "1")), Reply::Done(true));
+    assert!(
+        matches!(change(&mut state, &dataset, start(false, false)), Reply::Refused(why) if why.contains("overwrite"))
+    );
+    assert_eq!(change(&mut state, &dataset, start(false, true)), Reply::Done(true));
+}
+
+#[test]
+fn a_copy_of_tokens_follows_each_change_and_a_digest_is_no_secret() {
+    let id = Uuid::from_u128;
+    let token = |number, secret: &str, local| AclChange::SetToken {
+        accessor: id(number),
+        new: true,
+        token: Token { secret: Secret(secret.into()), local, ..Token::default() },
+        life: None,
+    };
+    let policy = |number, new, name: &str| AclChange::SetPolicy {
+        id: id(number),
+        new,
+        policy: Policy { name: name.into(), ..Policy::default() },
+    };
+    let (mut source, mut copy) = (State::default(), started(&Dataset::Acl, true));
+    for (changes, sent) in [
+        (vec![token(10, "one", false), token(11, "two", false), policy(20, true, "a"), policy(21, true, "b")], 4),
+        (vec![policy(20, false, "c"), policy(21, false, "a"), policy(20, false, "b")], 2),
+        (vec![AclChange::DropToken(id(11)), token(9, "two", false), token(12, "local", true)], 3),
+    ] {
+        let older = source.acl().clone();
+        changes
+            .into_iter()
+            .for_each(|change| assert_eq!(apply(&mut source, Command::Acl(change.into())), Reply::Done(true)));
+        let updates: Vec<Update> =
+            source.acl_updates(&older).into_iter().map(|update| update.exported(true, 0)).collect();
+        assert_eq!(updates.len(), sent);
+        follow(&mut copy, &Dataset::Acl, updates);
+    }
+    let acl = copy.acl();
+    assert_eq!(["a", "b", "c"].map(|name| acl.policy_named(name)), [Some(id(21)), Some(id(20)), None]);
+    let stored = &acl.token(id(10)).unwrap().token.secret.0;
+    let borne = ["one", "two", "local", stored].map(|secret| acl.borne(secret).map(|(accessor, _)| accessor));
+    assert_eq!((borne, stored.contains("one")), ([Some(id(10)), Some(id(9)), None, None], false));
+    assert!(copy.bootstrapped() > 0, "nobody may create a first token after a promotion");
+    assert!(matches!(apply(&mut copy, Command::Acl(AclChange::DropToken(id(10)).into())), Reply::Refused(_)));
+}
