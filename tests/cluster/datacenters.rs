@@ -191,7 +191,8 @@ fn a_former_primary_follows_its_copy_and_an_older_file_ends_no_replication() {
     drop((primary, secondary));
 
     let primary = two.start(&one, r#"primary_datacenter = "dc2""#, &acl);
-    wait_until("the promotion", || primary.get("/v1/acl/replication").json()["Enabled"] == false);
+    let role = || primary.put(&format!("/v1/acl/role?token={ROOT}"), r#"{"Name": "new"}"#);
+    wait_until("the promotion", || role().status == 200);
     delete(&primary, &tokens[1]);
     let secondary = one.start(&two, r#"primary_datacenter = "dc2""#, &acl);
     wait_until("the deletion", || !works(&secondary, &tokens[1]) && works(&secondary, &tokens[2]));

@@ -317,5 +317,12 @@ fn replicas_keep_their_format() {
     let apply = command(ReplicaChange::Apply { after, position, staged: None, updates: Vec::new() });
     let hex = |bytes: Vec<u8>| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     let entries = [start, stage, apply].map(|command| hex(codec::seal(&entry(command)).unwrap()));
-    assert_eq!(format!("{} {} {}", entries.join(" "), hex(codec::seal(&row).unwrap()), state.digest()), "FORMAT");
+    assert_eq!(
+        format!("{} {} {}", entries.join(" "), hex(codec::seal(&row).unwrap()), state.digest()),
+        "04b5e0c65a00001a010167000164010000 041bf1368800001a01016702100102030405060708090a0b0c0d0e0f100004000\
+         001670176010001100102030405060708090a0b0c0d0e0f10000000000000000000000002100102030405060708090a0b0c0\
+         d0e0f10000000000103100102030405060708090a0b0c0d0e0f1000 048c3a356200001a0101670301001001020304050607\
+         08090a0b0c0d0e0f1009000000 0151b4d5d1010167016401010001100102030405060708090a0b0c0d0e0f1001 a2f4d80c\
+         8d4d616b647260671a34b27d"
+    );
 }
