@@ -209,7 +209,8 @@ impl Supervisor {
                 match source {
                     Some(source) => self.tend(dataset, source).await,
                     None if self.node.row(&dataset).is_some() && store.figures().raft.leads => {
-                        if self.node.change(&dataset, ReplicaChange::Stop).await.is_ok() {
+                        let stopped = self.node.change(&dataset, ReplicaChange::Stop).await;
+                        if stopped.is_ok() {
                             tracing::info!("{dataset} are no longer replicated, and can be written here");
                         }
                     }

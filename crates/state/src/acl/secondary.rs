@@ -48,7 +48,7 @@ impl Secondary {
         let mut used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
         let access = match self.down_policy {
             DownPolicy::Extend if !down => {
-                if accessor.is_some_and(|id| used.insert(id)) && used.len() % limits::RIGHTS_KEPT == 0 {
+                if accessor.is_some_and(|id| used.insert(id)) && used.len().is_multiple_of(limits::RIGHTS_KEPT) {
                     used.retain(|id| state.acl().token(*id).is_some());
                 }
                 return None;
