@@ -374,6 +374,11 @@ impl Node {
         Some(self.wan.as_ref()?.pool()?.address())
     }
 
+    /// Whether the node has not yet tried the addresses that it is to join.
+    pub(crate) fn is_joining(&self) -> bool {
+        self.gossip.as_ref().is_some_and(Gossip::is_joining)
+    }
+
     /// The store. `None` on a client agent.
     pub fn store(&self) -> Option<&Store> {
         self.server.as_ref().map(|server| &server.store)

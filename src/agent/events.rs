@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use regex::{Regex, RegexBuilder};
+use regex::Regex;
 use tokio::sync::watch;
 
 use super::Inner;
@@ -19,7 +19,7 @@ pub type Events = Arc<VecDeque<Arc<Event>>>;
 /// # Errors
 /// The pattern is invalid.
 pub fn pattern(text: &str) -> Result<Regex, regex::Error> {
-    RegexBuilder::new(text).size_limit(limits::FILTER_PATTERN).build()
+    quorate_api::pattern::compile(text)
 }
 
 /// Selects the events as they arrive. An event from before a service was registered is not for this service.

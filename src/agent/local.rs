@@ -257,7 +257,7 @@ impl Local {
 
     /// Registers a check of the node, or of a service on this node.
     pub fn register_check(&mut self, definition: CheckDefinition, source: Source, now: Instant) -> Result<()> {
-        if definition.name.is_empty() {
+        if definition.name.is_empty() && (source == Source::Program || definition.id.is_empty()) {
             return Err(Refused::Invalid("a check needs a Name".into()));
         }
         let service = match definition.service_id.as_str() {

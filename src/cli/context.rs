@@ -3,13 +3,14 @@
 use std::io::{self, IsTerminal, Read, Write};
 use std::path::Path;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, anyhow, bail};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use quorate_api::text;
 
 use crate::limits;
+use crate::world::World;
 use crate::world::real::Signals;
-use crate::world::{OpenMode, World};
 
 pub struct Context {
     pub world: World,
@@ -79,7 +80,15 @@ impl Context {
     /// # Errors
     /// As [`Context::data`].
     pub async fn text(&mut self, arg: &str) -> anyhow::Result<String> {
-        String::from_utf8(self.data(arg).await?.into()).with_context(|| format!("{arg} is not text"))
+        text::decode(&self.data(arg).await?).map_err(|why| anyhow!("{arg} {why}"))
+    }
+
+    /// Reads [`Context::text`]. If it is JSON, it loses its comments and trailing commas.
+    ///
+    /// # Errors
+    /// As [`Context::data`].
+    pub async fn document(&mut self, arg: &str) -> anyhow::Result<String> {
+        Ok(text::strict_json(&self.text(arg).await?).into_owned())
     }
 
     /// Reads a whole file.
@@ -87,14 +96,10 @@ impl Context {
     /// # Errors
     /// As [`Context::data`].
     pub async fn file(&self, path: &Path) -> anyhow::Result<Vec<u8>> {
-        let read = async {
-            let file = self.world.disk.open(path, OpenMode::Read).await?;
-            let len = usize::try_from(file.size().await?).unwrap_or(usize::MAX);
-            if len > limits::MAX_INPUT {
-                return Err(io::Error::other(format!("larger than {} MiB", limits::MAX_INPUT / limits::MIB)));
-            }
-            file.read_at(0, len).await
-        };
-        read.await.with_context(|| format!("cannot read {}", path.display()))
+        self.world
+            .disk
+            .read_all(path, limits::MAX_INPUT)
+            .await
+            .with_context(|| format!("cannot read {}", path.display()))
     }
 }

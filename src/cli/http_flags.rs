@@ -136,7 +136,8 @@ impl HttpFlags {
             },
         };
         let Some(file) = file else { return Ok(None) };
-        let text = String::from_utf8(cx.file(&file).await?).context("the token file is not text")?;
+        let text =
+            quorate_api::text::decode(&cx.file(&file).await?).map_err(|why| anyhow::anyhow!("the token file {why}"))?;
         Ok(Some(text.trim().to_owned()).filter(|token| !token.is_empty()))
     }
 

@@ -28,7 +28,7 @@ pub struct Txn {
 }
 
 pub async fn run(cx: &mut Context, txn: Txn) -> anyhow::Result<ExitCode> {
-    let operations = cx.data(&txn.operations).await?;
+    let operations = bytes::Bytes::from(cx.document(&txn.operations).await?);
     if operations.trim_ascii().is_empty() {
         bail!("OPERATIONS is empty: give a JSON list, as in quorate txn -help");
     }

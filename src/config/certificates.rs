@@ -96,7 +96,7 @@ fn kind(read: &Read, kind: &str) -> Result<Certificates> {
 fn newest(text: &str) -> Result<bool, String> {
     match text.to_ascii_lowercase().as_str() {
         // TLS 1.0 and 1.1 are never used, even if they are allowed.
-        "tlsv1_0" | "tlsv1_1" | "tlsv1_2" | "tls10" | "tls11" | "tls12" => Ok(false),
+        "tls_auto" | "tlsv1_0" | "tlsv1_1" | "tlsv1_2" | "tls10" | "tls11" | "tls12" => Ok(false),
         "tlsv1_3" | "tls13" => Ok(true),
         _ => Err(format!("\"{text}\" is no version of TLS: use TLSv1_2 or TLSv1_3")),
     }

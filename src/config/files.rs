@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use super::raw::{Format, Layer};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::world::{OpenMode, World};
+use crate::world::World;
 
 /// Reads the layers of these paths in their order. The files of a directory are sorted by name, and its subdirectories
 /// are not read.
@@ -85,12 +85,6 @@ fn unreadable(path: &Path, error: &io::Error) -> Error {
 }
 
 async fn contents(world: &World, path: &Path) -> io::Result<String> {
-    let file = world.disk.open(path, OpenMode::Read).await?;
-    let most = limits::MAX_CONFIG_FILE;
-    let len = file.size().await?;
-    if len > most {
-        return Err(io::Error::other(format!("larger than {} MiB", most / limits::MIB as u64)));
-    }
-    let bytes = file.read_at(0, usize::try_from(len).map_err(io::Error::other)?).await?;
-    String::from_utf8(bytes).map_err(|_| io::Error::other("not UTF-8 text"))
+    let bytes = world.disk.read_all(path, limits::MAX_CONFIG_FILE as usize).await?;
+    quorate_api::text::decode(&bytes).map_err(|why| io::Error::other(format!("it {why}")))
 }

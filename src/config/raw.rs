@@ -66,6 +66,7 @@ impl Layer {
     pub(super) fn read(source: &str, text: &str, format: Format, warnings: &mut Vec<String>) -> Result<Layer> {
         let wrong = |why: String| Error::Operator(format!("{source}: {why}"));
         hcl::check_encoding(text).map_err(wrong)?;
+        let text = &*quorate_api::text::strict_json(text);
         let document = match format {
             // An empty file is valid in both formats.
             _ if text.trim().is_empty() => Node::Object(Vec::new()),

@@ -91,7 +91,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         acl: acl::read(&read)?,
         dns: dns::read(&read)?,
         dns_cache: dns::cache(&read)?,
-        limits: client_limits(&read, server)?,
+        limits: client_limits(&read, server, &mut warnings)?,
         http: http_rules(&read)?,
         default_query_time,
         max_query_time,
@@ -181,7 +181,10 @@ fn check_rules(read: &Read) -> Result<CheckRules> {
         output: usize::try_from(read.number("check_output_max_size", output, 1, limits::MAX_CHECK_OUTPUT as i64)?)
             .unwrap_or(default.output),
         discard_output: read.flag("discard_check_output", false),
-        output_interval: read.duration("check_update_interval", default.output_interval)?,
+        // Zero syncs each output at once.
+        output_interval: read
+            .parsed("check_update_interval", time)?
+            .map_or(default.output_interval, Option::unwrap_or_default),
     })
 }
 
@@ -209,7 +212,7 @@ fn cluster_key(text: &str) -> Result<Secret, String> {
 }
 
 fn node_name(read: &Read) -> Result<String> {
-    let configured = read.text("node_name");
+    let configured = read.text("node_name").filter(|name| !name.is_empty());
     let name = configured.map_or_else(|| read.net.host_name(), str::to_owned);
     let fine = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if !name.is_empty() && name.len() <= MAX_NODE_NAME && name.chars().all(fine) {
@@ -325,18 +328,19 @@ fn ports(read: &Read, warnings: &mut Vec<String>) -> Result<Ports> {
     })
 }
 
-fn client_limits(read: &Read, server: bool) -> Result<Limits> {
+fn client_limits(read: &Read, server: bool, warnings: &mut Vec<String>) -> Result<Limits> {
     let most = |bound: usize| i64::try_from(bound).expect("limits are far below 2^63");
     let size = |key, default| -> Result<usize> {
         let bytes = read.number(key, most(default), 1, most(limits::MAX_VALUE_CEILING))?;
         Ok(bytes.unsigned_abs() as usize)
     };
-    let per_client = read.number(
-        "limits.http_max_conns_per_client",
-        most(limits::HTTP_CONNECTIONS_PER_CLIENT),
-        0,
-        most(limits::HTTP_CONNECTIONS),
-    )?;
+    const PER_CLIENT: &str = "limits.http_max_conns_per_client";
+    let per_client = read.number(PER_CLIENT, most(limits::HTTP_CONNECTIONS_PER_CLIENT), 0, i64::MAX)?;
+    if per_client > most(limits::HTTP_CONNECTIONS) {
+        let (place, all) = (read.place(PER_CLIENT), limits::HTTP_CONNECTIONS);
+        warnings.push(format!("{place}: an agent takes at most {all} HTTP connections from all clients together"));
+    }
+    let per_client = per_client.min(most(limits::HTTP_CONNECTIONS));
     let sessions = read.number("limits.sessions_per_client", 0, 0, u32::MAX.into())?;
     if sessions > 0 && !server {
         return Err(read.wrong("limits.sessions_per_client", "only servers count sessions: set it on the servers"));

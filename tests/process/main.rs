@@ -16,6 +16,7 @@ mod dns;
 mod docker;
 mod durability;
 mod exec;
+mod files;
 mod greed;
 mod http_settings;
 mod https;

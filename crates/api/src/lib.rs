@@ -1,4 +1,4 @@
-//! The formats that users write and read: JSON bodies of the HTTP API, filter expressions, and HCL.
+//! The formats that users write and read: JSON bodies of the HTTP API, filter expressions, patterns, and HCL.
 //!
 //! Servers and clients share these types. Nothing here does I/O.
 
@@ -6,5 +6,7 @@ pub mod api;
 pub mod filter;
 pub mod hcl;
 pub mod limits;
+pub mod pattern;
+pub mod text;
 
 use quorate_base::{coordinate, error, meter};

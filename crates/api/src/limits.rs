@@ -12,8 +12,8 @@ pub const FILTER_TEXT: usize = 4 * KIB;
 pub const FILTER_DEPTH: usize = 64;
 /// Patterns in one filter. A waiting query keeps them in memory.
 pub const FILTER_PATTERNS: usize = 4;
-/// Bytes of one compiled pattern, and the same again while it runs. Five times what `\w` takes.
-pub const FILTER_PATTERN: usize = 256 * KIB;
+/// Bytes of one compiled pattern, and the same again while it runs. It is enough for `.{1,255}`.
+pub const FILTER_PATTERN: usize = 512 * KIB;
 
 // --- Autopilot -------------------------------------------------------------------------------------------------------
 

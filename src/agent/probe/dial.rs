@@ -52,10 +52,12 @@ async fn resolve(world: &World, host: &str, port: u16) -> io::Result<Vec<SocketA
     Ok(addresses.into_iter().map(|address| SocketAddr::new(address, port)).collect())
 }
 
-/// `host:port` or `[::1]:port`.
+/// `host:port`, `[::1]:port` or `:port`.
 fn split(address: &str) -> io::Result<(&str, u16)> {
     let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
     let (host, port) = parts.ok_or_else(|| io::Error::other("the address is not of the form HOST:PORT"))?;
+    // As in Go, no host means this one.
+    let host = if host.is_empty() { "127.0.0.1" } else { host };
     Ok((host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host), port))
 }
 

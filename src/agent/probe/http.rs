@@ -18,7 +18,7 @@ use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use iri_string::format::ToDedicatedString;
 use iri_string::types::{UriAbsoluteStr, UriReferenceStr};
-use percent_encoding::percent_decode_str;
+use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 
 use super::tail::Tail;
 use super::{Found, critical, dial, late, reason};
@@ -139,7 +139,7 @@ async fn read(mut body: Incoming, output: &mut Tail) {
 
 impl Message {
     fn new(question: &Question<'_>) -> io::Result<Message> {
-        let uri: Uri = question.url.parse().map_err(|_| io::Error::other("this is not a URL"))?;
+        let uri: Uri = escaped(question.url).parse().map_err(|_| io::Error::other("this is not a URL"))?;
         let method = Method::from_bytes(question.method.as_bytes()).map_err(io::Error::other)?;
         let mut headers = HeaderMap::new();
         for (name, value) in question.headers {
@@ -183,7 +183,7 @@ impl Message {
         };
         let Some(location) = response.headers().get(LOCATION) else { return Ok(false) };
         let location = String::from_utf8_lossy(location.as_bytes());
-        let next = resolve(&self.uri, &location)
+        let next = resolve(&self.uri, &escaped(&location))
             .ok_or_else(|| io::Error::other(format!("it redirects to {location:?}, which is not a URL")))?;
         if next.authority() != self.uri.authority() {
             // Secrets must not go to another host.
@@ -200,6 +200,13 @@ impl Message {
         self.uri = next;
         Ok(true)
     }
+}
+
+/// Escapes what people and servers write in a URL, and a request may not have.
+fn escaped(url: &str) -> String {
+    const UNSAFE: &AsciiSet =
+        &CONTROLS.add(b' ').add(b'"').add(b'<').add(b'>').add(b'`').add(b'{').add(b'}').add(b'|').add(b'^');
+    utf8_percent_encode(url, UNSAFE).to_string()
 }
 
 /// The target of a redirect.

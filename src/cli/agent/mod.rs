@@ -20,7 +20,9 @@ use crate::error::Error;
 use crate::limits;
 use crate::node::{self, Ask, Event, Node};
 use crate::telemetry::log::{self, Logs};
-use crate::world::real::process::{create_private_files, discard_unused_signals, own_pid, raise_open_files};
+use crate::world::real::process::{
+    create_private_files, discard_unused_signals, notify_ready, own_pid, raise_open_files,
+};
 use crate::world::real::{Signal, Signals};
 use crate::world::{OpenMode, World};
 
@@ -119,8 +121,16 @@ async fn serve(
     signals: &mut Signals,
     node: &mut Node,
 ) -> End {
+    let mut ready = false;
     loop {
+        if !ready && !node.is_joining() {
+            ready = true;
+            if let Err(error) = notify_ready() {
+                warn!(target: "quorate::agent", %error, "cannot tell NOTIFY_SOCKET that this agent is ready");
+            }
+        }
         tokio::select! {
+            () = world.sleep(limits::FORWARD_RETRY), if !ready => {}
             event = node.next() => match event {
                 Event::Failed(error) => return End::Failed(error),
                 Event::Asked(Ask::Reload(answer)) => {

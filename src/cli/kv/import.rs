@@ -36,11 +36,11 @@ pub struct Import {
 const WORTH_A_BAR: usize = 1_000;
 
 pub async fn run(cx: &mut Context, import: Import) -> anyhow::Result<ExitCode> {
-    let data = cx.data(&import.data).await?;
+    let data = cx.document(&import.data).await?;
     if data.trim_ascii().is_empty() {
         bail!("DATA is empty: give the JSON that kv export printed");
     }
-    let entries: Vec<Entry> = serde_json::from_slice(&data).context("Cannot unmarshal data")?;
+    let entries: Vec<Entry> = serde_json::from_str(&data).context("Cannot unmarshal data")?;
     // Decodes everything first, so that a damaged file writes no key at all.
     let mut rows = Vec::with_capacity(entries.len());
     for entry in entries {

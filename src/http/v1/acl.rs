@@ -224,9 +224,9 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
             Err(Failure::new(
                 StatusCode::FORBIDDEN,
                 format!(
-                    "Permission denied: the first token has been made already. If it is lost, write {index} into {} on a \
-                     server, and send this request to that server again",
-                    dir.join(tokens::RESET).display()
+                    "Permission denied: ACL bootstrap no longer allowed (reset index: {index}). If the first token is lost, write \
+                     {index} into {} in the data directory of a server, and send this request to that server again",
+                    tokens::RESET
                 ),
             ))
         }
@@ -494,7 +494,7 @@ fn may_write(sight: &Authorizer) -> bool {
 }
 
 fn no_token() -> Failure {
-    Failure::new(StatusCode::FORBIDDEN, "ACL not found: there is no such token")
+    Failure::new(StatusCode::FORBIDDEN, "ACL not found")
 }
 
 fn answer(call: &Call, body: &impl Serialize) -> Outcome {

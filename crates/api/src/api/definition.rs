@@ -229,11 +229,18 @@ pub fn written(definition: &impl Serialize) -> Value {
     value
 }
 
+/// The fields whose keys are the user's. There an empty value says something.
+const USERS_OWN: [&str; 3] = ["Meta", "Header", "Config"];
+const TIMES: [&str; 4] = ["Interval", "Timeout", "TTL", "DeregisterCriticalServiceAfter"];
+
 fn prune(value: &mut Value) {
     match value {
         Value::Object(fields) => {
-            fields.values_mut().for_each(prune);
-            fields.retain(|_, value| !is_empty(value));
+            fields
+                .iter_mut()
+                .filter(|(name, _)| !USERS_OWN.contains(&name.as_str()))
+                .for_each(|(_, value)| prune(value));
+            fields.retain(|name, value| !(is_empty(value) || (*value == "0s" && TIMES.contains(&name.as_str()))));
         }
         Value::Array(list) => list.iter_mut().for_each(prune),
         _ => {}
@@ -246,7 +253,7 @@ fn is_empty(value: &Value) -> bool {
         Value::Null => true,
         Value::Bool(_) => false,
         Value::Number(number) => number.as_u64() == Some(0),
-        Value::String(text) => text.is_empty() || text == "0s",
+        Value::String(text) => text.is_empty(),
         Value::Array(list) => list.is_empty(),
         Value::Object(fields) => fields.is_empty(),
     }

@@ -6,12 +6,9 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use regex::RegexBuilder;
-
 use super::grammar::{Expression, Match, Relation, Word};
 use super::mistake::Mistake;
 use crate::error::nearest_of;
-use crate::limits;
 
 pub type Test<T> = Box<dyn Fn(&T) -> bool + Send + Sync>;
 
@@ -75,9 +72,7 @@ impl Selected for String {
             Relation::Equal => Box::new(move |text| (*text == value) != negated),
             Relation::Contains => Box::new(move |text| text.contains(&value) != negated),
             Relation::Matches => {
-                let size = limits::FILTER_PATTERN;
-                let pattern = RegexBuilder::new(&value).size_limit(size).dfa_size_limit(size).build();
-                let pattern = pattern.map_err(|error| unfit(&question.value, &error))?;
+                let pattern = crate::pattern::compile(&value).map_err(|error| unfit(&question.value, &error))?;
                 Box::new(move |text| pattern.is_match(text) != negated)
             }
             Relation::Empty => return Err(question.refused("a text: compare it with \"\"")),

@@ -108,7 +108,7 @@ fn a_filter_has_bounds() {
     let patterns = |count| vec!["Name matches a"; count].join(" or ");
     assert_eq!(said(&patterns(limits::FILTER_PATTERNS)), "");
     assert!(said(&patterns(limits::FILTER_PATTERNS + 1)).contains("fewer patterns"));
-    assert!(said("Name matches `(a{99}){99}`").contains("too much memory"));
+    assert!(said("Name matches `(a{999}){99}`").contains("too much memory"));
 }
 
 /// Parts of filters. They make sense more often than random letters do.

@@ -65,13 +65,13 @@ pub enum DownPolicy {
     Extend,
 }
 
-/// No token has this secret. Clients look for the words "ACL not found".
+/// No token has this secret. Go programs compare the whole text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UnknownToken;
 
 impl fmt::Display for UnknownToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("ACL not found: no token has this secret, or its time is up")
+        f.write_str("ACL not found")
     }
 }
 

@@ -4,11 +4,10 @@
 //! query, `${name.suffix}` for the rest, and `${match(N)}` for a group of the regular expression. `$${` stands for
 //! `${`.
 
-use regex::{Captures, Regex, RegexBuilder};
+use regex::{Captures, Regex};
 use serde_json::Value;
 
 use crate::api::query::{NAME_PREFIX, Query, Template};
-use crate::limits;
 
 /// Whether a query is a template.
 ///
@@ -49,9 +48,7 @@ fn pattern(text: &str) -> Result<Option<Regex>, String> {
     if text.is_empty() {
         return Ok(None);
     }
-    let size = limits::FILTER_PATTERN;
-    let pattern = RegexBuilder::new(text).size_limit(size).dfa_size_limit(size).build();
-    pattern.map(Some).map_err(|error| format!("Template.Regexp cannot be used: {error}"))
+    quorate_api::pattern::compile(text).map(Some).map_err(|error| format!("Template.Regexp cannot be used: {error}"))
 }
 
 /// The values for `${…}`.

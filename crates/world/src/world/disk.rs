@@ -40,9 +40,19 @@ pub trait File: Send + Sync {
 /// An exclusive lock on a file. It ends when it is dropped, or when the process ends.
 pub trait Lock: Send + Sync {}
 
+pub(super) fn too_large(most: usize) -> io::Error {
+    io::Error::new(io::ErrorKind::FileTooLarge, format!("larger than {} MiB", most >> 20))
+}
+
 #[async_trait]
 pub trait Disk: Send + Sync {
     async fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>>;
+    /// Reads a file of a user to its end, also a pipe. `FileTooLarge` if it has more than `most` bytes.
+    async fn read_all(&self, path: &Path, most: usize) -> io::Result<Vec<u8>> {
+        let file = self.open(path, OpenMode::Read).await?;
+        let size = usize::try_from(file.size().await?).ok().filter(|size| *size <= most);
+        file.read_at(0, size.ok_or_else(|| too_large(most))?).await
+    }
     /// The names in a directory, in ascending order.
     async fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
     /// Creates a directory and its parents, if they do not exist.

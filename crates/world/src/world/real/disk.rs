@@ -4,7 +4,7 @@
 //! writes alone needs half as many wake-ups as the shared pool (docs/performance.md).
 
 use std::fs;
-use std::io;
+use std::io::{self, Read as _};
 use std::path::Path;
 use std::sync::{Arc, mpsc};
 use std::time::UNIX_EPOCH;
@@ -13,6 +13,7 @@ use async_trait::async_trait;
 use tokio::sync::oneshot;
 
 use super::linux;
+use crate::world::disk::too_large;
 use crate::world::{Disk, File, Lock, OpenMode, WallTime};
 
 pub struct RealDisk {
@@ -73,6 +74,19 @@ impl Disk for RealDisk {
             options.read(true).write(mode != OpenMode::Read).create_new(mode == OpenMode::Create);
             let file = Arc::new(options.open(path)?);
             Ok(Arc::new(RealFile { file, syncer }) as Arc<dyn File>)
+        })
+        .await
+    }
+
+    async fn read_all(&self, path: &Path, most: usize) -> io::Result<Vec<u8>> {
+        let path = path.to_path_buf();
+        off_thread(move || {
+            let (file, mut bytes) = (fs::File::open(path)?, Vec::new());
+            // A pipe has no size.
+            if file.metadata()?.len() > most as u64 || file.take(most as u64 + 1).read_to_end(&mut bytes)? > most {
+                return Err(too_large(most));
+            }
+            Ok(bytes)
         })
         .await
     }

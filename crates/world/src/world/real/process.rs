@@ -1,6 +1,6 @@
-//! CPU time, open files, unused signals, and the permissions of new files.
+//! CPU time, open files, unused signals, the service manager, and the permissions of new files.
 
-pub use super::linux::{cpu_of, create_private_files, discard_unused_signals, own_cpu, raise_open_files};
+pub use super::linux::{cpu_of, create_private_files, discard_unused_signals, notify_ready, own_cpu, raise_open_files};
 
 pub fn own_pid() -> u32 {
     std::process::id()

@@ -19,7 +19,7 @@ pub use files::{
 };
 pub use machine::describe;
 pub use net::{connect_path, host_name};
-pub use process::{cpu_of, open_files, own_cpu, raise_open_files};
+pub use process::{cpu_of, notify_ready, open_files, own_cpu, raise_open_files};
 pub use program::Running;
 pub use shell::{SHELL, STDIN_PATH, shell_command};
 pub use signals::{Signals, discard_unused_signals};

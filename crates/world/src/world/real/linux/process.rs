@@ -49,3 +49,11 @@ pub fn raise_open_files() -> io::Result<()> {
     let limit = getrlimit(Resource::Nofile);
     Ok(setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })?)
 }
+
+/// Tells the service manager that the agent is ready, if `NOTIFY_SOCKET` names one.
+///
+/// # Errors
+/// Its socket cannot be reached.
+pub fn notify_ready() -> io::Result<()> {
+    sd_notify::notify(&[sd_notify::NotifyState::Ready])
+}
