@@ -28,9 +28,10 @@ impl Sockets {
 
 #[async_trait]
 impl Network for Sockets {
-    async fn listen(&self, _addr: SocketAddr) -> io::Result<BoxListener> {
-        // Clients never listen.
-        Err(io::ErrorKind::Unsupported.into())
+    async fn listen(&self, addr: SocketAddr) -> io::Result<BoxListener> {
+        // Only the server of another datacenter listens.
+        let ip = if addr.ip().is_unspecified() { self.ip } else { addr.ip() };
+        quorate::world::real::world().net.listen((ip, addr.port()).into()).await
     }
 
     async fn connect(&self, addr: SocketAddr) -> io::Result<BoxStream> {
