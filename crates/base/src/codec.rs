@@ -96,6 +96,11 @@ pub fn seal<T: Stored>(value: &T) -> Result<Vec<u8>, CodecError> {
     encode(T::NAME, T::VERSION, value)
 }
 
+/// Two lower-case digits for each byte.
+pub fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
 /// The version in the bytes of [`seal`].
 pub fn version(encoded: &[u8]) -> u8 {
     encoded.first().copied().unwrap_or_default()

@@ -1,12 +1,42 @@
-//! Counts how often something happens, and adds up its time, without a lock.
+//! Counts how often something happens and how long it takes, without a lock.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-#[derive(Debug, Default)]
+/// The upper bounds of a histogram's buckets, in microseconds.
+pub const BOUNDS: [u32; 14] =
+    [100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 1_000_000, 5_000_000, u32::MAX];
+/// How many of the last times are kept.
+const RECENT: usize = 128;
+
+#[derive(Debug)]
 pub struct Meter {
     times: AtomicU64,
     nanos: AtomicU64,
+    buckets: [AtomicU64; BOUNDS.len()],
+    /// A ring, in microseconds.
+    recent: [AtomicU32; RECENT],
+}
+
+impl Default for Meter {
+    fn default() -> Self {
+        Meter {
+            times: 0.into(),
+            nanos: 0.into(),
+            buckets: Default::default(),
+            recent: [const { AtomicU32::new(0) }; RECENT],
+        }
+    }
+}
+
+/// All that a [`Meter`] knows.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Distribution {
+    pub total: Measured,
+    /// The count between each of [`BOUNDS`] and the one before.
+    pub buckets: [u64; BOUNDS.len()],
+    /// The last times, the oldest first.
+    pub recent: Vec<Duration>,
 }
 
 /// The values of a [`Meter`].
@@ -20,9 +50,18 @@ pub struct Measured {
 
 impl Meter {
     pub fn add(&self, took: Duration) {
-        self.times.fetch_add(1, Relaxed);
+        let micros = u32::try_from(took.as_micros()).unwrap_or(u32::MAX);
+        self.recent[self.times.fetch_add(1, Relaxed) as usize % RECENT].store(micros, Relaxed);
+        self.buckets[BOUNDS.partition_point(|bound| *bound < micros)].fetch_add(1, Relaxed);
         // 2^64 nanoseconds are 584 years.
         self.nanos.fetch_add(took.as_nanos() as u64, Relaxed);
+    }
+
+    pub fn distribution(&self) -> Distribution {
+        let total = self.read();
+        let time = |place: u64| Duration::from_micros(self.recent[place as usize % RECENT].load(Relaxed).into());
+        let recent = (total.times.saturating_sub(RECENT as u64)..total.times).map(time).collect();
+        Distribution { total, buckets: self.buckets.each_ref().map(|count| count.load(Relaxed)), recent }
     }
 
     pub fn read(&self) -> Measured {

@@ -11,6 +11,7 @@ use super::http::{Http, Reply, Request};
 use super::path::Path;
 use crate::api::acl::{Expanded, Policy, PolicyHead, Role, Token};
 use crate::api::json::{Style, to_vec};
+use crate::api::login::{AuthMethod, BindingRule, Extended, Login, Template, Variables};
 use crate::error::{Error, Result};
 
 /// Policies, roles and tokens: they have the same requests.
@@ -54,6 +55,37 @@ impl Kind for Token {
 
     fn id(head: &Token) -> &str {
         &head.accessor_id
+    }
+}
+
+impl<K: Kind<Head = K>> Kind for Extended<K> {
+    const NAME: &'static str = K::NAME;
+    const ALL: &'static str = K::ALL;
+    type Head = Self;
+
+    fn id(head: &Self) -> &str {
+        K::id(head)
+    }
+}
+
+/// The id is the name.
+impl Kind for AuthMethod {
+    const NAME: &'static str = "auth-method";
+    const ALL: &'static str = "/v1/acl/auth-methods";
+    type Head = AuthMethod;
+
+    fn id(head: &AuthMethod) -> &str {
+        &head.name
+    }
+}
+
+impl Kind for BindingRule {
+    const NAME: &'static str = "binding-rule";
+    const ALL: &'static str = "/v1/acl/binding-rules";
+    type Head = BindingRule;
+
+    fn id(head: &BindingRule) -> &str {
+        &head.id
     }
 }
 
@@ -191,6 +223,34 @@ impl Client {
         let path = Path::named("/v1/agent/token/", purpose);
         let reply = self.send(Method::PUT, path, written(&json!({ "Token": secret }))).await?;
         if reply.status == StatusCode::OK { Ok(()) } else { Err(reply.error(self.http.address())) }
+    }
+
+    /// [`Client::token`] with its auth method and its templated policies.
+    ///
+    /// # Errors
+    /// As [`Client::bootstrap`], also for the next ones.
+    pub async fn extended_token(&self, accessor: &str) -> Result<Extended<Token>> {
+        self.ask(Method::GET, one::<Token>(accessor), Bytes::new()).await
+    }
+
+    /// Exchanges a credential for a token.
+    pub async fn login(&self, login: &Login) -> Result<Extended<Token>> {
+        self.ask(Method::POST, Path::new("/v1/acl/login".into()), written(login)).await
+    }
+
+    /// Deletes the token of this client, which is from a login.
+    pub async fn logout(&self) -> Result<()> {
+        self.ask::<bool>(Method::POST, Path::new("/v1/acl/logout".into()), Bytes::new()).await.map(drop)
+    }
+
+    /// All templated policies, by name.
+    pub async fn templates(&self) -> Result<std::collections::BTreeMap<String, Template>> {
+        self.ask(Method::GET, Path::new("/v1/acl/templated-policies".into()), Bytes::new()).await
+    }
+
+    /// The policy that a template gives.
+    pub async fn preview(&self, template: &str, variables: &Variables) -> Result<Policy> {
+        self.ask(Method::POST, Path::named("/v1/acl/templated-policy/preview/", template), written(variables)).await
     }
 
     async fn find<K: Kind>(&self, path: Path) -> Result<Option<K>> {

@@ -29,10 +29,15 @@ impl Address {
         Address { host: host.into(), port, tls: None }
     }
 
+    /// The path, if this is a Unix socket. Then the host is `unix://PATH`.
+    pub fn socket(&self) -> Option<&std::path::Path> {
+        self.host.strip_prefix("unix://").map(std::path::Path::new)
+    }
+
     /// The address as the value of an environment variable. Some programs do not understand `http://`, so it is left
     /// out.
     pub fn variable(&self) -> String {
-        if self.tls.is_some() { format!("https://{self}") } else { self.to_string() }
+        if self.tls.is_some() && self.socket().is_none() { format!("https://{self}") } else { self.to_string() }
     }
 
     /// The address at which programs on this machine reach a listener.
@@ -55,7 +60,8 @@ impl FromStr for Address {
             None => (false, text),
             Some(("http" | "tcp", rest)) => (false, rest),
             Some(("https", rest)) => (true, rest),
-            Some(("unix", _)) => return Err(wrong("is a Unix socket, which is not supported yet: use HOST:PORT")),
+            Some(("unix", "")) => return Err(wrong("has no path")),
+            Some(("unix", _)) => return Ok(Address::open(text, 0)),
             Some((other, _)) => return Err(wrong(&format!("has the unknown scheme {other}: use http://HOST:PORT"))),
         };
         let rest = rest.strip_suffix('/').unwrap_or(rest);
@@ -83,6 +89,9 @@ impl FromStr for Address {
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Address { host, port, .. } = self;
+        if self.socket().is_some() {
+            return f.write_str(host);
+        }
         if host.contains(':') { write!(f, "[{host}]:{port}") } else { write!(f, "{host}:{port}") }
     }
 }
@@ -98,6 +107,7 @@ mod tests {
             ("http://10.0.0.1:9000", "10.0.0.1:9000"),
             ("http://consul.local:80/", "consul.local:80"),
             ("tcp://a:1", "a:1"),
+            ("unix:///run/consul.sock", "unix:///run/consul.sock"),
             ("localhost", "localhost:8500"),
             ("[::1]:8501", "[::1]:8501"),
             ("::1", "[::1]:8500"),
@@ -112,7 +122,7 @@ mod tests {
     #[test]
     fn what_is_not_supported_is_said() {
         for (text, why) in [
-            ("unix:///run/consul.sock", "Unix socket, which is not supported yet"),
+            ("unix://", "has no path"),
             ("ftp://a", "unknown scheme ftp"),
             ("http://a:8500/prefix", "has a path"),
             ("a:port", "no port number"),

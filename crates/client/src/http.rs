@@ -281,8 +281,8 @@ impl Http {
             .unwrap_or(&request.path)
             .parse()
             .map_err(|_| Error::Request(format!("the path is too long: {} bytes", request.path.len())))?;
-        let mut builder =
-            hyper::Request::builder().method(&request.method).uri(uri).header(HOST, self.address.to_string());
+        let host = self.address.socket().map_or_else(|| self.address.to_string(), |_| "localhost".into());
+        let mut builder = hyper::Request::builder().method(&request.method).uri(uri).header(HOST, host);
         if let Some(token) = &self.token {
             builder = builder.header(TOKEN, token);
         }
@@ -343,10 +343,14 @@ fn cause(error: &hyper::Error) -> String {
 pub async fn connect(world: &World, address: &Address) -> Result<BoxStream> {
     let attempt = async {
         let ips = match address.host.parse::<IpAddr>() {
+            _ if address.socket().is_some() => Vec::new(),
             Ok(ip) => vec![ip],
             Err(_) => world.net.resolve(&address.host).await?,
         };
-        let mut outcome = Err(io::Error::new(io::ErrorKind::NotFound, "the name has no address"));
+        let (host, mut outcome) = match address.socket() {
+            Some(path) => ("localhost", world.net.connect_path(path).await),
+            None => (&*address.host, Err(io::Error::new(io::ErrorKind::NotFound, "the name has no address"))),
+        };
         for ip in ips {
             outcome = world.net.connect(SocketAddr::new(ip, address.port)).await;
             if outcome.is_ok() {
@@ -354,7 +358,7 @@ pub async fn connect(world: &World, address: &Address) -> Result<BoxStream> {
             }
         }
         match &address.tls {
-            Some(client) => tls::connect(world, outcome?, &address.host, client, Some("http/1.1")).await,
+            Some(client) => tls::connect(world, outcome?, host, client, Some("http/1.1")).await,
             None => outcome,
         }
     };

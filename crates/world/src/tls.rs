@@ -7,15 +7,19 @@
 
 mod acceptor;
 mod credential;
+mod curves;
 mod der;
 pub mod expiry;
 mod explain;
 mod files;
 pub mod issue;
 pub mod mutual;
+#[doc(hidden)]
+pub mod normalize;
 mod subject;
 #[cfg(test)]
 mod testing;
+mod verifier;
 
 use std::fmt;
 use std::io;
@@ -36,8 +40,8 @@ use crate::world::{BoxStream, Clock, World};
 
 pub use acceptor::{Acceptor, Served};
 pub use credential::Credential;
-pub use explain::explain;
-pub use files::{Certificates, Files, certificates, key};
+pub use explain::{advice, explain};
+pub use files::{Certificates, Files, authorities_in, certificates, key};
 
 /// The TLS settings of a client.
 #[derive(Debug, Clone, Default)]
@@ -75,7 +79,7 @@ pub async fn connect(
 ) -> io::Result<BoxStream> {
     let name = client.name.as_deref().unwrap_or(host);
     let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
-    let builder = verified(world, &client.trust).await?;
+    let builder = verified(world, &client.trust, &name).await?;
     let mut config = match &client.shows {
         Some(shown) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(shown.certified.clone()))),
         None => builder.with_no_client_auth(),
@@ -86,14 +90,20 @@ pub async fn connect(
     Ok(Box::new(TlsConnector::from(Arc::new(config)).connect(name, stream).await?))
 }
 
-async fn verified(world: &World, trust: &Trust) -> io::Result<ConfigBuilder<ClientConfig, WantsClientCert>> {
+async fn verified(
+    world: &World,
+    trust: &Trust,
+    name: &ServerName<'static>,
+) -> io::Result<ConfigBuilder<ClientConfig, WantsClientCert>> {
     let builder = ClientConfig::builder_with_details(provider(), Time::of(world));
     let builder = builder.with_safe_default_protocol_versions().map_err(io::Error::other)?;
-    Ok(match trust {
-        Trust::Authorities => builder.with_root_certificates(world.net.authorities().await?),
-        Trust::These(authorities) => builder.with_root_certificates(authorities.clone()),
-        Trust::Anybody => builder.dangerous().with_custom_certificate_verifier(Arc::new(Anybody(provider()))),
-    })
+    let trusting =
+        |roots| Arc::new(verifier::OfServers { roots, hints: None, name: Some(mutual::Name::Exact(name.clone())) });
+    Ok(builder.dangerous().with_custom_certificate_verifier(match trust {
+        Trust::Authorities => trusting(world.net.authorities().await?),
+        Trust::These(authorities) => trusting(authorities.clone()),
+        Trust::Anybody => Arc::new(Anybody(provider())),
+    }))
 }
 
 /// The implementation of the cryptography.
@@ -106,6 +116,7 @@ pub fn provider() -> Arc<CryptoProvider> {
         let mut provider = ring::default_provider();
         // Clients offer the first group. The library's default is by far the slowest.
         provider.kx_groups = vec![X25519, SECP256R1, SECP384R1];
+        curves::extend(&mut provider);
         Arc::new(provider)
     });
     PROVIDER.clone()

@@ -214,3 +214,8 @@ pub struct CheckUpdate {
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
+
+/// A version of quorate in the form of [`CONSUL_VERSION`].
+pub fn compatible_version(own: &str) -> String {
+    format!("{}{own}", CONSUL_VERSION.trim_end_matches(env!("CARGO_PKG_VERSION")))
+}

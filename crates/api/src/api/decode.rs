@@ -277,7 +277,13 @@ impl<'de> Deserializer<'de> for Reader {
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        let entries = object(self.value)?.into_iter().collect();
+        // HCL that was converted to JSON has each block in a list.
+        let entries = match self.value {
+            Value::Array(blocks) if !blocks.is_empty() && blocks.iter().all(Value::is_object) => {
+                blocks.into_iter().filter_map(|block| object(block).ok()).flatten().collect()
+            }
+            value => object(value)?.into_iter().collect(),
+        };
         visitor.visit_map(Fields::new(entries, self.unknown))
     }
 

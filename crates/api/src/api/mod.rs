@@ -21,6 +21,7 @@ pub mod host;
 pub mod json;
 pub mod kv;
 pub mod lock;
+pub mod login;
 pub mod metrics;
 pub mod operator;
 pub mod query;

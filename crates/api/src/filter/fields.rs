@@ -8,6 +8,7 @@ use crate::api::agent::{AgentService, Member};
 use crate::api::catalog::{
     CatalogService, Check, Connect, Node, Proxy, Service, ServiceAddress, ServiceEntry, Weights,
 };
+use crate::api::login::Claims;
 
 macro_rules! fields {
     ($type:ty: $($name:ident $field:ident)*) => {
@@ -65,3 +66,5 @@ fields!(CatalogService:
 );
 
 fields!(Member: Name name Addr addr Port port Tags tags Status status);
+
+fields!(Claims: value value list list serviceaccount serviceaccount);

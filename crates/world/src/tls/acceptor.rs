@@ -4,15 +4,16 @@ use std::io;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use rustls::server::WebPkiClientVerifier;
 use rustls::sign::SingleCertAndKey;
 use rustls::version::TLS13;
 use rustls::{DEFAULT_VERSIONS, RootCertStore, ServerConfig};
 use tokio_rustls::TlsAcceptor;
 
-use super::{Credential, Time, provider};
+use super::{Credential, Time, provider, verifier};
 use crate::error::{Error, Result};
 use crate::world::{BoxStream, World};
+
+const HTTP2: &[u8] = b"h2";
 
 /// The TLS settings of a server.
 #[derive(Debug, Clone)]
@@ -52,7 +53,19 @@ impl Acceptor {
     /// # Errors
     /// The client does not speak TLS, or lacks a certificate.
     pub async fn accept(&self, stream: BoxStream) -> io::Result<BoxStream> {
-        Ok(Box::new(TlsAcceptor::from(self.0.load_full()).accept(stream).await?))
+        let mut config = ServerConfig::clone(&self.0.load());
+        config.alpn_protocols.retain(|name| name != HTTP2);
+        Ok(Box::new(TlsAcceptor::from(Arc::new(config)).accept(stream).await?))
+    }
+
+    /// [`Acceptor::accept`] for a server that speaks HTTP/2, too. Says whether the client has chosen it.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn negotiate(&self, stream: BoxStream) -> io::Result<(BoxStream, bool)> {
+        let stream = TlsAcceptor::from(self.0.load_full()).accept(stream).await?;
+        let is_http2 = stream.get_ref().1.alpn_protocol() == Some(HTTP2);
+        Ok((Box::new(stream), is_http2))
     }
 }
 
@@ -60,16 +73,12 @@ fn config(world: &World, served: Served) -> Result<Arc<ServerConfig>> {
     let failed = |error: &dyn std::fmt::Display| Error::Operator(format!("cannot serve HTTPS: {error}"));
     let versions = if served.newest { &[&TLS13][..] } else { DEFAULT_VERSIONS };
     let builder = ServerConfig::builder_with_details(provider(), Time::of(world)).with_protocol_versions(versions);
-    let clients = match served.clients {
-        Some(authorities) => {
-            let clients = WebPkiClientVerifier::builder_with_provider(authorities, provider()).build();
-            clients.map_err(|error| failed(&error))?
-        }
-        None => WebPkiClientVerifier::no_client_auth(),
-    };
+    let anybody = served.clients.is_none();
+    let clients = verifier::of_clients(served.clients.unwrap_or_else(|| RootCertStore::empty().into()), anybody);
+    let clients = clients.map_err(|error| failed(&error))?;
     let shown = SingleCertAndKey::from(served.credential.certified);
     let builder = builder.map_err(|error| failed(&error))?.with_client_cert_verifier(clients);
     let mut config = builder.with_cert_resolver(Arc::new(shown));
-    config.alpn_protocols = vec![b"http/1.1".to_vec()];
+    config.alpn_protocols = vec![HTTP2.to_vec(), b"http/1.1".to_vec()];
     Ok(Arc::new(config))
 }

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use rcgen::{CertificateParams, DistinguishedName as Name, DnType, SerialNumber};
 use rustls::crypto::ring::cipher_suite::TLS13_CHACHA20_POLY1305_SHA256;
-use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::sign::CertifiedKey;
 use rustls::{DistinguishedName, RootCertStore, SupportedCipherSuite};
 use sha2::{Digest, Sha256};
@@ -50,6 +51,16 @@ impl Credential {
             Some(Credential { certified, authorities: known.subjects() })
         })();
         made.expect("any 32 bytes are a key, and it can sign")
+    }
+
+    /// From texts in PEM. `chain` has the certificate, and then its authority.
+    pub fn of_pem(chain: &str, key: &str) -> Option<Credential> {
+        let chain: Vec<_> = CertificateDer::pem_slice_iter(chain.as_bytes()).collect::<Result<_, _>>().ok()?;
+        let ([certificate, authority], mut known) = (<[_; 2]>::try_from(chain).ok()?, RootCertStore::empty());
+        known.add(authority).ok()?;
+        let certified =
+            CertifiedKey::from_der(vec![certificate], PrivateKeyDer::from_pem_slice(key.as_bytes()).ok()?, &provider());
+        Some(Credential { certified: certified.ok()?.into(), authorities: known.subjects() })
     }
 
     pub fn certificate(&self) -> &CertificateDer<'static> {

@@ -11,6 +11,7 @@ pub fn explain(error: &io::Error) -> String {
         Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
             "its certificate is not signed by a trusted authority, or it has another key (encrypt)".into()
         }
+        _ if let Some(advice) = advice(error) => advice,
         Some(Error::InvalidCertificate(why)) => format!("its certificate is not accepted: {why}"),
         Some(Error::AlertReceived(alert)) if is_distrust(*alert) => {
             "it wants a certificate that it trusts, or has another key (encrypt)".into()
@@ -19,6 +20,33 @@ pub fn explain(error: &io::Error) -> String {
         _ => error.to_string(),
     }
 }
+
+/// The cause and the cure, if the peer's certificate or its ciphers are of a kind that stays refused.
+pub fn advice(error: &io::Error) -> Option<String> {
+    let cause = match error.get_ref()?.downcast_ref::<Error>()? {
+        Error::AlertReceived(AlertDescription::HandshakeFailure | AlertDescription::ProtocolVersion) => {
+            return Some(
+                "the handshake failed: it needs TLS 1.2 or 1.3 with ECDHE and GCM or ChaCha20, and CBC is refused"
+                    .into(),
+            );
+        }
+        Error::InvalidCertificate(why) => match why {
+            CertificateError::NotValidForNameContext { presented, .. } if presented.is_empty() => {
+                "has its name only in CN, and not in subjectAltName"
+            }
+            CertificateError::UnsupportedSignatureAlgorithmContext { .. } => {
+                "is signed with SHA-1, MD5 or an unknown algorithm"
+            }
+            other if format!("{other:?}").contains("CriticalExtension") => "has a critical extension that is not known",
+            _ => return None,
+        },
+        _ => return None,
+    };
+    Some(format!("its certificate {cause}. {MAKE_ANOTHER}"))
+}
+
+pub(super) const MAKE_ANOTHER: &str = "Make another with `quorate tls cert create`, or with `openssl req -x509 -newkey ec -pkeyopt \
+    ec_paramgen_curve:P-256 -nodes -keyout new.key -out new.crt -subj /CN=NAME -addext subjectAltName=DNS:NAME`";
 
 fn is_distrust(alert: AlertDescription) -> bool {
     use AlertDescription::{

@@ -1,7 +1,7 @@
 //! Reads certificates and keys from PEM files.
 
+use std::collections::VecDeque;
 use std::fmt::Display;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -10,10 +10,12 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 
+use super::explain::MAKE_ANOTHER;
+use super::normalize::{Place, normalized};
 use super::{Credential, provider};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::world::{OpenMode, World};
+use crate::world::World;
 
 /// The paths of the files.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -61,7 +63,21 @@ impl Files {
         let mut files: Vec<PathBuf> = self.ca_file.iter().cloned().collect();
         if let Some(dir) = &self.ca_path {
             let names = world.disk.list(dir).await.map_err(|error| wrong(dir, error))?;
-            files.extend(names.into_iter().take(limits::MAX_CONFIG_FILES).map(|name| dir.join(name)));
+            let mut left = VecDeque::from_iter(names.into_iter().map(|name| dir.join(name)));
+            // The bound also ends a loop of links.
+            for _ in 0..limits::MAX_CONFIG_FILES {
+                let Some(path) = left.pop_front() else { break };
+                match world.disk.list(&path).await {
+                    Ok(names) => left.extend(names.into_iter().map(|name| path.join(name))),
+                    Err(_) => files.push(path),
+                }
+            }
+            if !left.is_empty() {
+                return Err(wrong(
+                    dir,
+                    format!("it has more than {} files: put them into one", limits::MAX_CONFIG_FILES),
+                ));
+            }
         }
         Ok(files)
     }
@@ -74,7 +90,8 @@ impl Files {
         let mut store = RootCertStore::empty();
         for file in &files {
             for certificate in certificates(world, file).await? {
-                store.add(certificate).map_err(|error| wrong(file, error))?;
+                let added = store.add(normalized(&certificate, Place::Authority));
+                added.map_err(|error| wrong(file, format!("{error}. Make another with `quorate tls ca create`")))?;
             }
         }
         Ok(Some(store))
@@ -87,14 +104,20 @@ fn wrong(file: &Path, why: impl Display) -> Error {
 
 /// Reads a file, unless it is too large for certificates.
 pub async fn text(world: &World, file: &Path) -> Result<Vec<u8>> {
-    let read = async {
-        let opened = world.disk.open(file, OpenMode::Read).await?;
-        match usize::try_from(opened.size().await?) {
-            Ok(size) if size <= limits::PEM_FILE => opened.read_at(0, size).await,
-            _ => Err(io::Error::other(format!("it has more than {} bytes", limits::PEM_FILE))),
-        }
-    };
-    read.await.map_err(|error| wrong(file, error))
+    world.disk.read_all(file, limits::PEM_FILE).await.map_err(|error| wrong(file, error))
+}
+
+/// The authorities in a text.
+///
+/// # Errors
+/// It has none, or one that cannot be read.
+pub fn authorities_in(pem: &str) -> Result<RootCertStore, String> {
+    let mut store = RootCertStore::empty();
+    for certificate in CertificateDer::pem_slice_iter(pem.as_bytes()) {
+        let certificate = certificate.map_err(|error| error.to_string())?;
+        store.add(normalized(&certificate, Place::Authority)).map_err(|error| error.to_string())?;
+    }
+    if store.is_empty() { Err("there is no certificate in it".into()) } else { Ok(store) }
 }
 
 /// The certificates in a file, at least one.
@@ -116,8 +139,18 @@ pub async fn key(world: &World, file: &Path) -> Result<PrivateKeyDer<'static>> {
 
 async fn certified(world: &World, certificate: &Path, key_file: &Path) -> Result<CertifiedKey> {
     let (chain, key) = (certificates(world, certificate).await?, key(world, key_file).await?);
-    CertifiedKey::from_der(chain, key, &provider()).map_err(|error| match error {
-        rustls::Error::InconsistentKeys(_) => wrong(key_file, format!("is not the key of {}", certificate.display())),
-        error => wrong(key_file, error),
-    })
+    let unknown = |_| {
+        wrong(
+            key_file,
+            format!("is no key of RSA with 2048 bits or more, P-256, P-384, P-521 or Ed25519. {MAKE_ANOTHER}"),
+        )
+    };
+    let key = provider().key_provider.load_private_key(key).map_err(unknown)?;
+    match CertifiedKey::new(vec![normalized(&chain[0], Place::Leaf).into_owned()], key.clone()).keys_match() {
+        Ok(()) => Ok(CertifiedKey::new(chain, key)),
+        Err(rustls::Error::InconsistentKeys(_)) => {
+            Err(wrong(key_file, format!("is not the key of {}", certificate.display())))
+        }
+        Err(error) => Err(wrong(certificate, format!("{error}. {MAKE_ANOTHER}"))),
+    }
 }

@@ -13,6 +13,7 @@ use rcgen::{
     Issuer, KeyIdMethod, KeyUsagePurpose, NameConstraints, SanType, SerialNumber,
 };
 use rustls::SignatureScheme;
+use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivateSec1KeyDer, ServerName};
 use rustls::sign::SigningKey;
 use sha2::{Digest, Sha256};
@@ -70,6 +71,64 @@ pub fn certificate(
     (authority, authority_key): (&CertificateDer<'_>, PrivateKeyDer<'static>),
     wanted: &Wanted,
 ) -> Result<Issued> {
+    let KeyPair { public, private } = KeyPair::new(world)?;
+    Ok(Issued { certificate: sign(world, (authority, authority_key), wanted, public)?, key: private })
+}
+
+/// A key on the curve P-256.
+pub struct KeyPair {
+    /// The point, uncompressed.
+    pub public: Vec<u8>,
+    /// In PEM.
+    pub private: String,
+}
+
+impl KeyPair {
+    /// # Errors
+    /// The library refuses it, which is a bug.
+    pub fn new(world: &World) -> Result<KeyPair> {
+        let key = new_key(world);
+        Ok(KeyPair { public: signer(key.clone_key())?.public, private: pem(&key) })
+    }
+}
+
+/// [`KeyPair::public`]
+struct PublicKey(Vec<u8>);
+
+impl rcgen::PublicKeyData for PublicKey {
+    fn der_bytes(&self) -> &[u8] {
+        &self.0
+    }
+
+    fn algorithm(&self) -> &'static rcgen::SignatureAlgorithm {
+        &rcgen::PKCS_ECDSA_P256_SHA256
+    }
+}
+
+/// Creates a certificate for the [`KeyPair::public`] of somebody else. The authority and its key are in PEM.
+///
+/// # Errors
+/// As [`certificate`].
+pub fn certify(world: &World, (authority, key): (&str, &str), wanted: &Wanted, public: Vec<u8>) -> Result<String> {
+    p256::PublicKey::from_sec1_bytes(&public).map_err(|_| refused(&"the key is not on the curve P-256"))?;
+    let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|error| refused(&error))?;
+    sign(world, (&parse(authority)?, key), wanted, public)
+}
+
+/// The first certificate in a text.
+///
+/// # Errors
+/// There is none.
+pub fn parse(pem: &str) -> Result<CertificateDer<'static>> {
+    CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|error| refused(&error))
+}
+
+fn sign(
+    world: &World,
+    (authority, authority_key): (&CertificateDer<'_>, PrivateKeyDer<'static>),
+    wanted: &Wanted,
+    public: Vec<u8>,
+) -> Result<String> {
     let unread = || Error::Request("the certificate of the authority has an unsupported format".into());
     let subject = subject::read(authority).ok_or_else(unread)?;
     let mut of_authority = CertificateParams::default();
@@ -79,9 +138,8 @@ pub fn certificate(
     of_authority.key_identifier_method = KeyIdMethod::PreSpecified(subject.key_id);
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-    let (key, issuer) = (new_key(world), Issuer::new(of_authority, signer(authority_key)?));
-    let certificate = params.signed_by(&signer(key.clone_key())?, &issuer).map_err(|error| refused(&error))?;
-    Ok(Issued { certificate: certificate.pem(), key: pem(&key) })
+    let issuer = Issuer::new(of_authority, signer(authority_key)?);
+    Ok(params.signed_by(&PublicKey(public), &issuer).map_err(|error| refused(&error))?.pem())
 }
 
 fn refused(error: &dyn Display) -> Error {
@@ -121,13 +179,21 @@ pub(super) fn new_key(world: &World) -> PrivateKeyDer<'static> {
         world.entropy.fill(&mut secret);
         // Almost every number is a valid key. Only one in 2^32 is not.
         if let Ok(key) = Secret::from_slice(&secret) {
-            let public = key.verifying_key().to_encoded_point(false);
-            // The format of RFC 5915: version 1, the secret, the curve, and the public key.
-            let head = [&[0x30, 0x77, 2, 1, 1, 4, 32][..], &secret].concat();
-            let curve = [0xa0, 10, 6, 8, 0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7, 0xa1, 0x44, 3, 0x42, 0];
-            return PrivateSec1KeyDer::from([&head[..], &curve, public.as_bytes()].concat()).into();
+            return sec1(&key);
         }
     }
+}
+
+/// The format of RFC 5915: version 1, the secret, the curve, and the public key.
+fn sec1(key: &Secret) -> PrivateKeyDer<'static> {
+    let head = [&[0x30, 0x77, 2, 1, 1, 4, 32][..], &key.to_bytes()].concat();
+    let curve = [0xa0, 10, 6, 8, 0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7, 0xa1, 0x44, 3, 0x42, 0];
+    PrivateSec1KeyDer::from([&head[..], &curve, key.verifying_key().to_sec1_point(false).as_bytes()].concat()).into()
+}
+
+/// A private key in PEM.
+pub fn key_text(key: &Secret) -> String {
+    pem(&sec1(key))
 }
 
 fn signer(key: PrivateKeyDer<'static>) -> Result<Signer> {
@@ -190,8 +256,6 @@ impl rcgen::SigningKey for Signer {
 
 #[cfg(test)]
 mod tests {
-    use rustls::pki_types::pem::PemObject;
-
     use super::*;
     use crate::world::real;
 

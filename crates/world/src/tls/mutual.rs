@@ -6,17 +6,15 @@
 
 use std::sync::Arc;
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{ResolvesClientCert, Resumption, verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, InvalidDnsNameError, ServerName, UnixTime};
-use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert, WebPkiClientVerifier};
+use rustls::client::{ResolvesClientCert, Resumption, verify_server_name};
+use rustls::pki_types::{CertificateDer, InvalidDnsNameError, ServerName};
+use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::version::TLS13;
-use rustls::{
-    ClientConfig, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, ServerConfig, SignatureScheme,
-};
+use rustls::{ClientConfig, Error, RootCertStore, ServerConfig, SignatureScheme};
 
+use super::normalize::{Place, normalized};
+use super::verifier::{self, OfServers};
 use super::{Credential, Time, provider};
 use crate::world::World;
 
@@ -35,13 +33,7 @@ pub struct Side {
 /// Clients need a certificate, but there is no authority.
 pub fn server(world: &World, side: Side, anybody: bool) -> Result<Arc<ServerConfig>, Error> {
     let builder = ServerConfig::builder_with_details(provider(), Time::of(world)).with_protocol_versions(&[&TLS13])?;
-    let clients = WebPkiClientVerifier::builder_with_provider(side.believes.clone(), provider());
-    let clients = match anybody {
-        true if side.believes.is_empty() => Ok(WebPkiClientVerifier::no_client_auth()),
-        true => clients.allow_unauthenticated().build(),
-        false => clients.build(),
-    };
-    let clients = clients.map_err(|error| Error::General(error.to_string()))?;
+    let clients = verifier::of_clients(side.believes.clone(), anybody)?;
     let mut config = builder.with_client_cert_verifier(clients).with_cert_resolver(Arc::new(Shown(side.shows)));
     // No tickets, so that every new connection checks the certificates.
     config.send_tls13_tickets = 0;
@@ -61,8 +53,7 @@ pub fn client(world: &World, side: Side, name: Option<ServerName<'static>>) -> R
 /// # Errors
 /// The same.
 pub fn client_of(world: &World, side: Side, name: Option<Name>) -> Result<Arc<ClientConfig>, Error> {
-    let subjects = side.believes.subjects();
-    let believed = Believed { roots: side.believes, subjects, name };
+    let believed = OfServers { hints: Some(side.believes.subjects()), roots: side.believes, name };
     let builder = ClientConfig::builder_with_details(provider(), Time::of(world)).with_protocol_versions(&[&TLS13])?;
     let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(believed));
     let mut config = builder.with_client_cert_resolver(Arc::new(Shown(side.shows)));
@@ -73,7 +64,14 @@ pub fn client_of(world: &World, side: Side, name: Option<Name>) -> Result<Arc<Cl
 
 /// Whether a certificate has this name.
 pub fn is_named(certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> bool {
-    ParsedCertificate::try_from(certificate).is_ok_and(|certificate| verify_server_name(&certificate, name).is_ok())
+    Name::Exact(name.to_owned()).verify(certificate).is_ok()
+}
+
+/// Whether a certificate names this authority as its issuer. The handshake has checked the signature.
+pub fn is_issued_by(certificate: &CertificateDer<'_>, authority: &CertificateDer<'_>) -> bool {
+    let (certificate, authority) = (normalized(certificate, Place::Leaf), webpki::anchor_from_trusted_cert(authority));
+    let parsed = webpki::EndEntityCert::try_from(&certificate);
+    matches!((parsed, authority), (Ok(parsed), Ok(authority)) if parsed.issuer() == &*authority.subject)
 }
 
 /// The name that the certificate of a server must have.
@@ -102,6 +100,7 @@ impl Name {
     /// # Errors
     /// The certificate lacks this name.
     pub fn verify(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
+        let certificate = &normalized(certificate, Place::Leaf);
         let domain = match self {
             Name::Exact(name) => return verify_server_name(&ParsedCertificate::try_from(certificate)?, name),
             Name::AnyDatacenter(domain) => domain,
@@ -144,60 +143,6 @@ impl ResolvesClientCert for Shown {
 
     fn has_certs(&self) -> bool {
         !self.0.is_empty()
-    }
-}
-
-/// Verifies servers. The library's own verifier needs a name in every certificate, but agents are known only by their
-/// addresses.
-#[derive(Debug)]
-struct Believed {
-    roots: Arc<RootCertStore>,
-    subjects: Vec<DistinguishedName>,
-    name: Option<Name>,
-}
-
-impl ServerCertVerifier for Believed {
-    fn verify_server_cert(
-        &self,
-        server: &CertificateDer<'_>,
-        between: &[CertificateDer<'_>],
-        _name: &ServerName<'_>,
-        _ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        let parsed = ParsedCertificate::try_from(server)?;
-        let algorithms = provider().signature_verification_algorithms.all;
-        verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, between, now, algorithms)?;
-        if let Some(name) = &self.name {
-            name.verify(server)?;
-        }
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        server: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, server, signature, &provider().signature_verification_algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        server: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, server, signature, &provider().signature_verification_algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        provider().signature_verification_algorithms.supported_schemes()
-    }
-
-    fn root_hint_subjects(&self) -> Option<&[DistinguishedName]> {
-        Some(&self.subjects)
     }
 }
 

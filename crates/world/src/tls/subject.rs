@@ -6,9 +6,9 @@ use rcgen::{DistinguishedName, DnType, DnValue};
 use super::der::{self, OBJECT, OCTETS, SEQUENCE, SET};
 
 /// The tag of the version, which comes before the subject.
-const VERSION: u8 = 0xa0;
+pub const VERSION: u8 = 0xa0;
 /// The tag of the extensions, which come last.
-const EXTENSIONS: u8 = 0xa3;
+pub const EXTENSIONS: u8 = 0xa3;
 /// The extension with the id of the authority's key: 2.5.29.14.
 const KEY_ID: [u8; 3] = [0x55, 0x1d, 0x0e];
 

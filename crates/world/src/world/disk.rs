@@ -47,6 +47,10 @@ pub(super) fn too_large(most: usize) -> io::Error {
 #[async_trait]
 pub trait Disk: Send + Sync {
     async fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>>;
+    /// [`OpenMode::Create`] for a file without secrets. The user's umask decides who else can read it.
+    async fn create_shared(&self, path: &Path) -> io::Result<Arc<dyn File>> {
+        self.open(path, OpenMode::Create).await
+    }
     /// Reads a file of a user to its end, also a pipe. `FileTooLarge` if it has more than `most` bytes.
     async fn read_all(&self, path: &Path, most: usize) -> io::Result<Vec<u8>> {
         let file = self.open(path, OpenMode::Read).await?;

@@ -37,3 +37,15 @@ pub struct Space {
     /// The number of files that can still be created.
     pub files_free: u64,
 }
+
+/// What this process uses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Usage {
+    pub cpu: Duration,
+    /// Its memory in bytes, with the program and other files.
+    pub resident: u64,
+    /// The part of it that is no file.
+    pub anonymous: u64,
+    pub threads: u64,
+    pub open_files: u64,
+}

@@ -27,9 +27,9 @@ use std::time::Duration;
 pub use clock::{Clock, Instant, Sleep, WallTime};
 pub use disk::{Disk, File, Lock, OpenMode};
 pub use entropy::Entropy;
-pub use machine::{Machine, Space};
+pub use machine::{Machine, Space, Usage};
 pub use memory::MemoryDisk;
-pub use net::{BoxListener, BoxStream, Interface, Listener, Network, Socket, Stream};
+pub use net::{BoxListener, BoxStream, Interface, Link, Listener, Network, Requester, Socket, SocketOwner, Stream};
 pub use spawn::{Abort, BoxTask, Given, Program, Spawn, Task, TaskLost};
 use timeout::Timeout;
 

@@ -29,8 +29,8 @@ pub trait Listener: Send + Sync {
 
 /// A socket for datagrams (UDP). A datagram can be lost, arrive twice, or arrive late, but always arrives as a whole.
 ///
-/// On a machine with several addresses, a server needs one socket for each address. A socket for all addresses can send
-/// its answers from another address than the client asked.
+/// Clients drop an answer from another address than they asked. So a server on all addresses answers with
+/// [`Socket::reply`].
 #[async_trait]
 pub trait Socket: Send + Sync {
     /// Sends a datagram of at most [`MAX_DATAGRAM`](crate::limits::MAX_DATAGRAM) bytes. It is not an error if nobody
@@ -38,6 +38,14 @@ pub trait Socket: Send + Sync {
     async fn send_to(&self, datagram: &[u8], to: SocketAddr) -> io::Result<()>;
     /// As [`recv_from`](#method.recv_from), for callers that poll. If several tasks wait, only the last one wakes up.
     fn poll_recv_from(&self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<(usize, SocketAddr)>>;
+    /// [`Socket::poll_recv_from`] for a server.
+    fn poll_request(&self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<(usize, Requester)>> {
+        self.poll_recv_from(cx, buffer).map_ok(|(len, address)| (len, Requester { address, asked: None }))
+    }
+    /// [`Socket::send_to`] from the address that was asked.
+    async fn reply(&self, datagram: &[u8], to: Requester) -> io::Result<()> {
+        self.send_to(datagram, to.address).await
+    }
     /// If the given port was 0, this address contains the port that was chosen.
     fn local_addr(&self) -> io::Result<SocketAddr>;
     /// Sends a datagram and waits for an answer, which the caller then receives. Fails if the network reports that
@@ -45,6 +53,14 @@ pub trait Socket: Send + Sync {
     async fn ask(&self, _datagram: &[u8], _peer: SocketAddr) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
+}
+
+/// The sender of a datagram.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Requester {
+    pub address: SocketAddr,
+    /// The address of this machine that it has asked, if the socket has several.
+    pub asked: Option<IpAddr>,
 }
 
 impl dyn Socket + '_ {
@@ -65,6 +81,27 @@ pub struct Interface {
     pub addr: IpAddr,
 }
 
+/// An [`Interface`] with what templates for addresses can ask about it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Link {
+    pub name: String,
+    pub addr: IpAddr,
+    /// The length of its network's prefix, in bits.
+    pub prefix: u8,
+    pub is_up: bool,
+    pub is_point_to_point: bool,
+    /// Whether the default route uses this card.
+    pub is_default: bool,
+}
+
+/// Who may use a Unix socket. Users and groups are names or numbers.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct SocketOwner {
+    pub user: Option<String>,
+    pub group: Option<String>,
+    pub mode: Option<u32>,
+}
+
 #[async_trait]
 pub trait Network: Send + Sync {
     /// Listens for TCP connections.
@@ -78,6 +115,18 @@ pub trait Network: Send + Sync {
     /// Connects to a Unix socket. Some test worlds have none.
     async fn connect_path(&self, _path: &Path) -> io::Result<BoxStream> {
         Err(io::ErrorKind::Unsupported.into())
+    }
+    /// Listens on a Unix socket, and replaces one that nobody listens on. Its clients have the address 127.0.0.1.
+    async fn listen_path(&self, _path: &Path, _owner: &SocketOwner) -> io::Result<BoxListener> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+    /// [`Network::interfaces`] with more about each, in the order of the system.
+    fn links(&self) -> io::Result<Vec<Link>> {
+        let link = |Interface { name, addr }| {
+            let prefix = if addr.is_ipv4() { 32 } else { 128 };
+            Link { name, addr, prefix, is_up: true, is_point_to_point: false, is_default: false }
+        };
+        Ok(self.interfaces()?.into_iter().map(link).collect())
     }
     /// The certificate authorities that this machine trusts.
     async fn authorities(&self) -> io::Result<Arc<RootCertStore>> {

@@ -12,7 +12,7 @@ use futures_util::FutureExt;
 use tokio::io::AsyncRead;
 use tokio::sync::oneshot;
 
-use super::{Machine, World};
+use super::{Machine, Usage, World};
 
 pub type BoxTask = Pin<Box<dyn Future<Output = ()> + Send>>;
 
@@ -53,6 +53,10 @@ pub trait Spawn: Send + Sync {
     /// Describes the machine, and the disk that contains a directory. Some test worlds have no description.
     async fn machine(&self, _dir: &Path) -> io::Result<Machine> {
         Err(io::ErrorKind::Unsupported.into())
+    }
+    /// What this process uses, if the world knows it.
+    fn usage(&self) -> Option<Usage> {
+        None
     }
     /// An environment variable of this process.
     fn variable(&self, _name: &str) -> Option<String> {

@@ -78,6 +78,12 @@ impl Disk for RealDisk {
         .await
     }
 
+    async fn create_shared(&self, path: &Path) -> io::Result<Arc<dyn File>> {
+        let (path, syncer) = (path.to_path_buf(), self.syncer.clone());
+        off_thread(move || Ok(Arc::new(RealFile { file: fs::File::create_new(path)?.into(), syncer }) as Arc<dyn File>))
+            .await
+    }
+
     async fn read_all(&self, path: &Path, most: usize) -> io::Result<Vec<u8>> {
         let path = path.to_path_buf();
         off_thread(move || {

@@ -23,7 +23,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use super::{Abort, BoxTask, Entropy, Given, Machine, Program, Spawn, World};
+use super::{Abort, BoxTask, Entropy, Given, Machine, Program, Spawn, Usage, World};
 
 pub use clock::RealClock;
 pub use disk::RealDisk;
@@ -84,6 +84,10 @@ impl Spawn for RealSpawn {
     async fn machine(&self, dir: &Path) -> io::Result<Machine> {
         let dir = dir.to_owned();
         tokio::task::spawn_blocking(move || linux::describe(&dir)).await?
+    }
+
+    fn usage(&self) -> Option<Usage> {
+        linux::usage()
     }
 
     fn variable(&self, name: &str) -> Option<String> {

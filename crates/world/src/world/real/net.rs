@@ -12,7 +12,7 @@ use tokio::io::{Interest, ReadBuf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket, lookup_host};
 
 use super::linux;
-use crate::world::{BoxListener, BoxStream, Interface, Listener, Network, Socket};
+use crate::world::{BoxListener, BoxStream, Interface, Link, Listener, Network, Requester, Socket, SocketOwner};
 
 /// The length of the kernel's queue for new connections. A burst of clients must fit.
 const BACKLOG: u32 = 4096;
@@ -36,11 +36,36 @@ impl Network for RealNetwork {
     }
 
     async fn bind(&self, addr: SocketAddr) -> io::Result<Arc<dyn Socket>> {
-        Ok(Arc::new(RealSocket(UdpSocket::bind(addr).await?)))
+        let socket = UdpSocket::bind(addr).await?;
+        if addr.ip().is_unspecified() {
+            linux::report_asked_address(&socket)?;
+        }
+        Ok(Arc::new(RealSocket(socket)))
     }
 
     async fn connect_path(&self, path: &Path) -> io::Result<BoxStream> {
         linux::connect_path(path).await
+    }
+
+    async fn listen_path(&self, path: &Path, owner: &SocketOwner) -> io::Result<BoxListener> {
+        linux::listen_path(path, owner).await
+    }
+
+    fn links(&self) -> io::Result<Vec<Link>> {
+        let (mut all, default) = (if_addrs::get_if_addrs()?, linux::default_interface());
+        all.sort_by_key(|one| one.index);
+        let link = |one: if_addrs::Interface| Link {
+            addr: one.ip(),
+            prefix: match &one.addr {
+                if_addrs::IfAddr::V4(addr) => addr.prefixlen,
+                if_addrs::IfAddr::V6(addr) => addr.prefixlen,
+            },
+            is_up: one.is_oper_up() || one.is_loopback(),
+            is_point_to_point: one.is_p2p(),
+            is_default: default.as_ref() == Some(&one.name),
+            name: one.name,
+        };
+        Ok(all.into_iter().map(link).collect())
     }
 
     async fn authorities(&self) -> io::Result<Arc<RootCertStore>> {
@@ -102,6 +127,21 @@ impl Socket for RealSocket {
         let mut buffer = ReadBuf::new(buffer);
         let from = ready!(self.0.poll_recv_from(cx, &mut buffer))?;
         Poll::Ready(Ok((buffer.filled().len(), from)))
+    }
+
+    fn poll_request(&self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<(usize, Requester)>> {
+        loop {
+            ready!(self.0.poll_recv_ready(cx))?;
+            match self.0.try_io(Interest::READABLE, || linux::receive_request(&self.0, buffer)) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                received => return Poll::Ready(received),
+            }
+        }
+    }
+
+    async fn reply(&self, datagram: &[u8], to: Requester) -> io::Result<()> {
+        let Some(from) = to.asked else { return self.send_to(datagram, to.address).await };
+        self.0.async_io(Interest::WRITABLE, || linux::send_from(&self.0, datagram, from, to.address)).await
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {

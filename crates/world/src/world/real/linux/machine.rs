@@ -9,7 +9,7 @@ use std::time::Duration;
 use rustix::fs::statvfs;
 use rustix::system::uname;
 
-use crate::world::{Machine, Space};
+use crate::world::{Machine, Space, Usage};
 
 /// The information includes the disk that contains `dir`.
 pub fn describe(dir: &Path) -> io::Result<Machine> {
@@ -46,6 +46,18 @@ pub fn describe(dir: &Path) -> io::Result<Machine> {
             files: disk.f_files,
             files_free: disk.f_ffree,
         },
+    })
+}
+
+pub fn usage() -> Option<Usage> {
+    let status = BTreeMap::from_iter(pairs(&fs::read_to_string("/proc/self/status").ok()?, ':'));
+    let number = |name: &str| status.get(name)?.trim_end_matches(" kB").parse::<u64>().ok();
+    Some(Usage {
+        cpu: super::own_cpu(),
+        resident: number("VmRSS")? * 1024,
+        anonymous: number("RssAnon")? * 1024,
+        threads: number("Threads")?,
+        open_files: fs::read_dir("/proc/self/fd").ok()?.count() as u64,
     })
 }
 
