@@ -26,11 +26,13 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
+use crate::codec::hex;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::State;
 
 pub use unpacking::read;
+pub(crate) use unpacking::{Unpacked, unpack};
 
 const META: &str = "meta.json";
 const STATE: &str = "state.bin";
@@ -273,8 +275,4 @@ impl Write for Measured {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -6,6 +6,7 @@
 pub mod acl;
 pub mod archive;
 pub mod convert;
+pub mod import;
 pub mod limits;
 pub mod prepared_query;
 pub mod state;

@@ -68,8 +68,12 @@ pub const MAX_SECRET: usize = 128;
 pub const MAX_PREPARED_QUERY: usize = 16 * KIB;
 /// Longest name of a node, service, check, session or query, in bytes. Far more than DNS allows.
 pub const MAX_NAME: usize = 512;
-/// Pairs of metadata, tags or tagged addresses of one node or service. Consul's number for metadata.
+/// Pairs of metadata or tagged addresses of one node or service. Consul's number for metadata.
 pub const MAX_PAIRS: usize = 64;
+/// Tags of one service. Traefik and Fabio take their routes from tags.
+pub const MAX_TAGS: usize = 4096;
+/// All tags of one service together.
+pub const MAX_TAG_BYTES: usize = 256 * KIB;
 /// Longest key of metadata, in bytes. Consul's number.
 pub const MAX_META_KEY: usize = 128;
 /// Longest value of metadata, in bytes. Consul's number.
@@ -118,3 +122,11 @@ pub(crate) const RECOVERY_TICK: Duration = Duration::from_secs(1);
 
 /// Copies of data of other datacenters. Each has a connection to its source, and every write is compared with all.
 pub const MAX_REPLICAS: usize = 24;
+
+/// The largest record of a snapshot of Consul. Its own writes are far smaller.
+pub(crate) const IMPORT_RECORD: u64 = 64 * MIB as u64;
+/// How deep its values may be nested.
+pub(crate) const IMPORT_DEPTH: usize = 128;
+/// The report of an import names this many kinds of problems, and for each this many examples.
+pub(crate) const IMPORT_NOTES: usize = 100;
+pub(crate) const IMPORT_EXAMPLES: usize = 5;

@@ -66,6 +66,7 @@ pub fn permit(state: &State, rights: &Rights, command: &Command) -> Result<(), D
         | Command::Restore { .. }
         | Command::SessionExpire { .. }
         | Command::KeepRoot(_)
+        | Command::InstallRoot { .. }
         | Command::KeepHistory(_)
         | Command::LockPass => rights.demand(Resource::Acl, "", Write),
     }

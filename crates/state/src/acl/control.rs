@@ -11,7 +11,9 @@ use super::secondary::Secondary;
 use crate::acl::{Access, Authorizer, Bearer, Denied, Filtered, Resource, Rights, Rules};
 use crate::limits;
 use crate::secret::Secret;
-use crate::state::acl::{ANONYMOUS, Change, Grants, INITIAL_TOKEN, MANAGEMENT, Policy, READ_ONLY, Token, TokenRow};
+use crate::state::acl::{
+    ANONYMOUS, Change, Grants, INITIAL_TOKEN, MANAGEMENT, Owner, Policy, READ_ONLY, Token, TokenRow,
+};
 use crate::state::{State, Subject};
 use crate::sync::{Mutex, PoisonError};
 
@@ -166,7 +168,7 @@ impl AccessControl {
         let rights = kept.1.entry(accessor).or_insert_with(|| {
             let bearer = if accessor == ANONYMOUS { Bearer::Anonymous } else { Bearer::Token(accessor) };
             let mut rules = Rules::default();
-            self.gather(state, &row.token.grants, &mut rules);
+            self.gather(state, Owner::Token(accessor), &row.token.grants, &mut rules);
             Rights::new(bearer, rules, self.otherwise)
         });
         Ok(rights.clone())
@@ -211,7 +213,7 @@ impl AccessControl {
     }
 
     /// Adds the rules of a token or a role.
-    fn gather(&self, state: &State, grants: &Grants, rules: &mut Rules) {
+    fn gather(&self, state: &State, owner: Owner, grants: &Grants, rules: &mut Rules) {
         let here = |datacenters: &[String]| datacenters.is_empty() || datacenters.contains(&self.datacenter);
         for row in grants.policies.iter().filter_map(|id| state.acl().policy(*id)) {
             if here(&row.policy.datacenters) {
@@ -229,8 +231,12 @@ impl AccessControl {
             rules.join(&Rules::one(Resource::Node, &node.name, Access::Write));
             rules.join(&Rules::beginning(Resource::Service, "", Access::Read));
         }
-        for row in grants.roles.iter().filter_map(|id| state.acl().role(*id)) {
-            self.gather(state, &row.role.grants, rules);
+        let templates = state.acl().extension(owner).into_iter().flat_map(|extension| &extension.templates);
+        for templated in templates.filter(|templated| here(&templated.datacenters)) {
+            rules.join(&templated.rules().unwrap_or_default());
+        }
+        for (id, row) in grants.roles.iter().filter_map(|id| Some((*id, state.acl().role(*id)?))) {
+            self.gather(state, Owner::Role(id), &row.role.grants, rules);
         }
     }
 }

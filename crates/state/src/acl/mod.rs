@@ -14,6 +14,7 @@ mod rights;
 mod rules;
 mod secondary;
 mod stored;
+pub mod templates;
 #[cfg(test)]
 mod tests;
 
@@ -24,3 +25,4 @@ pub use purpose::{Named, Purpose};
 pub use rights::{Access, Bearer, Denied, Resource, Rights};
 pub use rules::Rules;
 pub use secondary::Primary;
+pub(crate) use stored::with_prefixes;

@@ -21,6 +21,23 @@ const MAX_DIGITS: usize = 10;
 /// # Errors
 /// [`Error::Request`] with the cause and the cure, if it is not a complete backup that this program can read.
 pub fn read(input: &mut dyn Read) -> Result<Archive> {
+    match unpack(input, &mut |_| {})? {
+        Unpacked::Ours(archive) => Ok(*archive),
+        Unpacked::Foreign(_) => Err(refused("it is a snapshot of Consul or of another program")),
+    }
+}
+
+/// A file whose checksums are right.
+pub(crate) enum Unpacked {
+    Ours(Box<Archive>),
+    Foreign(Box<Meta>),
+}
+
+/// Reads the `state.bin` of another program, before its checksum is known.
+type Foreign<'a> = &'a mut dyn FnMut(&mut dyn Read);
+
+/// [`read`] for the files of other programs, too.
+pub(crate) fn unpack(input: &mut dyn Read, foreign: Foreign<'_>) -> Result<Unpacked> {
     let mut input = BufReader::new(input);
     match input.fill_buf().map_err(|error| damaged(&error))? {
         [] => return Err(refused("it is empty")),
@@ -32,7 +49,7 @@ pub fn read(input: &mut dyn Read) -> Result<Archive> {
     // In raw mode, long names are separate entries, and nobody reads them into memory.
     let mut tar = tar::Archive::new(&mut plain);
     for entry in tar.entries().map_err(|error| damaged(&error))?.raw(true) {
-        parts.take(entry.map_err(|error| damaged(&error))?)?;
+        parts.take(entry.map_err(|error| damaged(&error))?, foreign)?;
     }
     at_end(&mut plain)?;
     if !plain.inner.into_inner().fill_buf().map_err(|error| damaged(&error))?.is_empty() {
@@ -95,7 +112,7 @@ enum Content {
 
 impl Parts {
     /// Reads one entry of the tar.
-    fn take<R: Read>(&mut self, entry: tar::Entry<'_, R>) -> Result<()> {
+    fn take<R: Read>(&mut self, entry: tar::Entry<'_, R>, foreign: Foreign<'_>) -> Result<()> {
         let name = entry.path_bytes().into_owned();
         let known = [META, STATE, SUMS].into_iter().find(|known| known.as_bytes() == name);
         let (Some(name), true) = (known, entry.header().entry_type().is_file()) else {
@@ -114,7 +131,7 @@ impl Parts {
                 self.meta = Some(meta.map_err(|error| broken(format!("{META} is invalid: {error}")))?);
             }
             SUMS => self.listed = Some(String::from_utf8_lossy(&small(&mut content)?).into_owned()),
-            _ => self.state = Some(take_state(&mut content)?),
+            _ => self.state = Some(take_state(&mut content, foreign)?),
         }
         let Summed { sum, count, .. } = content;
         if count != size {
@@ -125,7 +142,7 @@ impl Parts {
     }
 
     /// Checks that all parts exist and fit together.
-    fn whole(self) -> Result<Archive> {
+    fn whole(self) -> Result<Unpacked> {
         let missing = |name| move || refused(&format!("{name} is not in it"));
         let meta = self.meta.ok_or_else(missing(META))?;
         let state = self.state.ok_or_else(missing(STATE))?;
@@ -138,17 +155,13 @@ impl Parts {
             return Err(broken("its checksums are wrong"));
         }
         let Content::Ours { chunks, loader, loaded, size } = state else {
-            return Err(Error::Request(
-                "this is a snapshot of Consul or of another program, and quorate cannot read its content. Move \
-                 keys with `consul kv export | quorate kv import -`"
-                    .into(),
-            ));
+            return Ok(Unpacked::Foreign(meta.into()));
         };
         check_format(meta.own.format)?;
         loaded.map_err(broken)?;
         let state = loader.finish().map_err(|_| broken("the digest of its rows is wrong"))?;
         check_meta(&meta, &state, size)?;
-        Ok(Archive { meta, chunks, state })
+        Ok(Unpacked::Ours(Archive { meta, chunks, state }.into()))
     }
 }
 
@@ -182,9 +195,13 @@ fn small(content: &mut impl Read) -> Result<Vec<u8>> {
 }
 
 /// Reads `state.bin` to its end.
-fn take_state<R: Read>(content: &mut Summed<R>) -> Result<Content> {
+fn take_state<R: Read>(content: &mut Summed<R>, foreign: Foreign<'_>) -> Result<Content> {
     let failed = |error: io::Error| damaged(&error);
-    let Some(layout) = first_line(content).map_err(failed)? else {
+    let mut magic = Vec::new();
+    content.take(MAGIC.len() as u64).read_to_end(&mut magic).map_err(failed)?;
+    let layout = if magic == MAGIC.as_bytes() { layout(content).map_err(failed)? } else { None };
+    let Some(layout) = layout else {
+        foreign(&mut magic.chain(&mut *content));
         io::copy(content, &mut io::sink()).map_err(failed)?;
         return Ok(Content::Foreign);
     };
@@ -212,13 +229,8 @@ fn take_state<R: Read>(content: &mut Summed<R>) -> Result<Content> {
     Ok(Content::Ours { chunks, loader, loaded, size: content.count })
 }
 
-/// The layout in the first line. `None` if quorate did not write it.
-fn first_line(content: &mut impl Read) -> io::Result<Option<u32>> {
-    let mut magic = Vec::new();
-    content.take(MAGIC.len() as u64).read_to_end(&mut magic)?;
-    if magic != MAGIC.as_bytes() {
-        return Ok(None);
-    }
+/// The rest of the first line. `None` if it is no number.
+fn layout(content: &mut impl Read) -> io::Result<Option<u32>> {
     let mut number = String::new();
     loop {
         let mut byte = [0];

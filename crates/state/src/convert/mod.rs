@@ -1,4 +1,5 @@
 //! The mapping between bodies of the API and rows of the state, in both directions.
 
+pub mod acl;
 pub mod to_api;
 pub mod to_state;

@@ -7,6 +7,8 @@
 //! used again.
 
 mod copy;
+mod extension;
+mod login;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,11 +18,13 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 pub(super) use copy::hashed_secret;
+pub use extension::{Extension, Owner, TemplatedPolicy};
+pub use login::{AuthMethod, BindingRule, Indexed};
 
 use super::catalog::node_key;
 use super::session::key_of;
 use super::table::{self, Row, Table};
-use super::{Key, LogTime, State, Step, Subject};
+use super::{BASE_VERSION, Key, LogTime, SETTINGS_VERSION, State, Step, Subject};
 use crate::codec::Stored;
 use crate::error::{Error, Result};
 use crate::limits::{DUE_TOKENS, MAX_ACL_LINKS, MAX_NAME, MAX_POLICY, MAX_SECRET};
@@ -206,9 +210,68 @@ pub enum Change {
     DropToken(Uuid),
     DropPolicy(Uuid),
     DropRole(Uuid),
+    /// [`Change::SetToken`] with an extension. That one leaves a token without templated policies.
+    SetExtendedToken {
+        accessor: Uuid,
+        new: bool,
+        token: Token,
+        life: Option<Duration>,
+        extension: Extension,
+    },
+    /// [`Change::SetRole`] with templated policies.
+    SetExtendedRole {
+        id: Uuid,
+        new: bool,
+        role: Role,
+        templates: Vec<TemplatedPolicy>,
+    },
+    /// Creates or replaces an auth method.
+    SetAuthMethod(AuthMethod),
+    /// Deletes an auth method, with its binding rules and its tokens.
+    DropAuthMethod(String),
+    SetBindingRule {
+        id: Uuid,
+        new: bool,
+        rule: BindingRule,
+    },
+    DropBindingRule(Uuid),
 }
 
 impl Change {
+    /// A change of a token or a role with an extension. Without one it stays as it is, so older servers apply it.
+    pub fn extended(self, extension: Extension) -> Change {
+        match self {
+            _ if extension.is_empty() => self,
+            Change::SetToken { accessor, new, token, life } => {
+                Change::SetExtendedToken { accessor, new, token, life, extension }
+            }
+            Change::SetRole { id, new, role } => {
+                Change::SetExtendedRole { id, new, role, templates: extension.templates }
+            }
+            other => other,
+        }
+    }
+
+    /// See [`Command::first_version`](super::Command::first_version).
+    pub(super) fn first_version(&self) -> u8 {
+        match self {
+            Change::Found { .. }
+            | Change::Bootstrap { .. }
+            | Change::SetToken { .. }
+            | Change::SetPolicy { .. }
+            | Change::SetRole { .. }
+            | Change::DropToken(_)
+            | Change::DropPolicy(_)
+            | Change::DropRole(_) => BASE_VERSION,
+            Change::SetExtendedToken { .. }
+            | Change::SetExtendedRole { .. }
+            | Change::SetAuthMethod(_)
+            | Change::DropAuthMethod(_)
+            | Change::SetBindingRule { .. }
+            | Change::DropBindingRule(_) => SETTINGS_VERSION,
+        }
+    }
+
     /// Whether the state lacks something that [`Change::Found`] creates.
     pub fn is_missing(&self, state: &State) -> bool {
         let (Change::Found { policies, tokens }, None) = (self, state.replicas.acl()) else { return false };
@@ -224,6 +287,9 @@ pub struct Acl {
     pub(super) tokens: Table<TokenRow>,
     pub(super) policies: Table<PolicyRow>,
     pub(super) roles: Table<RoleRow>,
+    pub(super) extensions: Table<Extension>,
+    pub(super) auth_methods: Table<Indexed<AuthMethod>>,
+    pub(super) binding_rules: Table<Indexed<BindingRule>>,
     // Lookups that are computed from the rows, and not stored.
     by_secret: OrdMap<Key, Uuid>,
     by_end: OrdSet<(LogTime, Uuid)>,
@@ -316,6 +382,17 @@ impl Acl {
         true
     }
 
+    /// Deletes a token with its extension.
+    fn drop_token(&mut self, accessor: Uuid) -> bool {
+        self.extend(Owner::Token(accessor), Extension::default());
+        self.remove_token(accessor)
+    }
+
+    fn drop_role(&mut self, id: Uuid) -> bool {
+        self.extend(Owner::Role(id), Extension::default());
+        self.remove_role(id)
+    }
+
     fn remove_policy(&mut self, id: Uuid) -> bool {
         let old = self.policies.remove(id.as_bytes());
         old.map(|old| self.policy_names.remove(&node_key(&old.policy.name))).is_some()
@@ -329,7 +406,8 @@ impl Acl {
     /// The rows after a backup is restored at this revision. All rows get this revision, and tokens keep their
     /// remaining time.
     pub(super) fn renewed(&self, revision: u64, then: LogTime, now: LogTime) -> Acl {
-        let mut renewed = Acl::default();
+        let mut renewed = Acl { extensions: self.extensions.clone(), ..Acl::default() };
+        self.renew_login(&mut renewed, revision);
         let (create_index, modify_index) = (revision, revision);
         for (key, row) in self.tokens.prefix(b"", None) {
             let until = row.until.map(|until| now + Duration::from_millis(until.0.saturating_sub(then.0)));
@@ -400,14 +478,28 @@ impl State {
                 step.touch(Subject::Bootstrap, key_of(*accessor));
                 Ok(true)
             }
-            Change::SetToken { accessor, new, token, life } => self.set_token(*accessor, *new, token, *life, step),
+            Change::SetToken { accessor, new, token, life } => {
+                self.extend_token(*accessor, *new, &Extension::default())?;
+                self.set_token(*accessor, *new, token, *life, step)
+            }
+            Change::SetExtendedToken { accessor, new, token, life, extension } => {
+                self.extend_token(*accessor, *new, extension)?;
+                self.set_token(*accessor, *new, token, *life, step)
+            }
             Change::SetPolicy { id, new, policy } => self.set_policy(*id, *new, policy, step),
-            Change::SetRole { id, new, role } => self.set_role(*id, *new, role, step),
+            Change::SetRole { id, new, role } => self.set_role(*id, *new, (role, &[]), step),
+            Change::SetExtendedRole { id, new, role, templates } => self.set_role(*id, *new, (role, templates), step),
+            Change::SetAuthMethod(method) => self.acl.set_auth_method(method, step),
+            Change::DropAuthMethod(name) => Ok(self.drop_auth_method(name, step)),
+            Change::SetBindingRule { id, new, rule } => self.acl.set_binding_rule(*id, *new, rule, step),
+            Change::DropBindingRule(id) => {
+                Ok(self.acl.binding_rules.remove(id.as_bytes()).is_some() && touch(*id, step))
+            }
             Change::DropToken(ANONYMOUS) => refused("the anonymous token cannot be deleted"),
             Change::DropPolicy(MANAGEMENT | READ_ONLY) => refused("this policy is built in and cannot be deleted"),
-            Change::DropToken(accessor) => Ok(self.acl.remove_token(*accessor) && revoke(*accessor, step)),
+            Change::DropToken(accessor) => Ok(self.acl.drop_token(*accessor) && revoke(*accessor, step)),
             Change::DropPolicy(id) => Ok(self.acl.remove_policy(*id) && revoke(*id, step)),
-            Change::DropRole(id) => Ok(self.acl.remove_role(*id) && revoke(*id, step)),
+            Change::DropRole(id) => Ok(self.acl.drop_role(*id) && revoke(*id, step)),
         }
     }
 
@@ -416,9 +508,22 @@ impl State {
         for _ in 0..DUE_TOKENS {
             let due = self.acl.by_end.get_min().filter(|(until, _)| *until <= step.time).copied();
             let Some((_, accessor)) = due else { break };
-            self.acl.remove_token(accessor);
+            self.acl.drop_token(accessor);
             revoke(accessor, step);
         }
+    }
+
+    /// A token that exists keeps its auth method.
+    fn extend_token(&mut self, accessor: Uuid, new: bool, extension: &Extension) -> Result<()> {
+        extension.check()?;
+        let mut extension = extension.clone();
+        match &extension.auth_method {
+            Some(name) if new => self.acl.require_auth_method(name)?,
+            None if new => {}
+            _ => extension.auth_method = self.acl.auth_method_of(accessor).map(String::from),
+        }
+        self.acl.extend(Owner::Token(accessor), extension);
+        Ok(())
     }
 
     fn set_token(
@@ -478,7 +583,13 @@ impl State {
         Ok(if new { touch(id, step) } else { revoke(id, step) })
     }
 
-    fn set_role(&mut self, id: Uuid, new: bool, role: &Role, step: &mut Step<'_>) -> Result<bool> {
+    fn set_role(
+        &mut self,
+        id: Uuid,
+        new: bool,
+        (role, templates): (&Role, &[TemplatedPolicy]),
+        step: &mut Step<'_>,
+    ) -> Result<bool> {
         let old = fresh_or_there("role", id, new, self.acl.role(id))?;
         let create_index = old.map_or(step.revision, |old| old.create_index);
         named("role", &role.name)?;
@@ -489,6 +600,9 @@ impl State {
         self.acl.check(&role.grants)?;
         free("role", &role.name, self.acl.role_named(&role.name), id)?;
         let row = RoleRow { role: role.clone(), create_index, modify_index: step.revision };
+        let extension = Extension { auth_method: None, templates: templates.into() };
+        extension.check()?;
+        self.acl.extend(Owner::Role(id), extension);
         self.acl.load_role(key_of(id), row);
         Ok(if new { touch(id, step) } else { revoke(id, step) })
     }

@@ -24,6 +24,7 @@ use super::session::Session;
 use super::txn::{Failure, Given, KvVerb, Operation};
 use crate::codec::{Grown, Stored};
 use crate::coordinate::Coordinate;
+use crate::secret::Secret;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
@@ -222,6 +223,8 @@ pub enum Command {
     Cluster(ClusterChange),
     /// Changes the copy of data of another datacenter.
     Replica { dataset: Dataset, change: Box<ReplicaChange> },
+    /// Stores a root certificate with its private key, if there is none with a key yet.
+    InstallRoot { root: Box<Root>, key: Secret },
 }
 
 impl Command {
@@ -249,13 +252,15 @@ impl Command {
             | Command::Restore { .. }
             | Command::QuerySet { .. }
             | Command::QueryDelete { .. }
-            | Command::Acl { .. }
             | Command::AutopilotSet { .. }
             | Command::Places { .. }
             | Command::SessionCreateWithin { .. } => BASE_VERSION,
+            Command::Acl(change) => change.first_version(),
             // The leader has asked all servers.
             Command::Cluster(ClusterChange::Upgrade { .. }) => BASE_VERSION,
-            Command::Cluster(ClusterChange::Configure { .. }) | Command::Replica { .. } => SETTINGS_VERSION,
+            Command::Cluster(ClusterChange::Configure { .. })
+            | Command::Replica { .. }
+            | Command::InstallRoot { .. } => SETTINGS_VERSION,
         }
     }
 }

@@ -10,6 +10,7 @@
 pub mod acl;
 mod authority;
 mod autopilot;
+mod builder;
 pub mod catalog;
 mod cluster;
 mod command;
@@ -40,6 +41,7 @@ mod tests;
 pub use acl::Acl;
 pub use authority::{Authority, Root, RootRow};
 pub use autopilot::{Autopilot, AutopilotConfig, AutopilotRow};
+pub(crate) use builder::Builder;
 pub use catalog::Catalog;
 pub use cluster::ClusterChange;
 pub use cluster::{BASE_VERSION, SETTINGS_VERSION};
@@ -248,6 +250,7 @@ impl State {
                 self.deregister(node, service.as_deref(), check.as_deref(), step)
             }
             Command::KeepRoot(root) => self.authority.keep(root, step)?,
+            Command::InstallRoot { root, key } => self.authority.install(root, key, step)?,
             Command::KvFenced { lock, fence, key, verb } => {
                 let current = self.kv.get(lock.as_bytes()).and_then(|row| row.holder).map(|holder| holder.fence);
                 if current != Some(*fence) {

@@ -271,10 +271,7 @@ impl State {
             }
         }
         self.catalog = renewed(&backup.catalog, revision);
-        if let (Some(root), _) | (None, Some(root)) = (backup.authority.root(), self.authority.root()) {
-            let root = super::RootRow { create_index: revision, ..root.clone() };
-            self.authority.load(Key::from(""), root);
-        }
+        self.authority = self.authority.restored(&backup.authority, revision);
         (self.sessions, self.queues) = Default::default();
         self.queries = backup.queries.renewed(revision);
         // A backup from before access control must not shut everybody out.

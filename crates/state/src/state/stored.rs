@@ -150,6 +150,30 @@ static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| drop(state.replicas.parts.insert(key, row)),
         leave_behind: Some(|state| state.replicas = Default::default()),
     },
+    &Rows {
+        kind: "ACLExtension",
+        of: |state| &state.acl.extensions,
+        load: |state, key, row| drop(state.acl.extensions.insert(key, row)),
+        leave_behind: None,
+    },
+    &Rows {
+        kind: "ACLAuthMethod",
+        of: |state| &state.acl.auth_methods,
+        load: |state, key, row| drop(state.acl.auth_methods.insert(key, row)),
+        leave_behind: None,
+    },
+    &Rows {
+        kind: "ACLBindingRule",
+        of: |state| &state.acl.binding_rules,
+        load: |state, key, row| drop(state.acl.binding_rules.insert(key, row)),
+        leave_behind: None,
+    },
+    &Rows {
+        kind: "ConnectCA",
+        of: |state| &state.authority.keys,
+        load: |state, key, row| drop(state.authority.keys.insert(key, row)),
+        leave_behind: None,
+    },
 ];
 
 trait Declared: Sync {

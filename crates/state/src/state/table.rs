@@ -54,6 +54,12 @@ pub(super) mod id {
     pub const REPLICAS: u8 = 21;
     /// The parts of their next batches.
     pub const REPLICA_PARTS: u8 = 22;
+    /// What tokens and roles have besides their rows.
+    pub const ACL_EXTENSIONS: u8 = 23;
+    pub const AUTH_METHODS: u8 = 24;
+    pub const BINDING_RULES: u8 = 25;
+    /// The private keys of root certificates.
+    pub const ROOT_KEYS: u8 = 26;
 }
 
 pub(super) trait Row: Stored + Eq {

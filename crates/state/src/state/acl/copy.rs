@@ -8,7 +8,8 @@ use std::time::Duration;
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-use super::{Acl, Policy, PolicyRow, Role, RoleRow, Token, TokenRow, key_of, revoke, touch};
+use super::{Acl, Extension, Owner, Policy, PolicyRow, Role, RoleRow, Token, TokenRow, key_of, revoke, touch};
+use crate::codec::hex;
 use crate::secret::Secret;
 use crate::state::replica::Item;
 use crate::state::{Key, Step};
@@ -17,7 +18,7 @@ use crate::state::{Key, Step};
 const HASHED: &str = "\0sha256:";
 
 pub(in crate::state) fn hashed_secret(secret: &str) -> Secret {
-    Secret(if secret.starts_with(HASHED) { secret.into() } else { format!("{HASHED}{:x}", Sha256::digest(secret)) })
+    Secret(if secret.starts_with(HASHED) { secret.into() } else { format!("{HASHED}{}", hex(&Sha256::digest(secret))) })
 }
 
 impl Token {
@@ -77,13 +78,26 @@ impl Acl {
         self.load_role(key_of(id), RoleRow { role: role.clone(), create_index, modify_index });
     }
 
+    /// Whether the datacenters share the extension of this owner.
+    pub(in crate::state) fn is_global(&self, owner: Owner) -> bool {
+        !matches!(owner, Owner::Token(id) if self.token(id).is_some_and(|row| row.token.local))
+    }
+
+    pub(in crate::state) fn copy_extension(&mut self, owner: Owner, extension: &Extension, step: &mut Step<'_>) {
+        if self.is_global(owner) && self.extension(owner).map_or(!extension.is_empty(), |old| **old != *extension) {
+            self.extend(owner, extension.clone());
+            revoke(owner.id(), step);
+        }
+    }
+
     pub(in crate::state) fn delete_copy(&mut self, item: &Item, step: &mut Step<'_>) {
         let removed = match *item {
             Item::Token(id) => {
-                (self.token(id).is_some_and(|row| !row.token.local) && self.remove_token(id)).then_some(id)
+                (self.token(id).is_some_and(|row| !row.token.local) && self.drop_token(id)).then_some(id)
             }
             Item::Policy(id) => self.remove_policy(id).then_some(id),
-            Item::Role(id) => self.remove_role(id).then_some(id),
+            Item::Role(id) => self.drop_role(id).then_some(id),
+            Item::Extension(owner) => return self.copy_extension(owner, &Extension::default(), step),
             Item::Key(_) => None,
         };
         if let Some(id) = removed {

@@ -51,7 +51,8 @@ impl Node {
     pub fn with_agent(id: Uuid, name: &str, datacenter: &str, address: IpAddr, version: Option<&str>) -> Node {
         let family = if address.is_ipv4() { "ipv4" } else { "ipv6" };
         let tagged = ["lan", "wan"].into_iter().flat_map(|net| [net.to_string(), format!("{net}_{family}")]);
-        let version = version.map(|version| ("consul-version", version));
+        let version = version.map(crate::api::agent::compatible_version);
+        let version = version.as_deref().map(|version| ("consul-version", version));
         let meta = [("consul-network-segment", "")].into_iter().chain(version);
         Node {
             id: Some(id),

@@ -5,7 +5,10 @@ use uuid::Uuid;
 use super::super::{Key, Registration, Reply, State, Step, Subject};
 use super::{Check, CheckRow, Node, NodeRow, Service, ServiceRow, Status, inner_key, node_key, watch_key};
 use crate::error::{Error, Result};
-use crate::limits::{MAX_CHECK_OUTPUT, MAX_MESH, MAX_META_KEY, MAX_META_VALUE, MAX_NAME, MAX_PAIRS};
+use crate::limits::{
+    MAX_CHECK_OUTPUT, MAX_MESH, MAX_META_KEY, MAX_META_VALUE, MAX_NAME, MAX_PAIRS, MAX_TAG_BYTES, MAX_TAGS,
+};
+use crate::state::cluster::SETTINGS_VERSION;
 use crate::state::session::SERF_HEALTH;
 
 impl State {
@@ -13,6 +16,8 @@ impl State {
     pub(in crate::state) fn register(&mut self, all: &Registration, step: &mut Step<'_>) -> Result<Reply> {
         match all.skip_node {
             true => drop(self.registered(&all.node.name)?),
+            // `SkipNodeUpdate` creates an unknown node, and needs no address for it.
+            false if self.cluster_version() >= SETTINGS_VERSION => self.store_node(&all.node, step)?,
             false => self.put_node(&all.node, step)?,
         }
         if let Some(service) = &all.service {
@@ -40,9 +45,18 @@ impl State {
         true
     }
 
-    /// Registers a node. If another node has this id, the node is renamed, and everything under its old name is
-    /// removed. While a node is alive, no node with another id can take its name.
+    /// Registers a node, which needs an address.
     pub(in crate::state) fn put_node(&mut self, node: &Node, step: &mut Step<'_>) -> Result<()> {
+        if node.address.is_empty() {
+            check_name("node", &node.name)?;
+            return Err(Error::Request("a node needs an address".into()));
+        }
+        self.store_node(node, step)
+    }
+
+    /// If another node has this id, the node is renamed, and everything under its old name is removed. While a node is
+    /// alive, no node with another id can take its name.
+    fn store_node(&mut self, node: &Node, step: &mut Step<'_>) -> Result<()> {
         check_node(node)?;
         if let Some(id) = node.id {
             self.make_way(node, id, step)?;
@@ -83,6 +97,12 @@ impl State {
     /// Registers an instance on an existing node.
     pub(in crate::state) fn put_service(&mut self, node: &str, service: &Service, step: &mut Step<'_>) -> Result<()> {
         service.fits()?;
+        let is_large = service.tags.len() > MAX_PAIRS || service.tags.iter().any(|tag| tag.len() > MAX_NAME);
+        if is_large && self.cluster_version() < SETTINGS_VERSION {
+            return Err(Error::Request(format!(
+                "before cluster version {SETTINGS_VERSION}, a service has at most {MAX_PAIRS} tags of {MAX_NAME} bytes"
+            )));
+        }
         let node = self.registered(node)?;
         let key = inner_key(&node, &service.id);
         let old = self.catalog.services.get(key.as_bytes());
@@ -210,9 +230,6 @@ impl State {
 
 fn check_node(node: &Node) -> Result<()> {
     check_name("node", &node.name)?;
-    if node.address.is_empty() {
-        return Err(Error::Request("a node needs an address".into()));
-    }
     check_pairs("tagged addresses", &node.tagged_addresses)?;
     check_pairs("meta", &node.meta)
 }
@@ -225,8 +242,10 @@ impl Service {
     pub fn fits(&self) -> Result<()> {
         check_name("service", &self.name)?;
         check_name("service id", &self.id)?;
-        if self.tags.len() > MAX_PAIRS || self.tags.iter().any(|tag| tag.len() > MAX_NAME) {
-            return Err(Error::Request(format!("a service has at most {MAX_PAIRS} tags of {MAX_NAME} bytes")));
+        if self.tags.len() > MAX_TAGS || self.tags.iter().map(String::len).sum::<usize>() > MAX_TAG_BYTES {
+            return Err(Error::Request(format!(
+                "a service has at most {MAX_TAGS} tags, of {MAX_TAG_BYTES} bytes in all"
+            )));
         }
         if self.tagged_addresses.len() > MAX_PAIRS {
             return Err(Error::Request(format!("a service has at most {MAX_PAIRS} tagged addresses")));

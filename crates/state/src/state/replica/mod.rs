@@ -270,7 +270,13 @@ impl State {
                 _ => None,
             }),
             Command::Acl(change) => replicas.acl().filter(|row| match &**change {
-                Change::SetToken { token, .. } => !token.local || row.source.hashed,
+                Change::SetToken { token, .. } | Change::SetExtendedToken { token, .. } => {
+                    !token.local || row.source.hashed
+                }
+                Change::SetAuthMethod(_)
+                | Change::DropAuthMethod(_)
+                | Change::SetBindingRule { .. }
+                | Change::DropBindingRule(_) => false,
                 Change::DropToken(accessor) => self.acl.token(*accessor).is_some_and(|row| !row.token.local),
                 _ => true,
             }),

@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::Dataset;
 use crate::error::{Error, Result};
-use crate::state::acl::{Acl, Grants, Policy, Role, Token, TokenRow, hashed_secret, id_of};
+use crate::state::acl::{Acl, Extension, Grants, Owner, Policy, Role, Token, TokenRow, hashed_secret, id_of};
 use crate::state::{Key, KvRow, State, Step};
 
 /// The name of a record.
@@ -21,6 +21,7 @@ pub enum Item {
     Token(Uuid),
     Policy(Uuid),
     Role(Uuid),
+    Extension(Owner),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +39,7 @@ pub enum Record {
     },
     Policy(Uuid, Box<Policy>),
     Role(Uuid, Box<Role>),
+    Extension(Owner, Box<Extension>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,6 +59,7 @@ impl Record {
             Record::Token { accessor, .. } => Item::Token(*accessor),
             Record::Policy(id, _) => Item::Policy(*id),
             Record::Role(id, _) => Item::Role(*id),
+            Record::Extension(owner, _) => Item::Extension(*owner),
         }
     }
 
@@ -106,6 +109,13 @@ impl Update {
             Update::Put(Record::Policy(_, policy)) => {
                 FIELDS + policy.name.len() + policy.description.len() + policy.rules.len() + texts(&policy.datacenters)
             }
+            Update::Put(Record::Extension(_, extension)) => {
+                let sizes = extension
+                    .templates
+                    .iter()
+                    .map(|own| own.template.len() + own.name.len() + 12 + texts(&own.datacenters));
+                FIELDS + extension.auth_method.as_ref().map_or(0, String::len) + sizes.sum::<usize>()
+            }
             Update::Put(Record::Role(_, role)) => {
                 FIELDS + role.name.len() + role.description.len() + links(&role.grants)
             }
@@ -124,9 +134,9 @@ impl State {
                 let acl = &self.acl;
                 let policies = acl.all_policies().map(|(id, row)| Record::Policy(id, row.policy.clone().into()));
                 let roles = acl.all_roles().map(|(id, row)| Record::Role(id, row.role.clone().into()));
-                Box::new(
-                    policies.chain(roles).chain(acl.all_tokens().filter_map(|(id, row)| self.token_record(id, row))),
-                )
+                let tokens = acl.all_tokens().filter_map(|(id, row)| self.token_record(id, row));
+                let extensions = acl.all_extensions().filter_map(|(owner, row)| self.extension_record(owner, row));
+                Box::new(policies.chain(roles).chain(tokens).chain(extensions))
             }
         }
     }
@@ -134,6 +144,10 @@ impl State {
     fn token_record(&self, accessor: Uuid, row: &TokenRow) -> Option<Record> {
         let life = row.until.map(|until| Duration::from_millis(until.0.saturating_sub(self.log_time.0)));
         (!row.token.local).then(|| Record::Token { accessor, token: row.token.clone().into(), life })
+    }
+
+    fn extension_record(&self, owner: Owner, extension: &Extension) -> Option<Record> {
+        self.acl.is_global(owner).then(|| Record::Extension(owner, extension.clone().into()))
     }
 
     /// What has changed in tokens, policies and roles. It skips what the two states share.
@@ -149,6 +163,9 @@ impl State {
         });
         acl.tokens.changes(&older.tokens, &mut |key, row| {
             push(Item::Token(id_of(key)), row.and_then(|row| self.token_record(id_of(key), row)));
+        });
+        acl.extensions.changes(&older.extensions, &mut |key, row| {
+            push(Item::Extension(Owner::of(key)), row.and_then(|row| self.extension_record(Owner::of(key), row)));
         });
         updates
     }
@@ -188,7 +205,10 @@ impl State {
                     self.acl.copy_policy(*id, policy, step);
                 }
                 Update::Put(Record::Role(id, role)) if *dataset == Dataset::Acl => self.acl.copy_role(*id, role, step),
-                Update::Delete(item @ (Item::Token(_) | Item::Policy(_) | Item::Role(_)))
+                Update::Put(Record::Extension(owner, extension)) if *dataset == Dataset::Acl => {
+                    self.acl.copy_extension(*owner, extension, step);
+                }
+                Update::Delete(item @ (Item::Token(_) | Item::Policy(_) | Item::Role(_) | Item::Extension(_)))
                     if *dataset == Dataset::Acl =>
                 {
                     self.acl.delete_copy(item, step);

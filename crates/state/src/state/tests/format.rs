@@ -326,3 +326,25 @@ fn replicas_keep_their_format() {
          8d4d616b647260671a34b27d"
     );
 }
+
+#[test]
+fn login_keeps_its_format() {
+    use crate::state::acl::{AuthMethod, BindingRule, Change, Extension, TemplatedPolicy};
+    let method = AuthMethod { name: "m".into(), kind: "jwt".into(), config: "{}".into(), ..AuthMethod::default() };
+    let rule = BindingRule { auth_method: "m".into(), bind_variable: Some("v".into()), ..BindingRule::default() };
+    let templates = vec![TemplatedPolicy { template: "t".into(), name: "n".into(), datacenters: vec!["d".into()] }];
+    let token = crate::state::acl::Token { secret: crate::secret::Secret("s".into()), ..Default::default() };
+    let extension = Extension { auth_method: Some("m".into()), templates };
+    let mut state = State::default();
+    let entries = [
+        Change::SetAuthMethod(method),
+        Change::SetBindingRule { id: id(), new: true, rule },
+        Change::SetExtendedToken { accessor: id(), new: true, token, life: None, extension },
+    ]
+    .map(|change| {
+        let entry = entry(Command::Acl(change.into()));
+        assert_eq!(state.apply(1, &entry, &mut Vec::new()).reply, Reply::Done(true));
+        codec::hex(&codec::seal(&entry).unwrap())
+    });
+    assert_eq!(format!("{} {}", entries.join(" "), state.digest()), "FORMAT");
+}

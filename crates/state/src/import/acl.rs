@@ -1,0 +1,187 @@
+//! Imports tokens with their secrets, policies, roles, auth methods and binding rules.
+//!
+//! A token never gets more rights than it had in Consul. So one that links to a policy or a role which cannot be imported
+//! is left out as well, because that may have had its deny rules.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use sha2::{Digest, Sha256};
+use uuid::Uuid;
+
+use super::record::Record;
+use super::report::Report;
+use crate::acl::{self, Rules};
+use crate::api::acl as api;
+use crate::api::decode::Unknown;
+use crate::api::login::{self, Extended};
+use crate::secret::Secret;
+use crate::state::acl::{
+    AuthMethod, Change, Extension, Grants, MANAGEMENT, NodeIdentity, Policy, READ_ONLY, Role, ServiceIdentity, Token,
+};
+use crate::state::{Builder, Command};
+
+#[derive(Default)]
+pub struct Records {
+    pub policies: Vec<Record>,
+    pub roles: Vec<Record>,
+    pub auth_methods: Vec<Record>,
+    pub binding_rules: Vec<Record>,
+    pub tokens: Vec<Record>,
+    /// Whether the first token was created.
+    pub bootstrapped: bool,
+}
+
+struct Import<'a> {
+    builder: &'a mut Builder,
+    report: &'a mut Report,
+    /// The ids of the policies and roles that were left out.
+    refused: BTreeSet<String>,
+    now: u64,
+}
+
+type Step<'a> = fn(&mut Import<'a>, &Record) -> Result<(), String>;
+
+impl Records {
+    pub fn import<'a>(self, builder: &'a mut Builder, report: &'a mut Report, now: u64) -> Result<(), String> {
+        if self.tokens.is_empty() && self.policies.is_empty() {
+            return Ok(());
+        }
+        let mut import = Import { builder, report, refused: BTreeSet::new(), now };
+        if let Change::Found { policies, .. } = acl::founded(None, now) {
+            import.change(Change::Found { policies, tokens: Vec::new() })?;
+        }
+        let steps: [(&'static str, &[Record], Step<'a>); 5] = [
+            ("policies", &self.policies, Import::policy),
+            ("roles", &self.roles, Import::role),
+            ("auth methods", &self.auth_methods, Import::auth_method),
+            ("binding rules", &self.binding_rules, Import::binding_rule),
+            ("tokens", &self.tokens, Import::token),
+        ];
+        for (what, records, step) in steps {
+            for record in records {
+                let outcome = step(&mut import, record);
+                import.refused.extend(outcome.is_err().then(|| record.text("ID")));
+                import.report.count(what, &|| record.label(), outcome);
+            }
+        }
+        if self.bootstrapped || import.builder.state().acl().all_tokens().nth(1).is_some() {
+            import.builder.mark_bootstrapped();
+        }
+        import.change(acl::founded(None, now))
+    }
+}
+
+impl Import<'_> {
+    fn change(&mut self, change: Change) -> Result<(), String> {
+        self.builder.execute(&Command::Acl(change.into()))
+    }
+
+    fn policy(&mut self, record: &Record) -> Result<(), String> {
+        let api::Policy { id, name, description, rules, datacenters, .. } = record.decode()?;
+        let id = parse_id(&id)?;
+        let built_in = self.builder.state().acl().policy(id).filter(|_| [MANAGEMENT, READ_ONLY].contains(&id));
+        let (new, rules) = built_in.map_or((true, rules), |row| (false, row.policy.rules.clone()));
+        let warning = Rules::check_storable(&rules).err();
+        let policy = Policy { name, description, rules, datacenters: datacenters.unwrap_or_default() };
+        self.change(Change::SetPolicy { id, new, policy })?;
+        if warning.is_some() {
+            let sentence = "policies may allow less than in Consul: quorate acl policy update says why";
+            self.report.note(sentence, Some(&|| record.label()));
+        }
+        Ok(())
+    }
+
+    fn role(&mut self, record: &Record) -> Result<(), String> {
+        let (links, extension) = self.links(record)?;
+        let role = Role { name: record.text("Name"), description: record.text("Description"), grants: links };
+        self.change(Change::SetRole { id: parse_id(&record.text("ID"))?, new: true, role }.extended(extension))
+    }
+
+    fn auth_method(&mut self, record: &Record) -> Result<(), String> {
+        let method = AuthMethod::from(record.decode::<login::AuthMethod>()?);
+        if !["jwt", "kubernetes"].contains(&&*method.kind) {
+            let sentence = "auth methods refuse new logins: quorate has the types jwt and kubernetes";
+            self.report.note(sentence, Some(&|| record.label()));
+        }
+        self.change(Change::SetAuthMethod(method))
+    }
+
+    fn binding_rule(&mut self, record: &Record) -> Result<(), String> {
+        let rule: login::BindingRule = record.decode()?;
+        self.change(Change::SetBindingRule { id: parse_id(&rule.id)?, new: true, rule: rule.into() })
+    }
+
+    fn token(&mut self, record: &Record) -> Result<(), String> {
+        let secret = record.text("SecretID");
+        let accessor = match &*record.text("AccessorID") {
+            "" => derived_id("token", &secret),
+            id => parse_id(id)?,
+        };
+        let ends = record.time("ExpirationTime")?;
+        if ends.is_some_and(|ends| ends <= self.now) {
+            return Err("they have expired".into());
+        }
+        let (mut grants, extension) = self.links(record)?;
+        if record.text("Type") == "management" && grants == Grants::default() {
+            grants.policies.push(MANAGEMENT);
+        }
+        if !record.bytes("Rules").is_empty() {
+            grants.policies.push(self.legacy_policy(accessor, &record.text("Rules"))?);
+        }
+        let token = Token {
+            secret: Secret(secret),
+            description: record.text("Description"),
+            grants,
+            local: record.get("Local").and_then(rmpv::Value::as_bool).unwrap_or(false),
+            created: record.time("CreateTime")?.unwrap_or(self.now),
+            ends,
+        };
+        let life = ends.map(|ends| Duration::from_millis(ends - self.now));
+        self.change(Change::SetToken { accessor, new: true, token, life }.extended(extension))
+    }
+
+    /// Makes a policy of the rules that a token has itself.
+    fn legacy_policy(&mut self, accessor: Uuid, rules: &str) -> Result<Uuid, String> {
+        let rules = acl::with_prefixes(rules).ok_or("their own rules cannot be read")?;
+        Rules::check_storable(&rules)?;
+        let (id, name) = (derived_id("policy", &accessor.to_string()), format!("legacy-{accessor}"));
+        let policy = Policy { name: name.clone(), rules, ..Policy::default() };
+        self.change(Change::SetPolicy { id, new: true, policy })?;
+        self.report.note("tokens have their own rules as a policy now", Some(&|| name.clone()));
+        Ok(id)
+    }
+
+    /// The links of a token or a role, without those to what was deleted.
+    fn links(&self, record: &Record) -> Result<(Grants, Extension), String> {
+        let Extended { base, extension } =
+            Extended::<api::Role>::decode(record.json(), Unknown::Ignored).map_err(|error| error.to_string())?;
+        let roles: Vec<api::Link> = record.part("Roles").map_or(Ok(Vec::new()), |roles| roles.decode())?;
+        if base.policies.iter().chain(&roles).any(|link| self.refused.contains(&link.id)) {
+            return Err("they have a policy or a role that is not imported".into());
+        }
+        let extension = Extension::from(extension);
+        extension.templates.iter().try_for_each(|templated| templated.rules().map(drop))?;
+        let acl = self.builder.state().acl();
+        let ids = |links: &[api::Link]| Vec::from_iter(links.iter().filter_map(|link| Uuid::try_parse(&link.id).ok()));
+        let service =
+            |own: api::ServiceIdentity| ServiceIdentity { name: own.service_name, datacenters: own.datacenters };
+        let node = |own: api::NodeIdentity| NodeIdentity { name: own.node_name, datacenter: own.datacenter };
+        let grants = Grants {
+            policies: ids(&base.policies).into_iter().filter(|id| acl.policy(*id).is_some()).collect(),
+            roles: ids(&roles).into_iter().filter(|id| acl.role(*id).is_some()).collect(),
+            services: base.service_identities.into_iter().map(service).collect(),
+            nodes: base.node_identities.into_iter().map(node).collect(),
+        };
+        Ok((grants, extension))
+    }
+}
+
+fn parse_id(text: &str) -> Result<Uuid, String> {
+    Uuid::try_parse(text).map_err(|_| "their id is no UUID".into())
+}
+
+/// The same id in every import.
+fn derived_id(kind: &str, of: &str) -> Uuid {
+    Uuid::from_slice(&Sha256::digest(format!("{kind} {of}"))[..16]).unwrap_or_default()
+}

@@ -1,0 +1,76 @@
+//! What an import has taken over, and what it has left out or changed.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use serde::Serialize;
+
+use crate::api::duration::GoDuration;
+use crate::limits::{IMPORT_EXAMPLES, IMPORT_NOTES, MAX_NAME};
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Report {
+    /// The number of records of each kind.
+    pub imported: BTreeMap<&'static str, u64>,
+    /// By a sentence that follows the count.
+    pub notes: BTreeMap<String, Note>,
+    /// The longest time for which a lock stays blocked.
+    #[serde(skip)]
+    pub longest_lock: Duration,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Note {
+    pub count: u64,
+    /// The names of the first few.
+    pub examples: Vec<String>,
+}
+
+/// Returns the name of a record.
+type Name<'a> = &'a dyn Fn() -> String;
+
+impl Report {
+    pub(super) fn count(&mut self, what: &'static str, name: Name<'_>, outcome: Result<(), String>) {
+        match outcome {
+            Ok(()) => *self.imported.entry(what).or_default() += 1,
+            Err(why) => self.note(&format!("{what} not imported: {why}"), Some(name)),
+        }
+    }
+
+    pub(super) fn note(&mut self, sentence: &str, name: Option<Name<'_>>) {
+        let has_room = self.notes.len() < IMPORT_NOTES || self.notes.contains_key(sentence);
+        let note =
+            self.notes.entry(printable(if has_room { sentence } else { "more with other problems" })).or_default();
+        note.count += 1;
+        note.examples.extend(name.filter(|_| note.examples.len() < IMPORT_EXAMPLES).map(|name| printable(&name())));
+    }
+}
+
+/// Texts of a snapshot go to terminals and logs.
+fn printable(text: &str) -> String {
+    text.chars().take(MAX_NAME).map(|c| if c.is_control() { ' ' } else { c }).collect()
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "This is a snapshot of Consul. It is imported with:")?;
+        self.imported.iter().try_for_each(|(what, count)| writeln!(f, "{count:>9} {what}"))?;
+        if !self.notes.is_empty() {
+            writeln!(f, "Left out or changed:")?;
+        }
+        for (sentence, Note { count, examples }) in &self.notes {
+            let more = if *count > examples.len() as u64 { ", …" } else { "" };
+            match examples.is_empty() {
+                true => writeln!(f, "{count:>9} {sentence}")?,
+                false => writeln!(f, "{count:>9} {sentence} ({}{more})", examples.join(", "))?,
+            }
+        }
+        if !self.longest_lock.is_zero() {
+            writeln!(f, "The last lock is free {} after the restore.", GoDuration::from(self.longest_lock))?;
+        }
+        Ok(())
+    }
+}

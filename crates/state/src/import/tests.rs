@@ -1,0 +1,154 @@
+//! Imports snapshots that the tests write in Consul's format.
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use rmpv::Value;
+use serde_json::json;
+
+use super::*;
+use crate::acl::{Access, AccessControl, Resource};
+use crate::codec::hex;
+use crate::state::restore::Stage;
+use crate::state::{Entry, LogTime, Reply, State};
+
+const NOW: u64 = 1_800_000_000_000;
+const INDEX: u64 = 7_000_000;
+
+fn id(number: u128) -> String {
+    Uuid::from_u128(number << 64).to_string()
+}
+
+fn value(json: &serde_json::Value) -> Value {
+    match json {
+        serde_json::Value::Null => Value::Nil,
+        serde_json::Value::Bool(flag) => (*flag).into(),
+        serde_json::Value::Number(number) => number.as_u64().unwrap().into(),
+        // Each character stands for one byte.
+        serde_json::Value::String(text) => Value::Binary(text.chars().map(|c| c as u8).collect()),
+        serde_json::Value::Array(list) => list.iter().map(value).collect(),
+        serde_json::Value::Object(map) => Value::Map(map.iter().map(|(k, v)| (k.as_str().into(), value(v))).collect()),
+    }
+}
+
+fn time(millis: u64) -> String {
+    let bytes = [&[1][..], &(millis / 1000 + 62_135_596_800).to_be_bytes(), &[0, 0, 0, 0, 255, 255]].concat();
+    bytes.into_iter().map(char::from).collect()
+}
+
+fn content(records: &[(u8, serde_json::Value)]) -> Vec<u8> {
+    let mut content = Vec::new();
+    rmpv::encode::write_value(&mut content, &value(&json!({"LastIndex": INDEX}))).unwrap();
+    for (kind, record) in records {
+        content.push(*kind);
+        rmpv::encode::write_value(&mut content, &value(record)).unwrap();
+    }
+    content
+}
+
+fn packed(content: &[u8]) -> Vec<u8> {
+    let meta =
+        json!({"Version": 1, "ID": "2-9-1", "Index": INDEX, "Term": 2, "Peers": "", "Configuration": {"Servers": []},
+        "ConfigurationIndex": 1, "Size": content.len()})
+        .to_string();
+    let sums = format!("{}  state.bin\n{}  meta.json\n", hex(&Sha256::digest(content)), hex(&Sha256::digest(&meta)));
+    let mut tar = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::fast()));
+    for (name, bytes) in [("meta.json", meta.as_bytes()), ("state.bin", content), ("SHA256SUMS", sums.as_bytes())] {
+        let mut header = tar::Header::new_ustar();
+        header.set_size(bytes.len() as u64);
+        tar.append_data(&mut header, name, bytes).unwrap();
+    }
+    tar.into_inner().unwrap().finish().unwrap()
+}
+
+fn apply(state: &mut State, time: u64, command: Command) -> Reply {
+    state.apply(1, &Entry { time: LogTime(time), request: None, command, rights: None }, &mut Vec::new()).reply
+}
+
+/// The state of a new cluster after the restore.
+fn restored(records: &[(u8, serde_json::Value)]) -> (State, Report) {
+    let (archive, report) = read(&mut &packed(&content(records))[..], NOW).unwrap();
+    let (mut state, seal) = (State::default(), Stage::Seal { parts: archive.chunks.len() as u32 });
+    let parts = (0..).zip(archive.chunks).map(|(number, rows)| Stage::Part { number, rows });
+    for stage in [Stage::Begin { foreign: true }].into_iter().chain(parts).chain([seal, Stage::Switch]) {
+        assert_eq!(apply(&mut state, 0, Command::Restore { id: Uuid::nil(), stage }), Reply::Done(true));
+    }
+    (state, report.unwrap())
+}
+
+#[test]
+fn keys_keep_their_bytes_and_flags_and_no_index_goes_back() {
+    let key = json!({"Key": "a", "Value": "\u{ff}\0", "Flags": u64::MAX, "LockIndex": 3, "Session": "", "Later": {}});
+    let (state, report) =
+        restored(&[(2, key), (2, json!({"Key": "empty", "Value": null})), (5, json!({"Key": "gone"}))]);
+    let row = state.kv().get(b"a").unwrap();
+    assert_eq!((&row.value[..], row.flags, row.lock_index), (&[255, 0][..], u64::MAX, 3));
+    assert!(row.modify_index > INDEX && state.kv().len() == 2);
+    assert_eq!((report.imported["keys"], report.notes.len()), (2, 0));
+}
+
+#[test]
+fn a_lock_stays_blocked_for_twice_the_ttl_of_its_session() {
+    let session = json!({"ID": id(1), "Node": "n", "TTL": "15s", "LockDelay": 1_000_000_000, "Behavior": "release"});
+    let node = json!({"Node": "n", "Address": "10.0.0.1"});
+    let (mut state, report) = restored(&[(0, node), (2, json!({"Key": "lock", "Session": id(1)})), (3, session)]);
+    assert_eq!(report.longest_lock, Duration::from_secs(30));
+    let session = Uuid::from_u128(2);
+    apply(
+        &mut state,
+        0,
+        Command::SessionCreate { id: session, session: Session { node: "n".into(), ..Session::default() } },
+    );
+    let acquire = || Command::KvAcquire { key: "lock".into(), value: Default::default(), flags: 0, session };
+    assert_eq!(apply(&mut state, 29_999, acquire()), Reply::Done(false));
+    assert!(matches!(apply(&mut state, 30_001, acquire()), Reply::Granted { fence } if fence > INDEX));
+}
+
+#[test]
+fn tokens_keep_their_secrets_and_never_gain_rights() {
+    let token = |number, secret: &str, more: serde_json::Value| {
+        let mut token = json!({"AccessorID": id(number), "SecretID": secret, "CreateTime": time(NOW)});
+        token.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        (17, token)
+    };
+    let shop = json!({"ID": id(20), "Name": "outdated"});
+    let (state, report) = restored(&[
+        token(1, "writer", json!({"Policies": [shop, {"ID": id(99), "Name": "deleted"}]})),
+        token(2, "expired", json!({"Policies": [shop], "ExpirationTime": time(NOW - 1000)})),
+        token(3, "legacy", json!({"Type": "client", "Rules": "key \"shop/\" { policy = \"read\" }"})),
+        token(4, "limited", json!({"Policies": [shop, {"ID": id(21)}]})),
+        token(5, "login", json!({"AuthMethod": "ci", "Roles": [{"ID": id(30)}]})),
+        (19, json!({"ID": id(20), "Name": "shop", "Rules": "key_prefix \"shop/\" { policy = \"write\" }"})),
+        (19, json!({"ID": id(21), "Name": "", "Rules": "key_prefix \"shop/\" { policy = \"deny\" }"})),
+        (23, json!({"ID": id(30), "Name": "dns", "TemplatedPolicies": [{"TemplateName": "builtin/dns"}]})),
+        (25, json!({"ID": id(40), "AuthMethod": "ci", "BindType": "role", "BindName": "dns"})),
+        (27, json!({"Name": "ci", "Type": "jwt", "MaxTokenTTL": 0, "Config": {"JWKSURL": "http://a"}})),
+    ]);
+    let control = AccessControl::new(Access::Deny, false, "dc1");
+    let access = |secret, resource| control.rights(&state, secret).ok().map(|rights| rights.access(resource, "shop/a"));
+    let found = ["writer", "expired", "legacy", "limited", ""].map(|secret| access(secret, Resource::Key));
+    assert_eq!(found, [Some(Access::Write), None, Some(Access::Read), None, Some(Access::Deny)]);
+    assert_eq!(access("login", Resource::Query), Some(Access::Read));
+    assert_eq!(state.acl().binding_rules_of(Some("ci")).count(), 1);
+    assert_eq!(report.notes["tokens not imported: they have expired"].examples, [id(2)]);
+    assert!(state.bootstrapped() > 0);
+}
+
+#[test]
+fn what_is_left_out_is_counted() {
+    let peer = json!({"Node": "far", "Address": "10.0.0.1", "PeerName": "other"});
+    let (state, report) = restored(&[(22, json!("a")), (22, json!("b")), (55, json!([])), (0, peer)]);
+    assert_eq!(Vec::from_iter(report.notes.values().map(|note| note.count)), [2, 1, 1], "{report}");
+    assert_eq!(state.catalog().counts().nodes, 0);
+}
+
+#[test]
+fn a_damaged_snapshot_is_refused_as_a_whole() {
+    let whole = content(&[(2, json!({"Key": "a", "Value": "one"}))]);
+    for cut in (0..whole.len()).filter(|cut| *cut != content(&[]).len()) {
+        assert!(read(&mut &packed(&whole[..cut])[..], NOW).is_err(), "{cut} bytes of the content");
+    }
+    let file = packed(&whole);
+    assert!((0..file.len()).all(|cut| read(&mut &file[..cut], NOW).is_err()));
+    let enterprise = read(&mut &packed(&content(&[(64, json!({}))]))[..], NOW).unwrap_err();
+    assert!(enterprise.to_string().contains("Enterprise"), "{enterprise}");
+}

@@ -1,0 +1,108 @@
+//! What a token or a role has besides its row: the auth method of its login, and its templated policies.
+//!
+//! These are rows of their own, so tokens and roles keep the format and the Rust types of earlier releases.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{Acl, bounded, named, refused};
+use crate::codec::Stored;
+use crate::error::Result;
+use crate::limits::{MAX_ACL_LINKS, MAX_NAME};
+use crate::state::Key;
+use crate::state::table::{self, Row};
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Extension {
+    /// The name of the auth method whose login created the token. It never changes.
+    pub auth_method: Option<String>,
+    pub templates: Vec<TemplatedPolicy>,
+}
+
+/// A built-in policy with a name filled in.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct TemplatedPolicy {
+    /// Such as `builtin/service`.
+    pub template: String,
+    /// Empty if the template takes none.
+    pub name: String,
+    /// Empty for all.
+    pub datacenters: Vec<String>,
+}
+
+/// Whose extension it is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Owner {
+    Token(Uuid),
+    Role(Uuid),
+}
+
+impl Owner {
+    pub(in crate::state) fn id(self) -> Uuid {
+        let (Owner::Token(id) | Owner::Role(id)) = self;
+        id
+    }
+
+    pub(super) fn key(self) -> Key {
+        let kind = if matches!(self, Owner::Token(_)) { b"t" } else { b"r" };
+        Key::from(&[&kind[..], self.id().as_bytes()].concat()[..])
+    }
+
+    pub(in crate::state) fn of(key: &Key) -> Owner {
+        let (kind, id) = key.as_bytes().split_first().unwrap_or((&0, &[]));
+        let id = Uuid::from_slice(id).unwrap_or_default();
+        if *kind == b't' { Owner::Token(id) } else { Owner::Role(id) }
+    }
+}
+
+impl Stored for Extension {
+    const NAME: &'static str = "extension of a token or a role";
+    const VERSION: u8 = 1;
+}
+
+impl Row for Extension {
+    const TABLE: u8 = table::id::ACL_EXTENSIONS;
+}
+
+impl Extension {
+    pub fn is_empty(&self) -> bool {
+        *self == Extension::default()
+    }
+
+    pub(super) fn check(&self) -> Result<()> {
+        let many = |policy: &TemplatedPolicy| policy.datacenters.len() > MAX_ACL_LINKS;
+        if self.templates.len() > MAX_ACL_LINKS || self.templates.iter().any(many) {
+            return refused(format!("more than {MAX_ACL_LINKS} templated policies, or datacenters of one"));
+        }
+        self.templates.iter().try_for_each(|policy| {
+            named("templated policy", &policy.template)?;
+            bounded("the name", &policy.name, MAX_NAME)
+        })
+    }
+}
+
+impl Acl {
+    /// `None` if it is empty.
+    pub fn extension(&self, owner: Owner) -> Option<&Arc<Extension>> {
+        self.extensions.get(owner.key().as_bytes())
+    }
+
+    /// The auth method whose login created a token.
+    pub fn auth_method_of(&self, accessor: Uuid) -> Option<&str> {
+        self.extension(Owner::Token(accessor))?.auth_method.as_deref()
+    }
+
+    pub(in crate::state) fn all_extensions(&self) -> impl Iterator<Item = (Owner, &Arc<Extension>)> {
+        self.extensions.prefix(b"", None).map(|(key, row)| (Owner::of(key), row))
+    }
+
+    pub(in crate::state) fn extend(&mut self, owner: Owner, extension: Extension) {
+        let key = owner.key();
+        drop(match extension.is_empty() {
+            true => self.extensions.remove(key.as_bytes()),
+            false => self.extensions.insert(key, extension),
+        });
+    }
+}

@@ -1,0 +1,173 @@
+//! The rows of login: auth methods, and the binding rules that say what a login gets.
+//!
+//! Their configurations and selectors are texts here. A server checks them, and verifies a login, before it proposes a
+//! change. Each datacenter has its own.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{Acl, Owner, bounded, fresh_or_there, key_of, named, refused, revoke, rows, touch};
+use crate::codec::Stored;
+use crate::error::Result;
+use crate::limits::{MAX_NAME, MAX_POLICY};
+use crate::state::catalog::node_key;
+use crate::state::table::{self, Row};
+use crate::state::{State, Step};
+
+/// A way to exchange a credential of another system for a token.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct AuthMethod {
+    /// Unique without regard to case.
+    pub name: String,
+    /// Such as `jwt`. It never changes.
+    pub kind: String,
+    pub display_name: String,
+    pub description: String,
+    /// How long its tokens live. Zero for no limit.
+    pub max_token_ttl: Duration,
+    /// `local`, `global`, or empty, which means `local`.
+    pub token_locality: String,
+    /// A JSON object, which depends on the kind.
+    pub config: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct BindingRule {
+    /// The name of its auth method. It never changes.
+    pub auth_method: String,
+    pub description: String,
+    /// A filter for the claims. Empty for all logins.
+    pub selector: String,
+    pub bind_type: String,
+    pub bind_name: String,
+    /// The name for a templated policy.
+    pub bind_variable: Option<String>,
+}
+
+/// A row with its indexes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Indexed<T> {
+    pub value: T,
+    pub create_index: u64,
+    pub modify_index: u64,
+}
+
+impl<T: Clone> Indexed<T> {
+    fn after(old: Option<&Arc<Self>>, value: &T, revision: u64) -> Self {
+        let create_index = old.map_or(revision, |old| old.create_index);
+        Indexed { value: value.clone(), create_index, modify_index: revision }
+    }
+}
+
+impl Stored for Indexed<AuthMethod> {
+    const NAME: &'static str = "auth method row";
+    const VERSION: u8 = 1;
+}
+
+impl Stored for Indexed<BindingRule> {
+    const NAME: &'static str = "binding rule row";
+    const VERSION: u8 = 1;
+}
+
+impl Row for Indexed<AuthMethod> {
+    const TABLE: u8 = table::id::AUTH_METHODS;
+}
+
+impl Row for Indexed<BindingRule> {
+    const TABLE: u8 = table::id::BINDING_RULES;
+}
+
+impl Acl {
+    pub fn auth_method(&self, name: &str) -> Option<&Arc<Indexed<AuthMethod>>> {
+        self.auth_methods.get(node_key(name).as_bytes())
+    }
+
+    /// By name.
+    pub fn all_auth_methods(&self) -> impl Iterator<Item = &Arc<Indexed<AuthMethod>>> {
+        self.auth_methods.prefix(b"", None).map(|(_, row)| row)
+    }
+
+    pub fn binding_rule(&self, id: Uuid) -> Option<&Arc<Indexed<BindingRule>>> {
+        self.binding_rules.get(id.as_bytes())
+    }
+
+    /// The rules of an auth method, or of all, by id.
+    pub fn binding_rules_of(&self, method: Option<&str>) -> impl Iterator<Item = (Uuid, &Arc<Indexed<BindingRule>>)> {
+        rows(&self.binding_rules)
+            .filter(move |(_, row)| method.is_none_or(|name| row.value.auth_method.eq_ignore_ascii_case(name)))
+    }
+
+    /// Gives `renewed` the rows of login, with this revision.
+    pub(super) fn renew_login(&self, renewed: &mut Acl, revision: u64) {
+        for (key, row) in self.auth_methods.prefix(b"", None) {
+            renewed.auth_methods.insert(key.clone(), Indexed::after(None, &row.value, revision));
+        }
+        for (key, row) in self.binding_rules.prefix(b"", None) {
+            renewed.binding_rules.insert(key.clone(), Indexed::after(None, &row.value, revision));
+        }
+    }
+
+    pub(super) fn set_auth_method(&mut self, method: &AuthMethod, step: &mut Step<'_>) -> Result<bool> {
+        named("auth method", &method.name)?;
+        let texts = [&method.kind, &method.display_name, &method.description, &method.token_locality];
+        texts.into_iter().try_for_each(|text| bounded("a text of the auth method", text, MAX_NAME))?;
+        bounded("the configuration", &method.config, MAX_POLICY)?;
+        let old = self.auth_method(&method.name);
+        if old.is_some_and(|old| old.value.kind != method.kind) {
+            return refused("the type of an auth method cannot change: make a new one");
+        }
+        self.auth_methods.insert(node_key(&method.name), Indexed::after(old, method, step.revision));
+        Ok(touch(Uuid::nil(), step))
+    }
+
+    pub(super) fn set_binding_rule(
+        &mut self,
+        id: Uuid,
+        new: bool,
+        rule: &BindingRule,
+        step: &mut Step<'_>,
+    ) -> Result<bool> {
+        let old = fresh_or_there("binding rule", id, new, self.binding_rule(id))?;
+        self.require_auth_method(&rule.auth_method)?;
+        if old.is_some_and(|old| !old.value.auth_method.eq_ignore_ascii_case(&rule.auth_method)) {
+            return refused("the auth method of a binding rule cannot change: make a new rule");
+        }
+        let mut texts = [&rule.description, &rule.bind_type, &rule.bind_name].into_iter().chain(&rule.bind_variable);
+        texts.try_for_each(|text| bounded("a text of the binding rule", text, MAX_NAME))?;
+        bounded("the selector", &rule.selector, MAX_POLICY)?;
+        self.binding_rules.insert(key_of(id), Indexed::after(old, rule, step.revision));
+        Ok(touch(id, step))
+    }
+
+    pub(super) fn require_auth_method(&self, name: &str) -> Result<()> {
+        self.auth_method(name)
+            .map_or_else(|| refused(format!("cannot find auth method with name {name:?}")), |_| Ok(()))
+    }
+}
+
+impl State {
+    /// Also deletes its binding rules and its tokens.
+    pub(super) fn drop_auth_method(&mut self, name: &str, step: &mut Step<'_>) -> bool {
+        let (is_copy, acl) = (self.replicas.acl().is_some(), &mut self.acl);
+        if acl.auth_methods.remove(node_key(name).as_bytes()).is_none() {
+            return false;
+        }
+        for id in Vec::from_iter(acl.binding_rules_of(Some(name)).map(|(id, _)| id)) {
+            acl.binding_rules.remove(id.as_bytes());
+        }
+        let logins = acl.all_extensions().filter_map(|(owner, extension)| match (owner, &extension.auth_method) {
+            (Owner::Token(accessor), Some(method)) if method.eq_ignore_ascii_case(name) => Some(accessor),
+            _ => None,
+        });
+        // A copied token is from a method of the primary datacenter, which may have the same name.
+        let own = logins.filter(|accessor| !is_copy || acl.token(*accessor).is_some_and(|row| row.token.local));
+        for accessor in Vec::from_iter(own) {
+            acl.drop_token(accessor);
+            revoke(accessor, step);
+        }
+        touch(Uuid::nil(), step)
+    }
+}

@@ -1,0 +1,63 @@
+//! Builds the state of a backup from data of another program. A restore then treats it as any other backup.
+
+use bytes::Bytes;
+use uuid::Uuid;
+
+use super::kv::check_key;
+use super::session::key_of;
+use super::{Command, Holder, Key, KvRow, Reply, STATE_FORMAT, Session, SessionRow, State, Subject};
+use crate::limits::MAX_VALUE_CEILING;
+
+pub(crate) struct Builder(State);
+
+impl Default for Builder {
+    fn default() -> Self {
+        let mut state = State::default();
+        state.upgrade(STATE_FORMAT, true);
+        Builder(state)
+    }
+}
+
+impl Builder {
+    /// Executes a command with all its rules.
+    pub fn execute(&mut self, command: &Command) -> Result<(), String> {
+        match self.0.execute(0, command, &mut Vec::new()).reply {
+            Reply::Refused(why) => Err(why),
+            _ => Ok(()),
+        }
+    }
+
+    /// Adds a key. A lock needs its session only by the end.
+    pub fn key(&mut self, key: Key, value: Bytes, flags: u64, lock: (u64, Option<Uuid>)) -> Result<(), String> {
+        check_key(&key).map_err(|error| error.to_string())?;
+        if value.len() > MAX_VALUE_CEILING {
+            return Err(format!("a value has at most {MAX_VALUE_CEILING} bytes"));
+        }
+        if self.0.kv.get(key.as_bytes()).is_some() {
+            return Err("the key is there twice".into());
+        }
+        let (lock_index, holder) = (lock.0, lock.1.map(|session| Holder { session, fence: 1 }));
+        self.0.kv.load(key, KvRow { value, flags, lock_index, holder, create_index: 1, modify_index: 1 });
+        Ok(())
+    }
+
+    /// Adds a session, so that the restore knows how long its locks must stay blocked.
+    pub fn session(&mut self, id: Uuid, session: Session) {
+        self.0.sessions.load(key_of(id), SessionRow { session, create_index: 1 });
+    }
+
+    /// Nobody may create a first token any more.
+    pub fn mark_bootstrapped(&mut self) {
+        self.0.indexes.raise(Subject::Bootstrap, self.0.revision.max(1));
+    }
+
+    pub fn state(&self) -> &State {
+        &self.0
+    }
+
+    /// `index` is the highest that a client can have seen.
+    pub fn finish(mut self, index: u64) -> State {
+        self.0.revision = self.0.revision.max(index);
+        self.0.backup()
+    }
+}
