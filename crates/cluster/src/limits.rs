@@ -373,3 +373,9 @@ pub const EVENTS: usize = 256;
 pub const EVENT_BYTES: usize = 512;
 /// How far one event can advance the clock of events.
 pub const EVENT_JUMP: u64 = 1 << 20;
+
+/// The longest time and output of a command that prints the nodes to join.
+pub(crate) const JOIN_COMMAND_TIME: Duration = Duration::from_secs(60);
+pub(crate) const JOIN_COMMAND_OUTPUT: u64 = 1 << 20;
+/// How long a node that cannot be joined has to show that it is a Consul.
+pub(crate) const CONSUL_PROBE: Duration = Duration::from_millis(500);

@@ -13,6 +13,7 @@ use super::swim::{Known, Wishes};
 use super::{Core, Inner};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::rpc::RpcError;
 
 /// The claim of a process to its node id.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -140,6 +141,10 @@ impl Inner {
             Outcome::Answered(Some(claim)) => claim,
             Outcome::Answered(None) => {
                 let known = self.peek(card.address, self.identity.cluster()).await;
+                // A host that has swapped its ports has its id there, but no gossip.
+                if matches!(&known, Err(RpcError::Answered(error)) if !matches!(error, Error::Retry(_))) {
+                    return None;
+                }
                 Claim { card: known.map_or_else(|_| card.clone(), |known| known.own), standing: Standing::Unstated }
             }
             Outcome::Foreign(_) | Outcome::Silent => return None,

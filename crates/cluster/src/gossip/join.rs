@@ -11,7 +11,7 @@ use futures_util::future::{self, join_all};
 
 use super::card::Gone;
 use super::exchange::{read, write};
-use super::{Inner, Life, known};
+use super::{Inner, Life, Member, discover, known};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::{self, Client, Refusal, RpcError};
@@ -51,7 +51,7 @@ async fn first_join(inner: &Inner, mut known: &[SocketAddr]) -> Result<()> {
     let settings = &inner.settings;
     let (mut rounds, mut alone) = (0, true);
     loop {
-        let (joined, mut failed) = inner.join(&settings.join).await;
+        let (joined, mut failed) = inner.join_configured().await;
         // If all servers have new addresses, their client agents can only learn it from them.
         if joined == 0 || inner.server {
             let (joined, lost) = inner.join_at(known, false).await;
@@ -94,7 +94,7 @@ async fn retry_join(inner: &Inner) {
     loop {
         inner.world.sleep(limits::SEARCH_PERIOD).await;
         while inner.lacks_server() {
-            let (_, failed) = inner.join(&settings.join).await;
+            let (_, failed) = inner.join_configured().await;
             if !inner.lacks_server() {
                 break;
             }
@@ -133,17 +133,43 @@ async fn search(inner: &Inner, known: &[SocketAddr]) {
     }
 }
 
+/// Whether no other datacenter is known, or all servers of one have failed.
+fn lacks_datacenter(members: &[Member], own: &str) -> bool {
+    let datacenters = |life| -> BTreeSet<&str> {
+        members.iter().filter(|one| one.life == life && one.datacenter != own).map(|one| &*one.datacenter).collect()
+    };
+    let alive = datacenters(Life::Alive);
+    alive.is_empty() || !datacenters(Life::Failed).is_subset(&alive)
+}
+
 impl Inner {
     /// Whether this node misses the other servers. The only server of a cluster misses nobody while it has a client.
-    /// In the WAN pool only those of other datacenters count.
+    /// A server in the WAN pool misses those of other datacenters.
     fn lacks_server(&self) -> bool {
+        let members = self.members.borrow().clone();
         let core = self.core();
         if self.area.is_wan() {
             let own = core.swim.identity();
-            return own.gone == Gone::No && core.swim.iter_members().all(|one| one.id().datacenter == own.datacenter);
+            return own.gone == Gone::No && lacks_datacenter(&members, &own.datacenter);
         }
         let only = self.server && core.servers.addresses().is_empty() && core.swim.num_members() > 0;
         core.servers.verified.is_empty() && !only && core.swim.identity().gone == Gone::No
+    }
+
+    /// Only the configuration can name a command. A client of the API must not.
+    async fn join_configured(&self) -> (usize, Vec<String>) {
+        let (mut addresses, mut failed) = (Vec::new(), Vec::new());
+        for text in &self.settings.join {
+            match text.strip_prefix("exec=") {
+                Some(command) => match Box::pin(discover::run(&self.world, command)).await {
+                    Ok(printed) => addresses.extend(printed),
+                    Err(error) => failed.push(error),
+                },
+                None => addresses.push(text.clone()),
+            }
+        }
+        let (joined, refused) = self.join(&addresses).await;
+        (joined, [failed, refused].concat())
     }
 
     /// Joins the nodes at addresses that the operator has named, except this node itself. Returns the number of those
@@ -172,6 +198,9 @@ impl Inner {
         let attempts = others.into_iter().take(limits::JOINED_AT_ONCE).map(|address| async move {
             match if configured { self.locate(address).await } else { Ok(address) } {
                 Ok(address) => (address, self.exchange(address).await),
+                Err(RpcError::NotSent { peer, reason }) if self.meets_consul(address, &reason).await => {
+                    (address, Err(RpcError::NotSent { peer, reason: discover::IS_CONSUL.into() }))
+                }
                 Err(error) => (address, Err(error)),
             }
         });
@@ -189,6 +218,12 @@ impl Inner {
             }
         }
         (joined, failed)
+    }
+
+    /// Asks only where something has accepted the connection, and failed the handshake.
+    async fn meets_consul(&self, address: SocketAddr, reason: &str) -> bool {
+        let is_absent = ["Connection refused", "no connection within"].iter().any(|words| reason.starts_with(words));
+        !is_absent && discover::is_consul(&self.world, address).await
     }
 
     /// The gossip address of the node that has this address for gossip, or as its port for servers.
@@ -245,5 +280,27 @@ impl Inner {
         let kind = if self.area.is_wan() { LOCATE_WAN } else { LOCATE };
         let client = Client::new(&self.world, &identity.in_cluster(None), address, None);
         client.call(kind, Bytes::new(), limits::EXCHANGE_WAIT).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_live_datacenter_does_not_end_the_search_for_a_failed_one() {
+        let member = |(datacenter, life): &(&str, Life)| Member {
+            id: uuid::Uuid::nil(),
+            name: String::new(),
+            address: ([10, 0, 0, 1], 1).into(),
+            server_port: None,
+            datacenter: (*datacenter).into(),
+            version: String::new(),
+            life: *life,
+        };
+        let lacks = |members: &[(&str, Life)]| lacks_datacenter(&Vec::from_iter(members.iter().map(member)), "own");
+        assert!(lacks(&[("own", Life::Alive)]));
+        assert!(lacks(&[("b", Life::Alive), ("c", Life::Failed)]));
+        assert!(!lacks(&[("b", Life::Alive), ("b", Life::Failed), ("c", Life::Left), ("own", Life::Failed)]));
     }
 }

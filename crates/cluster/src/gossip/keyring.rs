@@ -73,6 +73,21 @@ impl Keyring {
         Ok(keyring)
     }
 
+    /// Writes the file with the keys of a Consul agent, the one in use first. A key in `encrypt` that is not among them
+    /// was replaced, so it counts as removed.
+    ///
+    /// # Errors
+    /// A key has a wrong length, or the disk refuses.
+    pub async fn import(world: &World, keys: &[Vec<u8>], settings: &Encrypt, file: &Path) -> Result<()> {
+        let (Some(first), mut ring) = (keys.first(), Ring::default()) else { return Ok(()) };
+        keys.iter().try_for_each(|key| ring.install(key))?;
+        ring.choose(first)?;
+        if let Some(old) = settings.key.as_ref().filter(|key| !keys.contains(&key.0)) {
+            ring.install(&old.0).and_then(|()| ring.remove(&old.0))?;
+        }
+        write(world, file, &ring).await
+    }
+
     /// The guard for gossip connections.
     pub fn guard(&self) -> Guard {
         self.0.guards.last().cloned().unwrap_or_default()
@@ -159,8 +174,12 @@ impl Inner {
 
     async fn keep(&self, ring: &Ring) -> Result<()> {
         let Some(file) = &self.file else { return Ok(()) };
-        let sealed = codec::seal(ring).map_err(|error| Error::Bug(error.to_string()))?;
-        let kept = small::replace(&self.world, file, |_| sealed).await;
-        kept.map_err(|error| Error::io(format!("cannot keep the keys in {}", file.display()), &error))
+        write(&self.world, file, ring).await
     }
+}
+
+async fn write(world: &World, file: &Path, ring: &Ring) -> Result<()> {
+    let sealed = codec::seal(ring).map_err(|error| Error::Bug(error.to_string()))?;
+    let kept = small::replace(world, file, |_| sealed).await;
+    kept.map_err(|error| Error::io(format!("cannot keep the keys in {}", file.display()), &error))
 }

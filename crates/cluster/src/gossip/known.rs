@@ -50,6 +50,13 @@ pub(super) async fn keep(inner: Arc<Inner>) {
     let Some(file) = &inner.settings.known else { return };
     let (mut members, mut kept) = (inner.members.subscribe(), String::new());
     let mut cluster = inner.last_cluster;
+    // A server that finds this file opens its WAN port again, also after a crash within the first pause.
+    if inner.area.is_wan()
+        && small::read(&inner.world, file).await.is_ok_and(|stored| stored.is_none())
+        && let Err(error) = small::replace(&inner.world, file, |_| Vec::new()).await
+    {
+        tracing::warn!(%error, file = %file.display(), "cannot store the addresses of known members");
+    }
     while members.changed().await.is_ok() {
         store_cluster(&inner, &mut cluster).await;
         inner.world.sleep(limits::KNOWN_PAUSE).await;

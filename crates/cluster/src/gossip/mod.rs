@@ -20,6 +20,7 @@ mod card;
 mod conflict;
 mod datacenters;
 mod detector;
+mod discover;
 mod distance;
 mod events;
 mod exchange;
@@ -427,6 +428,8 @@ impl Gossip {
         let gone = if forget { Gone::Forgotten } else { Gone::Left };
         match self.inner.dismiss(|card| card.name == name, gone).await? {
             true => Ok(()),
+            // A node that runs would refute it.
+            false if self.inner.core().swim.identity().name == name => Ok(()),
             false => Err(Error::Request(format!("No node found with name '{name}'"))),
         }
     }

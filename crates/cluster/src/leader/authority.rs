@@ -1,7 +1,6 @@
 //! Creates the root certificate. The first leader of a cluster does this once.
 //!
-//! Randomness and time come from the [`World`], so a simulated cluster has the same certificate for the same seed. The
-//! private key is dropped after it has signed the certificate.
+//! Randomness and time come from the [`World`], so a simulated cluster has the same certificate for the same seed.
 
 use p256::ecdsa::signature::Signer;
 use p256::ecdsa::{Signature, SigningKey};
@@ -12,10 +11,12 @@ use time::OffsetDateTime;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::Raft;
+use crate::secret::Secret;
 use crate::state::{Command, Root};
+use crate::tls::issue;
 use crate::world::World;
 
-/// A key that signs only its own certificate.
+/// A key whose signatures need no randomness.
 struct Key {
     signing: SigningKey,
     public: Vec<u8>,
@@ -28,7 +29,7 @@ impl Key {
             world.entropy.fill(&mut secret);
             // Almost every number is a valid key. Only one in 2^32 is not.
             if let Ok(signing) = SigningKey::from_slice(&secret) {
-                let public = signing.verifying_key().to_encoded_point(false).as_bytes().to_vec();
+                let public = signing.verifying_key().to_sec1_point(false).as_bytes().to_vec();
                 return Key { signing, public };
             }
         }
@@ -58,16 +59,16 @@ impl rcgen::SigningKey for Key {
 /// Those of [`make_root`] and `Raft::propose_in`.
 pub(super) async fn keep_root(world: &World, raft: &Raft, term: u64) -> Result<()> {
     if raft.view().state.authority().root().is_none() {
-        raft.propose_in(term, Command::KeepRoot(make_root(world)?.into())).await?;
+        raft.propose_in(term, Command::KeepRoot(make_root(world)?.0.into())).await?;
     }
     Ok(())
 }
 
-/// Creates a root certificate.
+/// Creates a root certificate, and returns it with its private key.
 ///
 /// # Errors
 /// [`Error::Bug`] if it cannot be encoded.
-fn make_root(world: &World) -> Result<Root> {
+pub(crate) fn make_root(world: &World) -> Result<(Root, Secret)> {
     let failed = |error: &dyn std::fmt::Display| Error::Bug(format!("cannot make a root certificate: {error}"));
     let key = Key::new(world);
     let key_id = &Sha256::digest(&key.public)[..20];
@@ -95,7 +96,7 @@ fn make_root(world: &World) -> Result<Root> {
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign, KeyUsagePurpose::DigitalSignature];
     params.key_identifier_method = KeyIdMethod::PreSpecified(key_id.to_vec());
     let certificate = params.self_signed(&key).map_err(|error| failed(&error))?;
-    Ok(Root {
+    let root = Root {
         id: colons(&Sha256::digest(certificate.der())[..20]),
         name: "Consul CA Primary Cert".into(),
         serial,
@@ -104,7 +105,8 @@ fn make_root(world: &World) -> Result<Root> {
         not_before,
         not_after,
         certificate: certificate.pem(),
-    })
+    };
+    Ok((root, Secret(issue::key_text(&key.signing))))
 }
 
 fn colons(bytes: &[u8]) -> String {
@@ -139,7 +141,7 @@ mod tests {
 
     #[test]
     fn a_root_follows_from_randomness_and_time_alone_and_holds_for_ten_years() {
-        let [root, again, other] = [7, 7, 8].map(|seed| make_root(&world(seed)).unwrap());
+        let [root, again, other] = [7, 7, 8].map(|seed| make_root(&world(seed)).unwrap().0);
         assert_eq!(
             (&root.signing_key_id, root.trust_domain, root.serial),
             (&again.signing_key_id, again.trust_domain, again.serial)

@@ -7,7 +7,7 @@
 //!
 //! Start with [`Leader`]. `questions.rs` has the questions of other servers.
 
-mod authority;
+pub(crate) mod authority;
 mod autopilot;
 mod contact;
 mod hosts;

@@ -1,13 +1,14 @@
 //! Metrics of raft on this server.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
 
 use super::Raft;
 use super::types::{LogId, to_position};
-use crate::meter::Measured;
+use crate::meter::{Measured, Meter};
 use crate::storage::wal::Position;
 
 /// For a missing entry, term and index are 0.
@@ -40,7 +41,20 @@ pub struct Figures {
     pub syncs: Measured,
 }
 
+/// What raft has done on this server since its start.
+#[derive(Debug, Default)]
+pub struct Activity {
+    /// From the proposal of a write on the leader until it is applied.
+    pub commits: Meter,
+    pub candidacies: AtomicU64,
+    pub elections_won: AtomicU64,
+}
+
 impl Raft {
+    pub fn activity(&self) -> &Activity {
+        &self.inner.activity
+    }
+
     pub fn figures(&self) -> Figures {
         let inner = &*self.inner;
         let (state, term) = {

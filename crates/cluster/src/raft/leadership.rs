@@ -5,11 +5,13 @@
 //! election.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use openraft::async_runtime::WatchReceiver;
 use openraft::{ReadPolicy, ServerState};
 use tokio::sync::watch;
 
+use super::figures::Activity;
 use super::log_clock::LogClock;
 use super::types::OpenRaft;
 use super::view::Published;
@@ -20,9 +22,9 @@ use crate::world::World;
 pub(super) type Leadership = watch::Receiver<Option<LogClock>>;
 
 /// Starts the task that follows elections.
-pub(super) fn follow(world: &World, raft: OpenRaft, published: Arc<Published>) -> Leadership {
+pub(super) fn follow(world: &World, raft: OpenRaft, published: Arc<Published>, activity: Arc<Activity>) -> Leadership {
     let (send, leadership) = watch::channel(None);
-    let follow = Follow { world: world.clone(), raft, published, ready: send };
+    let follow = Follow { world: world.clone(), raft, published, activity, ready: send };
     world.spawn(follow.run());
     leadership
 }
@@ -31,15 +33,19 @@ struct Follow {
     world: World,
     raft: OpenRaft,
     published: Arc<Published>,
+    activity: Arc<Activity>,
     ready: watch::Sender<Option<LogClock>>,
 }
 
 impl Follow {
     async fn run(self) {
-        let mut metrics = self.raft.server_metrics();
+        let (mut metrics, mut last) = (self.raft.server_metrics(), None);
         loop {
             let (leads, term) = {
                 let now = metrics.borrow_and_update();
+                if last.replace((now.state, now.vote.leader_id.term)) != last {
+                    self.count(now.state, now.vote.leader_id.term);
+                }
                 (now.state == ServerState::Leader, now.vote.leader_id.term)
             };
             if !leads {
@@ -60,6 +66,15 @@ impl Follow {
                 self.ready.send_replace(None);
                 return;
             }
+        }
+    }
+
+    fn count(&self, state: ServerState, term: u64) {
+        if state == ServerState::Candidate {
+            self.activity.candidacies.fetch_add(1, Relaxed);
+        } else if state == ServerState::Leader {
+            self.activity.elections_won.fetch_add(1, Relaxed);
+            tracing::info!(term, "this server is the leader");
         }
     }
 

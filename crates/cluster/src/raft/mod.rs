@@ -78,7 +78,7 @@ use view::Published;
 
 pub use checkpointer::Checkpoints;
 pub use duties::Duties;
-pub use figures::Figures;
+pub use figures::{Activity, Figures};
 pub use integrity::recall::{Records, records};
 pub use membership::Server;
 pub use membership::cluster::{Cluster, read_id, write_id};
@@ -127,6 +127,7 @@ struct Inner {
     numbers: Numbers,
     reads: Reads,
     leadership: Leadership,
+    activity: Arc<Activity>,
     /// Prevents two changes of the membership at the same time, because each takes two steps.
     membership: tokio::sync::Mutex<()>,
     /// A weak reference, because the layer above holds a handle of this server.
@@ -190,7 +191,8 @@ impl Raft {
         first_leader(&raft, &options, &wal).await?;
 
         let (reads, waiting) = Reads::new(world, published.clone());
-        let leadership = leadership::follow(world, raft.clone(), published.clone());
+        let activity = Arc::<Activity>::default();
+        let leadership = leadership::follow(world, raft.clone(), published.clone(), activity.clone());
         let permits = limits::admitted_bytes(wal.segment_bytes()) / PERMIT_BYTES;
         let inner = Inner {
             world: world.clone(),
@@ -206,6 +208,7 @@ impl Raft {
             numbers: Numbers::default(),
             reads,
             leadership,
+            activity,
             membership: tokio::sync::Mutex::default(),
             duties: OnceLock::new(),
             commands: Semaphore::new(limits::ADMITTED_COMMANDS),
@@ -250,9 +253,12 @@ impl Raft {
         inner.writable()?;
         let proposal = inner.seal(self.log_clock().await?, origin, command.clone())?;
         let _admitted = inner.admit(proposal.0.len()).await?;
-        let write = inner.raft.client_write(proposal);
+        let (began, write) = (inner.world.clock.now(), inner.raft.client_write(proposal));
         match inner.world.timeout(limits::WRITE_WAIT, write).await {
-            Some(Ok(written)) => Ok(written.data),
+            Some(Ok(written)) => {
+                inner.activity.commits.add(inner.world.clock.now().since(began));
+                Ok(written.data)
+            }
             Some(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Err(no_leader()),
             // The entry may have reached other servers, so a later leader decides about it.
             Some(Err(error)) => Err(unknown(&error.to_string())),

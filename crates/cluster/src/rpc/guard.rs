@@ -33,6 +33,9 @@ use crate::world::{BoxStream, World};
 /// The first byte of a TLS connection. An unencrypted handshake begins with another one.
 const HANDSHAKE: u8 = 22;
 
+/// The protocol of a connection on which an agent asks for a certificate (ALPN).
+const ENROLLMENT: &[u8] = b"quorate-enroll/1";
+
 /// The rules for connections between nodes.
 #[derive(Debug, Clone, Default)]
 pub struct Rules {
@@ -57,7 +60,7 @@ pub struct Own {
     pub verify_outgoing: bool,
     /// The name in the certificates of servers, if it is checked. `server.*.DOMAIN` accepts every datacenter.
     pub server_name: Option<String>,
-    /// Whether agents without a certificate can still connect with a key.
+    /// Whether agents without a certificate can ask for one, and can connect with a key.
     pub keyed_clients: bool,
 }
 
@@ -75,6 +78,8 @@ pub(super) struct Followed {
 #[derive(Default)]
 struct Inner {
     rules: Mutex<Rules>,
+    /// See [`Guard::admit_agents`].
+    agents: Mutex<Option<CertificateDer<'static>>>,
     /// `None` if connections are not encrypted.
     made: watch::Sender<Option<Arc<Made>>>,
 }
@@ -86,6 +91,9 @@ struct Made {
     connects_plain: bool,
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
+    /// The client's side for an agent that asks for a certificate.
+    enrolling: Arc<ClientConfig>,
+    agents: Option<CertificateDer<'static>>,
     server_name: Option<Name>,
     /// The first certificate that this node shows.
     certificate: Option<CertificateDer<'static>>,
@@ -100,6 +108,8 @@ pub(super) struct Entrance {
     pub(super) welcome: bool,
     /// See [`Peer::server`](super::Peer::server).
     pub(super) server: bool,
+    /// Whether it only asks for a certificate, and may have none.
+    pub(super) enrolls: bool,
 }
 
 impl Guard {
@@ -115,7 +125,7 @@ impl Guard {
         let made = match rules.keys.is_empty() && rules.own.is_none() {
             true => None,
             false => {
-                let mut made = Made::new(world, &rules)?;
+                let mut made = Made::new(world, &rules, hold(&self.0.agents).clone())?;
                 if let Some(before) = &*self.0.made.borrow() {
                     made.shown = before.shown + u64::from(before.certificate != made.certificate);
                 }
@@ -125,6 +135,26 @@ impl Guard {
         *current = rules;
         self.0.made.send_replace(made);
         Ok(())
+    }
+
+    /// Also accepts connections with a certificate of this authority, as those of client agents.
+    ///
+    /// # Errors
+    /// As [`Guard::change`].
+    pub fn admit_agents(&self, world: &World, authority: CertificateDer<'static>) -> Result<()> {
+        let is_new = hold(&self.0.agents).replace(authority.clone()) != Some(authority);
+        if is_new { self.change(world, |_| {}) } else { Ok(()) }
+    }
+
+    /// The client's side of the handshake for an enrollment. It always verifies the server.
+    pub(super) async fn connect_to_enroll(&self, stream: BoxStream) -> io::Result<BoxStream> {
+        let made = self.0.made.borrow().clone().ok_or_else(|| io::Error::other("this agent trusts no server"))?;
+        let name = ServerName::try_from("quorate").map_err(io::Error::other)?;
+        let stream = TlsConnector::from(made.enrolling.clone()).connect(name, stream).await?;
+        if stream.get_ref().1.alpn_protocol() != Some(ENROLLMENT) {
+            return Err(io::Error::other("it issues no certificates: upgrade it, and set auto_encrypt.allow_tls"));
+        }
+        Ok(Box::new(stream))
     }
 
     /// Whether all connections need a key or a certificate.
@@ -141,21 +171,25 @@ impl Guard {
     /// Does the server's side of the TLS handshake, if there is one. The caller limits the time.
     pub(super) async fn accept(&self, world: &World, mut stream: BoxStream) -> Result<Entrance, Lost> {
         let made = self.0.made.borrow().clone();
-        let Some(made) = made else { return Ok(Entrance { stream, welcome: true, server: true }) };
+        let Some(made) = made else { return Ok(Entrance { stream, welcome: true, server: true, enrolls: false }) };
         let mut first = [0];
         stream.read_exact(&mut first).await?;
         let stream: BoxStream = Box::new(Kept { first: Some(first[0]), ended: None, stream });
         if first[0] != HANDSHAKE {
-            return Ok(Entrance { stream, welcome: made.accepts_plain, server: true });
+            return Ok(Entrance { stream, welcome: made.accepts_plain, server: true, enrolls: false });
         }
         let stream = TlsAcceptor::from(made.server.clone()).accept(stream).await?;
         let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
+        let (enrolls, welcome) =
+            (stream.get_ref().1.alpn_protocol() == Some(ENROLLMENT), shown.is_some() || made.accepts_plain);
         let server = match (&made.server_name, &shown) {
+            // An agent chooses the names in its certificate.
+            (_, Some(shown)) if made.agents.as_ref().is_some_and(|root| mutual::is_issued_by(shown, root)) => false,
             (None, _) => true,
             (Some(name), Some(shown)) => name.verify(shown).is_ok(),
             (Some(_), None) => false,
         };
-        Ok(Entrance { stream: self.keep(world, &made, Box::new(stream), shown), welcome: true, server })
+        Ok(Entrance { stream: self.keep(world, &made, Box::new(stream), shown), welcome, server, enrolls })
     }
 
     /// Does the client's side of the TLS handshake, if there is one. The caller limits the time.
@@ -199,7 +233,7 @@ impl fmt::Debug for Guard {
 }
 
 impl Made {
-    fn new(world: &World, rules: &Rules) -> Result<Made> {
+    fn new(world: &World, rules: &Rules, agents: Option<CertificateDer<'static>>) -> Result<Made> {
         let failed =
             |error: &dyn fmt::Display| Error::Operator(format!("cannot encrypt connections between nodes: {error}"));
         let Rules { keys, accepts_plain, connects_plain, own } = rules;
@@ -217,14 +251,29 @@ impl Made {
         let keyed_clients = own.as_ref().is_some_and(|own| own.keyed_clients);
         let name = own.as_ref().and_then(|own| own.server_name.clone());
         let name = name.as_deref().map(Name::parse).transpose().map_err(|error| failed(&error))?;
-        let server = Side { shows: shows.clone(), believes: believes(only_in && !keyed_clients)? };
+        let (agents, mut clients) =
+            (agents.filter(|_| keyed_clients), Arc::unwrap_or_clone(believes(only_in && !keyed_clients)?));
+        clients.add_parsable_certificates(agents.clone());
+        // A certificate is optional if unencrypted connections are allowed, and for an enrollment.
+        let server = mutual::server(
+            world,
+            Side { shows: shows.clone(), believes: clients.into() },
+            accepts_plain || keyed_clients,
+        );
+        let mut server = Arc::unwrap_or_clone(server.map_err(|error| failed(&error))?);
+        server.alpn_protocols.extend(keyed_clients.then(|| ENROLLMENT.to_vec()));
+        let enrolling =
+            mutual::client_of(world, Side { shows: keys.clone(), believes: believes(only_out)? }, name.clone());
+        let mut enrolling = Arc::unwrap_or_clone(enrolling.map_err(|error| failed(&error))?);
+        enrolling.alpn_protocols.push(ENROLLMENT.to_vec());
         let client = Side { shows: shows.clone(), believes: believes(only_out)? };
         Ok(Made {
             keys: keys.clone(),
             accepts_plain,
             connects_plain: !only_out && (keys.is_empty() || *connects_plain),
-            // If unencrypted connections are allowed, a certificate is optional.
-            server: mutual::server(world, server, accepts_plain).map_err(|error| failed(&error))?,
+            server: server.into(),
+            enrolling: enrolling.into(),
+            agents,
             client: mutual::client_of(world, client, name.clone()).map_err(|error| failed(&error))?,
             server_name: name,
             certificate: shows.first().map(|first| first.certificate().clone()),

@@ -37,6 +37,11 @@ pub trait Service: Send + Sync + 'static {
     /// Tells that a peer was refused whose cluster was recovered from this node's.
     fn superseded(&self, _peer: &Peer) {}
 
+    /// Answers an agent that asks for a certificate. Nothing is known about it.
+    async fn enroll(&self, _request: &[u8]) -> Vec<u8> {
+        Vec::new()
+    }
+
     /// Answers a call, in its own task. The future is dropped if the caller gives up or is lost. If it panics, the
     /// caller gets [`Error::Unknown`].
     async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes>;
@@ -176,7 +181,11 @@ impl Node {
         stream: BoxStream,
         address: SocketAddr,
     ) -> Result<Option<(Lane, Arc<Seat>, BoxStream)>, Lost> {
-        let Entrance { mut stream, welcome, server } = self.identity.guard.accept(&self.world, stream).await?;
+        let Entrance { mut stream, welcome, server, enrolls } = self.identity.guard.accept(&self.world, stream).await?;
+        if enrolls {
+            Box::pin(super::enrollment::serve(&*self.service, stream)).await?;
+            return Ok(None);
+        }
         let hello = hear(&mut stream).await?;
         if !welcome {
             // The peer learns what is missing, but not which node and cluster this is.
