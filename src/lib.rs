@@ -15,6 +15,7 @@ mod forward;
 pub mod http;
 #[doc(hidden)]
 pub mod limits;
+mod login;
 pub mod node;
 mod replication;
 #[doc(hidden)]
@@ -34,6 +35,6 @@ pub use {
     quorate_api::{filter, hcl},
     quorate_base::{codec, coordinate, identity, meter, seats, secret, sync},
     quorate_cluster::{gossip, leader, raft, rpc, storage, store},
-    quorate_state::{archive, state},
+    quorate_state::{archive, import, state},
     quorate_world::tls,
 };

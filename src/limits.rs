@@ -375,3 +375,43 @@ pub(crate) const REPLICA_CATCH_UP: Duration = Duration::from_secs(3);
 pub(crate) const REPLICA_RETRY: Duration = Duration::from_millis(500);
 /// How often a server compares its replicas with the state and with its role.
 pub(crate) const REPLICA_UPKEEP: Duration = Duration::from_millis(250);
+
+/// The most headers in the answer to a check, and their size.
+pub(crate) const PROBE_HEADERS: usize = 4096;
+pub(crate) const PROBE_HEAD: usize = MIB;
+
+/// The longest time for a request to an identity provider, and the largest answer.
+pub(crate) const LOGIN_FETCH: Duration = Duration::from_secs(5);
+pub(crate) const LOGIN_DOCUMENT: usize = MIB;
+/// How many auth methods keep their keys in memory.
+pub(crate) const LOGIN_VERIFIERS: usize = 1024;
+/// The most keys of one issuer.
+pub(crate) const JWKS_KEYS: usize = 256;
+/// How long a key that its issuer has removed still works.
+pub(crate) const JWKS_FRESH: Duration = Duration::from_secs(5 * 60);
+/// The same while the issuer cannot be reached.
+pub(crate) const JWKS_STALE: Duration = Duration::from_secs(60 * 60);
+/// Between two fetches of the keys of one method.
+pub(crate) const JWKS_PAUSE: Duration = Duration::from_secs(1);
+
+/// The largest file in the data directory of a Consul agent, and how many of its members are joined.
+pub(crate) const CONSUL_FILE: usize = 64 * MIB;
+pub(crate) const CONSUL_MEMBERS: usize = 64;
+
+/// How long the certificate of a client agent is valid (`auto_encrypt`), as in Consul.
+pub(crate) const AGENT_CERTIFICATE_LIFE: Duration = Duration::from_secs(72 * 60 * 60);
+/// The shortest and the longest time between two requests for one.
+pub(crate) const ENROLLMENT_RETRY: Duration = Duration::from_millis(250);
+pub(crate) const ENROLLMENT_PAUSE: Duration = Duration::from_secs(15);
+/// How long an agent waits for its first one before it tells systemd that it is ready.
+pub(crate) const ENROLLMENT_READY: Duration = Duration::from_secs(30);
+
+/// The open requests on one HTTP/2 connection of a client, as in Go. A client then opens another one.
+pub(crate) const HTTP2_STREAMS: u32 = 250;
+/// Between two messages to statsd, and the size of one.
+pub(crate) const STATSD_PERIOD: Duration = Duration::from_secs(2);
+pub(crate) const STATSD_DATAGRAM: usize = 1400;
+/// How long a request for the metrics waits for autopilot.
+pub(crate) const METRICS_WAIT: Duration = Duration::from_secs(1);
+/// The most bytes of log in the archive of `quorate debug`.
+pub(crate) const DEBUG_LOG: usize = 256 * MIB;

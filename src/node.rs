@@ -6,7 +6,9 @@
 //! Start with [`start`].
 
 mod anti_entropy;
+mod consul;
 mod data;
+mod enrollment;
 mod protection;
 mod recovery;
 mod server;
@@ -17,6 +19,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, join_all};
 use tokio::sync::mpsc;
 use uuid::Uuid;
@@ -47,8 +50,9 @@ use crate::store::Store;
 use crate::telemetry::audit::Audit;
 use crate::tls::Certificates;
 use crate::wan::Wan;
-use crate::world::{Lock, MemoryDisk, World};
+use crate::world::{Lock, MemoryDisk, Task, World};
 
+use enrollment::Enrollment;
 use protection::Protection;
 use server::Server;
 
@@ -77,10 +81,21 @@ pub struct Node {
     protection: Protection,
     /// `None` if remote commands are off.
     exec: Option<Exec>,
+    /// The task of `auto_encrypt`.
+    enrollment: Option<Stopping>,
     /// Requests of clients for the program around the node.
     asks: mpsc::Receiver<Ask>,
     /// Held until the node has stopped, so that no other process uses the directory.
     _lock: Box<dyn Lock>,
+}
+
+/// A task that stops when it is dropped.
+struct Stopping(Task<()>);
+
+impl Drop for Stopping {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
 }
 
 /// Starts a node with its data in `config.data_dir`, or in memory with `-dev`.
@@ -208,6 +223,20 @@ async fn edges(
     let (source, settings) = ((data.clone(), wan.clone()), (settings, translate));
     let dns = dns::serve_federated(world, &identity, source, rights, &names, settings, answered.clone()).await?;
     dns.configure_cache(config.dns_cache);
+    let enrollment = match (&data, &server, config.auto_encrypt.clone().zip(gossip.clone())) {
+        (Data::Elsewhere(forwarder), _, Some((settings, gossip))) => {
+            let (world, node, issued) = (world.clone(), identity.name.clone(), protection.issued.clone());
+            let file = config.data_dir.clone().unwrap_or_default().join(enrollment::CERTIFICATE);
+            let (tokens, forwarder) = (tokens.clone(), forwarder.clone());
+            Some(Enrollment { world, node, settings, file, tokens, gossip, forwarder, issued }.run().boxed())
+        }
+        (_, Some(server), _) if config.tls.keyed_clients => {
+            let guard = server.service.guard.get_or_init(|| protection.issued.guard.clone());
+            Some(enrollment::admit_agents(server.store.clone(), guard.clone()).boxed())
+        }
+        _ => None,
+    };
+    let enrollment = enrollment.map(|task| Stopping(world.spawn(task)));
     let id = identity.id;
     let served = Served {
         world: world.clone(),
@@ -223,8 +252,15 @@ async fn edges(
     };
     let secure = protection.https(config.https_addrs());
     let federation = Federation { wan: wan.clone(), replication, translate, primary };
+    let options = http::Options {
+        sockets: config.sockets.clone(),
+        allowed_hosts: config.allowed_hosts.clone(),
+        telemetry: config.telemetry.clone(),
+        dns_addrs: dns.addrs().into(),
+        enable_debug: config.enable_debug,
+    };
     let (http, carried) =
-        http::serve_federated(served, HttpConfig { ui, secure, ..http_config(config) }, federation).await?;
+        http::serve_federated(served, HttpConfig { ui, secure, ..http_config(config) }, federation, options).await?;
     http.report_expiry(protection.expiry());
     if let Some(server) = &server {
         let sync = Arc::new(SyncService::new(carried.store()?, audit, config));
@@ -235,7 +271,22 @@ async fn edges(
     let watches = Watches::through(world, &inside, own.clone());
     watches.run(watches::read(&config.watches)?);
     let exec = config.remote_exec.then(|| exec::serve(&inside, &config.node_name, own, tokens.clone(), agent.events()));
-    Ok(Node { id, server, gossip, wan, agent, tokens, http, dns, watches, protection, exec, asks, _lock: lock })
+    Ok(Node {
+        id,
+        server,
+        gossip,
+        wan,
+        agent,
+        tokens,
+        http,
+        dns,
+        watches,
+        protection,
+        exec,
+        enrollment,
+        asks,
+        _lock: lock,
+    })
 }
 
 /// Starts gossip, unless its port is off.
@@ -263,12 +314,13 @@ async fn gossip(
     Gossip::start_with(world, identity, known_as, keyring, settings, config.gossip_lan).await.map(Some)
 }
 
-/// Checks the services, checks and watches of a configuration.
+/// Checks the services, checks, watches and ports of a configuration.
 ///
 /// # Errors
 /// [`Error::Operator`] with the mistake.
 pub fn check(config: &Config) -> Result<()> {
     defined(config, Certificates::default()).check(&config.node_name)?;
+    config.check_ports()?;
     watches::read(&config.watches).map(drop)
 }
 
@@ -379,6 +431,11 @@ impl Node {
         self.gossip.as_ref().is_some_and(Gossip::is_joining)
     }
 
+    /// Whether this client agent waits for its first certificate.
+    pub(crate) fn is_enrolling(&self) -> bool {
+        self.server.is_none() && self.enrollment.is_some() && !self.protection.issued.exists()
+    }
+
     /// The store. `None` on a client agent.
     pub fn store(&self) -> Option<&Store> {
         self.server.as_ref().map(|server| &server.store)
@@ -459,7 +516,7 @@ impl Node {
 
     /// Hands over the leadership, stops accepting requests, finishes the open ones, and stops.
     pub async fn shutdown(self) {
-        drop((self.watches, self.exec));
+        drop((self.watches, self.exec, self.enrollment));
         // This comes first, while clients are still served. Their requests go to the next leader.
         self.agent.shutdown().await;
         if let Some(server) = &self.server {

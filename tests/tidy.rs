@@ -15,7 +15,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("crates/base", &["limits", "error", "sync", "secret", "identity", "meter", "seats", "codec", "coordinate"]),
     ("crates/world", &["limits", "world", "tls"]),
     ("crates/api", &["limits", "text", "pattern", "api", "filter", "hcl"]),
-    ("crates/state", &["limits", "state", "archive", "convert", "prepared_query", "acl"]),
+    ("crates/state", &["limits", "state", "archive", "convert", "prepared_query", "acl", "import"]),
     ("crates/cluster", &["limits", "storage", "rpc", "gossip", "raft", "leader", "store"]),
     (
         ".",
@@ -26,6 +26,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "forward",
             "wan",
             "agent",
+            "login",
             "replication",
             "dns",
             "http",

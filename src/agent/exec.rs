@@ -28,7 +28,7 @@ use crate::client::http::Http;
 use crate::client::kv::{PutOptions, ReadOptions, When};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::world::real::shell::{SHELL, STDIN_PATH, shell_command};
+use crate::world::real::shell::{SHELL, STDIN_PATH, users_shell_command};
 use crate::world::{Given, Program, Task, World};
 
 /// The exit code if the command could not run, or was killed by the agent.
@@ -95,7 +95,7 @@ async fn run_event(own: &Own, payload: &[u8]) -> Result<()> {
     let http = Http::new(own.world.clone(), own.agent.clone(), token.as_deref())?;
     let Some(job) = http.kv_get(&call.job(), &ReadOptions::default()).await?.data else { return Ok(()) };
     let job: Job = decode::read(&job.value, Unknown::Ignored).map_err(unreadable)?;
-    let (words, input) = words(&job).map_err(Error::Request)?;
+    let (words, input) = words(&job, |line| users_shell_command(&own.world, line)).map_err(Error::Request)?;
     let mut answers = Answers { http, node: &own.node, call, printed: 0 };
     // After a restart the agent gets the event again.
     let begun = answers.http.kv_get(&answers.key(Word::Begins, 0), &ReadOptions::default()).await?.data.is_some();
@@ -112,7 +112,7 @@ async fn run_event(own: &Own, payload: &[u8]) -> Result<()> {
 }
 
 /// The program with its arguments, and its standard input.
-fn words(job: &Job) -> Result<(Vec<String>, Bytes), String> {
+fn words(job: &Job, shell: impl Fn(&str) -> Vec<String>) -> Result<(Vec<String>, Bytes), String> {
     if let Some(script) = job.script()? {
         // The first line can name the program that runs the script. The program reads the script as a file, and no file
         // is left behind.
@@ -125,7 +125,7 @@ fn words(job: &Job) -> Result<(Vec<String>, Bytes), String> {
     match &job.args {
         Some(words) if !words.is_empty() => Ok((words.clone(), Bytes::new())),
         _ if job.command.is_empty() => Err("the job has no command".into()),
-        _ => Ok((shell_command(&job.command), Bytes::new())),
+        _ => Ok((shell(&job.command), Bytes::new())),
     }
 }
 
@@ -234,11 +234,12 @@ impl Answers<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::world::real::shell::shell_command;
 
     #[test]
     fn a_job_says_what_is_run() {
         let job = |json: &str| decode::read::<Job>(json.as_bytes(), Unknown::Ignored).unwrap();
-        let run = |json: &str| words(&job(json)).map(|(words, input)| (words.join(" "), input));
+        let run = |json: &str| words(&job(json), shell_command).map(|(words, input)| (words.join(" "), input));
         let line = r#"{"Command": "echo a", "Args": null, "Script": null, "Wait": 2000000000}"#;
         assert_eq!(run(line), Ok(("/bin/sh -c echo a".into(), Bytes::new())));
         assert_eq!(run(r#"{"Command": "", "Args": ["echo", "a b"]}"#), Ok(("echo a b".into(), Bytes::new())));
@@ -247,7 +248,7 @@ mod tests {
             ("#!/usr/bin/env -S python3 -u\n1", "/usr/bin/env -S python3 -u /dev/stdin"),
             ("#! /bin/bash", "/bin/bash /dev/stdin"),
         ] {
-            let (words, input) = words(&Job::of_script(script.as_bytes())).unwrap();
+            let (words, input) = words(&Job::of_script(script.as_bytes()), shell_command).unwrap();
             assert_eq!((words.join(" "), &input[..]), (program.into(), script.as_bytes()));
         }
         assert!(run("{}").is_err() && run(r#"{"Script": "%"}"#).is_err());

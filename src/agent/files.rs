@@ -177,6 +177,19 @@ impl Files {
     }
 }
 
+/// Stores registrations from elsewhere in a directory. Those that it has already stay.
+///
+/// # Errors
+/// [`Error::Operator`] if the disk refuses.
+pub async fn import(world: &World, dir: PathBuf, imported: Vec<Kept>, mut states: States) -> Result<()> {
+    let mut files = Files::open(world, dir).await?;
+    let (own, own_states) = files.load().await?;
+    states.extend(own_states);
+    let all = imported.into_iter().chain(own).map(|kept| (kept.item(), kept)).collect();
+    let written = async { files.rewrite(&all).await.and(files.keep_states(&states).await) }.await;
+    written.map_err(|error| Error::io(format!("cannot write in {}", files.dir.display()), &error))
+}
+
 /// A change as a line: a checksum of eight digits, a space, and JSON.
 fn line(item: &Item, kept: Option<&Kept>) -> Vec<u8> {
     let json = serde_json::to_string(&(item, kept)).expect("definitions are JSON");

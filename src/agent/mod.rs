@@ -54,6 +54,7 @@ pub use cluster::Cluster;
 pub use distant::Distant;
 pub use events::{Events, pattern};
 use files::Files;
+pub(crate) use files::{States, import};
 use local::{Item, Kept, Local, Refused, Source};
 use refusals::Refusals;
 pub(crate) use servers::{NodeView, Servers, SyncError, WithoutAcl};

@@ -72,6 +72,14 @@ impl Tokens {
         }))
     }
 
+    /// Writes the file, as if these tokens had come from the API.
+    pub(crate) async fn import(world: &World, tokens: Named, path: &Path) -> Result<()> {
+        let bytes = codec::seal(&Given(tokens)).map_err(|error| Error::Operator(error.to_string()))?;
+        small::replace(world, path, |_| bytes)
+            .await
+            .map_err(|e| Error::io(format!("cannot write {}", path.display()), &e))
+    }
+
     /// The token for a purpose. Empty if there is none.
     pub fn get(&self, purpose: Purpose) -> String {
         self.now.load().get(&purpose).map(|secret| secret.0.clone()).unwrap_or_default()

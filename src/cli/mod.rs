@@ -12,6 +12,7 @@ mod bench;
 mod catalog;
 mod completion;
 mod context;
+mod debug;
 mod event;
 mod exec;
 #[cfg(test)]
@@ -25,6 +26,7 @@ mod keygen;
 mod keyring;
 mod kv;
 mod lock;
+mod login;
 mod maint;
 mod members;
 mod monitor;
@@ -79,6 +81,8 @@ enum Command {
     Catalog(catalog::Catalog),
     /// Prints a completion script for a shell
     Completion(completion::Completion),
+    /// Records an agent's settings, metrics and log for a report
+    Debug(Box<debug::Debug>),
     /// Sends a short message to all agents, or to some
     Event(event::Event),
     /// Runs a command on many hosts
@@ -100,6 +104,10 @@ enum Command {
     Leave(join::Leave),
     /// Runs a program while it holds a lock
     Lock(Box<lock::Lock>),
+    /// Exchanges a JWT for a token, and writes its secret to a file
+    Login(Box<login::Login>),
+    /// Deletes a token that is from a login
+    Logout(login::Logout),
     /// Takes a node or a service out of service for maintenance, and back
     Maint(maint::Maint),
     /// Lists the members of the cluster
@@ -212,6 +220,9 @@ async fn dispatch(cx: &mut Context, command: Command) -> anyhow::Result<ExitCode
         // Boxed, because it contains a whole node.
         Command::Agent(agent) => Box::pin(agent::run(cx, *agent)).await,
         Command::Bench(bench) => bench::run(cx, bench).await,
+        Command::Debug(debug) => debug::run(cx, *debug).await,
+        Command::Login(login) => login::login(cx, *login).await,
+        Command::Logout(logout) => login::logout(cx, logout).await,
         Command::Catalog(catalog) => catalog::run(cx, catalog).await,
         Command::Completion(completion) => completion::run(cx, &completion),
         Command::Event(event) => event::run(cx, event).await,

@@ -1,11 +1,9 @@
 //! Addresses in the configuration: plain, or as go-sockaddr templates. Also chooses the address that this node
 //! advertises.
-//!
-//! A template reads an address from the machine: `{{ GetPrivateIP }}`, `{{ GetInterfaceIP "eth0" }}`. Consul has dozens
-//! of functions, but configurations use mostly these two. All others are an error.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use super::sockaddr;
 use crate::world::{Interface, Network};
 
 /// One address or template.
@@ -17,62 +15,28 @@ pub fn one(text: &str, net: &dyn Network) -> Result<IpAddr, String> {
     }
 }
 
-/// Addresses or templates, separated by spaces.
+/// Addresses or templates, separated by spaces. Each address counts once.
 pub fn several(text: &str, net: &dyn Network) -> Result<Vec<IpAddr>, String> {
-    let mut addrs = Vec::new();
-    let mut rest = text.trim_start();
-    while !rest.is_empty() {
-        let (addr, after) = match rest.strip_prefix("{{") {
-            Some(inside) => {
-                let (call, after) = inside.split_once("}}").ok_or(format!("\"{text}\" lacks the closing }}}}"))?;
-                (template(call.trim(), net)?, after)
-            }
-            None => {
-                let (word, after) = rest.split_at(rest.find([' ', '\t', '\n']).unwrap_or(rest.len()));
-                (plain(word)?, after)
-            }
-        };
-        addrs.push(addr);
-        rest = after.trim_start();
-    }
-    Ok(addrs)
+    words(text, net)?.iter().map(|word| plain(word)).collect()
 }
 
-fn plain(word: &str) -> Result<IpAddr, String> {
+/// The different words of a text, with its templates replaced.
+pub fn words(text: &str, net: &dyn Network) -> Result<Vec<String>, String> {
+    let links = if text.contains("{{") { net.links() } else { Ok(Vec::new()) };
+    let expanded = sockaddr::expand(text, &links.map_err(|e| format!("cannot list the network cards: {e}"))?)?;
+    if expanded.trim().is_empty() && !text.trim().is_empty() {
+        return Err(format!("{text} finds no address on this machine"));
+    }
+    let mut seen = std::collections::BTreeSet::new();
+    Ok(expanded.split_whitespace().filter(|word| seen.insert(*word)).map(String::from).collect())
+}
+
+pub fn plain(word: &str) -> Result<IpAddr, String> {
     if word.starts_with("unix://") {
-        return Err(format!("{word}: Unix sockets are not served yet, write an IP address"));
+        return Err(format!("{word}: only addresses.http and addresses.https take a Unix socket"));
     }
     let bare = word.strip_prefix('[').and_then(|w| w.strip_suffix(']')).unwrap_or(word);
     bare.parse().map_err(|_| format!("\"{word}\" is not an IP address"))
-}
-
-fn template(call: &str, net: &dyn Network) -> Result<IpAddr, String> {
-    let interfaces = net.interfaces().map_err(|e| format!("cannot list the network cards: {e}"))?;
-    let mut words = call.split_whitespace();
-    match (words.next(), words.next(), words.next()) {
-        (Some("GetPrivateIP"), None, _) => {
-            let found = private(&interfaces).first().map(|i| i.addr);
-            found.ok_or_else(|| "GetPrivateIP: no network card has a private IPv4 address".into())
-        }
-        (Some("GetInterfaceIP"), Some(name), None) => {
-            let name = name.trim_matches('"');
-            let mut on_card = interfaces.iter().filter(|i| i.name == name).map(|i| i.addr);
-            let found = on_card.clone().find(IpAddr::is_ipv4).or_else(|| on_card.next());
-            found.ok_or_else(|| {
-                format!("GetInterfaceIP: no network card \"{name}\" with an address; {}", cards(&interfaces))
-            })
-        }
-        _ => Err(format!(
-            "{{{{ {call} }}}} is not a template that is known here: use {{{{ GetPrivateIP }}}}, \
-             {{{{ GetInterfaceIP \"eth0\" }}}} or an IP address"
-        )),
-    }
-}
-
-fn cards(interfaces: &[Interface]) -> String {
-    let mut names: Vec<&str> = interfaces.iter().map(|i| i.name.as_str()).collect();
-    names.dedup();
-    format!("there are {}", names.join(", "))
 }
 
 /// The interfaces with an address of RFC 1918.

@@ -1,9 +1,12 @@
 //! `tls`: the certificates of each kind of connection. `tls.defaults` has the values that a kind does not set.
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 
-use super::keys;
+use serde::{Deserialize, Serialize};
+
 use super::rules::Read;
+use super::{address, keys};
 use crate::error::Result;
 
 /// The certificates of one kind of connection.
@@ -34,7 +37,7 @@ pub struct Tls {
     pub https: Certificates,
     /// For other agents.
     pub internal_rpc: Certificates,
-    /// `auto_encrypt.allow_tls`: agents without a certificate can connect with the datacenter's key.
+    /// `auto_encrypt.allow_tls`: agents without a certificate can ask for one, or connect with the datacenter's key.
     pub keyed_clients: bool,
     /// `enable_agent_tls_for_checks`: health checks use the certificates of `internal_rpc`.
     pub for_checks: bool,
@@ -42,16 +45,34 @@ pub struct Tls {
 
 /// Reads `tls` and `auto_encrypt`.
 pub fn read(read: &Read, serves_https: bool) -> Result<Tls> {
-    if read.flag("auto_encrypt.tls", false) && read.text("encrypt").is_none_or(str::is_empty) {
-        let why = "an agent without a certificate shows the datacenter's key, and there is none: set encrypt too";
-        return Err(read.wrong("auto_encrypt.tls", why));
-    }
     Ok(Tls {
         https: if serves_https { kind(read, "https")? } else { Certificates::default() },
         internal_rpc: kind(read, "internal_rpc")?,
         keyed_clients: read.flag("auto_encrypt.allow_tls", false),
         for_checks: read.flag("enable_agent_tls_for_checks", false),
     })
+}
+
+/// The further names in the certificate that a client agent gets from the servers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct AutoEncrypt {
+    pub names: Vec<String>,
+    pub addresses: Vec<IpAddr>,
+}
+
+/// `None` if this node asks for no certificate.
+pub(super) fn auto_encrypt(read: &Read, server: bool) -> Result<Option<AutoEncrypt>> {
+    if server || !read.flag("auto_encrypt.tls", false) {
+        return Ok(None);
+    }
+    let Certificates { ca_file, ca_path, .. } = kind(read, "internal_rpc")?;
+    if ca_file.or(ca_path).is_none() && read.text("encrypt").is_none_or(str::is_empty) {
+        let why = "this agent could not tell a server from a stranger: set tls.defaults.ca_file, or encrypt";
+        return Err(read.wrong("auto_encrypt.tls", why));
+    }
+    let address = |text: &String| address::plain(text).map_err(|why| read.wrong("auto_encrypt.ip_san", why));
+    let addresses = read.texts("auto_encrypt.ip_san").iter().map(address).collect::<Result<_>>()?;
+    Ok(Some(AutoEncrypt { names: read.texts("auto_encrypt.dns_san"), addresses }))
 }
 
 fn kind(read: &Read, kind: &str) -> Result<Certificates> {
@@ -84,7 +105,7 @@ fn kind(read: &Read, kind: &str) -> Result<Certificates> {
     match (believes, cert_file) {
         (false, _) if *verify_incoming => checks("verify_incoming"),
         (false, _) if *verify_outgoing => checks("verify_outgoing"),
-        (_, None) if *verify_incoming => {
+        (_, None) if *verify_incoming && (read.flag("server", false) || !read.flag("auto_encrypt.tls", false)) => {
             Err(read
                 .wrong(&place("verify_incoming"), "this node must show a certificate too: set cert_file and key_file"))
         }

@@ -1,7 +1,7 @@
 //! `dns_config` and the other keys about DNS.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -10,6 +10,7 @@ use super::address;
 use super::rules::Read;
 use crate::error::Result;
 use crate::limits;
+use crate::world::World;
 
 /// The port of a name server without one.
 const DNS_PORT: u16 = 53;
@@ -102,7 +103,8 @@ pub fn read(read: &Read) -> Result<Dns> {
     Ok(Dns {
         domain: domain("domain").unwrap_or_else(|| "consul".into()),
         alt_domain: domain("alt_domain"),
-        recursors: recursors(read)?,
+        // They may be names, which [`recursors`] resolves.
+        recursors: Vec::new(),
         recursor_strategy: read
             .parsed("dns_config.recursor_strategy", strategy)?
             .unwrap_or(RecursorStrategy::Sequential),
@@ -131,12 +133,14 @@ pub(super) fn cache(read: &Read) -> Result<Option<DnsCache>> {
     Ok(read.flag("dns_config.use_cache", false).then_some(DnsCache { max_age }))
 }
 
-fn recursors(read: &Read) -> Result<Vec<SocketAddr>> {
-    let one = |text: &String| {
-        let alone = || address::one(text, read.net).map(|addr: IpAddr| SocketAddr::new(addr, DNS_PORT));
-        text.parse().or_else(|_| alone()).map_err(|why| read.wrong("recursors", why))
-    };
-    read.texts("recursors").iter().filter(|text| !text.is_empty()).map(one).collect()
+pub(super) async fn recursors(read: &Read<'_>, world: &World) -> Result<Vec<SocketAddr>> {
+    let mut all = Vec::new();
+    for text in read.texts("recursors") {
+        for word in address::words(&text, read.net).map_err(|why| read.wrong("recursors", why))? {
+            all.extend(world.addresses(&word, DNS_PORT).await.map_err(|why| read.wrong("recursors", why))?);
+        }
+    }
+    Ok(all)
 }
 
 fn service_ttls(read: &Read) -> Result<BTreeMap<String, u32>> {

@@ -28,7 +28,7 @@ use crate::world::Interface;
 pub struct Config {
     /// `-dev`: a single node that keeps its data in memory.
     pub dev: bool,
-    /// Has letters, digits, `-`, `_` and `.`. The default is the machine's host name.
+    /// Has printable ASCII characters. The default is the machine's host name.
     pub node_name: String,
     /// The id, if the operator has set one. Otherwise the node draws its own and stores it with its data.
     pub node_id: Option<Uuid>,
@@ -61,6 +61,12 @@ pub struct Config {
     pub client_addr: Vec<IpAddr>,
     /// The addresses for each kind of client.
     pub addresses: Addresses,
+    pub(crate) sockets: super::Sockets,
+    /// `http_config.allowed_hosts`
+    pub(crate) allowed_hosts: Vec<String>,
+    pub(crate) auto_encrypt: Option<super::AutoEncrypt>,
+    pub(crate) telemetry: super::Telemetry,
+    pub(crate) log_targets: super::LogTargets,
     pub ports: Ports,
     pub acl: Acl,
     /// The audit log, if it is on.
@@ -310,21 +316,21 @@ pub enum LogLevel {
 impl Config {
     /// The addresses for HTTP. Empty if its port is off.
     pub fn http_addrs(&self) -> Vec<SocketAddr> {
-        self.client_addrs(&self.addresses.http, self.ports.http)
+        self.client_addrs(&self.addresses.http, &self.sockets.http, self.ports.http)
     }
 
     /// The addresses for HTTPS. Empty if its port is off.
     pub fn https_addrs(&self) -> Vec<SocketAddr> {
-        self.client_addrs(&self.addresses.https, self.ports.https)
+        self.client_addrs(&self.addresses.https, &self.sockets.https, self.ports.https)
     }
 
     /// The addresses for DNS. Empty if its port is off.
     pub fn dns_addrs(&self) -> Vec<SocketAddr> {
-        self.client_addrs(&self.addresses.dns, self.ports.dns)
+        self.client_addrs(&self.addresses.dns, &[], self.ports.dns)
     }
 
-    fn client_addrs(&self, own: &[IpAddr], port: Option<u16>) -> Vec<SocketAddr> {
-        let addrs = if own.is_empty() { &self.client_addr } else { own };
+    fn client_addrs(&self, own: &[IpAddr], sockets: &[PathBuf], port: Option<u16>) -> Vec<SocketAddr> {
+        let addrs = if own.is_empty() && sockets.is_empty() { &self.client_addr } else { own };
         port.map(|port| addrs.iter().map(|addr| SocketAddr::new(*addr, port)).collect()).unwrap_or_default()
     }
 

@@ -18,12 +18,16 @@ mod dns;
 mod files;
 mod gossip;
 pub mod keys;
+mod listeners;
 mod meant;
 mod merge;
 pub mod raw;
 mod repeated;
 mod rules;
 mod server_only;
+#[doc(hidden)]
+pub mod sockaddr;
+mod telemetry;
 mod wan;
 
 #[cfg(test)]
@@ -39,6 +43,7 @@ pub use crate::gossip::{Encrypt, Secret};
 use crate::world::World;
 pub use acl::Acl;
 pub use audit::AuditLog;
+pub(crate) use certificates::AutoEncrypt;
 pub use certificates::{Certificates, Tls};
 pub(crate) use dns::DnsCache;
 pub use dns::{Dns, RecursorStrategy, Soa};
@@ -49,7 +54,7 @@ pub use meant::{
 use merge::Merged;
 use raw::{Format, Layer};
 pub use rules::log_level;
-pub(crate) use wan::Replication;
+pub(crate) use {listeners::Sockets, telemetry::LogTargets, telemetry::Telemetry, wan::Replication};
 
 /// The flags of the command line.
 #[derive(Debug, Clone, Default)]
@@ -114,7 +119,9 @@ impl Config {
             merged.add(layer);
         }
         warnings.extend(merged.warnings());
-        rules::config(&merged, flags.dev, world.net.as_ref(), warnings)
+        let mut config = rules::config(&merged, flags.dev, world.net.as_ref(), warnings)?;
+        config.dns.recursors = dns::recursors(&rules::Read { merged: &merged, net: &*world.net }, world).await?;
+        Ok(config)
     }
 }
 

@@ -16,11 +16,11 @@ use uuid::Uuid;
 
 use super::keys::Kind;
 use super::meant::{
-    Addresses, Autopilot, CheckRules, Checkpoints, Config, History, HttpRules, Join, Limits, LogLevel, Performance,
-    Ports, Rates, Ui,
+    Autopilot, CheckRules, Checkpoints, Config, History, HttpRules, Join, Limits, LogLevel, Performance, Ports, Rates,
+    Ui,
 };
 use super::merge::{Merged, Setting};
-use super::{acl, address, audit, certificates, dns, wan};
+use super::{acl, address, audit, certificates, dns, listeners, telemetry, wan};
 use crate::api::decode::{self, Unknown};
 use crate::api::definition::ServiceDefinition;
 use crate::api::duration::GoDuration;
@@ -60,9 +60,10 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
     let client_addr = read.addrs("client_addr")?;
     let ports = ports(&read, &mut warnings)?;
     let data_dir = data_dir(&read, dev)?;
+    let (addresses, sockets) = listeners::read(&read, &ports)?;
     Ok(Config {
         dev,
-        node_name: node_name(&read)?,
+        node_name: node_name(&read, &mut warnings)?,
         node_id: read
             .parsed("node_id", |text| Uuid::parse_str(text).map_err(|_| format!("\"{text}\" is not a UUID")))?,
         node_meta: read.labels("node_meta"),
@@ -81,11 +82,12 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         autopilot: autopilot(&read, bootstrap_expect)?,
         bind_addr: read.parsed("bind_addr", |text| address::one(text, net))?,
         client_addr: if client_addr.is_empty() { vec![Ipv4Addr::LOCALHOST.into()] } else { client_addr },
-        addresses: Addresses {
-            http: read.addrs("addresses.http")?,
-            https: read.addrs("addresses.https")?,
-            dns: read.addrs("addresses.dns")?,
-        },
+        addresses,
+        sockets,
+        allowed_hosts: read.texts("http_config.allowed_hosts"),
+        auto_encrypt: certificates::auto_encrypt(&read, server)?,
+        telemetry: telemetry::metrics(&read, &mut warnings),
+        log_targets: telemetry::log_targets(&read)?,
         tls: certificates::read(&read, ports.https.is_some())?,
         ports,
         acl: acl::read(&read)?,
@@ -111,10 +113,10 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         ui: ui(&read)?,
         pid_file: read.text("pid_file").filter(|path| !path.is_empty()).map(PathBuf::from),
         join: Join {
-            retry_join: read.texts("retry_join"),
+            retry_join: read.nodes_to_join("retry_join")?,
             retry_interval: read.duration("retry_interval", RETRY_INTERVAL)?,
             retry_max: read.number("retry_max", 0, 0, i64::from(u32::MAX))?.unsigned_abs() as u32,
-            start_join: read.texts("start_join"),
+            start_join: read.nodes_to_join("start_join")?,
             rejoin_after_leave: read.flag("rejoin_after_leave", false),
             reconnect: read.duration("reconnect_timeout", limits::RECONNECT)?,
             from: networks(&read, "serf_lan_allowed_cidrs")?,
@@ -211,14 +213,19 @@ fn cluster_key(text: &str) -> Result<Secret, String> {
     }
 }
 
-fn node_name(read: &Read) -> Result<String> {
+fn node_name(read: &Read, warnings: &mut Vec<String>) -> Result<String> {
     let configured = read.text("node_name").filter(|name| !name.is_empty());
     let name = configured.map_or_else(|| read.net.host_name(), str::to_owned);
     let fine = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    if !name.is_empty() && name.len() <= MAX_NODE_NAME && name.chars().all(fine) {
+    // The name goes into headers.
+    let printable = |c: char| (c.is_ascii_graphic() || c == ' ') && !"\"'".contains(c);
+    if !name.is_empty() && name.len() <= MAX_NODE_NAME && name.chars().all(printable) && name.trim() == name {
+        if !name.chars().all(fine) {
+            warnings.push(format!("DNS cannot find the node {name:?}: use only letters, digits, '-', '_' and '.'"));
+        }
         return Ok(name);
     }
-    let rule = "a node name has 1 to 128 letters, digits, '-', '_' and '.'";
+    let rule = "a node name has 1 to 128 ASCII characters, without quotes";
     Err(match configured {
         Some(_) => read.wrong("node_name", format!("\"{name}\": {rule}")),
         None => Error::Operator(format!("the host name \"{name}\" is not a node name; set node_name or -node: {rule}")),
@@ -308,7 +315,8 @@ fn ports(read: &Read, warnings: &mut Vec<String>) -> Result<Ports> {
     };
     let (grpc, grpc_tls) = (unserved("ports.grpc", "gRPC")?, unserved("ports.grpc_tls", "gRPC")?);
     // As in Consul, an agent without a certificate starts. It does not listen for HTTPS.
-    let certified = ["tls.https.cert_file", "tls.defaults.cert_file"].iter().any(|key| read.text(key).is_some());
+    let certified = ["tls.https.cert_file", "tls.defaults.cert_file"].iter().any(|key| read.text(key).is_some())
+        || (read.flag("auto_encrypt.tls", false) && !read.flag("server", false));
     let https = read.port("ports.https", None)?;
     if https.is_some() && !certified {
         let place = read.place("ports.https");
@@ -469,7 +477,7 @@ pub fn log_level(text: &str) -> Result<LogLevel, String> {
 
 /// Reads single keys. Errors name the source and the key.
 pub(super) struct Read<'a> {
-    merged: &'a Merged,
+    pub merged: &'a Merged,
     pub net: &'a dyn Network,
 }
 
@@ -515,6 +523,26 @@ impl Read<'_> {
     pub fn addrs(&self, key: &str) -> Result<Vec<IpAddr>> {
         let addrs = self.parsed(key, |text| address::several(text, self.net))?;
         Ok(addrs.unwrap_or_default())
+    }
+
+    /// Addresses, with their templates replaced, and commands that print addresses.
+    pub fn nodes_to_join(&self, key: &str) -> Result<Vec<String>> {
+        let mut all = Vec::new();
+        for text in self.texts(key) {
+            match text.trim() {
+                command if command.starts_with("exec=") => all.push(command.into()),
+                // The other words can be credentials.
+                cloud if cloud.contains("provider=") => {
+                    let why = "quorate asks no cloud provider: write \"exec=COMMAND\" with a command that prints the addresses";
+                    return Err(self.wrong(key, why));
+                }
+                template if template.contains("{{") => {
+                    all.extend(address::words(template, self.net).map_err(|why| self.wrong(key, why))?);
+                }
+                _ => all.push(text),
+            }
+        }
+        Ok(all)
     }
 
     pub fn number(&self, key: &str, default: i64, least: i64, most: i64) -> Result<i64> {

@@ -81,7 +81,7 @@ pub(super) fn read(read: &Read, takes_part: bool, warnings: &mut Vec<String>) ->
         open: OPENING.iter().any(|key| read.value(key).is_some()),
         bind,
         advertise,
-        join: [read.texts("retry_join_wan"), read.texts("start_join_wan")].concat(),
+        join: [read.nodes_to_join("retry_join_wan")?, read.nodes_to_join("start_join_wan")?].concat(),
         retry_interval: read.duration("retry_interval_wan", RETRY_INTERVAL)?,
         retry_max: read.number("retry_max_wan", 0, 0, i64::from(u32::MAX))?.unsigned_abs() as u32,
         reconnect: read.duration("reconnect_timeout_wan", limits::RECONNECT)?,

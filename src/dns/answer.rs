@@ -148,6 +148,10 @@ impl<'a> Search<'a> {
             Some(Asked::Query(query)) => self.query(name, &zone, kind, &query),
             Some(Asked::Address(address)) => Some(self.address(name, kind, address)),
             Some(Asked::Nothing) => Some(ours(OptRcode::NOERROR)),
+            // A resolver that asks label by label stops at a name that does not exist (RFC 8020).
+            None if names::has_children(name, &zone, &settings.datacenter) => {
+                Some(Answer { authority: vec![self.start(&zone)], ..ours(OptRcode::NOERROR) })
+            }
             None => None,
         };
         Some(found.unwrap_or_else(|| Answer { authority: vec![self.start(&zone)], ..ours(OptRcode::NXDOMAIN) }))
@@ -159,7 +163,7 @@ impl<'a> Search<'a> {
             &self.facts.state.catalog().node(node).filter(|row| self.facts.authorizer.node(&row.node.name))?.node;
         let ttl = self.facts.settings.dns.node_ttl;
         let mut answer = ours(OptRcode::NOERROR);
-        if matches!(kind, Rtype::A | Rtype::AAAA | Rtype::ANY) {
+        if matches!(kind, Rtype::A | Rtype::AAAA | Rtype::ANY | Rtype::CNAME) {
             let place = place_of_node(node, kind, self.facts.translate);
             answer.found = self.reach(name, kind, place, ttl).into_iter().map(Found::from).collect();
         }
@@ -225,7 +229,7 @@ impl<'a> Search<'a> {
         let mut answer = ours(OptRcode::NOERROR);
         match kind {
             Rtype::SRV => self.targets(name, zone, ttl, instances, &mut answer),
-            Rtype::A | Rtype::AAAA | Rtype::ANY | Rtype::TXT => {
+            Rtype::A | Rtype::AAAA | Rtype::ANY | Rtype::TXT | Rtype::CNAME => {
                 answer.found = self.addresses(name, kind, ttl, instances).into_iter().map(Found::from).collect();
             }
             _ => {}
@@ -388,7 +392,7 @@ impl<'a> Search<'a> {
             Some(Place::At(address)) => address_record(name, kind, address, ttl).into_iter().collect(),
             Some(Place::Alias(to)) => {
                 let mut found = vec![record(name, ttl, Cname::new(to.clone()).into())];
-                found.extend(self.follow(&to));
+                found.extend(if kind == Rtype::CNAME { Vec::new() } else { self.follow(&to) });
                 found
             }
             None => Vec::new(),
@@ -402,7 +406,12 @@ impl<'a> Search<'a> {
         }
         self.followed.push(alias.clone());
         let found = match self.name(alias, Rtype::ANY) {
-            Some(answer) => answer.found.into_iter().map(|found| found.record).collect(),
+            Some(answer) => answer
+                .found
+                .into_iter()
+                .map(|found| found.record)
+                .filter(|record| record.rtype() != Rtype::TXT)
+                .collect(),
             None => {
                 let known = self.facts.aliases.get(alias);
                 if known.is_none() && self.unknown.len() < limits::DNS_ALIASES && !self.unknown.contains(alias) {
@@ -432,6 +441,7 @@ fn record(name: &Name, ttl: u32, data: Data) -> Record {
 /// The record for an address. `None` if the client asked for the other address type.
 fn address_record(name: &Name, kind: Rtype, address: IpAddr, ttl: u32) -> Option<Record> {
     let data = match address {
+        _ if kind == Rtype::CNAME => return None,
         IpAddr::V4(address) if kind != Rtype::AAAA => A::new(address).into(),
         IpAddr::V6(address) if kind != Rtype::A => Aaaa::new(address).into(),
         _ => return None,

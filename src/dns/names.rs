@@ -34,6 +34,19 @@ pub fn in_zone(name: &Name, zone: &Name, kind: Rtype, datacenter: &str) -> Optio
     read(&labels[..labels.len().saturating_sub(zone.label_count())], kind, datacenter)
 }
 
+/// Whether a name without records of its own has others below it, such as `service.consul`.
+pub fn has_children(name: &Name, zone: &Name, datacenter: &str) -> bool {
+    let labels = name.iter().take(name.label_count().saturating_sub(zone.label_count()));
+    let labels = Vec::from_iter(labels.map(|label| String::from_utf8_lossy(label.as_slice()).to_ascii_lowercase()));
+    let is_kind = |label: &str| ["node", "service", "query", "addr"].contains(&label);
+    let is_here = |rest: &[&str]| matches!(rest, [] | ["dc"]) || rest == [datacenter] || rest == [datacenter, "dc"];
+    match &*Vec::from_iter(labels.iter().map(String::as_str)) {
+        [kind, rest @ ..] if is_kind(kind) => rest.len() <= 2,
+        [protocol, "service" | "query", rest @ ..] if protocol.starts_with('_') => is_here(rest),
+        rest => is_here(rest),
+    }
+}
+
 /// The datacenter in the name of a question, in lower case.
 pub fn datacenter(Question { name, kind, .. }: &Question, settings: &Settings) -> Option<String> {
     let zone = settings.zone_of(name)?;

@@ -92,7 +92,11 @@ async fn exchange(world: &World, server: SocketAddr, message: &[u8], question: &
             let any: IpAddr =
                 if server.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
             let socket = world.net.bind(SocketAddr::new(any, 0)).await?;
-            socket.send_to(message, server).await?;
+            // This fails at once if the port is closed.
+            match socket.ask(message, server).await {
+                Err(error) if error.kind() == io::ErrorKind::Unsupported => socket.send_to(message, server).await?,
+                asked => asked?,
+            }
             let mut buffer = vec![0; question.room()];
             loop {
                 let (len, from) = socket.recv_from(&mut buffer).await?;

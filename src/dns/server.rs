@@ -30,7 +30,7 @@ use crate::seats::{Admission, Seats, affordable};
 use crate::secret::Secret;
 use crate::store::Caller;
 use crate::wan::Wan;
-use crate::world::{BoxListener, BoxStream, Socket, World};
+use crate::world::{BoxListener, BoxStream, Requester, Socket, World};
 
 /// A running DNS server. Dropping it stops it without waiting.
 pub struct Server {
@@ -292,7 +292,7 @@ async fn datagrams(edge: Arc<Edge>, socket: Arc<dyn Socket>, mut stopping: watch
         let received = tokio::select! {
             biased;
             _ = stopping.wait_for(|stopping| *stopping) => return,
-            received = socket.recv_from(&mut buffer) => received,
+            received = poll_fn(|cx| socket.poll_request(cx, &mut buffer)) => received,
         };
         let (len, from) = match received {
             Ok((len, _)) if len > limits::DNS_QUESTION => continue,
@@ -303,7 +303,7 @@ async fn datagrams(edge: Arc<Edge>, socket: Arc<dyn Socket>, mut stopping: watch
                 continue;
             }
         };
-        let mut reply = Box::pin(edge.clone().reply(buffer[..len].to_vec(), Way::Udp, from.ip()));
+        let mut reply = Box::pin(edge.clone().reply(buffer[..len].to_vec(), Way::Udp, from.address.ip()));
         match poll_fn(|cx| Poll::Ready(reply.as_mut().poll(cx))).await {
             Poll::Ready(reply) => send(&socket, reply, from).await,
             Poll::Pending => {
@@ -323,10 +323,10 @@ async fn datagrams(edge: Arc<Edge>, socket: Arc<dyn Socket>, mut stopping: watch
     }
 }
 
-async fn send(socket: &Arc<dyn Socket>, reply: Option<Vec<u8>>, to: SocketAddr) {
+async fn send(socket: &Arc<dyn Socket>, reply: Option<Vec<u8>>, to: Requester) {
     let Some(reply) = reply else { return };
-    if let Err(error) = socket.send_to(&reply, to).await {
-        tracing::debug!(%error, %to, "cannot send a DNS answer");
+    if let Err(error) = socket.reply(&reply, to).await {
+        tracing::debug!(%error, to = %to.address, "cannot send a DNS answer");
     }
 }
 

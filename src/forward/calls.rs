@@ -57,6 +57,11 @@ impl Forwarder {
         self.forward(kind, body, deadline, self.rule(true, Retry::EachServerOnce), &|_| true).await
     }
 
+    /// The requests so far, and those that have failed.
+    pub(crate) fn counts(&self) -> [u64; 2] {
+        [&self.inner.requests, &self.inner.failures].map(|count| count.load(std::sync::atomic::Ordering::Relaxed))
+    }
+
     fn rule(&self, harmless: bool, retry: Retry) -> Rule {
         Rule { harmless, has_id: false, whole: true, retry, begun: self.now() }
     }

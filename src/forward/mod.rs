@@ -112,6 +112,9 @@ struct Inner {
     request_ids: RequestIds,
     /// `None` for the servers of this datacenter.
     remote: Option<Remote>,
+    /// The requests so far, and those that no server has done.
+    requests: std::sync::atomic::AtomicU64,
+    failures: std::sync::atomic::AtomicU64,
 }
 
 /// The connection to a server, if there is one, and the value of [`Guard::shown`](rpc::Guard::shown) when it was
@@ -187,6 +190,8 @@ impl Forwarder {
             health: Health::default(),
             request_ids: RequestIds::default(),
             remote,
+            requests: 0.into(),
+            failures: 0.into(),
         });
         Forwarder { _monitor: Arc::new(Monitor(world.spawn(health::monitor(inner.clone())))), inner }
     }
@@ -333,7 +338,7 @@ fn was_not_read(error: &hyper::Error) -> bool {
 
 /// Runs hyper's tasks in a world.
 #[derive(Clone)]
-struct Tasks(World);
+pub(crate) struct Tasks(pub World);
 
 impl<F> Executor<F> for Tasks
 where

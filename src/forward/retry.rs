@@ -3,6 +3,10 @@
 //! A request goes on if nothing was done. If its outcome is unknown, it goes on only if a second copy does no harm:
 //! because it changes nothing, or because it has a request id (R3).
 
+use std::sync::atomic::Ordering::Relaxed;
+
+use futures_util::TryFutureExt;
+
 use super::attempts::Attempts;
 use super::{Inner, Server};
 use crate::error::{Error, Result};
@@ -46,7 +50,15 @@ pub(super) struct Rule {
 
 impl Rule {
     /// Sends copies with `attempt` until the request has an outcome.
-    pub async fn run<T, F>(&self, inner: &Inner, mut attempt: impl FnMut(Server) -> F) -> Result<T>
+    pub fn run<T, F>(&self, inner: &Inner, attempt: impl FnMut(Server) -> F) -> impl Future<Output = Result<T>>
+    where
+        F: Future<Output = Outcome<T>>,
+    {
+        inner.requests.fetch_add(1, Relaxed);
+        self.repeat(inner, attempt).inspect_err(|_| _ = inner.failures.fetch_add(1, Relaxed))
+    }
+
+    async fn repeat<T, F>(&self, inner: &Inner, mut attempt: impl FnMut(Server) -> F) -> Result<T>
     where
         F: Future<Output = Outcome<T>>,
     {

@@ -29,6 +29,7 @@ mod server_call;
 mod testing;
 mod token_cache;
 pub(crate) mod ui;
+mod unsupported;
 mod v1;
 
 use std::net::{IpAddr, SocketAddr};
@@ -205,10 +206,24 @@ pub(crate) struct Federation {
     pub primary: Option<String>,
 }
 
+/// The settings of a node's API that [`HttpConfig`] does not have.
+#[derive(Default)]
+pub(crate) struct Options {
+    pub sockets: crate::config::Sockets,
+    /// Further names under which browsers may reach this agent (`http_config.allowed_hosts`).
+    pub allowed_hosts: Vec<String>,
+    pub telemetry: crate::config::Telemetry,
+    /// `GET /v1/agent/self` shows this and the next.
+    pub dns_addrs: Vec<SocketAddr>,
+    pub enable_debug: bool,
+}
+
 /// What all requests share.
 pub(crate) struct Edge {
     node: Served,
     federation: Federation,
+    options: Options,
+    autopilot: v1::metrics::Autopilot,
     backend: Backend,
     /// The name and the datacenter of this node, which the callers of its requests share.
     names: (Arc<str>, Arc<str>),
@@ -230,6 +245,7 @@ pub(crate) struct Edge {
     shared_queries: SharedQueries,
     cache: AnswerCache,
     metrics: Registry,
+    verifiers: crate::login::Verifiers,
 }
 
 /// What answers the requests for the cluster's data.
@@ -273,6 +289,12 @@ pub(crate) struct Call {
 /// Routes whose answers do not end by themselves.
 const ENDLESS: [&str; 2] = [stream::ROUTE, monitor::ROUTE];
 
+/// Whether a request is a blocking query, a request for a lock, or a stream.
+fn may_wait(uri: &http::Uri) -> bool {
+    uri.query().is_some_and(|query| query.contains("index=") || query.contains("session="))
+        || ENDLESS.contains(&uri.path())
+}
+
 /// What a handler returns.
 pub(crate) type Outcome = Result<Response, Failure>;
 
@@ -285,8 +307,7 @@ impl Call {
         query: Query,
         caller: Caller,
     ) -> Self {
-        let names = |query: &str| query.contains("index=") || query.contains("session=");
-        let waits = head.uri.query().is_some_and(names) || ENDLESS.contains(&head.uri.path());
+        let waits = may_wait(&head.uri);
         Call { edge, route, head: if waits { on_its_own(head) } else { head }, peer, query, caller, waits }
     }
 

@@ -10,12 +10,14 @@ use std::future::ready;
 use std::mem;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
 
+use arc_swap::ArcSwap;
 use axum::body::Body;
 use axum::extract::Request;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use http::header::{ALLOW, LOCATION};
+use http::header::{ALLOW, DATE, LOCATION};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use tower::{Service, service_fn};
@@ -34,6 +36,8 @@ pub(crate) struct Router {
     pub(super) edge: Arc<Edge>,
     paths: axum::Router,
     acl_policy: HeaderValue,
+    /// The `Date` header of the current second.
+    date: ArcSwap<(u64, HeaderValue)>,
 }
 
 /// The address of a client that is connected to this node, as an extension of its request.
@@ -60,7 +64,12 @@ impl Router {
             fallback.clone().serve(request.into_parts().0).map(Ok::<_, Infallible>)
         }));
         let acl_policy = HeaderValue::from_static(edge.config.default_acl_policy);
-        Router { edge: edge.clone(), paths, acl_policy }
+        Router {
+            edge: edge.clone(),
+            paths,
+            acl_policy,
+            date: ArcSwap::from_pointee((u64::MAX, HeaderValue::from_static(""))),
+        }
     }
 }
 
@@ -73,7 +82,7 @@ impl Answers for Router {
         }
         let (config, method, path) = (&self.edge.config, request.method(), request.uri().path());
         let now = || self.edge.world.clock.now();
-        let refused = browser::refused(method, request.headers(), client.loopback)
+        let refused = browser::refused(method, request.headers(), client.loopback, &self.edge.options.allowed_hosts)
             .or_else(|| rules::refused(config, method, path, client.address))
             .or_else(|| self.edge.clients.refused(&config.rates, method, client.address, now));
         let answer = match refused {
@@ -94,9 +103,21 @@ impl Router {
         dispatch(&self.paths, request)
     }
 
+    fn date(&self) -> HeaderValue {
+        let (now, last) = (self.edge.world.clock.wall().0 / 1000, self.date.load());
+        if last.0 == now {
+            return last.1.clone();
+        }
+        let text = httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_secs(now));
+        let date = HeaderValue::try_from(text).expect("a date is header text");
+        self.date.store(Arc::new((now, date.clone())));
+        date
+    }
+
     fn with_common_headers(&self, mut response: Response) -> Response {
         let (config, headers) = (&self.edge.config, response.headers_mut());
         headers.insert(reply::DEFAULT_ACL_POLICY, self.acl_policy.clone());
+        headers.insert(DATE, self.date());
         for (name, value) in &config.headers {
             headers.entry(name).or_insert_with(|| value.clone());
         }
@@ -142,7 +163,10 @@ impl Fallback {
         if meant != path && head.method == Method::GET && self.is_endpoint(&meant).await {
             return moved(head, &meant);
         }
-        reply::text(StatusCode::NOT_FOUND, hint(path))
+        match super::unsupported::refusal(path) {
+            Some(text) => reply::text(StatusCode::NOT_IMPLEMENTED, text),
+            None => reply::text(StatusCode::NOT_FOUND, hint(path)),
+        }
     }
 
     /// Every endpoint answers `OPTIONS`, and calls no handler for it.
@@ -270,12 +294,17 @@ async fn answered(call: Box<Call>, handler: Bound, body: Body) -> Response {
     let record = call.record();
     let refused = call.admit().await.err();
     let left_out = call.left_out();
+    // A server needs no cache, but clients read this header.
+    let is_miss = call.peer.is_some() && call.route.declares("cached") && call.query.has("cached");
     let mut answer = match refused {
         Some(refused) => refused.into_response(),
         None => handler.run(call, body).await,
     };
     if left_out() {
         answer.headers_mut().insert(reply::FILTERED, HeaderValue::from_static("true"));
+    }
+    if is_miss && answer.status().is_success() {
+        answer.headers_mut().insert("x-cache", HeaderValue::from_static("MISS"));
     }
     if let Some(record) = record {
         record.end(answer.status());

@@ -47,6 +47,8 @@ static FAMILIES: &[&[Route]] = &[
     v1::authority::ROUTES,
     v1::openapi::ROUTES,
     v1::acl::ROUTES,
+    v1::acl::login::ROUTES,
+    v1::acl::templates::ROUTES,
 ];
 
 /// The whole table, always in the same order.

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use uuid::Uuid;
 
+use super::consul;
 use super::protection::KEYRING;
 use crate::agent::tokens::{RESET, TOKENS};
 use crate::config::Config;
@@ -27,12 +28,15 @@ pub(super) struct Data {
 /// The file with the node's id.
 pub(super) const ID: &str = "node-id";
 /// The names of our files in a data directory.
-const OURS: [&str; 13] = [
+const OURS: [&str; 16] = [
     "agent",
     // The usual directory of an audit log.
     "audit",
     "cluster-id",
+    super::enrollment::CERTIFICATE,
+    consul::IMPORTED,
     "gossip",
+    "gossip-wan",
     KEYRING,
     "left-cluster-id",
     "lock",
@@ -59,6 +63,7 @@ pub(super) fn checkpoint(dir: &Path) -> PathBuf {
 /// # Errors
 /// [`Error::Operator`] with the cure, if another process uses the directory or its parts do not belong together.
 pub(super) async fn open(world: &World, dir: &Path, config: &Config) -> Result<Data> {
+    let is_consuls = consul::is_pending(world, dir, true).await?;
     let raft = dir.join("raft");
     let made = world.disk.create_dir_all(&raft).await;
     made.map_err(|e| Error::io(format!("cannot make {}", raft.display()), &e))?;
@@ -66,7 +71,10 @@ pub(super) async fn open(world: &World, dir: &Path, config: &Config) -> Result<D
     make_private(world, dir).await;
     let log = wal(dir);
     let copied = original::is_copy(world, &log).await?;
-    let (id, wal) = identity(world, dir, config, copied).await?;
+    let (id, wal) = identity(world, dir, config, copied, is_consuls).await?;
+    if is_consuls {
+        Box::pin(consul::import(world, dir, config)).await?;
+    }
     let copied = copied && !is_empty(&wal);
     if !copied {
         original::mark(world, &log).await?;
@@ -83,6 +91,9 @@ pub(super) async fn open_client(world: &World, dir: &Path, config: &Config) -> R
     made.map_err(|e| Error::io(format!("cannot make {}", dir.display()), &e))?;
     let lock = storage::lock(world, dir).await?;
     make_private(world, dir).await;
+    if consul::is_pending(world, dir, false).await? {
+        Box::pin(consul::import(world, dir, config)).await?;
+    }
     let kept = raft::read_id(world, dir, ID).await?;
     agrees(dir, kept, config)?;
     let id = match kept.or(config.node_id) {
@@ -112,11 +123,12 @@ fn agrees(dir: &Path, kept: Option<Uuid>, config: &Config) -> Result<()> {
 ///
 /// The id is random and stored with the data. A node whose data was lost gets a new id, because it has forgotten its
 /// votes. The id is written after the log was created. So if there is an id but no log, the log was lost, with votes
-/// and entries on which other servers rely.
-async fn identity(world: &World, dir: &Path, config: &Config, copied: bool) -> Result<(Uuid, Wal)> {
+/// and entries on which other servers rely. Only an id that Consul wrote never had a log of ours.
+async fn identity(world: &World, dir: &Path, config: &Config, copied: bool, is_consuls: bool) -> Result<(Uuid, Wal)> {
     let (log, kept) = (wal(dir), raft::read_id(world, dir, ID).await?);
     agrees(dir, kept, config)?;
     if let Some(kept) = kept
+        && !is_consuls
         && !Wal::exists(world, &log).await?
     {
         return Err(Error::Operator(format!("the log of node {kept} is gone: {} holds none. {CURE}", log.display())));

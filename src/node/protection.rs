@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use super::server;
 use crate::config::{Certificates, Config};
@@ -10,8 +10,9 @@ use crate::error::{Error, Result};
 use crate::gossip::Keyring;
 use crate::http::Secure;
 use crate::rpc::{Guard, Own};
+use crate::sync::{Mutex, PoisonError};
 use crate::tls::expiry::{Expiries, ExpiryMonitor};
-use crate::tls::{self, Acceptor, Files, Served};
+use crate::tls::{self, Acceptor, Credential, Files, Served};
 use crate::world::World;
 
 /// The file with the keys.
@@ -21,12 +22,60 @@ pub(super) const KEYRING: &str = "keyring";
 pub(super) struct Protection {
     /// With the disk of the machine, even if the node's data is in memory.
     machine: World,
-    /// The guard of the port for servers.
-    guard: Guard,
+    pub(super) issued: Arc<Issued>,
     /// The guard of the port for other datacenters.
     pub(super) wan: Guard,
-    https: Option<Acceptor>,
     expiry: Arc<ExpiryMonitor>,
+}
+
+/// Puts the certificates in use: those of the files, and the one from `auto_encrypt` where the files have none.
+pub(super) struct Issued {
+    machine: World,
+    /// The guard of the port for servers.
+    pub guard: Guard,
+    https: OnceLock<Acceptor>,
+    current: Mutex<(Configured, Option<Credential>)>,
+}
+
+/// What the files have.
+#[derive(Clone, Default)]
+struct Configured {
+    own: Option<Own>,
+    /// With whether TLS 1.2 is refused. Its authorities are those that clients need a certificate of.
+    https: Option<(tls::Certificates, bool)>,
+}
+
+impl Issued {
+    pub fn install(&self, credential: Credential) -> Result<()> {
+        self.change(|(_, issued)| *issued = Some(credential))
+    }
+
+    pub fn exists(&self) -> bool {
+        self.current.lock().unwrap_or_else(PoisonError::into_inner).1.is_some()
+    }
+
+    fn change(&self, change: impl FnOnce(&mut (Configured, Option<Credential>))) -> Result<()> {
+        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut next = current.clone();
+        change(&mut next);
+        let (Configured { mut own, https }, issued) = next.clone();
+        if let Some((certificates, newest)) = https {
+            // Until the servers have answered, no client accepts the certificate.
+            let provisional = || Credential::of_secret(self.machine.entropy.uuid().as_bytes());
+            let credential = certificates.credential.or_else(|| issued.clone()).unwrap_or_else(provisional);
+            let served = Served { credential, clients: certificates.authorities, newest };
+            match self.https.get() {
+                Some(https) => https.replace(&self.machine, served)?,
+                None => drop(self.https.set(Acceptor::new(&self.machine, served)?)),
+            }
+        }
+        if let Some(own) = &mut own {
+            own.certificates.credential = own.certificates.credential.take().or(issued);
+        }
+        self.guard.change(&self.machine, |rules| rules.own = own)?;
+        *current = next;
+        Ok(())
+    }
 }
 
 impl Protection {
@@ -41,20 +90,24 @@ impl Protection {
         dir: &Path,
         guard: &Guard,
     ) -> Result<(Protection, Keyring)> {
-        let own = own(machine, config).await?;
+        let Renewed { configured, expiries } =
+            Renewed::read(machine, config, !config.https_addrs().is_empty() || !config.sockets.https.is_empty())
+                .await?;
         let wan = Guard::default();
-        wan.change(machine, |rules| rules.own = own.clone().map(for_wan))?;
-        guard.change(machine, |rules| rules.own = own)?;
+        wan.change(machine, |rules| rules.own = configured.own.clone().map(for_wan))?;
+        let issued = Issued {
+            machine: machine.clone(),
+            guard: guard.clone(),
+            https: OnceLock::new(),
+            current: Mutex::default(),
+        };
+        issued.change(|(current, _)| *current = configured)?;
         let guards = vec![guard.clone(), wan.clone(), Guard::default()];
         let keyring = Keyring::open(world, guards, &config.encrypt, Some(dir.join(KEYRING))).await?;
         expose(config, guard.is_closed(), keyring.guard().is_closed())?;
-        let https = match config.https_addrs().is_empty() {
-            true => None,
-            false => Some(Acceptor::new(machine, served(machine, config).await?)?),
-        };
         let expiry = Arc::<ExpiryMonitor>::default();
-        expiry.watch(machine, expiries(machine, config, https.is_some()).await?);
-        Ok((Protection { machine: machine.clone(), guard: guard.clone(), wan, https, expiry }, keyring))
+        expiry.watch(machine, expiries);
+        Ok((Protection { machine: machine.clone(), issued: issued.into(), wan, expiry }, keyring))
     }
 
     pub(super) fn expiry(&self) -> Arc<ExpiryMonitor> {
@@ -63,7 +116,7 @@ impl Protection {
 
     /// The settings of HTTPS, if it is on.
     pub(super) fn https(&self, listen: Vec<SocketAddr>) -> Option<Secure> {
-        self.https.clone().map(|acceptor| Secure { listen, acceptor })
+        self.issued.https.get().cloned().map(|acceptor| Secure { listen, acceptor })
     }
 
     /// Reads the certificates that health checks use. By default they use none of the agent's.
@@ -80,25 +133,17 @@ impl Protection {
     /// # Errors
     /// Those of [`Protection::begin`].
     pub(super) async fn read(&self, config: &Config) -> Result<Renewed> {
-        let own = own(&self.machine, config).await?;
-        let served = match self.https.is_some() && !config.https_addrs().is_empty() {
-            true => Some(served(&self.machine, config).await?),
-            false => None,
-        };
-        let expiries = expiries(&self.machine, config, served.is_some()).await?;
-        Ok(Renewed { own, served, expiries })
+        Renewed::read(&self.machine, config, self.issued.https.get().is_some() && config.ports.https.is_some()).await
     }
 
     /// Uses the certificates for new connections. Open connections do not change.
     ///
     /// # Errors
     /// [`Error::Operator`] if a certificate cannot be used. Then it is not replaced.
-    pub(super) fn renew(&self, Renewed { own, served, expiries }: Renewed) -> Result<()> {
-        if let (Some(https), Some(served)) = (&self.https, served) {
-            https.replace(&self.machine, served)?;
-        }
-        self.wan.change(&self.machine, |rules| rules.own = own.clone().map(for_wan))?;
-        self.guard.change(&self.machine, |rules| rules.own = own)?;
+    pub(super) fn renew(&self, Renewed { configured, expiries }: Renewed) -> Result<()> {
+        let for_wan = configured.own.clone().map(for_wan);
+        self.issued.change(|(current, _)| *current = configured)?;
+        self.wan.change(&self.machine, |rules| rules.own = for_wan)?;
         self.expiry.watch(&self.machine, expiries);
         Ok(())
     }
@@ -106,19 +151,25 @@ impl Protection {
 
 /// Certificates that were read again.
 pub(super) struct Renewed {
-    own: Option<Own>,
-    served: Option<Served>,
+    configured: Configured,
+    /// When they expire.
     expiries: Expiries,
 }
 
-/// When the certificates that are in use expire.
-async fn expiries(machine: &World, config: &Config, https: bool) -> Result<Expiries> {
-    let mut expiries = Expiries::default();
-    expiries.read(machine, &files(&config.tls.internal_rpc)).await?;
-    if https {
-        expiries.read(machine, &files(&config.tls.https)).await?;
+impl Renewed {
+    async fn read(machine: &World, config: &Config, serves_https: bool) -> Result<Renewed> {
+        let (mut configured, mut expiries) =
+            (Configured { own: own(machine, config).await?, https: None }, Expiries::default());
+        expiries.read(machine, &files(&config.tls.internal_rpc)).await?;
+        if serves_https {
+            let wanted = &config.tls.https;
+            let mut certificates = files(wanted).read(machine).await?;
+            certificates.authorities.take_if(|_| !wanted.verify_incoming);
+            configured.https = Some((certificates, wanted.newest));
+            expiries.read(machine, &files(wanted)).await?;
+        }
+        Ok(Renewed { configured, expiries })
     }
-    Ok(expiries)
 }
 
 fn files(certificates: &Certificates) -> Files {
@@ -145,16 +196,6 @@ async fn own(machine: &World, config: &Config) -> Result<Option<Own>> {
 fn for_wan(own: Own) -> Own {
     let any = |name: String| Some(format!("server.*.{}", name.splitn(3, '.').nth(2)?));
     Own { server_name: own.server_name.and_then(any), keyed_clients: false, ..own }
-}
-
-/// The certificate for HTTPS.
-async fn served(machine: &World, config: &Config) -> Result<Served> {
-    let wanted = &config.tls.https;
-    let certificates = files(wanted).read(machine).await?;
-    let credential =
-        certificates.credential.ok_or_else(|| Error::Bug("HTTPS is served without a certificate".into()))?;
-    let clients = certificates.authorities.filter(|_| wanted.verify_incoming);
-    Ok(Served { credential, clients, newest: wanted.newest })
 }
 
 /// Warns about ports that strangers can use, or refuses to start.

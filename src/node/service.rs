@@ -31,6 +31,8 @@ pub(super) struct Service {
     pub(super) streams: Streams,
     pub(super) gossip_port: Arc<OnceLock<u16>>,
     pub(super) wan: Arc<OnceLock<WeakWan>>,
+    /// Set if this server issues certificates.
+    pub(super) guard: Arc<OnceLock<rpc::Guard>>,
 }
 
 /// What answers client agents.
@@ -44,8 +46,8 @@ pub(super) struct Edges {
 impl Service {
     pub(super) fn new(world: &World, supported_version: u8) -> Service {
         let (raft, streams) = (raft::Service::default(), Streams::default());
-        let (edges, gossip_port, wan) = Default::default();
-        Service { world: world.clone(), supported_version, raft, edges, streams, gossip_port, wan }
+        let (edges, gossip_port, wan, guard) = Default::default();
+        Service { world: world.clone(), supported_version, raft, edges, streams, gossip_port, wan, guard }
     }
 
     /// Begins to answer client agents.
@@ -70,6 +72,13 @@ fn starting() -> Error {
 impl rpc::Service for Service {
     fn is_member(&self, peer: &Peer) -> bool {
         self.raft.is_member(peer)
+    }
+
+    async fn enroll(&self, request: &[u8]) -> Vec<u8> {
+        match self.edges.get().zip(self.guard.get()) {
+            Some((edges, guard)) => super::enrollment::answer(&edges.store, &edges.access, guard, request).await,
+            None => br#"{"Err":"it is starting"}"#.into(),
+        }
     }
 
     async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {

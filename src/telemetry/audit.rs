@@ -6,18 +6,17 @@
 //!
 //! Start with [`Audit::note`].
 
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde::Serialize;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::log::timestamp;
+use super::file::{Kind, LogFile};
 use crate::config::AuditLog;
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::limits;
-use crate::world::{File, OpenMode, WallTime, World};
+use crate::world::World;
 
 /// One request and its result.
 #[derive(Debug, Serialize)]
@@ -41,7 +40,7 @@ pub struct Record {
 /// A running audit log. Cloning gives another handle.
 #[derive(Clone)]
 pub struct Audit {
-    lines: mpsc::Sender<Vec<u8>>,
+    file: LogFile,
     missing: Arc<AtomicU64>,
     incomplete: Arc<Semaphore>,
 }
@@ -53,14 +52,8 @@ impl Audit {
     /// [`Error::Operator`] if the file cannot be written. Then the node must not start, because requests would not be
     /// audited.
     pub async fn start(world: &World, sink: AuditLog) -> Result<Audit> {
-        let failed = |e| Error::io(format!("cannot write the audit log {}", sink.path.display()), &e);
-        if let Some(dir) = sink.path.parent() {
-            world.disk.create_dir_all(dir).await.map_err(failed)?;
-        }
-        let open = Open::at(world, &sink.path).await.map_err(failed)?;
-        let (lines, noted) = mpsc::channel(limits::AUDIT_LINES);
-        let audit = Audit { lines, missing: Arc::default(), incomplete: Arc::new(Semaphore::new(limits::AUDIT_LINES)) };
-        world.spawn(write(world.clone(), sink, open, noted));
+        let file = LogFile::start(world, sink, Kind::Audit).await?;
+        let audit = Audit { file, missing: Arc::default(), incomplete: Arc::new(Semaphore::new(limits::AUDIT_LINES)) };
         Ok(audit)
     }
 
@@ -78,74 +71,10 @@ impl Audit {
         if serde_json::to_writer(&mut lines, record).is_ok() {
             lines.push(b'\n');
         }
-        if self.lines.try_send(lines).is_err() {
+        if !self.file.append(lines) {
             self.missing.fetch_add(missing + 1, Ordering::Relaxed);
         }
     }
-}
-
-/// The file that is written.
-struct Open {
-    file: Arc<dyn File>,
-    size: u64,
-    since: crate::world::Instant,
-}
-
-impl Open {
-    /// Continues at the end of the file, if it exists.
-    async fn at(world: &World, path: &Path) -> std::io::Result<Open> {
-        let file = match world.disk.open(path, OpenMode::Write).await {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                let file = world.disk.open(path, OpenMode::Create).await?;
-                world.disk.make_private(path).await?;
-                file
-            }
-            opened => opened?,
-        };
-        Ok(Open { size: file.size().await?, file, since: world.clock.now() })
-    }
-}
-
-async fn write(world: World, sink: AuditLog, mut open: Open, mut noted: mpsc::Receiver<Vec<u8>>) {
-    while let Some(mut lines) = noted.recv().await {
-        while lines.len() < limits::LIST_CHUNK
-            && let Ok(more) = noted.try_recv()
-        {
-            lines.extend(more);
-        }
-        let full = open.size > 0 && open.size + lines.len() as u64 > sink.bytes;
-        if full || world.clock.now().since(open.since) >= sink.age {
-            match rotate(&world, &sink).await {
-                Ok(()) => match Open::at(&world, &sink.path).await {
-                    Ok(fresh) => open = fresh,
-                    Err(error) => tracing::error!(%error, "cannot begin a new audit log; continues with the old file"),
-                },
-                Err(error) => tracing::error!(%error, "cannot rename the old audit log; continues with the old file"),
-            }
-        }
-        let length = lines.len() as u64;
-        match open.file.write_at(open.size, lines).await {
-            Ok(()) => open.size += length,
-            Err(error) => {
-                tracing::error!(%error, path = %sink.path.display(), "lines of the audit log are lost");
-                world.sleep(limits::FULL_DISK_RETRY).await;
-            }
-        }
-    }
-}
-
-/// Renames the file after the current time, and removes the oldest files if there are too many.
-async fn rotate(world: &World, sink: &AuditLog) -> std::io::Result<()> {
-    let (dir, name) = (sink.path.parent().unwrap_or(Path::new("")), sink.path.file_name().unwrap_or_default());
-    let prefix = format!("{}.", name.to_string_lossy());
-    let now = timestamp(WallTime(world.clock.wall().0)).replace(':', "-");
-    world.disk.rename(&sink.path, &dir.join(format!("{prefix}{now}"))).await?;
-    let mut aside: Vec<String> = world.disk.list(dir).await?;
-    aside.retain(|other| other.starts_with(&prefix));
-    for old in aside.iter().take(aside.len().saturating_sub(sink.files)) {
-        world.disk.remove(&dir.join(old)).await?;
-    }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -153,6 +82,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::world::OpenMode;
     use crate::world::real;
 
     fn record(path: &str) -> Record {

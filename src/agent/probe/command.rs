@@ -11,9 +11,13 @@ use crate::world::{Given, World};
 
 /// Runs the command of a check.
 pub async fn look(world: &World, words: &[String], timeout: Duration, output: usize) -> Found {
-    match run(world, words, &Given::default(), timeout, output).await {
-        Ok((code, output)) => Found { status: judge(code.map(i64::from)), output },
-        Err(Unended::Late) => critical(format!("Timed out ({}) running check", GoDuration::from(timeout))),
+    let mut said = Tail::new(output);
+    match run_into(world, words, &Given::default(), timeout, &mut said).await {
+        Ok(code) => Found { status: judge(code.map(i64::from)), output: said.report() },
+        Err(Unended::Late) => {
+            let text = format!("Timed out ({}) running check\n\n{}", GoDuration::from(timeout), said.report());
+            critical(if said.total() == 0 { text.trim_end().into() } else { text })
+        }
         Err(Unended::Failed(why)) => critical(why),
     }
 }
@@ -39,6 +43,17 @@ pub async fn run(
     timeout: Duration,
     output: usize,
 ) -> Result<(Option<i32>, String), Unended> {
+    let mut said = Tail::new(output);
+    Ok((run_into(world, words, given, timeout, &mut said).await?, said.report()))
+}
+
+async fn run_into(
+    world: &World,
+    words: &[String],
+    given: &Given,
+    timeout: Duration,
+    said: &mut Tail,
+) -> Result<Option<i32>, Unended> {
     let mut program = match world.spawn.program(words, given).await {
         Ok(program) => program,
         Err(error) => {
@@ -46,13 +61,12 @@ pub async fn run(
             return Err(Unended::Failed(format!("cannot run {name:?}: {}", reason(&error))));
         }
     };
-    let mut said = Tail::new(output);
     let run = async {
         said.read(&mut program, limits::COMMAND_PRINTS).await?;
         program.end().await
     };
     let why = match world.timeout(timeout, run).await {
-        Some(Ok(code)) => return Ok((code, said.report())),
+        Some(Ok(code)) => return Ok(code),
         Some(Err(error)) => Unended::Failed(format!("{}\n{}", reason(&error), said.report())),
         None => Unended::Late,
     };

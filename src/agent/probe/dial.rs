@@ -53,7 +53,7 @@ async fn resolve(world: &World, host: &str, port: u16) -> io::Result<Vec<SocketA
 }
 
 /// `host:port`, `[::1]:port` or `:port`.
-fn split(address: &str) -> io::Result<(&str, u16)> {
+pub(super) fn split(address: &str) -> io::Result<(&str, u16)> {
     let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
     let (host, port) = parts.ok_or_else(|| io::Error::other("the address is not of the form HOST:PORT"))?;
     // As in Go, no host means this one.

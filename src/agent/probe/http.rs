@@ -1,18 +1,19 @@
 //! Sends an HTTP or HTTPS request, and judges the status. Each request has its own connection.
 
 use std::convert::Infallible;
-use std::io;
+use std::io::{self, Write};
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use flate2::write::GzDecoder;
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1;
 use hyper::ext::ReasonPhrase;
 use hyper::header::{
-    ACCEPT, AUTHORIZATION, CONNECTION, CONTENT_LENGTH, COOKIE, HOST, HeaderName, HeaderValue, LOCATION, TRAILER,
-    TRANSFER_ENCODING, USER_AGENT,
+    ACCEPT, ACCEPT_ENCODING, AUTHORIZATION, CONNECTION, CONTENT_ENCODING, CONTENT_LENGTH, COOKIE, HOST, HeaderName,
+    HeaderValue, LOCATION, PROXY_AUTHORIZATION, TRAILER, TRANSFER_ENCODING, USER_AGENT,
 };
 use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
@@ -20,6 +21,8 @@ use iri_string::format::ToDedicatedString;
 use iri_string::types::{UriAbsoluteStr, UriReferenceStr};
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 
+use super::proxy::Proxy;
+use super::spelling::Respelled;
 use super::tail::Tail;
 use super::{Found, critical, dial, late, reason};
 use crate::limits;
@@ -38,19 +41,50 @@ pub struct Question<'a> {
 }
 
 /// Headers that a check can override. People read the output, so it asks for text.
-const DEFAULTS: [(HeaderName, &str); 3] =
-    [(USER_AGENT, "quorate health check"), (ACCEPT, "text/plain, text/*, */*"), (CONNECTION, "close")];
+const DEFAULTS: [(HeaderName, &str); 4] = [
+    (USER_AGENT, "quorate health check"),
+    (ACCEPT, "text/plain, text/*, */*"),
+    (ACCEPT_ENCODING, "gzip"),
+    (CONNECTION, "close"),
+];
+
+/// Takes a part of a body, and says whether it wants more.
+type Sink<'a> = &'a mut (dyn FnMut(&[u8]) -> bool + Send);
 
 /// Sends the request and judges the status. A body that is cut off or does not end has no influence.
 pub async fn look(world: &World, question: &Question<'_>, timeout: Duration, output: usize) -> Found {
     let what = format!("HTTP {} {}", question.method, shown(question.url));
     let (mut status, mut body) = (None, Tail::new(output));
-    let asked = world.timeout(timeout, ask(world, question, timeout, &mut status, &mut body)).await;
+    let mut keep = |part: &[u8]| {
+        body.push(part);
+        body.total() < limits::PROBE_ANSWER
+    };
+    let asked = world.timeout(timeout, ask(world, question, timeout, &mut status, &mut keep)).await;
     let Some((status, phrase)) = status else {
         let error = asked.unwrap_or_else(|| Err(late(timeout))).err().unwrap_or_else(|| late(timeout));
         return critical(format!("{what}: {}", reason(&error)));
     };
     Found { status: judge(status), output: format!("{what}: {phrase} Output: {}", body.text()) }
+}
+
+/// Fetches a document of at most `most` bytes.
+///
+/// # Errors
+/// With the URL, also if the status is not 2xx.
+pub async fn fetch(world: &World, question: &Question<'_>, timeout: Duration, most: usize) -> Result<Vec<u8>, String> {
+    let (mut status, mut body) = (None, Vec::new());
+    let mut keep = |part: &[u8]| {
+        body.extend(part);
+        body.len() <= most
+    };
+    let asked = super::within(world, timeout, ask(world, question, timeout, &mut status, &mut keep)).await;
+    let why = match (asked, status) {
+        (Err(error), _) => reason(&error),
+        (_, Some((status, phrase))) if !status.is_success() => phrase,
+        _ if body.len() > most => format!("the answer has more than {most} bytes"),
+        _ => return Ok(body),
+    };
+    Err(format!("{} {}: {why}", question.method, shown(question.url)))
 }
 
 /// A URL without its password, because everybody who can read the catalog can read the output.
@@ -83,7 +117,7 @@ async fn ask(
     question: &Question<'_>,
     patience: Duration,
     status: &mut Option<(StatusCode, String)>,
-    output: &mut Tail,
+    output: Sink<'_>,
 ) -> io::Result<()> {
     let mut message = Message::new(question)?;
     for _ in 0..=limits::PROBE_REDIRECTS {
@@ -94,17 +128,27 @@ async fn ask(
         };
         let port = message.uri.port_u16().unwrap_or(if tls.is_some() { 443 } else { 80 });
         let address = format!("{}:{port}", message.uri.host().unwrap_or_default());
-        let stream = dial::connect(world, &address, tls, None, patience).await?;
+        let proxy = Proxy::for_url(world, &message.uri)?;
+        let stream = match (&proxy, tls) {
+            (None, _) => dial::connect(world, &address, tls, None, patience).await?,
+            (Some(proxy), None) => proxy.connect(world, patience).await?,
+            (Some(proxy), Some(tls)) => proxy.tunnel(world, &address, tls, patience).await?,
+        };
+        let request = message.request(proxy.filter(|_| tls.is_none()))?;
+        let stream = Respelled::new(stream, question.headers.iter().map(|(name, _)| name.as_str()));
         let mut client = http1::Builder::new();
-        let opened = client.max_buf_size(limits::MAX_HEAD).handshake(TokioIo::new(stream)).await;
+        // Go's client takes all this, so servers get away with it.
+        client.allow_obsolete_multiline_headers_in_responses(true).allow_spaces_after_header_name_in_responses(true);
+        client.ignore_invalid_headers_in_responses(true).max_headers(limits::PROBE_HEADERS).title_case_headers(true);
+        let opened = client.max_buf_size(limits::PROBE_HEAD).handshake(TokioIo::new(stream)).await;
         let (mut sender, connection) = opened.map_err(io::Error::other)?;
         let exchange = async {
-            let response = sender.send_request(message.request()?).await.map_err(io::Error::other)?;
+            let response = sender.send_request(request).await.map_err(io::Error::other)?;
             if question.redirects && message.follow(&response)? {
                 return Ok(false);
             }
             *status = Some((response.status(), phrase(&response)));
-            read(response.into_body(), output).await;
+            read(response, output).await;
             Ok(true)
         };
         // The exchange notices by itself when the connection ends.
@@ -128,10 +172,21 @@ fn phrase(response: &Response<Incoming>) -> String {
 }
 
 /// Reads a body until it ends, fails or is long enough.
-async fn read(mut body: Incoming, output: &mut Tail) {
+async fn read(response: Response<Incoming>, output: Sink<'_>) {
+    let is_packed =
+        response.headers().get(CONTENT_ENCODING).is_some_and(|name| name.as_bytes().eq_ignore_ascii_case(b"gzip"));
+    let (mut body, mut gzip) = (response.into_body(), is_packed.then(|| GzDecoder::new(Vec::new())));
     while let Some(Ok(frame)) = body.frame().await {
-        output.push(frame.data_ref().map(Bytes::as_ref).unwrap_or_default());
-        if output.total() >= limits::PROBE_ANSWER {
+        let data = frame.data_ref().map(Bytes::as_ref).unwrap_or_default();
+        let goes_on = match &mut gzip {
+            None => output(data),
+            // Small parts, because each can grow a thousand times.
+            Some(gzip) => data.chunks(limits::KIB).all(|part| {
+                let unpacked = gzip.write_all(part).and_then(|()| gzip.flush());
+                output(&std::mem::take(gzip.get_mut())) && unpacked.is_ok()
+            }),
+        };
+        if !goes_on {
             break;
         }
     }
@@ -156,7 +211,8 @@ impl Message {
         Ok(Message { uri, method, headers, body: Bytes::copy_from_slice(question.body.as_bytes()) })
     }
 
-    fn request(&self) -> io::Result<Request<Full<Bytes>>> {
+    /// `proxy` is the one that gets this request, if any.
+    fn request(&self, proxy: Option<Proxy>) -> io::Result<Request<Full<Bytes>>> {
         let path = self.uri.path_and_query().map_or("/", |path| path.as_str());
         let mut request = Request::new(Full::new(self.body.clone()));
         *request.method_mut() = self.method.clone();
@@ -164,12 +220,17 @@ impl Message {
         *request.headers_mut() = self.headers.clone();
         let authority = self.uri.authority().map(|authority| authority.as_str()).unwrap_or_default();
         let (user, host) = authority.rsplit_once('@').map_or((None, authority), |(user, host)| (Some(user), host));
+        if let Some(proxy) = proxy {
+            *request.uri_mut() = format!("http://{host}{path}").parse().map_err(io::Error::other)?;
+            request.headers_mut().extend(proxy.authorization.map(|value| (PROXY_AUTHORIZATION, value)));
+        }
+        if self.body.is_empty() && [Method::POST, Method::PUT, Method::PATCH].contains(&self.method) {
+            request.headers_mut().insert(CONTENT_LENGTH, 0.into());
+        }
         let host = HeaderValue::from_str(host).map_err(io::Error::other)?;
         request.headers_mut().entry(HOST).or_insert(host);
         if let Some(user) = user {
-            let user: Vec<u8> = percent_decode_str(user).collect();
-            let basic = HeaderValue::from_str(&format!("Basic {}", STANDARD.encode(user))).map_err(io::Error::other)?;
-            request.headers_mut().entry(AUTHORIZATION).or_insert(basic);
+            request.headers_mut().entry(AUTHORIZATION).or_insert(basic(user)?);
         }
         Ok(request)
     }
@@ -202,6 +263,12 @@ impl Message {
     }
 }
 
+/// The authorization for the `user:password` of a URL.
+pub(super) fn basic(user: &str) -> io::Result<HeaderValue> {
+    let user: Vec<u8> = percent_decode_str(user).collect();
+    HeaderValue::from_str(&format!("Basic {}", STANDARD.encode(user))).map_err(io::Error::other)
+}
+
 /// Escapes what people and servers write in a URL, and a request may not have.
 fn escaped(url: &str) -> String {
     const UNSAFE: &AsciiSet =
@@ -211,7 +278,12 @@ fn escaped(url: &str) -> String {
 
 /// The target of a redirect.
 fn resolve(from: &Uri, location: &str) -> Option<Uri> {
-    let from = from.to_string();
-    let next = UriReferenceStr::new(location).ok()?.resolve_against(UriAbsoluteStr::new(&from).ok()?);
+    // Brackets belong only around an IPv6 address, but people write them in queries.
+    let strict = |url: &str| {
+        let path = url.find("//").map_or(0, |at| url[at + 2..].find(['/', '?']).map_or(url.len(), |end| at + 2 + end));
+        format!("{}{}", &url[..path], url[path..].replace('[', "%5B").replace(']', "%5D"))
+    };
+    let (from, location) = (strict(&from.to_string()), strict(location));
+    let next = UriReferenceStr::new(&location).ok()?.resolve_against(UriAbsoluteStr::new(&from).ok()?);
     next.to_dedicated_string().as_str().parse().ok()
 }

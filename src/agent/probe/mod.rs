@@ -9,7 +9,9 @@ mod docker;
 mod grpc;
 mod http;
 mod ping;
+mod proxy;
 mod service;
+mod spelling;
 mod tail;
 #[cfg(test)]
 mod tests;
@@ -25,6 +27,7 @@ use crate::state::catalog::Status;
 use crate::tls::{self, Certificates, Trust};
 use crate::world::World;
 pub use command::{Unended, run};
+pub(crate) use http::{Question, fetch};
 
 /// The result of a probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -207,6 +210,9 @@ fn critical(output: String) -> Found {
 
 /// The root cause of an error, without the number of the operating system.
 fn reason(error: &io::Error) -> String {
+    if let Some(advice) = tls::advice(error) {
+        return advice;
+    }
     let mut cause: &dyn Error = error;
     while let Some(next) = cause.source() {
         cause = next;

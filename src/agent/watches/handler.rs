@@ -14,7 +14,7 @@ use crate::api::definition::{HttpHandler, WatchDefinition};
 use crate::api::duration::GoDuration;
 use crate::limits;
 use crate::state::catalog::Status;
-use crate::world::real::shell::shell_command;
+use crate::world::real::shell::users_shell_command;
 use crate::world::{Given, World};
 
 #[derive(Debug, Clone, PartialEq)]
@@ -28,6 +28,8 @@ pub struct Handler {
 enum Whom {
     /// The program gets the JSON on its standard input, and the index in `CONSUL_INDEX`.
     Program(Vec<String>),
+    /// The same for a command line, which runs in `$SHELL`.
+    Line(String),
     /// The URL gets the JSON in the body, and the index in `X-Consul-Index`.
     Url(HttpHandler),
 }
@@ -61,13 +63,13 @@ impl Handler {
         if !handler_type.is_empty() && handler_type != "script" {
             bail!("handler_type={handler_type}: use script or http");
         }
-        let words = match (args.as_slice(), line.as_str()) {
+        let whom = match (args.as_slice(), line.as_str()) {
             ([], "") => bail!("the watch has no handler: name a program in args, or a URL in http_handler_config"),
-            ([], line) => shell_command(line),
-            (words, "") => words.to_vec(),
+            ([], line) => Whom::Line(line.into()),
+            (words, "") => Whom::Program(words.to_vec()),
             _ => bail!("use args or handler, not both"),
         };
-        Ok(Handler { whom: Whom::Program(words), patience: patience(*timeout, limits::WATCH_PROGRAM) })
+        Ok(Handler { whom, patience: patience(*timeout, limits::WATCH_PROGRAM) })
     }
 
     /// Runs the handler for one result, and waits for its end.
@@ -77,16 +79,8 @@ impl Handler {
     pub async fn tell(&self, world: &World, news: &News) -> Result<(), String> {
         let (index, json) = (news.index.to_string(), Bytes::from([&news.json[..], b"\n"].concat()));
         match &self.whom {
-            Whom::Program(words) => {
-                let given = Given { variables: vec![("CONSUL_INDEX".into(), index)], input: json };
-                match probe::run(world, words, &given, self.patience, limits::HANDLER_OUTPUT).await {
-                    Ok((Some(0), _)) => Ok(()),
-                    Ok((Some(code), said)) => Err(format!("exit code {code}: {said}")),
-                    Ok((None, said)) => Err(format!("ended by a signal: {said}")),
-                    Err(Unended::Late) => Err(format!("ended after {}", GoDuration::from(self.patience))),
-                    Err(Unended::Failed(why)) => Err(why),
-                }
-            }
+            Whom::Program(words) => self.run(world, words, index, json).await,
+            Whom::Line(line) => self.run(world, &users_shell_command(world, line), index, json).await,
             Whom::Url(to) => {
                 let body = String::from_utf8_lossy(&json).into_owned();
                 let (target, timeout) = (request(to, &index, body), self.patience);
@@ -94,6 +88,17 @@ impl Handler {
                 let found = probe::look(world, &probe, &Default::default()).await;
                 if found.status == Status::Passing { Ok(()) } else { Err(found.output) }
             }
+        }
+    }
+
+    async fn run(&self, world: &World, words: &[String], index: String, input: Bytes) -> Result<(), String> {
+        let given = Given { variables: vec![("CONSUL_INDEX".into(), index)], input };
+        match probe::run(world, words, &given, self.patience, limits::HANDLER_OUTPUT).await {
+            Ok((Some(0), _)) => Ok(()),
+            Ok((Some(code), said)) => Err(format!("exit code {code}: {said}")),
+            Ok((None, said)) => Err(format!("ended by a signal: {said}")),
+            Err(Unended::Late) => Err(format!("ended after {}", GoDuration::from(self.patience))),
+            Err(Unended::Failed(why)) => Err(why),
         }
     }
 }

@@ -5,8 +5,9 @@ use clap::Args;
 
 use super::page::Page;
 use crate::api::acl::{Link, NodeIdentity, Policy, ServiceIdentity};
+use crate::api::login::{Extension, TemplatedPolicy, Variables};
 use crate::client::acl::{Client, Kind};
-use crate::error::Result;
+use crate::error::{Error, Result};
 
 /// The flags that roles and tokens share.
 #[derive(Args)]
@@ -23,6 +24,20 @@ pub struct Linked {
     /// Allow everything that the agent of this node needs; can be repeated
     #[arg(long, value_name = "NODE:DATACENTER", value_parser = node)]
     pub node_identity: Vec<NodeIdentity>,
+    /// Built-in rules, such as builtin/dns: quorate acl templated-policy list shows all
+    #[arg(long, value_name = "NAME")]
+    pub templated_policy: Option<String>,
+    /// The variable of the templated policy
+    #[arg(long, value_name = "name:VALUE", value_parser = variables)]
+    pub var: Option<Variables>,
+}
+
+/// Parses `name:web` or `name=web`.
+pub fn variables(text: &str) -> Result<Variables, &'static str> {
+    match text.split_once([':', '=']) {
+        Some((key, name)) if key.eq_ignore_ascii_case("name") => Ok(Variables { name: name.into() }),
+        _ => Err("the only variable is name: use name:VALUE"),
+    }
 }
 
 /// Parses `web` or `web:dc1,dc2`.
@@ -56,7 +71,15 @@ impl Linked {
         policies: &mut Vec<Link>,
         services: &mut Vec<ServiceIdentity>,
         nodes: &mut Vec<NodeIdentity>,
+        templates: &mut Vec<TemplatedPolicy>,
     ) -> Result<()> {
+        match (self.templated_policy, self.var) {
+            (None, None) => {}
+            (None, Some(_)) => return Err(Error::Request("-var belongs to a -templated-policy".into())),
+            (Some(template_name), template_variables) => {
+                add(templates, vec![TemplatedPolicy { template_name, template_variables, datacenters: Vec::new() }]);
+            }
+        }
         add(policies, find::<Policy>(acl, &self.policy_id, &self.policy_name).await?);
         add(services, self.service_identity);
         add(nodes, self.node_identity);
@@ -98,6 +121,21 @@ impl Once for NodeIdentity {
     fn replaces(&self, other: &NodeIdentity) -> bool {
         self == other
     }
+}
+
+impl Once for TemplatedPolicy {
+    fn replaces(&self, other: &TemplatedPolicy) -> bool {
+        self == other
+    }
+}
+
+pub fn show_templates(page: &mut Page, extension: &Extension) {
+    let line = |own: &TemplatedPolicy| {
+        let name = own.template_variables.as_ref().map(|own| format!("Name: {}, ", own.name)).unwrap_or_default();
+        let datacenters = if own.datacenters.is_empty() { "all".into() } else { own.datacenters.join(", ") };
+        format!("{} ({name}Datacenters: {datacenters})", own.template_name)
+    };
+    page.list("Templated Policies", extension.templated_policies.iter().map(line));
 }
 
 /// Adds links, and replaces those that are there already.

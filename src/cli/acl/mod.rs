@@ -3,10 +3,13 @@
 //! [`policy`], [`role`] and [`token`] have the commands for one kind each. [`links`] has the flags that roles and
 //! tokens share, and [`page`] prints all three. This module never reads rules: the server does.
 
+mod auth_method;
+mod binding_rule;
 mod links;
 mod page;
 mod policy;
 mod role;
+mod template;
 #[cfg(test)]
 mod tests;
 mod token;
@@ -29,6 +32,12 @@ use page::Output;
     quorate acl policy create -name=web -rules=@web.hcl\n  \
     quorate acl token create -policy-name=web")]
 pub enum Acl {
+    /// Manages auth methods, which exchange credentials of other systems for tokens
+    #[command(subcommand)]
+    AuthMethod(auth_method::AuthMethods),
+    /// Manages binding rules, which give logins their rights
+    #[command(subcommand)]
+    BindingRule(binding_rule::BindingRules),
     /// Creates the first token, which allows everything
     Bootstrap(Bootstrap),
     /// Manages policies, which are sets of rules
@@ -39,6 +48,9 @@ pub enum Acl {
     Role(role::Roles),
     /// Sets a token that the agent itself uses
     SetAgentToken(SetAgentToken),
+    /// Shows the templated policies, which are built-in rules for common jobs
+    #[command(subcommand)]
+    TemplatedPolicy(template::Templates),
     /// Manages tokens, which give programs and people their rights
     #[command(subcommand)]
     Token(token::Tokens),
@@ -109,6 +121,9 @@ impl Purpose {
 
 pub async fn run(cx: &mut Context, acl: Acl) -> anyhow::Result<ExitCode> {
     match acl {
+        Acl::AuthMethod(command) => auth_method::run(cx, command).await?,
+        Acl::BindingRule(command) => binding_rule::run(cx, command).await?,
+        Acl::TemplatedPolicy(command) => template::run(cx, command).await?,
         Acl::Bootstrap(bootstrap) => {
             let secret = match bootstrap.file.as_deref() {
                 None => None,
@@ -116,7 +131,7 @@ pub async fn run(cx: &mut Context, acl: Acl) -> anyhow::Result<ExitCode> {
                 Some(file) => Some(cx.text(&format!("@{file}")).await?),
             };
             let token = bootstrap.http.acl(cx).await?.bootstrap(secret.as_deref().map(str::trim)).await?;
-            bootstrap.output.print(cx, &token, |meta| token::page(&token, meta))?;
+            bootstrap.output.print(cx, &token, |meta| token::page(&token, &Default::default(), meta))?;
         }
         Acl::Policy(command) => policy::run(cx, command).await?,
         Acl::Role(command) => role::run(cx, command).await?,

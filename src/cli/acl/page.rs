@@ -53,13 +53,21 @@ impl Page {
         Page { text: String::new(), margin: "", column }
     }
 
+    /// Begins an element of a list.
+    pub fn titled(title: &str) -> Page {
+        Page { text: format!("{title}:\n"), margin: INDENT, column: "Description:  ".len() }
+    }
+
+    /// Adds a line unless its value is empty.
+    pub fn optional(&mut self, name: &str, value: &str) {
+        if !value.is_empty() {
+            self.line(name, value);
+        }
+    }
+
     /// Begins the text of a policy or a role. In a list, the name is the title.
     pub fn named(id: &str, name: &str, description: &str, listed: bool) -> Page {
-        let mut page = Page::new("Description:  ".len());
-        if listed {
-            page.text = format!("{name}:\n");
-            page.margin = INDENT;
-        }
+        let mut page = if listed { Page::titled(name) } else { Page::new("Description:  ".len()) };
         page.line("ID", id);
         if !listed {
             page.line("Name", name);
@@ -76,6 +84,10 @@ impl Page {
 
     pub fn meta(&mut self, hash: &str, create_index: u64, modify_index: u64) {
         self.line("Hash", hash);
+        self.indexes(create_index, modify_index);
+    }
+
+    pub fn indexes(&mut self, create_index: u64, modify_index: u64) {
         self.line("Create Index", &create_index.to_string());
         self.line("Modify Index", &modify_index.to_string());
     }

@@ -6,10 +6,13 @@ use clap::{Args, Subcommand};
 use super::links::{self, Linked};
 use super::page::{Output, Page};
 use super::{Renamed, Which};
-use crate::api::acl::Role;
+use crate::api::acl;
+use crate::api::login::Extended;
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::acl::Client;
+
+type Role = Extended<acl::Role>;
 
 /// Manages roles, which are sets of policies
 #[derive(Subcommand)]
@@ -116,8 +119,12 @@ pub async fn run(cx: &mut Context, command: Roles) -> anyhow::Result<()> {
     match command {
         Roles::Create(Create { name, content, output, http }) => {
             let acl = http.acl(cx).await?;
-            let role = content.apply_to(&acl, Role { name, ..Role::default() }).await?;
-            if role.policies.is_empty() && role.service_identities.is_empty() && role.node_identities.is_empty() {
+            let role = content.apply_to(&acl, empty(String::new(), name)).await?;
+            if role.extension.is_empty()
+                && role.policies.is_empty()
+                && role.service_identities.is_empty()
+                && role.node_identities.is_empty()
+            {
                 bail!(
                     "This role would allow nothing: add a -policy-name, -policy-id, -service-identity or -node-identity"
                 );
@@ -127,7 +134,7 @@ pub async fn run(cx: &mut Context, command: Roles) -> anyhow::Result<()> {
         }
         Roles::Delete(Delete { which, http }) => {
             let acl = http.acl(cx).await?;
-            let Role { id, .. } = which.find(&acl).await?;
+            let id = which.find::<Role>(&acl).await?.base.id;
             acl.delete::<Role>(&id).await?;
             Ok(writeln!(cx.out, "Role {id:?} deleted successfully")?)
         }
@@ -144,9 +151,9 @@ pub async fn run(cx: &mut Context, command: Roles) -> anyhow::Result<()> {
             let (which, name) = renamed.split();
             let mut role: Role = which.find(&acl).await?;
             if no_merge {
-                role = Role { id: role.id, name: role.name, ..Role::default() };
+                role = empty(role.base.id, role.base.name);
             }
-            role.name = name.unwrap_or(role.name);
+            role.base.name = name.unwrap_or(role.base.name);
             let role = content.apply_to(&acl, role).await?;
             let role = acl.update(&role.id, &role).await?;
             output.print(cx, &role, |meta| page(&role, false, meta))
@@ -154,11 +161,17 @@ pub async fn run(cx: &mut Context, command: Roles) -> anyhow::Result<()> {
     }
 }
 
+fn empty(id: String, name: String) -> Role {
+    Role { base: acl::Role { id, name, ..acl::Role::default() }, ..Role::default() }
+}
+
 impl Content {
     async fn apply_to(self, acl: &Client, mut role: Role) -> anyhow::Result<Role> {
-        role.description = self.description.unwrap_or(role.description);
-        let Role { policies, service_identities, node_identities, .. } = &mut role;
-        self.linked.add_to(acl, policies, service_identities, node_identities).await?;
+        role.base.description = self.description.unwrap_or(role.base.description);
+        let acl::Role { policies, service_identities, node_identities, .. } = &mut role.base;
+        self.linked
+            .add_to(acl, policies, service_identities, node_identities, &mut role.extension.templated_policies)
+            .await?;
         Ok(role)
     }
 }
@@ -169,5 +182,6 @@ fn page(role: &Role, listed: bool, meta: bool) -> String {
         page.meta(&role.hash, role.create_index, role.modify_index);
     }
     links::show(&mut page, &role.policies, &[], &role.service_identities, &role.node_identities);
+    links::show_templates(&mut page, &role.extension);
     page.finish()
 }

@@ -9,6 +9,7 @@ use super::page::{Output, Page};
 use super::policy;
 use crate::api::acl::{Expanded, NodeIdentity, Role, ServiceIdentity, Token};
 use crate::api::duration::GoDuration;
+use crate::api::login::{Extended, Extension};
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::acl::{Client, OWN};
@@ -193,6 +194,9 @@ struct Appended {
     /// Also allow everything that the agent of this node needs; can be repeated
     #[arg(long, value_name = "NODE:DATACENTER", value_parser = node)]
     append_node_identity: Vec<NodeIdentity>,
+    /// Add this templated policy, with -var
+    #[arg(long, value_name = "NAME")]
+    append_templated_policy: Option<String>,
 }
 
 /// Consul's older flags for adding instead of replacing.
@@ -213,7 +217,8 @@ pub async fn run(cx: &mut Context, command: Tokens) -> anyhow::Result<()> {
         Tokens::Clone(Another { which, description, output, http }) => {
             let acl = http.acl(cx).await?;
             let token = acl.clone_token(&which.accessor(&acl).await?, &description).await?;
-            output.print(cx, &token, |meta| page(&token, meta))
+            let token = acl.extended_token(&token.accessor_id).await?;
+            output.print(cx, &token, |meta| page(&token, &token.extension, meta))
         }
         Tokens::Create(create) => self::create(cx, create).await,
         Tokens::Delete(Delete { which, http }) => {
@@ -223,8 +228,9 @@ pub async fn run(cx: &mut Context, command: Tokens) -> anyhow::Result<()> {
             Ok(writeln!(cx.out, "Token {accessor:?} deleted successfully")?)
         }
         Tokens::List(List { output, http }) => {
-            let tokens = http.acl(cx).await?.list::<Token>().await?;
-            let pages = |meta| tokens.iter().map(|token| page(token, meta)).collect::<Vec<_>>().join("\n");
+            let tokens = http.acl(cx).await?.list::<Extended<Token>>().await?;
+            let pages =
+                |meta| tokens.iter().map(|token| page(token, &token.extension, meta)).collect::<Vec<_>>().join("\n");
             output.print(cx, &tokens, pages)
         }
         Tokens::Read(read) => self::read(cx, read).await,
@@ -234,7 +240,7 @@ pub async fn run(cx: &mut Context, command: Tokens) -> anyhow::Result<()> {
 
 async fn create(cx: &mut Context, create: Create) -> anyhow::Result<()> {
     let acl = create.http.acl(cx).await?;
-    let mut token = Token {
+    let base = Token {
         accessor_id: create.accessor.unwrap_or_default(),
         secret_id: create.secret.unwrap_or_default(),
         description: create.description,
@@ -242,16 +248,22 @@ async fn create(cx: &mut Context, create: Create) -> anyhow::Result<()> {
         expiration_ttl: create.expires_ttl,
         ..Token::default()
     };
+    let mut token = Extended { base, extension: Extension::default() };
     create.links.add_to(&acl, &mut token).await?;
-    let Token { policies, roles, service_identities, node_identities, .. } = &token;
-    if policies.is_empty() && roles.is_empty() && service_identities.is_empty() && node_identities.is_empty() {
+    let Token { policies, roles, service_identities, node_identities, .. } = &token.base;
+    if token.extension.is_empty()
+        && policies.is_empty()
+        && roles.is_empty()
+        && service_identities.is_empty()
+        && node_identities.is_empty()
+    {
         bail!(
             "This token would allow nothing: add a -policy-name, -policy-id, -role-name, -role-id, -service-identity or \
              -node-identity"
         );
     }
     let token = acl.create(&token).await?;
-    create.output.print(cx, &token, |meta| page(&token, meta))
+    create.output.print(cx, &token, |meta| page(&token, &token.extension, meta))
 }
 
 async fn read(cx: &mut Context, read: Read) -> anyhow::Result<()> {
@@ -260,21 +272,21 @@ async fn read(cx: &mut Context, read: Read) -> anyhow::Result<()> {
         Some(accessor) => acl.whole_id::<Token>(accessor).await?,
         None => OWN.into(),
     };
-    let token = acl.token(&accessor).await?;
+    let token = acl.extended_token(&accessor).await?;
     if !read.expanded {
-        return read.output.print(cx, &token, |meta| page(&token, meta));
+        return read.output.print(cx, &token, |meta| page(&token, &token.extension, meta));
     }
-    let found = acl.expanded(&token.accessor_id).await?;
+    let found = Extended { base: acl.expanded(&token.accessor_id).await?, extension: token.extension };
     let mut document = json!(found);
     document["ExpandedPolicies"] =
         json!(found.expanded_policies.as_ref().map(|all| all.iter().map(policy::document).collect::<Vec<_>>()));
     read.output.print(cx, &document, |meta| whole_page(&found, meta))
 }
 
-async fn update(cx: &mut Context, update: Update) -> anyhow::Result<()> {
+async fn update(cx: &mut Context, mut update: Update) -> anyhow::Result<()> {
     let acl = update.http.acl(cx).await?;
-    let mut token = acl.token(&update.which.accessor(&acl).await?).await?;
-    token.description = update.description.unwrap_or(token.description);
+    let mut token = acl.extended_token(&update.which.accessor(&acl).await?).await?;
+    token.base.description = update.description.unwrap_or(token.base.description);
     let (Links { linked, role_id, role_name }, merge) = (&update.links, &update.merge);
     let set = |ids: &[String], names: &[String]| !ids.is_empty() || !names.is_empty();
     if set(&linked.policy_id, &linked.policy_name) && !merge.merge_policies {
@@ -289,10 +301,18 @@ async fn update(cx: &mut Context, update: Update) -> anyhow::Result<()> {
     if !linked.node_identity.is_empty() && !merge.merge_node_identities {
         token.node_identities.clear();
     }
+    if linked.templated_policy.is_some() {
+        token.extension.templated_policies.clear();
+    }
+    let variables = update.links.linked.var.take_if(|_| {
+        update.links.linked.templated_policy.is_none() && update.appended.append_templated_policy.is_some()
+    });
+    let mut appended = Links::from(update.appended);
+    appended.linked.var = variables;
     update.links.add_to(&acl, &mut token).await?;
-    Links::from(update.appended).add_to(&acl, &mut token).await?;
+    appended.add_to(&acl, &mut token).await?;
     let token = acl.update(&token.accessor_id, &token).await?;
-    update.output.print(cx, &token, |meta| page(&token, meta))
+    update.output.print(cx, &token, |meta| page(&token, &token.extension, meta))
 }
 
 impl Which {
@@ -302,10 +322,12 @@ impl Which {
 }
 
 impl Links {
-    async fn add_to(self, acl: &Client, token: &mut Token) -> Result<()> {
+    async fn add_to(self, acl: &Client, token: &mut Extended<Token>) -> Result<()> {
         links::add(&mut token.roles, links::find::<Role>(acl, &self.role_id, &self.role_name).await?);
-        let Token { policies, service_identities, node_identities, .. } = token;
-        self.linked.add_to(acl, policies, service_identities, node_identities).await
+        let Token { policies, service_identities, node_identities, .. } = &mut token.base;
+        self.linked
+            .add_to(acl, policies, service_identities, node_identities, &mut token.extension.templated_policies)
+            .await
     }
 }
 
@@ -317,6 +339,8 @@ impl From<Appended> for Links {
                 policy_name: appended.append_policy_name,
                 service_identity: appended.append_service_identity,
                 node_identity: appended.append_node_identity,
+                templated_policy: appended.append_templated_policy,
+                var: None,
             },
             role_id: appended.append_role_id,
             role_name: appended.append_role_name,
@@ -324,12 +348,13 @@ impl From<Appended> for Links {
     }
 }
 
-pub fn page(token: &Token, meta: bool) -> String {
+pub fn page(token: &Token, extension: &Extension, meta: bool) -> String {
     let mut page = Page::new("Expiration Time:  ".len());
     page.line("AccessorID", &token.accessor_id);
     page.line("SecretID", &token.secret_id);
     page.line("Description", &token.description);
     page.line("Local", &token.local.to_string());
+    page.optional("Auth Method", &extension.auth_method);
     page.line("Create Time", &token.create_time);
     if !token.expiration_time.is_empty() {
         page.line("Expiration Time", &token.expiration_time);
@@ -338,12 +363,13 @@ pub fn page(token: &Token, meta: bool) -> String {
         page.meta(&token.hash, token.create_index, token.modify_index);
     }
     links::show(&mut page, &token.policies, &token.roles, &token.service_identities, &token.node_identities);
+    links::show_templates(&mut page, extension);
     page.finish()
 }
 
 /// The token with the rules of its policies and roles.
-fn whole_page(found: &Expanded, meta: bool) -> String {
-    let mut text = page(&found.token, meta);
+fn whole_page(found: &Extended<Expanded>, meta: bool) -> String {
+    let mut text = page(&found.token, &found.extension, meta);
     for policy in found.expanded_policies.iter().flatten() {
         let role = |role: &&Role| role.policies.iter().any(|link| link.id == policy.id);
         let roles: Vec<&str> = found.expanded_roles.iter().flatten().filter(role).map(|role| &*role.name).collect();
@@ -352,6 +378,6 @@ fn whole_page(found: &Expanded, meta: bool) -> String {
         rules.block(&format!("Rules of {}{by}", policy.name), &policy.rules);
         text += &format!("\n{}", rules.finish());
     }
-    let Expanded { agent_acl_default_policy: otherwise, resolved_by_agent: agent, .. } = found;
+    let Expanded { agent_acl_default_policy: otherwise, resolved_by_agent: agent, .. } = &found.base;
     text + &format!("\nWithout a matching rule: {otherwise} (acl.default_policy of {agent})\n")
 }

@@ -22,6 +22,9 @@ pub fn banner(config: &Config, node: &Node, world: &World) -> String {
     row("Server", format_args!("{} (Bootstrap: {})", config.server, config.bootstrap));
     let [http, https, dns] = [node.http_addrs(), node.https_addrs(), node.dns_addrs()].map(list);
     row("Client Addr", format_args!("{http} (HTTP), {https} (HTTPS), {dns} (DNS)"));
+    for path in config.sockets.http.iter().chain(&config.sockets.https) {
+        row("Unix socket", format_args!("{}", path.display()));
+    }
     if let (Some(ui), Some(addr)) = (&config.ui, node.http_addrs().first()) {
         row("Web page", format_args!("http://{}{}", reached(*addr), ui.content_path));
     }

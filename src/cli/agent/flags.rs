@@ -81,10 +81,10 @@ static TABLE: &[Flag] = &[
     hidden("-grpc-port", "ports.grpc"),
     hidden("-grpc-tls-port", "ports.grpc_tls"),
     hidden("-join-wan", "start_join_wan"),
-    hidden("-log-file", "log_file"),
-    hidden("-log-rotate-bytes", "log_rotate_bytes"),
-    hidden("-log-rotate-duration", "log_rotate_duration"),
-    hidden("-log-rotate-max-files", "log_rotate_max_files"),
+    flag("-log-file", "log_file", "Also write the log to this file"),
+    flag("-log-rotate-bytes", "log_rotate_bytes", "Begin a new log file at this size [default: no limit]"),
+    flag("-log-rotate-duration", "log_rotate_duration", "Begin a new log file after this time [default: 24h]"),
+    flag("-log-rotate-max-files", "log_rotate_max_files", "Keep this many old log files, or none with -1 [default: all]"),
     hidden("-non-voting-server", "non_voting_server"),
     hidden("-primary-gateway", "primary_gateways"),
     hidden("-protocol", "protocol"),
@@ -96,7 +96,7 @@ static TABLE: &[Flag] = &[
     hidden("-serf-lan-bind", "serf_lan"),
     hidden("-serf-wan-allowed-cidrs", "serf_wan_allowed_cidrs"),
     hidden("-serf-wan-bind", "serf_wan"),
-    hidden("-syslog", "enable_syslog"),
+    flag("-syslog", "enable_syslog", "Also send the log to syslog"),
 ];
 
 impl Flag {

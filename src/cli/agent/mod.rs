@@ -5,6 +5,7 @@
 
 mod banner;
 pub mod flags;
+mod output;
 
 use std::io;
 use std::path::Path;
@@ -20,11 +21,9 @@ use crate::error::Error;
 use crate::limits;
 use crate::node::{self, Ask, Event, Node};
 use crate::telemetry::log::{self, Logs};
-use crate::world::real::process::{
-    create_private_files, discard_unused_signals, notify_ready, own_pid, raise_open_files,
-};
+use crate::world::World;
+use crate::world::real::process::{discard_unused_signals, notify_ready, own_pid, raise_open_files};
 use crate::world::real::{Signal, Signals};
-use crate::world::{OpenMode, World};
 
 /// Runs a server, or the agent of a host
 ///
@@ -54,10 +53,24 @@ pub async fn run(cx: &mut Context, agent: Agent) -> anyhow::Result<ExitCode> {
         config = Config::load(&world, &flags) => config?,
         _ = signals.next_stop() => return Ok(ExitCode::FAILURE),
     };
+    let outputs = output::Outputs::open(&world, &config.log_targets).await?;
     let (subscriber, logs) =
-        log::logger(log::level(config.log_level), config.log_json, world.clock.clone(), std::io::stdout);
+        log::logger(log::level(config.log_level), config.log_json, world.clock.clone(), outputs.clone());
     tracing::subscriber::set_global_default(subscriber).context("a logger is running already")?;
+    let ended = live(cx, flags, config, logs, signals).await;
+    outputs.flush(&world).await;
+    ended
+}
 
+/// Starts the node, serves, and stops it.
+async fn live(
+    cx: &mut Context,
+    flags: Flags,
+    config: Config,
+    logs: Logs,
+    mut signals: Signals,
+) -> anyhow::Result<ExitCode> {
+    let world = cx.world.clone();
     writeln!(cx.out, "==> Starting quorate agent...")?;
     cx.out.flush()?;
     for warning in &config.warnings {
@@ -66,8 +79,6 @@ pub async fn run(cx: &mut Context, agent: Agent) -> anyhow::Result<ExitCode> {
     if let Err(error) = raise_open_files() {
         warn!(target: "quorate::agent", %error, "cannot raise the limit of open files");
     }
-    // The checkpoint's database creates its own files.
-    create_private_files();
     let mut node = tokio::select! {
         started = node::start(world.clone(), config.clone()) => started?,
         signal = signals.next_stop() => {
@@ -121,9 +132,10 @@ async fn serve(
     signals: &mut Signals,
     node: &mut Node,
 ) -> End {
-    let mut ready = false;
+    let (mut ready, started) = (false, world.clock.now());
     loop {
-        if !ready && !node.is_joining() {
+        let is_enrolling = || node.is_enrolling() && world.clock.now().since(started) < limits::ENROLLMENT_READY;
+        if !ready && !node.is_joining() && !is_enrolling() {
             ready = true;
             if let Err(error) = notify_ready() {
                 warn!(target: "quorate::agent", %error, "cannot tell NOTIFY_SOCKET that this agent is ready");
@@ -227,6 +239,6 @@ async fn write_pid(world: &World, path: &Path) -> io::Result<()> {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    let file = world.disk.open(path, OpenMode::Create).await?;
+    let file = world.disk.create_shared(path).await?;
     file.write_at(0, format!("{}\n", own_pid()).into_bytes()).await
 }

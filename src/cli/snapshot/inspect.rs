@@ -11,6 +11,7 @@ use uuid::Uuid;
 use crate::archive::{Archive, Share};
 use crate::cli::context::Context;
 use crate::cli::table::columns;
+use crate::import::Report;
 
 /// Shows the content of a backup
 ///
@@ -57,6 +58,9 @@ struct Shown {
     keys: Option<Vec<Kind>>,
     #[serde(rename = "TotalSizeKV")]
     keys_size: u64,
+    /// Only for a snapshot of Consul.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    import: Option<Report>,
 }
 
 #[derive(Serialize)]
@@ -83,9 +87,9 @@ struct Kind {
 
 pub async fn run(cx: &mut Context, inspect: Inspect) -> anyhow::Result<ExitCode> {
     let bytes = cx.file(&inspect.file).await?;
-    let archive = super::read(cx, &inspect.file, bytes).await?;
+    let (archive, report) = super::read(cx, &inspect.file, bytes).await?;
     let keys = inspect.kvdetails.then(|| archive.keys(&inspect.kvfilter, inspect.kvdepth));
-    let shown = shown(&archive, keys);
+    let shown = Shown { import: report, ..shown(&archive, keys) };
     match inspect.format {
         Format::Pretty => write!(cx.out, "{}", pretty(&shown))?,
         Format::Json => {
@@ -113,6 +117,7 @@ fn shown(archive: &Archive, keys: Option<Vec<Share>>) -> Shown {
             revision: own.revision,
             epoch: own.epoch,
         },
+        import: None,
         total_size: size(&kinds),
         stats: kinds.into_iter().map(Kind::from).collect(),
         keys_size: keys.as_deref().map_or(0, size),
@@ -143,6 +148,7 @@ fn pretty(shown: &Shown) -> String {
     if let Some(keys) = &shown.keys {
         text += &format!("\n{}", table("Key Name", keys, shown.keys_size));
     }
+    text.extend(shown.import.as_ref().map(|report| format!("\n{report}")));
     text
 }
 

@@ -11,9 +11,12 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::Subcommand;
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
 use super::context::Context;
-use crate::archive::{self, Archive};
+use crate::archive::Archive;
+use crate::import::{self, Report};
+use crate::limits;
 
 /// Saves, inspects and restores backups
 ///
@@ -41,8 +44,20 @@ pub async fn run(cx: &mut Context, snapshot: Snapshot) -> anyhow::Result<ExitCod
     }
 }
 
-/// Reads and checks the content of a backup.
-async fn read(cx: &Context, path: &Path, bytes: impl AsRef<[u8]> + Send + 'static) -> anyhow::Result<Archive> {
-    let read = cx.world.blocking(move || archive::read(&mut bytes.as_ref())).await?;
+/// Reads and checks the content of a backup. A snapshot of Consul comes with the report of its import.
+async fn read(
+    cx: &Context,
+    path: &Path,
+    bytes: impl AsRef<[u8]> + Send + 'static,
+) -> anyhow::Result<(Archive, Option<Report>)> {
+    let (size, now) = (bytes.as_ref().len(), cx.world.clock.wall().0);
+    let bar = progress(cx, size, "Checking {wide_bar} {bytes}/{total_bytes}")?;
+    let read = cx.world.blocking(move || import::read(&mut bar.wrap_read(bytes.as_ref()), now)).await?;
     read.with_context(|| path.display().to_string())
+}
+
+/// A bar for the work on a file of this size. It disappears when it is dropped.
+fn progress(cx: &Context, size: usize, template: &str) -> anyhow::Result<ProgressBar> {
+    let bar = if cx.watched && size >= limits::MIB { ProgressBar::new(size as u64) } else { ProgressBar::hidden() };
+    Ok(bar.with_style(ProgressStyle::with_template(template)?).with_finish(ProgressFinish::AndClear))
 }

@@ -96,7 +96,7 @@ async fn keep(cx: &Context, path: &Path, archive: Bytes) -> anyhow::Result<Meta>
     let keeping = async {
         let written = write(cx, &unverified, archive).await;
         let written = written.with_context(|| format!("cannot write {}", unverified.display()))?;
-        let meta = super::read(cx, &unverified, written).await?.meta;
+        let meta = super::read(cx, &unverified, written).await?.0.meta;
         let renaming = async {
             disk.rename(&unverified, path).await?;
             let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());

@@ -160,6 +160,14 @@ fn primary_for<'a>(
             // The copy has no secrets.
             ("token" | "tokens", true) => Ok(hashed && id != "self" && !is_local),
             ("policy" | "role", false) => Ok(true),
+            ("logout", false) => {
+                let token = gate::token(
+                    edge,
+                    &Query::parse(head.uri.query().unwrap_or_default(), route.parameters)?,
+                    &head.headers,
+                );
+                Ok(state.acl().borne(&token).is_none_or(|(_, row)| !row.token.local))
+            }
             _ => Ok(false),
         }
     };

@@ -52,6 +52,19 @@ impl Traffic {
         asked.flat_map(|(_, answered)| &answered.classes).map(|count| count.load(Relaxed)).sum()
     }
 
+    /// The times of the two routes that Consul measures by themselves.
+    pub fn writes(&self) -> impl Iterator<Item = Metric> {
+        let wanted = [
+            ("/v1/kv/{*key}", "quorate_kv_write_seconds", "Time that writes of a key took."),
+            ("/v1/txn", "quorate_txn_seconds", "Time that transactions took."),
+        ];
+        wanted.into_iter().filter_map(|(path, name, help)| {
+            let (_, answered) =
+                routes::all().zip(&self.0).find(|(route, _)| route.method == Method::PUT && route.path == path)?;
+            Some(Metric::one(name, help, answered.prompt.times()))
+        })
+    }
+
     /// The metrics of all routes that were used.
     pub fn metrics(&self) -> [Metric; 2] {
         let (mut requests, mut times) = (Vec::new(), Vec::new());

@@ -5,11 +5,13 @@
 
 pub(super) mod body;
 pub(super) mod held;
+mod http2;
 mod in_process;
 pub(super) mod offload;
 pub(super) mod patience;
 pub(super) mod rendered;
 pub(super) mod reply;
+mod request_line;
 #[cfg(test)]
 mod tests;
 
@@ -20,9 +22,10 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use axum::body::Body;
+use axum::body::{Body, HttpBody};
 use bytes::Bytes;
 use futures_util::FutureExt;
+use http_body_util::BodyExt;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
@@ -37,7 +40,7 @@ use super::middleware::traffic::Traffic;
 use super::remote_rights;
 use super::token_cache::TokenCache;
 use super::v1::{activity, metrics};
-use super::{Backend, Edge, Federation, HttpConfig, Served, failover, router};
+use super::{Backend, Edge, Federation, HttpConfig, Options, Served, failover, router};
 use crate::acl::Purpose;
 use crate::error::{Error, Result};
 use crate::forward::{AnswerCache, Data, SharedQueries};
@@ -66,7 +69,7 @@ pub struct Server {
 /// # Errors
 /// [`Error::Operator`] if an address cannot be used. Then the server listens on none.
 pub async fn serve(node: Served, config: HttpConfig) -> Result<(Server, Carried)> {
-    serve_federated(node, config, Federation::default()).await
+    serve_federated(node, config, Federation::default(), Options::default()).await
 }
 
 /// [`serve`] with other datacenters.
@@ -74,6 +77,7 @@ pub(crate) async fn serve_federated(
     node: Served,
     config: HttpConfig,
     federation: Federation,
+    options: Options,
 ) -> Result<(Server, Carried)> {
     let world = node.world.clone();
     let (mut listeners, mut addrs, mut secure) = (Vec::new(), Vec::new(), Vec::new());
@@ -88,7 +92,20 @@ pub(crate) async fn serve_federated(
         let addr = listener.local_addr().map_err(failed)?;
         if tls.is_some() { &mut secure } else { &mut addrs }.push(addr);
         let tls = tls.map(|acceptor| Tls { acceptor: acceptor.clone(), patience: config.handshake });
-        listeners.push((listener, addr, tls));
+        // With TLS, a browser has checked the name of the host.
+        listeners.push((listener, tls.is_none() && addr.ip().to_canonical().is_loopback(), tls));
+    }
+    let tls =
+        config.secure.as_ref().map(|secure| Tls { acceptor: secure.acceptor.clone(), patience: config.handshake });
+    for (paths, tls) in [(&options.sockets.http, None), (&options.sockets.https, tls)] {
+        for path in paths {
+            let listener = world.net.listen_path(path, &options.sockets.owner).await;
+            listeners.push((
+                listener.map_err(|error| Error::io(format!("cannot listen on {}", path.display()), &error))?,
+                false,
+                tls.clone(),
+            ));
+        }
     }
     let (stop, stopping) = watch::channel(false);
     let per_client = config.connections_per_client;
@@ -115,6 +132,8 @@ pub(crate) async fn serve_federated(
         enforcement: Enforcement::load(&node, &config.data_dir).await,
         node,
         federation,
+        options,
+        autopilot: Default::default(),
         traffic: Traffic::new(),
         activity: Default::default(),
         clients: Default::default(),
@@ -127,6 +146,7 @@ pub(crate) async fn serve_federated(
         shared_queries: SharedQueries::default(),
         cache: AnswerCache::new(),
         metrics: Default::default(),
+        verifiers: Default::default(),
         offload,
     };
     let edge = Arc::new(edge);
@@ -139,9 +159,8 @@ pub(crate) async fn serve_federated(
     let router = Arc::new(router::Router::new(&edge));
     let most = affordable(world.disk.open_files(), limits::HTTP_CONNECTIONS, limits::HTTP_FILES);
     let seats = Seats::new(most, per_client);
-    for (listener, addr, tls) in listeners {
+    for (listener, loopback, tls) in listeners {
         let (world, router, stopping, seats) = (world.clone(), router.clone(), stopping.clone(), seats.clone());
-        let loopback = addr.ip().to_canonical().is_loopback();
         let acceptor = Acceptor { world, router, stopping, seats, loopback, tls };
         acceptor.world.clone().spawn(acceptor.accept(listener));
     }
@@ -263,8 +282,9 @@ struct Tls {
 }
 
 impl Tls {
-    async fn accept(&self, world: &World, stream: BoxStream) -> Option<BoxStream> {
-        match world.timeout(self.patience, self.acceptor.accept(stream)).await {
+    /// Also says whether the client has chosen HTTP/2.
+    async fn accept(&self, world: &World, stream: BoxStream) -> Option<(BoxStream, bool)> {
+        match world.timeout(self.patience, self.acceptor.negotiate(stream)).await {
             Some(Ok(stream)) => Some(stream),
             Some(Err(error)) => {
                 tracing::debug!(error = tls::explain(&error), "a TLS handshake with a client failed");
@@ -302,10 +322,12 @@ impl<R: Answers> Acceptor<R> {
                 self.world.spawn(async move {
                     let stream = match tls {
                         Some(tls) => tls.accept(&world, stream).await,
-                        None => Some(stream),
+                        None => Some((stream, false)),
                     };
-                    if let Some(stream) = stream {
-                        serve_connection(world, router, stopping, client, stream).await;
+                    match stream {
+                        Some((stream, true)) => Box::pin(http2::serve(world, router, stopping, client, stream)).await,
+                        Some((stream, false)) => serve_connection(world, router, stopping, client, stream).await,
+                        None => {}
                     }
                     drop(seat);
                 });
@@ -325,7 +347,7 @@ impl<R: Answers> Acceptor<R> {
     }
 }
 
-/// Serves one connection until it ends. If the client closes it, the running request ends at once: hyper reads on while
+/// Serves one connection until it ends. If the client closes it, a request that waits ends at once: hyper reads on while
 /// a handler runs, and drops the handler's future when the stream ends.
 async fn serve_connection<R: Answers>(
     world: World,
@@ -336,15 +358,15 @@ async fn serve_connection<R: Answers>(
 ) {
     let patience = Patience::new(world.clone());
     let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
-        patience.busy();
+        let answering = patience.busy(super::may_wait(request.uri()), !request.body().is_end_stream());
         router.answer(request.map(Body::new), client).map(|answer| {
             patience.answered();
-            Ok::<_, Infallible>(answer)
+            Ok::<_, Infallible>(holding(answer, answering))
         })
     });
     let stream = TokioIo::new(Watched::new(stream, patience.clone()));
     let connection = http1::Builder::new()
-        // The header would need a wall clock, and simulated runs compare bytes.
+        // The router writes it, with the clock of the world.
         .auto_date_header(false)
         // See `patience`.
         .header_read_timeout(None)
@@ -362,6 +384,19 @@ async fn serve_connection<R: Answers>(
     }
     connection.as_mut().graceful_shutdown();
     world.timeout(limits::SHUTDOWN_GRACE, connection).await;
+}
+
+/// Keeps a value until the body of an answer is sent or dropped.
+fn holding<T: Send + 'static>(
+    answer: Response,
+    held: T,
+) -> hyper::Response<impl HttpBody<Data = Bytes, Error = axum::Error> + Send + 'static> {
+    answer.map(|body| {
+        body.map_err(move |error| {
+            let _ = &held;
+            error
+        })
+    })
 }
 
 /// Answers a client with too many connections, as Consul does, without waiting for a request.

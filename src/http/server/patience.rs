@@ -7,12 +7,13 @@
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use super::request_line::RequestLine;
 use crate::limits;
 use crate::world::{BoxStream, Instant, World};
 
@@ -23,6 +24,13 @@ const HEAD: u8 = 1;
 /// A handler is running. It has its own time limits.
 const BUSY: u8 = 2;
 
+/// No answer is owed to a client that has closed its side of the connection.
+const SETTLED: u8 = 0;
+/// The answer to a request that does not wait. Tools such as nc close their side before they read it.
+const OWED: u8 = 1;
+/// hyper has all of it, and has not flushed it yet.
+const BUFFERED: u8 = 2;
+
 /// How often the timer looks at the deadline. A connection can exceed it by this time.
 const TICK: Duration = Duration::from_millis(limits::HEAD_TIMEOUT.as_millis() as u64 / 4);
 
@@ -32,18 +40,26 @@ pub struct Patience {
     phase: AtomicU8,
     /// The nanoseconds of an [`Instant`].
     deadline: AtomicU64,
+    answer: AtomicU8,
+    /// Whether a request of this connection had a body.
+    had_body: AtomicBool,
 }
 
 impl Patience {
     /// For a new connection. Its first head has the same time as all others.
     pub fn new(world: World) -> Arc<Self> {
         let deadline = world.clock.now() + limits::HEAD_TIMEOUT;
-        Arc::new(Patience { world, phase: AtomicU8::new(HEAD), deadline: AtomicU64::new(deadline.0) })
+        let (phase, deadline, answer) = (HEAD.into(), deadline.0.into(), SETTLED.into());
+        Arc::new(Patience { world, phase, deadline, answer, had_body: false.into() })
     }
 
     /// Call this when a whole head has arrived and its handler begins.
-    pub fn busy(&self) {
+    /// A request that `waits` ends as soon as its client closes. The caller keeps the result until the body is sent.
+    pub fn busy(self: &Arc<Self>, waits: bool, has_body: bool) -> Answering {
         self.enter(BUSY, Instant(u64::MAX));
+        self.answer.store(if waits { SETTLED } else { OWED }, Relaxed);
+        self.had_body.fetch_or(has_body, Relaxed);
+        Answering(self.clone())
     }
 
     /// Call this when the handler has returned its answer, which is not sent yet.
@@ -82,26 +98,53 @@ impl Patience {
     }
 }
 
+/// Lives as long as the body of an answer.
+pub struct Answering(Arc<Patience>);
+
+impl Drop for Answering {
+    fn drop(&mut self) {
+        let _ = self.0.answer.compare_exchange(OWED, BUFFERED, Relaxed, Relaxed);
+    }
+}
+
 /// A stream that tells its [`Patience`] when bytes move. It supports vectored writes, so that the head and the body of
 /// an answer leave in one system call.
 pub struct Watched {
     stream: BoxStream,
     patience: Arc<Patience>,
+    line: RequestLine,
+    has_read: bool,
+    /// Whether the client has closed its side, and hyper does not know yet.
+    is_closed: bool,
 }
 
 impl Watched {
     /// Wraps a stream.
     pub fn new(stream: BoxStream, patience: Arc<Patience>) -> Self {
-        Watched { stream, patience }
+        Watched { stream, patience, line: RequestLine::default(), has_read: false, is_closed: false }
     }
 }
 
 impl AsyncRead for Watched {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let before = buffer.filled().len();
-        ready!(Pin::new(&mut self.stream).poll_read(cx, buffer))?;
+        let (this, before) = (&mut *self, buffer.filled().len());
+        if this.line.drain(buffer) {
+            return Poll::Ready(Ok(()));
+        }
+        if !this.is_closed {
+            ready!(Pin::new(&mut this.stream).poll_read(cx, buffer))?;
+        }
+        let patience = &this.patience;
         if buffer.filled().len() > before {
-            self.patience.has_read();
+            let begins = !std::mem::replace(&mut this.has_read, true) || patience.phase.load(Relaxed) == RESTING;
+            this.line.escape(buffer, before, begins && !patience.had_body.load(Relaxed));
+            patience.has_read();
+        } else if patience.answer.load(Relaxed) != SETTLED {
+            // The request may also be incomplete, so this does not last for ever.
+            if !std::mem::replace(&mut this.is_closed, true) {
+                patience.deadline.store((patience.world.clock.now() + limits::HEAD_TIMEOUT).0, Relaxed);
+            }
+            return Poll::Pending;
         }
         Poll::Ready(Ok(()))
     }
@@ -129,7 +172,11 @@ impl AsyncWrite for Watched {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
+        ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
+        if self.patience.answer.compare_exchange(BUFFERED, SETTLED, Relaxed, Relaxed).is_ok() && self.is_closed {
+            cx.waker().wake_by_ref();
+        }
+        Poll::Ready(Ok(()))
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -1,4 +1,8 @@
-//! `/v1/acl`: tokens, policies and roles. [`sight`](crate::http::sight) decides what they allow.
+//! `/v1/acl`: tokens, policies and roles. `login.rs` has auth methods and binding rules.
+
+pub mod login;
+mod shown;
+pub mod templates;
 
 use std::time::Duration;
 
@@ -6,15 +10,17 @@ use axum::body::Body;
 use http::{HeaderMap, Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use twox_hash::XxHash3_128;
 use uuid::Uuid;
 
+use self::shown::{behind, policy_of, role_of, token_of};
 use crate::acl;
 use crate::acl::Purpose;
+use crate::acl::templates::is_identity_name;
 use crate::acl::{Access, Authorizer, Resource, Rules};
 use crate::agent::tokens;
 use crate::api::acl as api;
 use crate::api::decode::Unknown;
+use crate::api::login::Extended;
 use crate::api::{json, time};
 use crate::error::Error;
 use crate::http::parameters::{FRESH, Parameter, WAIT, flag, text};
@@ -25,11 +31,10 @@ use crate::http::{Call, Outcome, ServerCall, extract};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::acl::{
-    ANONYMOUS, Change, Grants, NodeIdentity, Policy, PolicyRow, Role, RoleRow, ServiceIdentity, Token, TokenRow,
+    ANONYMOUS, Change, Extension, Grants, NodeIdentity, Owner, Policy, Role, RoleRow, ServiceIdentity, Token, TokenRow,
 };
 use crate::state::{Acl, Command, Reply, Response, State, Subject};
 use crate::store::{Found, ReadOptions, Scope};
-use crate::telemetry::log::timestamp;
 use crate::world::WallTime;
 
 const WITH_POLICY: Parameter = text("policy", "Only those with the policy of this id.");
@@ -55,7 +60,7 @@ pub static ROUTES: &[Route] = &[
                 WITH_POLICY,
                 text("role", "Only those with the role of this id."),
                 text("servicename", "Only those with the identity of this service."),
-                text("authmethod", "Only tokens of a login. There are none."),
+                text("authmethod", "Only those from a login with this auth method."),
             ],
         ],
         &[Right::Acl(Access::Read)],
@@ -217,7 +222,7 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
             // Nobody else knows the secret, so the answer must not depend on another read.
             let row = TokenRow { token, until: None, create_index: revision, modify_index: revision };
             let shown = call.store.unchecked().here(|state| token_of(state.acl(), accessor, &row, true));
-            answer(&call, &api::Token { id: secret, ..shown })
+            answer(&call, &api::Token { id: secret, ..shown.base })
         }
         Reply::Done(false) => {
             let index = call.store.unchecked().here(State::bootstrapped);
@@ -239,18 +244,21 @@ pub async fn tokens(call: ServerCall) -> Outcome {
     is_on(&call)?;
     let id =
         |name| call.query.text(name).filter(|id| !id.is_empty()).map(|id| Uuid::try_parse(&id).unwrap_or_default());
-    let (policy, role, method) = (id("policy"), id("role"), id("authmethod"));
-    let service = call.query.text("servicename").filter(|name| !name.is_empty());
+    let (policy, role) = (id("policy"), id("role"));
+    let [service, method] =
+        ["servicename", "authmethod"].map(|name| call.query.text(name).filter(|name| !name.is_empty()));
     let all = |state: &State, sight: &Authorizer| {
         let acl = state.acl();
-        let wanted = |row: &TokenRow| {
+        let wanted = |accessor: Uuid, row: &TokenRow| {
             let grants = &row.token.grants;
             policy.is_none_or(|id| grants.policies.contains(&id))
                 && role.is_none_or(|id| grants.roles.contains(&id))
                 && service.as_ref().is_none_or(|name| grants.services.iter().any(|own| own.name == *name))
-                && method.is_none()
+                && method
+                    .as_ref()
+                    .is_none_or(|name| acl.auth_method_of(accessor).is_some_and(|own| own.eq_ignore_ascii_case(name)))
         };
-        let mut rows: Vec<_> = acl.all_tokens().filter(|(_, row)| wanted(row)).collect();
+        let mut rows: Vec<_> = acl.all_tokens().filter(|(id, row)| wanted(*id, row)).collect();
         // By age, with the anonymous token last, as in Consul.
         rows.sort_by_key(|(id, row)| (*id == ANONYMOUS, row.create_index));
         Some(rows.into_iter().map(|(id, row)| token_of(acl, id, row, may_write(sight))).collect::<Vec<_>>())
@@ -264,7 +272,8 @@ pub async fn own_token(call: ServerCall) -> Outcome {
     let look = |state: &State, _: &Authorizer| {
         let acl = state.acl();
         let (id, row) = acl.borne(call.caller.token()).ok_or_else(no_token)?;
-        let token = api::Token { secret_id: call.caller.token().into(), ..token_of(acl, id, row, false) };
+        let mut token = token_of(acl, id, row, false);
+        token.secret_id = call.caller.token().into();
         Ok(Found { value: Some(token), index: state.index_of(Subject::Acl) })
     };
     let answer = call.read(&call.query.read_options()?, everything(), look).await?;
@@ -294,7 +303,7 @@ pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
     if let Some(of) = path.strip_suffix("/clone") {
         return clone_token(&call, accessor(of)?, body).await;
     }
-    let asked: api::Token = read(&call, body).await?;
+    let (asked, mut extension) = read_extended::<api::Token>(&call, body).await?;
     let named = Some(&*path).filter(|path| !path.is_empty()).map(accessor).transpose()?;
     if let Some(id) = named
         && !asked.accessor_id.is_empty()
@@ -307,6 +316,12 @@ pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
     let life = if named.is_none() { life(&asked, WallTime(created))? } else { None };
     if let Some(row) = named.and_then(|id| call.store.unchecked().here(|state| state.acl().token(id).cloned())) {
         check_same_expiration(&asked.expiration_time, row.token.ends)?;
+    }
+    // Clients send back what they have read.
+    if let Some(method) = extension.auth_method.take()
+        && !stored(&call, |acl| named.and_then(|id| acl.auth_method_of(id)) == Some(&method)).await?
+    {
+        return Err(Failure::internal("Only a login sets the AuthMethod of a token: leave it out"));
     }
     let grants = stored(&call, |acl| grants(acl, &asked)).await?.map_err(Failure::internal)?;
     let secret = match (asked.secret_id.is_empty(), named) {
@@ -330,18 +345,24 @@ pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
         None if asked.accessor_id.is_empty() => world.entropy.uuid(),
         None => accessor(&asked.accessor_id)?,
     };
-    store_token(&call, Change::SetToken { accessor: id, new: named.is_none(), token, life }, id).await
+    store_token(&call, Change::SetToken { accessor: id, new: named.is_none(), token, life }.extended(extension), id)
+        .await
 }
 
 async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> Outcome {
     let api::Copied { description } = body::json(call, &read_bytes(call, body).await?, Unknown::Ignored)?;
     let (world, id) = (&call.edge.world, call.edge.world.entropy.uuid());
-    let row = stored(call, |acl| acl.token(of).cloned()).await?.ok_or_else(no_token)?;
+    let (row, extension) =
+        stored(call, |acl| (acl.token(of).cloned(), acl.extension(Owner::Token(of)).cloned())).await?;
+    let (row, extension) = (row.ok_or_else(no_token)?, extension.as_deref().cloned().unwrap_or_default());
+    if extension.auth_method.is_some() {
+        return Err(Failure::internal("A token from a login cannot be cloned: log in again"));
+    }
     let description = if description.is_empty() { row.token.description.clone() } else { description };
     let (secret, created) = (Secret(world.entropy.uuid().to_string()), world.clock.wall().0);
     let life = row.token.ends.map(|ends| Duration::from_millis(ends.saturating_sub(created)));
     let token = Token { secret, description, created, ..row.token.clone() };
-    store_token(call, Change::SetToken { accessor: id, new: true, token, life }, id).await
+    store_token(call, Change::SetToken { accessor: id, new: true, token, life }.extended(extension), id).await
 }
 
 async fn store_token(call: &ServerCall, change: Change, id: Uuid) -> Outcome {
@@ -438,7 +459,10 @@ pub async fn role(call: ServerCall) -> Outcome {
 /// `PUT /v1/acl/role`, also with an id at the end.
 pub async fn set_role(call: ServerCall, body: Body) -> Outcome {
     is_on(&call)?;
-    let asked: api::Role = read(&call, body).await?;
+    let (asked, extension) = read_extended::<api::Role>(&call, body).await?;
+    if extension.auth_method.is_some() {
+        return Err(Failure::bad_request("A role has no AuthMethod: a binding rule gives it to logins"));
+    }
     let (id, new) = id_to_set(&call, ROLE, &asked.id)?;
     fine_name("role", &asked.name, "-_")?;
     let links = api::Token {
@@ -449,7 +473,7 @@ pub async fn set_role(call: ServerCall, body: Body) -> Outcome {
     };
     let grants = stored(&call, |acl| grants(acl, &links)).await?.map_err(Failure::internal)?;
     let role = Role { name: asked.name, description: asked.description, grants };
-    change_or_refuse(&call, Change::SetRole { id, new, role }).await?;
+    change_or_refuse(&call, Change::SetRole { id, new, role }.extended(extension)).await?;
     answer(&call, &made(&call, |acl| acl.role(id).map(|row| role_of(acl, id, row))).await?)
 }
 
@@ -512,6 +536,16 @@ async fn read_bytes(call: &Call, body: Body) -> Result<bytes::Bytes, Failure> {
 
 async fn read<T: DeserializeOwned>(call: &Call, body: Body) -> Result<T, Failure> {
     body::json(call, &read_bytes(call, body).await?, Unknown::Refused)
+}
+
+/// Reads a token or a role.
+async fn read_extended<T: DeserializeOwned>(call: &Call, body: Body) -> Result<(T, Extension), Failure> {
+    let document = body::json(call, &read_bytes(call, body).await?, Unknown::Refused)?;
+    let Extended { base, extension } = Extended::decode(document, Unknown::Refused)
+        .map_err(|error| Failure::bad_request(format!("Request decode failed: {error}")))?;
+    let extension = Extension::from(extension);
+    extension.templates.iter().try_for_each(|templated| templated.rules().map(drop)).map_err(Failure::internal)?;
+    Ok((base, extension))
 }
 
 /// Looks at the newest tokens, policies and roles, without a check of rights.
@@ -656,10 +690,7 @@ fn grants(acl: &Acl, asked: &api::Token) -> Result<Grants, String> {
         }
         Ok::<_, String>(ids)
     };
-    let lower = |name: &str| name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_".contains(c));
-    if let Some(wrong) =
-        asked.service_identities.iter().find(|own| own.service_name.is_empty() || !lower(&own.service_name))
-    {
+    if let Some(wrong) = asked.service_identities.iter().find(|own| !is_identity_name(&own.service_name)) {
         let name = &wrong.service_name;
         return Err(format!(
             "A service identity needs a ServiceName of small letters, digits, - and _; found {name:?}"
@@ -683,101 +714,4 @@ fn grants(acl: &Acl, asked: &api::Token) -> Result<Grants, String> {
             .map(|own| NodeIdentity { name: own.node_name.clone(), datacenter: own.datacenter.clone() })
             .collect(),
     })
-}
-
-/// Identifies a version of a token, a policy or a role: every change gives another hash.
-fn hash(id: Uuid, modify_index: u64) -> String {
-    format!("{:032x}", XxHash3_128::oneshot(&[id.as_bytes().as_slice(), &modify_index.to_le_bytes()].concat()))
-}
-
-fn token_of(acl: &Acl, id: Uuid, row: &TokenRow, secret: bool) -> api::Token {
-    let Token { description, grants, local, created, ends, .. } = &row.token;
-    let role = |id: &Uuid| acl.role(*id).map(|row| api::Link { id: id.to_string(), name: row.role.name.clone() });
-    api::Token {
-        id: String::new(),
-        accessor_id: id.to_string(),
-        secret_id: if secret && !row.token.is_hashed() { row.token.secret.0.clone() } else { HIDDEN.into() },
-        description: description.clone(),
-        policies: links(acl, grants),
-        roles: grants.roles.iter().filter_map(role).collect(),
-        service_identities: services(grants),
-        node_identities: nodes(grants),
-        local: *local,
-        expiration_time: ends.map(|ends| timestamp(WallTime(ends))).unwrap_or_default(),
-        expiration_ttl: None,
-        create_time: timestamp(WallTime(*created)),
-        hash: hash(id, row.modify_index),
-        create_index: row.create_index,
-        modify_index: row.modify_index,
-    }
-}
-
-fn policy_of(id: Uuid, row: &PolicyRow) -> api::Policy {
-    let Policy { name, description, rules, datacenters } = row.policy.clone();
-    api::Policy {
-        id: id.to_string(),
-        name,
-        description,
-        rules,
-        datacenters: Some(datacenters).filter(|datacenters| !datacenters.is_empty()),
-        hash: hash(id, row.modify_index),
-        create_index: row.create_index,
-        modify_index: row.modify_index,
-    }
-}
-
-fn role_of(acl: &Acl, id: Uuid, row: &RoleRow) -> api::Role {
-    let Role { name, description, grants } = &row.role;
-    api::Role {
-        id: id.to_string(),
-        name: name.clone(),
-        description: description.clone(),
-        policies: links(acl, grants),
-        service_identities: services(grants),
-        node_identities: nodes(grants),
-        hash: hash(id, row.modify_index),
-        create_index: row.create_index,
-        modify_index: row.modify_index,
-    }
-}
-
-/// The policies of a token that still exist.
-fn links(acl: &Acl, grants: &Grants) -> Vec<api::Link> {
-    let link = |id: &Uuid| acl.policy(*id).map(|row| api::Link { id: id.to_string(), name: row.policy.name.clone() });
-    grants.policies.iter().filter_map(link).collect()
-}
-
-fn services(grants: &Grants) -> Vec<api::ServiceIdentity> {
-    let own = |own: &ServiceIdentity| api::ServiceIdentity {
-        service_name: own.name.clone(),
-        datacenters: own.datacenters.clone(),
-    };
-    grants.services.iter().map(own).collect()
-}
-
-fn nodes(grants: &Grants) -> Vec<api::NodeIdentity> {
-    let own =
-        |own: &NodeIdentity| api::NodeIdentity { node_name: own.name.clone(), datacenter: own.datacenter.clone() };
-    grants.nodes.iter().map(own).collect()
-}
-
-/// A token with its policies and roles in full.
-fn behind(call: &Call, acl: &Acl, row: &TokenRow, token: api::Token) -> api::Expanded {
-    let grants = &row.token.grants;
-    let roles: Vec<_> = grants.roles.iter().filter_map(|id| Some((*id, acl.role(*id)?))).collect();
-    let mut ids = grants.policies.clone();
-    ids.extend(roles.iter().flat_map(|(_, row)| row.role.grants.policies.iter().copied()));
-    let mut seen = std::collections::BTreeSet::new();
-    let policies = ids.into_iter().filter(|id| seen.insert(*id)).filter_map(|id| Some(policy_of(id, acl.policy(id)?)));
-    let roles: Vec<_> = roles.into_iter().map(|(id, row)| role_of(acl, id, row)).collect();
-    api::Expanded {
-        token,
-        expanded_policies: Some(policies.collect()).filter(|policies: &Vec<_>| !policies.is_empty()),
-        expanded_roles: Some(roles).filter(|roles| !roles.is_empty()),
-        agent_acl_default_policy: call.edge.config.default_acl_policy.into(),
-        agent_acl_down_policy: "extend-cache".into(),
-        resolved_by_agent: call.caller.agent().into(),
-        namespace_default_policy_ids: None,
-        namespace_default_role_ids: None,
-    }
 }

@@ -81,7 +81,24 @@ pub async fn own(call: Call) -> Outcome {
         stats: stats(&call.edge),
         meta: BTreeMap::from([("consul-network-segment", ""), ("consul-version", CONSUL_VERSION)]),
     };
+    let mut body = serde_json::to_value(&body).unwrap_or_default();
+    for (name, value) in fingerprint(&call.edge) {
+        body["DebugConfig"][name] = value;
+    }
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, style)))
+}
+
+/// The further fields of `DebugConfig`, from which Nomad and other programs learn what this agent offers.
+fn fingerprint(edge: &Edge) -> [(&'static str, serde_json::Value); 6] {
+    let dns = edge.options.dns_addrs.iter().flat_map(|addr| ["tcp", "udp"].map(|way| format!("{way}://{addr}")));
+    [
+        ("ACLsEnabled", edge.access.is_on().into()),
+        ("ConnectEnabled", false.into()),
+        ("DNSAddrs", dns.collect()),
+        ("EnableDebug", edge.options.enable_debug.into()),
+        ("GRPCPort", (-1).into()),
+        ("GRPCTLSPort", (-1).into()),
+    ]
 }
 
 /// Metrics for people, in sections. They have Consul's names where Consul has them.

@@ -190,12 +190,12 @@ fn server_state(call: &ServerCall, condition: &Condition) -> ServerState {
     }
 }
 
-fn all_healthy(conditions: &[Condition]) -> bool {
+pub(super) fn all_healthy(conditions: &[Condition]) -> bool {
     conditions.iter().all(|condition| condition.healthy)
 }
 
 /// How many more voters can fail before the majority is lost.
-fn tolerance(conditions: &[Condition]) -> usize {
+pub(super) fn tolerance(conditions: &[Condition]) -> usize {
     let voters: Vec<&Condition> = conditions.iter().filter(|condition| condition.server.voter).collect();
     let healthy = voters.iter().filter(|condition| condition.healthy).count();
     healthy.saturating_sub(voters.len() / 2 + 1)

@@ -92,7 +92,7 @@ pub async fn list(call: Call) -> Outcome {
         let found = heard.iter().filter(|event| wanted(event) && sight.event(&event.name));
         let found: Vec<UserEvent> = found.map(|event| shown(event)).collect();
         // Agents receive different events, so the index comes from the newest event of this agent.
-        let index = found.last().map_or(1, |event| (event.id.as_u128() as u64 >> 12).max(1));
+        let index = found.last().map_or(1, |event| index_of(event.id));
         let left = until.since(call.edge.world.clock.now());
         if options.index != index || left.is_zero() {
             let headers = HeaderMap::from_iter([(reply::INDEX, index.into())]);
@@ -103,6 +103,12 @@ pub async fn list(call: Call) -> Outcome {
             () = call.edge.stopped() => return Err(Failure::internal("This agent is shutting down")),
         }
     }
+}
+
+/// Go's `IDToIndex`, with which its clients find their place in the list.
+fn index_of(id: uuid::Uuid) -> u64 {
+    let (high, low) = id.as_u64_pair();
+    high ^ low
 }
 
 fn shown(event: &Event) -> UserEvent {

@@ -90,35 +90,77 @@ pub async fn get(call: ServerCall) -> Outcome {
     let key = extract::key(&call.head.uri)?;
     if query.has("keys") {
         let separator = query.bytes("separator").or_else(|| query.bytes("seperator")).unwrap_or_default();
-        return list(&call, key, Shape::Names { separator: separator.to_vec() }).await;
+        return list(&call, Name::new(key), Shape::Names { separator: separator.to_vec() }).await;
     }
     if query.has("recurse") {
-        return list(&call, key, Shape::Entries).await;
+        return list(&call, Name::new(key), Shape::Entries).await;
     }
     check_named(&key)?;
-    one(&call, key).await
+    one(&call, Name::new(key)).await
+}
+
+/// The name in a read. Consul redirects `a//b` and `/a/b` to `a/b`, and templates that join paths rely on it. So a read
+/// that finds nothing under its name tries that one.
+struct Name {
+    exact: Key,
+    cleaned: Option<Key>,
+}
+
+impl Name {
+    fn new(exact: Key) -> Name {
+        let bytes = exact.as_bytes();
+        let is_extra = |at: usize| bytes[at] == b'/' && (at == 0 || bytes[at - 1] == b'/');
+        let cleaned = || (0..bytes.len()).filter(|at| !is_extra(*at)).map(|at| bytes[at]).collect::<Vec<u8>>();
+        let cleaned = (0..bytes.len()).any(is_extra).then(|| Key::from(&cleaned()[..]));
+        Name { exact, cleaned }
+    }
+
+    /// What both names begin with.
+    fn prefix(&self) -> Key {
+        let Some(cleaned) = &self.cleaned else { return self.exact.clone() };
+        let same = self.exact.as_bytes().iter().zip(cleaned.as_bytes()).take_while(|(a, b)| a == b).count();
+        Key::from(&cleaned.as_bytes()[..same])
+    }
+
+    /// The first result for a name that the client may read. It is refused only if it may read neither.
+    fn find<T>(&self, read: impl Fn(&Key) -> Result<Option<T>, Failure>) -> Result<Option<T>, Failure> {
+        match (read(&self.exact), &self.cleaned) {
+            (Ok(None), Some(cleaned)) => Ok(read(cleaned).unwrap_or_default()),
+            (Err(refused), Some(cleaned)) => read(cleaned).map_err(|_| refused),
+            (found, _) => found,
+        }
+    }
 }
 
 /// Reads one key.
-async fn one(call: &ServerCall, key: Key) -> Outcome {
+async fn one(call: &ServerCall, name: Name) -> Outcome {
     let options = call.query.read_options()?;
-    let answer = match past(call, &key).await? {
-        Some((then, sight)) => {
+    let find = |table: &KvTable, sight: &Authorizer| {
+        name.find(|key| {
             sight.demand(Resource::Key, key.as_bytes(), Access::Read)?;
-            then.map(|table| table.get(key.as_bytes()).cloned())
+            Ok(table.get(key.as_bytes()).map(|row| (key.clone(), row.clone())))
+        })
+    };
+    let prefix = name.prefix();
+    let answer = match past(call, &prefix).await? {
+        Some((then, sight)) => {
+            let found = find(then.value.as_ref().unwrap_or(&KvTable::default()), &sight)?;
+            then.map(|_| found)
         }
         None => {
-            let reading = call.read(&options, Scope::Key(Subject::Kv, key.clone()), |state, sight| {
-                sight.demand(Resource::Key, key.as_bytes(), Access::Read)?;
-                let row = state.kv().get(key.as_bytes());
-                let index = row.map_or_else(|| state.kv().index(), |row| row.modify_index);
-                Ok(Found { value: row.cloned(), index })
+            let scope = if name.cleaned.is_some() { Scope::Prefix } else { Scope::Key };
+            let reading = call.read(&options, scope(Subject::Kv, prefix.clone()), |state, sight| {
+                let index = match name.cleaned {
+                    None => state.kv().key_index(name.exact.as_bytes()),
+                    Some(_) => state.kv().prefix_index(prefix.as_bytes()),
+                };
+                Ok(Found { value: find(state.kv(), sight)?, index })
             });
             reading.await?
         }
     };
     let mut headers = reply::indexed(&answer);
-    let Some(row) = answer.value else { return Ok(reply::empty(StatusCode::NOT_FOUND, headers)) };
+    let Some((key, row)) = answer.value else { return Ok(reply::empty(StatusCode::NOT_FOUND, headers)) };
     if let Some(holder) = row.holder {
         headers.insert(reply::FENCE, holder.fence.into());
     }
@@ -135,18 +177,20 @@ async fn one(call: &ServerCall, key: Key) -> Outcome {
 
 /// Lists the keys with a prefix. A blocking query waits for the index of the prefix. The body is written only once, at
 /// the end, from the snapshot in the answer.
-async fn list(call: &ServerCall, prefix: Key, shape: Shape) -> Outcome {
-    let query = &call.query;
+async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
+    let (query, prefix) = (&call.query, name.prefix());
     let options = query.read_options()?;
     let limit = page_limit(query)?;
     let start_after = query.bytes("start_after").map(<[u8]>::to_vec);
     // Consul answers `?keys` on an empty store with an empty list, and all other listings without a result with 404.
-    let never_missing = matches!(shape, Shape::Names { .. }) && prefix.as_bytes().is_empty();
+    let never_missing = matches!(shape, Shape::Names { .. }) && name.exact.as_bytes().is_empty();
     let selected = |table: &KvTable, sight: &Authorizer| {
-        call.edge.access.authorize_listing(sight, prefix.as_bytes())?;
-        let (prefix, shape, start_after) = (prefix.clone(), shape.clone(), start_after.clone());
-        let selection = Selection { prefix, shape, start_after, sight: sight.clone() };
-        Ok::<_, Failure>((!selection.is_empty(table)).then(|| (table.clone(), selection)))
+        name.find(|prefix| {
+            call.edge.access.authorize_listing(sight, prefix.as_bytes())?;
+            let (prefix, shape, start_after) = (prefix.clone(), shape.clone(), start_after.clone());
+            let selection = Selection { prefix, shape, start_after, sight: sight.clone() };
+            Ok((!selection.is_empty(table)).then(|| (table.clone(), selection)))
+        })
     };
     let answer = match past(call, &prefix).await? {
         Some((then, sight)) => {

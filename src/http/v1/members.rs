@@ -84,7 +84,7 @@ pub async fn members(call: Call) -> Outcome {
     }
     let sight = call.demand(&|_| Ok(())).await?;
     let members = current(&members).filter(|member| sight.node(if wide { node_name(member) } else { &member.name }));
-    let members = members.map(shown);
+    let members = members.map(|member| shown(edge, member));
     let members = filter.of(members.collect());
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&members, call.style())))
 }
@@ -101,7 +101,7 @@ pub async fn own(edge: &Edge) -> Result<Member, Failure> {
         None => vec![without_gossip(edge)?.member()],
     };
     let own = members.iter().find(|member| member.id == edge.identity.id);
-    Ok(own.map(shown).expect("a node is a member"))
+    Ok(own.map(|member| shown(edge, member)).expect("a node is a member"))
 }
 
 /// What knows the members if this node does not gossip. Only a server can do without.
@@ -123,11 +123,11 @@ fn current(members: &[gossip::Member]) -> impl Iterator<Item = &gossip::Member> 
 }
 
 /// A member with Consul's names and tags.
-fn shown(member: &gossip::Member) -> Member {
+fn shown(edge: &Edge, member: &gossip::Member) -> Member {
     // Consul's clients recognize a server by this role.
     let role = if member.server_port.is_some() { "consul" } else { "node" };
     let mut tags = BTreeMap::from([
-        ("build", member.version.clone()),
+        ("build", crate::api::agent::compatible_version(&member.version)),
         ("dc", member.datacenter.clone()),
         ("id", member.id.to_string()),
         ("role", role.into()),
@@ -137,7 +137,12 @@ fn shown(member: &gossip::Member) -> Member {
         ("vsn_min", "2".into()),
     ]);
     if let Some(port) = member.server_port {
-        let more = [("acls", "0".into()), ("port", port.to_string()), ("raft_vsn", operator::PROTOCOL.to_string())];
+        // Gossip does not carry it, and a datacenter has access control on all agents or on none.
+        let more = [
+            ("acls", u8::from(edge.access.is_on()).to_string()),
+            ("port", port.to_string()),
+            ("raft_vsn", operator::PROTOCOL.to_string()),
+        ];
         tags.extend(more);
     }
     Member {

@@ -3,22 +3,29 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use arc_swap::ArcSwapOption;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method};
 
+use super::autopilot::{all_healthy, tolerance};
 use crate::agent::local::Local;
 use crate::api::json;
 use crate::api::metrics::{self, Labels, Metrics};
 use crate::convert::to_api;
 use crate::forward::Data;
+use crate::gossip::{Gossip, Life};
 use crate::http::parameters::text;
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply;
 use crate::http::{Call, Edge, Outcome, extract};
+use crate::limits;
+use crate::meter::Meter;
 use crate::state::catalog::Status;
 use crate::telemetry::log;
-use crate::telemetry::metrics::Value::{Gauge, Timer};
-use crate::telemetry::metrics::{Metric, server};
+use crate::telemetry::metrics::Value::{Counter, Gauge};
+use crate::telemetry::metrics::consul::{self, Renamed};
+use crate::telemetry::metrics::statsd::Sink;
+use crate::telemetry::metrics::{Metric, Value, process, server};
 
 pub static ROUTES: &[Route] = &[Route {
     method: Method::GET,
@@ -36,16 +43,54 @@ pub static ROUTES: &[Route] = &[Route {
 
 /// `GET /v1/agent/metrics`
 pub async fn get(call: Call) -> Outcome {
-    let registry = &call.edge.metrics;
+    let (registry, settings) = (&call.edge.metrics, &call.edge.options.telemetry);
+    let renamed = renamed(&call.edge).await;
     if call.query.text("format").as_deref() == Some("prometheus") || is_prometheus(&call.head.headers) {
         let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(metrics::PROMETHEUS))]);
-        return Ok(reply::whole(&call.head.headers, headers, registry.prometheus().into()));
+        return Ok(reply::whole(
+            &call.head.headers,
+            headers,
+            (registry.prometheus() + &consul::prometheus(&renamed, settings)).into(),
+        ));
     }
     // `2006-01-02 15:04:05 +0000 UTC`, as Go prints a time.
     let now = log::timestamp(call.edge.world.clock.wall()).replace('T', " ");
     let now = format!("{} +0000 UTC", now.split('.').next().unwrap_or_default());
-    let body = json::to_vec(&Metrics::new(now, &registry.families()), call.style());
-    Ok(reply::json(&call.head.headers, HeaderMap::new(), body))
+    let mut body = serde_json::to_value(Metrics::new(now, &registry.families())).unwrap_or_default();
+    consul::extend_json(&mut body, &renamed, settings);
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, call.style())))
+}
+
+/// What autopilot last said. Only the leader has it.
+#[derive(Default)]
+pub struct Autopilot {
+    /// Whether all servers are healthy, and how many may fail.
+    health: ArcSwapOption<(bool, usize)>,
+    /// How long ago each follower had answered, whenever the metrics were read.
+    contacts: Meter,
+}
+
+/// The metrics with Consul's names. Asks autopilot first, because a collector must not wait.
+async fn renamed(edge: &Edge) -> Vec<Renamed> {
+    if let Data::Here(store) = &edge.data {
+        let asked = async { if store.figures().raft.leads { store.health().await.ok() } else { None } };
+        let conditions = edge.world.timeout(limits::METRICS_WAIT, asked).await.flatten();
+        for follower in conditions.iter().flatten().filter(|condition| !condition.server.leader) {
+            edge.autopilot.contacts.add(follower.last_contact);
+        }
+        edge.autopilot.health.store(conditions.map(|all| Arc::new((all_healthy(&all), tolerance(&all)))));
+    }
+    consul::renamed(&edge.metrics.collect(), &edge.options.telemetry)
+}
+
+/// Sends the metrics until the server stops.
+async fn push(edge: Arc<Edge>, mut sinks: Vec<Sink>) {
+    while edge.world.timeout(limits::STATSD_PERIOD, edge.stopped()).await.is_none() {
+        let renamed = renamed(&edge).await;
+        for sink in &mut sinks {
+            sink.send(&edge.world, &renamed, &edge.options.telemetry).await;
+        }
+    }
 }
 
 /// Whether the client wants the format of Prometheus. Other clients accept plain text too, but without a version.
@@ -59,7 +104,14 @@ fn is_prometheus(headers: &HeaderMap) -> bool {
 
 /// Registers the parts of the node that the API knows from its start.
 pub fn register(edge: &Arc<Edge>) {
-    for collect in [of_data, of_dns, of_agent, of_http, super::datacenters::metrics] {
+    let sinks = Sink::all(&edge.options.telemetry, &edge.world.net.host_name());
+    if !sinks.is_empty() {
+        edge.world.spawn(push(edge.clone(), sinks));
+    }
+    let of_process = |edge: &Edge| process::collect(&edge.world);
+    for collect in
+        [of_data, of_autopilot, of_gossip, of_dns, of_agent, of_http, super::datacenters::metrics, of_process]
+    {
         // Weak, because the edge owns the registry.
         let weak = Arc::downgrade(edge);
         edge.metrics.register(move || weak.upgrade().map(|edge| collect(&edge)).unwrap_or_default());
@@ -68,17 +120,64 @@ pub fn register(edge: &Arc<Edge>) {
 
 fn of_data(edge: &Edge) -> Vec<Metric> {
     match &edge.data {
-        Data::Here(store) => server::collect(&store.figures()),
+        Data::Here(store) => {
+            let mut metrics = server::collect(&store.figures());
+            metrics.extend(server::activity(store.activity()).into_iter().chain(edge.traffic.writes()));
+            metrics
+        }
         Data::Elsewhere(carrier) => {
             let help = "Servers that this agent can ask.";
-            vec![Metric::one("quorate_known_servers", help, Gauge(carrier.servers() as u64))]
+            let [requests, failures] = carrier.counts().map(Counter);
+            vec![
+                Metric::one("quorate_known_servers", help, Gauge(carrier.servers() as u64)),
+                Metric::one(
+                    "quorate_forwarded_requests_total",
+                    "Requests that this agent has sent to servers.",
+                    requests,
+                ),
+                Metric::one("quorate_forwarded_failures_total", "Those of them that have failed.", failures),
+            ]
         }
     }
 }
 
+fn of_autopilot(edge: &Edge) -> Vec<Metric> {
+    let Some((healthy, tolerance)) = edge.autopilot.health.load().as_deref().copied() else { return Vec::new() };
+    let contact = "Time since the leader has heard from a follower, whenever the metrics were read.";
+    vec![
+        Metric::one("quorate_autopilot_healthy", "1 if all servers are healthy, else 0.", Gauge(healthy.into())),
+        Metric::one(
+            "quorate_autopilot_failure_tolerance",
+            "Servers that can fail without an outage.",
+            Gauge(tolerance as u64),
+        ),
+        Metric::one("quorate_raft_follower_contact_seconds", contact, Value::times(&edge.autopilot.contacts)),
+    ]
+}
+
+fn of_gossip(edge: &Edge) -> Vec<Metric> {
+    let Some(members) = edge.gossip.as_ref().map(Gossip::members) else { return Vec::new() };
+    let count = |wanted: fn(Life, bool) -> bool| {
+        Gauge(members.iter().filter(|one| wanted(one.life, one.server_port.is_some())).count() as u64)
+    };
+    vec![
+        Metric::one(
+            "quorate_gossip_servers",
+            "Servers that are alive.",
+            count(|life, server| life == Life::Alive && server),
+        ),
+        Metric::one(
+            "quorate_gossip_clients",
+            "Client agents that are alive.",
+            count(|life, server| life == Life::Alive && !server),
+        ),
+        Metric::one("quorate_gossip_failed", "Members that have failed.", count(|life, _| life == Life::Failed)),
+    ]
+}
+
 fn of_dns(edge: &Edge) -> Vec<Metric> {
     let help = "Time that answers to DNS questions took.";
-    vec![Metric::one("quorate_dns_question_seconds", help, Timer(edge.dns.read()))]
+    vec![Metric::one("quorate_dns_question_seconds", help, Value::times(&edge.dns))]
 }
 
 fn of_agent(edge: &Edge) -> Vec<Metric> {

@@ -19,6 +19,7 @@ use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply;
 use crate::http::{Outcome, ServerCall};
+use crate::import;
 use crate::limits;
 use crate::store::Backup;
 use crate::world::World;
@@ -39,7 +40,7 @@ pub static ROUTES: &[Route] = &[
         path: "/v1/snapshot",
         docs: "Replaces the content of the cluster with a backup, ends all sessions, and lets no index go back.",
         parameters: &[],
-        body: Content::Bytes("A backup."),
+        body: Content::Bytes("A backup, or a snapshot of Consul."),
         needs: &[Right::Everything],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(restore(call, body))),
@@ -97,10 +98,14 @@ pub async fn restore(call: ServerCall, body: Body) -> Outcome {
     };
     let turn = turn(store.world(), &call.edge.backups.restore).await?;
     let packed = body::read(store.world(), &call.head.headers, body, &limit).await?;
-    let unpacking = move || archive::read(&mut &packed[..]).map(|archive| (archive, turn));
-    let (archive, _turn) =
+    let now = store.world().clock.wall().0;
+    let unpacking = move || import::read(&mut &packed[..], now).map(|read| (read, turn));
+    let ((archive, report), _turn) =
         store.world().blocking(unpacking).await.map_err(|error| Error::Retry(error.to_string()))??;
     let revision = store.restore(archive).await?;
+    for (note, import::Note { count, .. }) in report.iter().flat_map(|report| &report.notes) {
+        tracing::warn!("the snapshot was Consul's: {count} {note}");
+    }
     let headers = HeaderMap::from_iter([(reply::INDEX, revision.into())]);
     Ok(reply::empty(StatusCode::OK, headers))
 }

@@ -5,7 +5,10 @@
 //! collector returns. `server.rs` has those of a server.
 
 pub(crate) mod certificates;
+pub(crate) mod consul;
+pub(crate) mod process;
 pub(crate) mod server;
+pub(crate) mod statsd;
 #[cfg(test)]
 mod tests;
 
@@ -19,7 +22,7 @@ use prometheus_client::metrics::{MetricType, histogram};
 
 use crate::api::metrics::{Family, Figure, Labels};
 use crate::limits;
-use crate::meter::{Measured, Meter};
+use crate::meter::{BOUNDS, Distribution, Measured, Meter};
 use crate::sync::{Mutex, MutexGuard, PoisonError};
 
 /// All metrics of one node. Nodes in the same process share nothing.
@@ -55,7 +58,12 @@ impl Registry {
             let figures = samples.into_iter().map(|(labels, value): (Labels, Value)| (labels, value.figure()));
             Family { name, help, figures: figures.collect() }
         };
-        self.lock().collectors.iter().flat_map(|collector| collector.0()).map(family).collect()
+        self.collect().into_iter().map(family).collect()
+    }
+
+    /// The current values of all metrics.
+    pub fn collect(&self) -> Vec<Metric> {
+        self.lock().collectors.iter().flat_map(|collector| collector.0()).collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, Registered> {
@@ -87,18 +95,28 @@ pub(crate) enum Value {
     Seconds(Duration),
     /// A value that only rises while the node runs.
     Counter(u64),
+    /// The same for a time.
+    Elapsed(Duration),
     /// How often something happened, and how long it took in total.
     Timer(Measured),
     /// The same, and how the times are distributed.
     Histogram(Arc<Latency>),
+    /// The same, with the last times.
+    Times(Box<Distribution>),
 }
 
 impl Value {
+    pub fn times(meter: &Meter) -> Value {
+        Value::Times(meter.distribution().into())
+    }
+
     fn figure(&self) -> Figure {
         match self {
             Value::Gauge(number) => Figure::Gauge(*number),
             Value::Seconds(time) => Figure::Age(*time),
             Value::Counter(number) => Figure::Counter(*number),
+            Value::Elapsed(time) => Figure::Age(*time),
+            Value::Times(times) => Figure::Time(times.total),
             Value::Timer(measured) => Figure::Time(*measured),
             Value::Histogram(latency) => Figure::Time(latency.total()),
         }
@@ -116,14 +134,22 @@ impl EncodeMetric for Value {
                 encoder.encode_histogram::<NoLabelSet>(took.as_secs_f64(), *times, &[(f64::INFINITY, *times)], None)
             }
             Value::Histogram(latency) => latency.buckets.encode(encoder),
+            Value::Elapsed(time) => ConstCounter::new(time.as_secs_f64()).encode(encoder),
+            Value::Times(times) => {
+                let bounds =
+                    BOUNDS.map(|micros| if micros == u32::MAX { f64::INFINITY } else { f64::from(micros) / 1e6 });
+                let (buckets, count) =
+                    (Vec::from_iter(bounds.into_iter().zip(times.buckets)), times.buckets.iter().sum());
+                encoder.encode_histogram::<NoLabelSet>(times.total.took.as_secs_f64(), count, &buckets, None)
+            }
         }
     }
 
     fn metric_type(&self) -> MetricType {
         match self {
             Value::Gauge(_) | Value::Seconds(_) => MetricType::Gauge,
-            Value::Counter(_) => MetricType::Counter,
-            Value::Timer(_) | Value::Histogram(_) => MetricType::Histogram,
+            Value::Counter(_) | Value::Elapsed(_) => MetricType::Counter,
+            Value::Timer(_) | Value::Histogram(_) | Value::Times(_) => MetricType::Histogram,
         }
     }
 }
@@ -147,6 +173,10 @@ impl Latency {
         self.total.add(took);
     }
 
+    pub fn times(&self) -> Value {
+        Value::times(&self.total)
+    }
+
     pub fn total(&self) -> Measured {
         self.total.read()
     }
@@ -166,7 +196,7 @@ impl prometheus_client::collector::Collector for Collector {
             let Some((_, first)) = samples.first() else { continue };
             // The library appends `_total` to the name of a counter.
             let stem = name.strip_suffix("_total");
-            debug_assert_eq!(stem.is_some(), matches!(first, Value::Counter(_)), "{name}");
+            debug_assert_eq!(stem.is_some(), matches!(first, Value::Counter(_) | Value::Elapsed(_)), "{name}");
             let mut family = encoder.encode_descriptor(stem.unwrap_or(name), help, None, first.metric_type())?;
             for (labels, value) in samples {
                 value.encode(family.encode_family(&Vec::from_iter(labels))?)?;

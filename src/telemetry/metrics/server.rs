@@ -1,7 +1,10 @@
 //! The metrics of a server: its log, its state and raft.
 
-use super::Metric;
+use std::sync::atomic::Ordering::Relaxed;
+
 use super::Value::{Counter, Gauge, Seconds, Timer};
+use super::{Metric, Value};
+use crate::raft::Activity;
 use crate::store::Figures;
 
 pub fn collect(figures: &Figures) -> Vec<Metric> {
@@ -43,4 +46,18 @@ pub fn collect(figures: &Figures) -> Vec<Metric> {
         metrics.push(Metric::one("quorate_raft_last_contact_seconds", help, Seconds(silence)));
     }
     metrics
+}
+
+pub fn activity(activity: &Activity) -> [Metric; 3] {
+    let (candidacies, won) = (activity.candidacies.load(Relaxed), activity.elections_won.load(Relaxed));
+    [
+        (
+            "quorate_raft_commit_seconds",
+            "Time from a write's proposal on the leader until it is applied.",
+            Value::times(&activity.commits),
+        ),
+        ("quorate_raft_candidacies_total", "Elections that this server has begun.", Counter(candidacies)),
+        ("quorate_raft_elections_won_total", "Elections that this server has won.", Counter(won)),
+    ]
+    .map(|(name, help, value)| Metric::one(name, help, value))
 }

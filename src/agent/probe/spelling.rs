@@ -1,0 +1,72 @@
+//! Sends the names of headers as the user wrote them. Some servers compare their case, and hyper keeps it only for
+//! messages that it has read itself.
+
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use crate::world::BoxStream;
+
+/// The stream of one request. Its first write has the whole head.
+pub struct Respelled {
+    stream: BoxStream,
+    /// Empty after the first write.
+    names: Vec<String>,
+    /// What is left of the first write.
+    unsent: Vec<u8>,
+}
+
+impl Respelled {
+    pub fn new<'a>(stream: BoxStream, names: impl Iterator<Item = &'a str>) -> Respelled {
+        Respelled { stream, names: names.map(String::from).collect(), unsent: Vec::new() }
+    }
+
+    fn poll_drain(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while !self.unsent.is_empty() {
+            match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.unsent))? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                written => drop(self.unsent.drain(..written)),
+            }
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+fn respell(message: &mut [u8], names: &[String]) {
+    for line in message.split_mut(|byte| *byte == b'\n').skip(1).take_while(|line| **line != *b"\r") {
+        let name = line.split_mut(|byte| *byte == b':').next().unwrap_or_default();
+        if let Some(own) = names.iter().find(|own| name.eq_ignore_ascii_case(own.as_bytes())) {
+            name.copy_from_slice(own.as_bytes());
+        }
+    }
+}
+
+impl AsyncWrite for Respelled {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        if self.names.is_empty() {
+            ready!(self.poll_drain(cx))?;
+            return Pin::new(&mut self.stream).poll_write(cx, bytes);
+        }
+        let names = std::mem::take(&mut self.names);
+        self.unsent = bytes.to_vec();
+        respell(&mut self.unsent, &names);
+        Poll::Ready(Ok(bytes.len()))
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_drain(cx))?;
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
+
+impl AsyncRead for Respelled {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_read(cx, buffer)
+    }
+}

@@ -1,0 +1,158 @@
+//! `quorate acl binding-rule …`
+
+use anyhow::Context as _;
+use clap::{Args, Subcommand};
+
+use super::links;
+use super::page::{Output, Page};
+use crate::api::login::{BindingRule, Variables};
+use crate::cli::context::Context;
+use crate::cli::http_flags::HttpFlags;
+use crate::client::acl::Client;
+
+/// Manages binding rules, which give logins their rights
+#[derive(Subcommand)]
+#[command(after_help = "Examples:\n  \
+    quorate acl binding-rule create -method=ci -bind-name='${value.name}'\n  \
+    quorate acl binding-rule list -method=ci")]
+pub enum BindingRules {
+    /// Creates a binding rule
+    #[command(after_help = "Examples:\n  \
+        quorate acl binding-rule create -method=ci -bind-type=role -bind-name=deploy -selector='ops in list.groups'")]
+    Create {
+        /// The name of its auth method
+        #[arg(long, value_name = "NAME")]
+        method: String,
+        #[command(flatten)]
+        content: Content,
+    },
+    /// Deletes a binding rule. Tokens keep what it has given them
+    #[command(after_help = "Examples:\n  quorate acl binding-rule delete -id=5b1c")]
+    Delete {
+        /// The id, or its first characters
+        #[arg(long)]
+        id: String,
+        #[command(flatten)]
+        http: HttpFlags,
+    },
+    /// Lists the binding rules
+    #[command(after_help = "Examples:\n  quorate acl binding-rule list -method=ci")]
+    List {
+        /// Only those of this auth method
+        #[arg(long, value_name = "NAME")]
+        method: Option<String>,
+        #[command(flatten)]
+        output: Output,
+        #[command(flatten)]
+        http: HttpFlags,
+    },
+    /// Shows a binding rule
+    #[command(after_help = "Examples:\n  quorate acl binding-rule read -id=5b1c")]
+    Read {
+        /// The id, or its first characters
+        #[arg(long)]
+        id: String,
+        #[command(flatten)]
+        output: Output,
+        #[command(flatten)]
+        http: HttpFlags,
+    },
+    /// Changes a binding rule. Fields without a flag keep their values
+    #[command(after_help = "Examples:\n  quorate acl binding-rule update -id=5b1c -selector='value.name != admin'")]
+    Update {
+        /// The id, or its first characters
+        #[arg(long)]
+        id: String,
+        /// Clear all fields without a flag
+        #[arg(long)]
+        no_merge: bool,
+        #[command(flatten)]
+        content: Content,
+    },
+}
+
+#[derive(Args)]
+pub struct Content {
+    /// A description for people
+    #[arg(long, value_name = "TEXT")]
+    description: Option<String>,
+    /// A filter for the claims of a login [default: all logins]
+    #[arg(long, value_name = "FILTER")]
+    selector: Option<String>,
+    /// service, node, role, policy or templated-policy [default: service]
+    #[arg(long, value_name = "TYPE")]
+    bind_type: Option<String>,
+    /// The name of what a login gets; may contain claims, such as ${value.name}
+    #[arg(long, value_name = "NAME")]
+    bind_name: Option<String>,
+    /// The variable of a templated policy; may contain claims
+    #[arg(long, value_name = "name=VALUE", value_parser = links::variables)]
+    bind_vars: Option<Variables>,
+    #[command(flatten)]
+    output: Output,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+pub async fn run(cx: &mut Context, command: BindingRules) -> anyhow::Result<()> {
+    let empty =
+        |id, auth_method| BindingRule { id, auth_method, bind_type: "service".into(), ..BindingRule::default() };
+    match command {
+        BindingRules::Create { method, content } => content.store(cx, empty(String::new(), method)).await,
+        BindingRules::Delete { id, http } => {
+            let acl = http.acl(cx).await?;
+            let id = acl.whole_id::<BindingRule>(&id).await?;
+            acl.delete::<BindingRule>(&id).await?;
+            Ok(writeln!(cx.out, "Binding rule {id:?} deleted successfully")?)
+        }
+        BindingRules::List { method, output, http } => {
+            let mut rules = http.acl(cx).await?.list::<BindingRule>().await?;
+            rules.retain(|rule| method.as_ref().is_none_or(|method| rule.auth_method.eq_ignore_ascii_case(method)));
+            output.print(cx, &rules, |meta| rules.iter().map(|rule| page(rule, true, meta)).collect())
+        }
+        BindingRules::Read { id, output, http } => {
+            let rule = find(&http.acl(cx).await?, &id).await?;
+            output.print(cx, &rule, |meta| page(&rule, false, meta))
+        }
+        BindingRules::Update { id, no_merge, content } => {
+            let old = find(&content.http.acl(cx).await?, &id).await?;
+            content.store(cx, if no_merge { empty(old.id, old.auth_method) } else { old }).await
+        }
+    }
+}
+
+async fn find(acl: &Client, id: &str) -> anyhow::Result<BindingRule> {
+    let found = acl.read(&acl.whole_id::<BindingRule>(id).await?).await?;
+    found.with_context(|| format!("There is no binding rule {id:?}: quorate acl binding-rule list shows all"))
+}
+
+impl Content {
+    async fn store(self, cx: &mut Context, old: BindingRule) -> anyhow::Result<()> {
+        let rule = BindingRule {
+            description: self.description.unwrap_or(old.description),
+            selector: self.selector.unwrap_or(old.selector),
+            bind_type: self.bind_type.unwrap_or(old.bind_type),
+            bind_name: self.bind_name.unwrap_or(old.bind_name),
+            bind_vars: self.bind_vars.or(old.bind_vars),
+            ..old
+        };
+        let acl = self.http.acl(cx).await?;
+        let rule = if rule.id.is_empty() { acl.create(&rule).await? } else { acl.update(&rule.id, &rule).await? };
+        self.output.print(cx, &rule, |meta| page(&rule, false, meta))
+    }
+}
+
+fn page(rule: &BindingRule, listed: bool, meta: bool) -> String {
+    let mut page = if listed { Page::titled(&rule.id) } else { Page::new("Description:  ".len()) };
+    page.optional("ID", if listed { "" } else { &rule.id });
+    page.line("AuthMethod", &rule.auth_method);
+    page.line("Description", &rule.description);
+    page.line("BindType", &rule.bind_type);
+    page.line("BindName", &rule.bind_name);
+    page.optional("BindVars", &rule.bind_vars.as_ref().map(|own| format!("Name={}", own.name)).unwrap_or_default());
+    page.line("Selector", &rule.selector);
+    if meta {
+        page.indexes(rule.create_index, rule.modify_index);
+    }
+    page.finish()
+}

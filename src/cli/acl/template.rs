@@ -1,0 +1,78 @@
+//! `quorate acl templated-policy …`
+
+use anyhow::Context as _;
+use clap::Subcommand;
+
+use super::links;
+use super::page::{Output, Page};
+use crate::api::login::Variables;
+use crate::cli::context::Context;
+use crate::cli::http_flags::HttpFlags;
+
+/// Shows the templated policies, which are built-in rules for common jobs
+#[derive(Subcommand)]
+#[command(after_help = "Examples:\n  \
+    quorate acl templated-policy list\n  \
+    quorate acl token create -templated-policy=builtin/service -var=name:web")]
+pub enum Templates {
+    /// Lists all templated policies
+    #[command(after_help = "Examples:\n  quorate acl templated-policy list")]
+    List {
+        #[command(flatten)]
+        output: Output,
+        #[command(flatten)]
+        http: HttpFlags,
+    },
+    /// Shows the rules that a templated policy gives
+    #[command(after_help = "Examples:\n  quorate acl templated-policy preview -name=builtin/service -var=name:web")]
+    Preview {
+        /// The name of the template
+        #[arg(long)]
+        name: String,
+        /// Its variable
+        #[arg(long, value_name = "name:VALUE", value_parser = links::variables)]
+        var: Option<Variables>,
+        #[command(flatten)]
+        output: Output,
+        #[command(flatten)]
+        http: HttpFlags,
+    },
+    /// Shows a templated policy
+    #[command(after_help = "Examples:\n  quorate acl templated-policy read -name=builtin/dns")]
+    Read {
+        /// The name of the template
+        #[arg(long)]
+        name: String,
+        #[command(flatten)]
+        output: Output,
+        #[command(flatten)]
+        http: HttpFlags,
+    },
+}
+
+pub async fn run(cx: &mut Context, command: Templates) -> anyhow::Result<()> {
+    match command {
+        Templates::List { output, http } => {
+            let all = http.acl(cx).await?.templates().await?;
+            output.print(cx, &all, |_| all.keys().map(|name| format!("{name}\n")).collect())
+        }
+        Templates::Preview { name, var, output, http } => {
+            let policy = http.acl(cx).await?.preview(&name, &var.unwrap_or_default()).await?;
+            output.print(cx, &policy, |_| page(&policy.name, &policy.description, &policy.rules))
+        }
+        Templates::Read { name, output, http } => {
+            let template = http.acl(cx).await?.templates().await?.remove(&name);
+            let template = template
+                .with_context(|| format!("There is no {name:?}: quorate acl templated-policy list shows all"))?;
+            output.print(cx, &template, |_| page(&name, &template.description, &template.template))
+        }
+    }
+}
+
+fn page(name: &str, description: &str, rules: &str) -> String {
+    let mut page = Page::new("Description:  ".len());
+    page.line("Name", name);
+    page.line("Description", description);
+    page.block("Rules", rules);
+    page.finish()
+}

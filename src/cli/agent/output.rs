@@ -1,0 +1,70 @@
+//! Copies each line of the log to standard output, to `log_file` and to syslog.
+
+use std::io::{self, Write};
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use tracing::{Level, Metadata};
+use tracing_subscriber::fmt::MakeWriter;
+
+use crate::config::LogTargets;
+use crate::limits;
+use crate::telemetry::file::{Kind, LogFile};
+use crate::world::World;
+use crate::world::real::process::Syslog;
+
+#[derive(Clone)]
+pub struct Outputs {
+    file: Option<LogFile>,
+    syslog: Option<Arc<Syslog>>,
+}
+
+impl Outputs {
+    pub async fn open(world: &World, targets: &LogTargets) -> anyhow::Result<Outputs> {
+        let syslog = targets
+            .syslog
+            .map(Syslog::open)
+            .transpose()
+            .context("enable_syslog: no syslog daemon listens at /dev/log")?;
+        let file = match targets.file.clone() {
+            Some(settings) => Some(LogFile::start(world, settings, Kind::Log).await?),
+            None => None,
+        };
+        Ok(Outputs { file, syslog: syslog.map(Arc::new) })
+    }
+
+    /// Waits until the last lines are in the file.
+    pub async fn flush(&self, world: &World) {
+        if let Some(file) = &self.file {
+            world.timeout(limits::SHUTDOWN_GRACE, file.flush()).await;
+        }
+    }
+}
+
+/// Gets a whole line in one write.
+pub struct Line<'a>(&'a Outputs, Level);
+
+impl<'a> MakeWriter<'a> for Outputs {
+    type Writer = Line<'a>;
+
+    fn make_writer(&'a self) -> Line<'a> {
+        Line(self, Level::INFO)
+    }
+
+    fn make_writer_for(&'a self, meta: &Metadata<'_>) -> Line<'a> {
+        Line(self, *meta.level())
+    }
+}
+
+impl Write for Line<'_> {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        let Line(Outputs { file, syslog }, level) = self;
+        file.iter().for_each(|file| _ = file.append(line.into()));
+        syslog.iter().for_each(|syslog| syslog.send(*level, line));
+        io::stdout().write_all(line).map(|()| line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stdout().flush()
+    }
+}

@@ -1,0 +1,66 @@
+//! `quorate login` and `quorate logout`.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::Context as _;
+use clap::Args;
+
+use super::context::Context;
+use super::http_flags::HttpFlags;
+use crate::api::login as api;
+use crate::client::acl::Client;
+use crate::storage::small;
+
+/// Exchanges a JWT for a token, and writes its secret to a file
+#[derive(Args)]
+#[command(after_help = "Examples:\n  \
+    quorate login -method=ci -bearer-token-file=job.jwt -token-sink-file=job.token\n  \
+    quorate kv get -token-file=job.token web/port")]
+pub struct Login {
+    /// The name of the auth method
+    #[arg(long, value_name = "NAME")]
+    method: String,
+    /// Has no effect, because the server knows the type of the method
+    #[arg(long = "type", hide = true)]
+    _kind: Option<String>,
+    /// The file with the JWT
+    #[arg(long, value_name = "FILE")]
+    bearer_token_file: PathBuf,
+    /// The file for the secret, which only you can read
+    #[arg(long, value_name = "FILE")]
+    token_sink_file: PathBuf,
+    /// Goes into the description of the token; can be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
+    meta: Vec<(String, String)>,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+/// Deletes a token that is from a login
+#[derive(Args)]
+#[command(after_help = "Examples:\n  quorate logout -token-file=job.token")]
+pub struct Logout {
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+fn pair(text: &str) -> Result<(String, String), &'static str> {
+    text.split_once('=').map(|(key, value)| (key.into(), value.into())).ok_or("use KEY=VALUE")
+}
+
+pub async fn login(cx: &mut Context, login: Login) -> anyhow::Result<ExitCode> {
+    let bearer_token = cx.text(&format!("@{}", login.bearer_token_file.display())).await?.trim().into();
+    let asked = api::Login { auth_method: login.method, bearer_token, meta: BTreeMap::from_iter(login.meta) };
+    let acl = Client::new(login.http.client(cx).await?, login.http.datacenter.clone(), false);
+    let secret = acl.login(&asked).await?.base.secret_id;
+    let written = small::replace(&cx.world, &login.token_sink_file, |_| secret.into_bytes()).await;
+    written.with_context(|| format!("cannot write {}", login.token_sink_file.display()))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+pub async fn logout(cx: &mut Context, logout: Logout) -> anyhow::Result<ExitCode> {
+    Client::new(logout.http.client(cx).await?, logout.http.datacenter.clone(), false).logout().await?;
+    Ok(ExitCode::SUCCESS)
+}

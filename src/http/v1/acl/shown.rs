@@ -1,0 +1,119 @@
+//! Tokens, policies and roles as the API shows them.
+
+use twox_hash::XxHash3_128;
+use uuid::Uuid;
+
+use super::HIDDEN;
+use crate::api::acl as api;
+use crate::api::login::Extended;
+use crate::http::Call;
+use crate::state::Acl;
+use crate::state::acl::{
+    Extension, Grants, NodeIdentity, Owner, Policy, PolicyRow, Role, RoleRow, ServiceIdentity, Token, TokenRow,
+};
+use crate::telemetry::log::timestamp;
+use crate::world::WallTime;
+
+/// Identifies a version of a token, a policy or a role: every change gives another hash.
+fn hash(id: Uuid, modify_index: u64) -> String {
+    format!("{:032x}", XxHash3_128::oneshot(&[id.as_bytes().as_slice(), &modify_index.to_le_bytes()].concat()))
+}
+
+pub(super) fn token_of(acl: &Acl, id: Uuid, row: &TokenRow, secret: bool) -> Extended<api::Token> {
+    let Token { description, grants, local, created, ends, .. } = &row.token;
+    let role = |id: &Uuid| acl.role(*id).map(|row| api::Link { id: id.to_string(), name: row.role.name.clone() });
+    let base = api::Token {
+        id: String::new(),
+        accessor_id: id.to_string(),
+        secret_id: if secret && !row.token.is_hashed() { row.token.secret.0.clone() } else { HIDDEN.into() },
+        description: description.clone(),
+        policies: links(acl, grants),
+        roles: grants.roles.iter().filter_map(role).collect(),
+        service_identities: services(grants),
+        node_identities: nodes(grants),
+        local: *local,
+        expiration_time: ends.map(|ends| timestamp(WallTime(ends))).unwrap_or_default(),
+        expiration_ttl: None,
+        create_time: timestamp(WallTime(*created)),
+        hash: hash(id, row.modify_index),
+        create_index: row.create_index,
+        modify_index: row.modify_index,
+    };
+    extended(acl, Owner::Token(id), base)
+}
+
+fn extended<T>(acl: &Acl, owner: Owner, base: T) -> Extended<T> {
+    Extended { base, extension: acl.extension(owner).map(|own| Extension::clone(own).into()).unwrap_or_default() }
+}
+
+pub(super) fn policy_of(id: Uuid, row: &PolicyRow) -> api::Policy {
+    let Policy { name, description, rules, datacenters } = row.policy.clone();
+    api::Policy {
+        id: id.to_string(),
+        name,
+        description,
+        rules,
+        datacenters: Some(datacenters).filter(|datacenters| !datacenters.is_empty()),
+        hash: hash(id, row.modify_index),
+        create_index: row.create_index,
+        modify_index: row.modify_index,
+    }
+}
+
+pub(super) fn role_of(acl: &Acl, id: Uuid, row: &RoleRow) -> Extended<api::Role> {
+    let Role { name, description, grants } = &row.role;
+    let base = api::Role {
+        id: id.to_string(),
+        name: name.clone(),
+        description: description.clone(),
+        policies: links(acl, grants),
+        service_identities: services(grants),
+        node_identities: nodes(grants),
+        hash: hash(id, row.modify_index),
+        create_index: row.create_index,
+        modify_index: row.modify_index,
+    };
+    extended(acl, Owner::Role(id), base)
+}
+
+/// The policies of a token that still exist.
+fn links(acl: &Acl, grants: &Grants) -> Vec<api::Link> {
+    let link = |id: &Uuid| acl.policy(*id).map(|row| api::Link { id: id.to_string(), name: row.policy.name.clone() });
+    grants.policies.iter().filter_map(link).collect()
+}
+
+fn services(grants: &Grants) -> Vec<api::ServiceIdentity> {
+    let own = |own: &ServiceIdentity| api::ServiceIdentity {
+        service_name: own.name.clone(),
+        datacenters: own.datacenters.clone(),
+    };
+    grants.services.iter().map(own).collect()
+}
+
+fn nodes(grants: &Grants) -> Vec<api::NodeIdentity> {
+    let own =
+        |own: &NodeIdentity| api::NodeIdentity { node_name: own.name.clone(), datacenter: own.datacenter.clone() };
+    grants.nodes.iter().map(own).collect()
+}
+
+/// A token with its policies and roles in full.
+pub(super) fn behind(call: &Call, acl: &Acl, row: &TokenRow, token: Extended<api::Token>) -> Extended<api::Expanded> {
+    let grants = &row.token.grants;
+    let roles: Vec<_> = grants.roles.iter().filter_map(|id| Some((*id, acl.role(*id)?))).collect();
+    let mut ids = grants.policies.clone();
+    ids.extend(roles.iter().flat_map(|(_, row)| row.role.grants.policies.iter().copied()));
+    let mut seen = std::collections::BTreeSet::new();
+    let policies = ids.into_iter().filter(|id| seen.insert(*id)).filter_map(|id| Some(policy_of(id, acl.policy(id)?)));
+    let roles: Vec<_> = roles.into_iter().map(|(id, row)| role_of(acl, id, row).base).collect();
+    let base = api::Expanded {
+        token: token.base,
+        expanded_policies: Some(policies.collect()).filter(|policies: &Vec<_>| !policies.is_empty()),
+        expanded_roles: Some(roles).filter(|roles| !roles.is_empty()),
+        agent_acl_default_policy: call.edge.config.default_acl_policy.into(),
+        agent_acl_down_policy: "extend-cache".into(),
+        resolved_by_agent: call.caller.agent().into(),
+        namespace_default_policy_ids: None,
+        namespace_default_role_ids: None,
+    };
+    Extended { base, extension: token.extension }
+}

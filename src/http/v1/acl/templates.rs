@@ -1,0 +1,76 @@
+//! `/v1/acl/templated-policy`: the built-in templates, and the rules that they give.
+
+use std::collections::BTreeMap;
+
+use axum::body::Body;
+use http::Method;
+use serde_json::json;
+
+use super::{answer, is_on, read_bytes};
+use crate::acl::Access;
+use crate::acl::templates::{TEMPLATES, Template};
+use crate::api::decode::Unknown;
+use crate::api::{acl, login as api};
+use crate::http::routes::{By, Content, Handler, NodeHandler, Right, Route, boxed};
+use crate::http::server::body;
+use crate::http::server::reply::Failure;
+use crate::http::{Call, Outcome, extract};
+
+const fn route(method: Method, path: &'static str, docs: &'static str, body: Content, handler: NodeHandler) -> Route {
+    let (needs, handler) = (&[Right::Acl(Access::Read)], Handler::Node(handler));
+    Route { method, path, docs, parameters: &[], body, needs, by: By::Node, handler }
+}
+
+pub static ROUTES: &[Route] = &[
+    route(Method::GET, "/v1/acl/templated-policies", "Lists the templated policies.", Content::Nothing, |call, _| {
+        boxed(all(call))
+    }),
+    route(
+        Method::GET,
+        "/v1/acl/templated-policy/name/{*name}",
+        "Shows a templated policy.",
+        Content::Nothing,
+        |call, _| boxed(one(call)),
+    ),
+    route(
+        Method::POST,
+        "/v1/acl/templated-policy/preview/{*name}",
+        "Shows the policy that a template gives.",
+        Content::Json("Its variables. Can be empty."),
+        |call, body| boxed(preview(call, body)),
+    ),
+];
+
+async fn all(call: Call) -> Outcome {
+    is_on(&call)?;
+    answer(&call, &BTreeMap::from_iter(TEMPLATES.iter().map(|template| (template.name, shown(template)))))
+}
+
+async fn one(call: Call) -> Outcome {
+    answer(&call, &shown(named(&call, "/v1/acl/templated-policy/name/")?))
+}
+
+async fn preview(call: Call, body: Body) -> Outcome {
+    let (template, bytes) = (named(&call, "/v1/acl/templated-policy/preview/")?, read_bytes(&call, body).await?);
+    let asked: Option<api::Variables> =
+        if bytes.is_empty() { None } else { body::json(&call, &bytes, Unknown::Refused)? };
+    let rules = template.render(&asked.unwrap_or_default().name).map_err(Failure::bad_request)?;
+    let (name, description) = (template.name.into(), template.description.into());
+    answer(&call, &acl::Policy { name, description, rules, ..acl::Policy::default() })
+}
+
+fn named(call: &Call, route: &str) -> Result<&'static Template, Failure> {
+    is_on(call)?;
+    Template::find(&extract::rest(&call.head.uri, route)?).map_err(Failure::bad_request)
+}
+
+fn shown(template: &Template) -> api::Template {
+    let schema =
+        json!({"type": "object", "properties": {"name": {"type": "string", "minLength": 1}}, "required": ["name"]});
+    api::Template {
+        template_name: template.name.into(),
+        schema: if template.takes_name() { schema.to_string() } else { String::new() },
+        template: template.text(),
+        description: template.description.into(),
+    }
+}

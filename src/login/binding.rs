@@ -1,0 +1,101 @@
+//! Binding rules: which rights the claims of a login get.
+
+use crate::acl::templates::{Template, is_identity_name};
+use crate::api::login::Claims;
+use crate::filter::Filter;
+use crate::state::Acl;
+use crate::state::acl::{AuthMethod, BindingRule, Grants, NodeIdentity, ServiceIdentity, TemplatedPolicy};
+
+/// What a login gets.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Bound {
+    pub grants: Grants,
+    pub templates: Vec<TemplatedPolicy>,
+}
+
+/// What a rule names, with the claims filled in.
+enum Target {
+    Service(String),
+    Node(String),
+    Role(String),
+    Policy(String),
+    Template(TemplatedPolicy),
+}
+
+/// Checks a rule before it is stored.
+///
+/// # Errors
+/// What is wrong with it.
+pub fn check(rule: &BindingRule, method: &AuthMethod) -> Result<(), String> {
+    Filter::<Claims>::parse(&rule.selector).map_err(|error| format!("Selector: {error}"))?;
+    let known = super::variables(method);
+    target(rule, &|name| known.iter().any(|own| own == name).then(|| "claim".into())).map(drop)
+}
+
+/// Applies all rules of a method. A role or a policy that does not exist is left out.
+///
+/// # Errors
+/// A claim gives an invalid name.
+pub fn bind(acl: &Acl, method: &AuthMethod, claims: &Claims, datacenter: &str) -> Result<Bound, String> {
+    fn add<T: PartialEq>(list: &mut Vec<T>, new: Option<T>) {
+        list.extend(new.filter(|new| !list.contains(new)));
+    }
+    let known = super::variables(method);
+    let claim = |name: &str| {
+        let (kind, key) = name.split_once('.').filter(|_| known.iter().any(|own| own == name))?;
+        let values = if kind == "value" { &claims.value } else { &claims.serviceaccount };
+        Some(values.get(key).map(|value| value.to_ascii_lowercase()).unwrap_or_default())
+    };
+    let mut bound = Bound::default();
+    for (_, row) in acl.binding_rules_of(Some(&method.name)) {
+        if !Filter::parse(&row.value.selector).is_ok_and(|filter| filter.wants(claims)) {
+            continue;
+        }
+        let grants = &mut bound.grants;
+        match target(&row.value, &claim)? {
+            Target::Service(name) => add(&mut grants.services, Some(ServiceIdentity { name, datacenters: Vec::new() })),
+            Target::Node(name) => add(&mut grants.nodes, Some(NodeIdentity { name, datacenter: datacenter.into() })),
+            Target::Role(name) => add(&mut grants.roles, acl.role_named(&name)),
+            Target::Policy(name) => add(&mut grants.policies, acl.policy_named(&name)),
+            Target::Template(policy) => add(&mut bound.templates, Some(policy)),
+        }
+    }
+    Ok(bound)
+}
+
+/// Returns the value of a claim, or `None` if the method has no such claim.
+type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
+
+fn target(rule: &BindingRule, claim: Lookup<'_>) -> Result<Target, String> {
+    let name = interpolate(&rule.bind_name, claim)?;
+    let is_name =
+        |also: &[u8]| !name.is_empty() && name.bytes().all(|c| c.is_ascii_alphanumeric() || also.contains(&c));
+    match (&*rule.bind_type, &rule.bind_variable) {
+        ("templated-policy", variable) => {
+            let variable = interpolate(variable.as_deref().unwrap_or_default(), claim)?;
+            Template::find(&name)?.render(&variable)?;
+            Ok(Target::Template(TemplatedPolicy { template: name, name: variable, datacenters: Vec::new() }))
+        }
+        (_, Some(_)) => Err("only the BindType templated-policy has BindVars".into()),
+        ("service", _) if is_identity_name(&name) => Ok(Target::Service(name)),
+        ("node", _) if is_identity_name(&name) => Ok(Target::Node(name)),
+        ("role", _) if is_name(b"-_") => Ok(Target::Role(name)),
+        ("policy", _) if is_name(b"-_/") => Ok(Target::Policy(name)),
+        (kind @ ("service" | "node" | "role" | "policy"), _) => Err(format!("{name:?} cannot be the name of a {kind}")),
+        (other, _) => {
+            Err(format!("there is no BindType {other:?}: use service, node, role, policy or templated-policy"))
+        }
+    }
+}
+
+/// Replaces each `${name}`. What a claim contains is not looked at again.
+fn interpolate(mut text: &str, claim: Lookup<'_>) -> Result<String, String> {
+    let mut filled = String::new();
+    while let Some((before, rest)) = text.split_once("${") {
+        let (name, after) = rest.split_once('}').ok_or("a ${ lacks its }")?;
+        filled += before;
+        filled += &claim(name.trim()).ok_or_else(|| format!("the auth method has no claim {name:?}"))?;
+        text = after;
+    }
+    Ok(filled + text)
+}

@@ -1,0 +1,196 @@
+//! The auth method `jwt`. The library verifies signatures. Times are checked here, with the world's clock and the
+//! leeways that Consul has.
+
+use std::collections::BTreeMap;
+
+use jsonwebtoken::{Algorithm, AlgorithmFamily, Validation};
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::Remote;
+use super::keys::{Fetched, KeySet, Location};
+use crate::api::duration::GoDuration;
+use crate::api::login::Claims;
+use crate::world::World;
+
+/// The default for the life of a JWT that names only its beginning or only its end, in seconds.
+const CLAIM_LEEWAY: f64 = 150.0;
+/// The default for the difference between clocks.
+const CLOCK_SKEW_LEEWAY: f64 = 60.0;
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct Config {
+    #[serde(rename = "JWTValidationPubKeys")]
+    public_keys: Vec<String>,
+    #[serde(rename = "JWKSURL")]
+    jwks_url: String,
+    #[serde(rename = "JWKSCACert")]
+    jwks_authorities: String,
+    #[serde(rename = "OIDCDiscoveryURL")]
+    discovery_url: String,
+    #[serde(rename = "OIDCDiscoveryCACert")]
+    discovery_authorities: String,
+    #[serde(rename = "JWTSupportedAlgs")]
+    algorithms: Vec<String>,
+    bound_audiences: Vec<String>,
+    bound_issuer: String,
+    /// From the name of a claim, or a JSON pointer, to the name in binding rules.
+    pub claim_mappings: BTreeMap<String, String>,
+    list_claim_mappings: BTreeMap<String, String>,
+    expiration_leeway: GoDuration,
+    not_before_leeway: GoDuration,
+    clock_skew_leeway: GoDuration,
+}
+
+pub struct Verifier {
+    config: Config,
+    /// Empty for all that have public keys.
+    algorithms: Vec<Algorithm>,
+    keys: Keys,
+}
+
+enum Keys {
+    Configured(KeySet),
+    Fetched(Fetched),
+}
+
+impl Verifier {
+    pub fn new(config: Config) -> Result<Verifier, String> {
+        let (jwks, discovery) = (&config.jwks_url, &config.discovery_url);
+        let keys = match (config.public_keys.is_empty(), jwks.is_empty(), discovery.is_empty()) {
+            (false, true, true) => Keys::Configured(KeySet::of_pem(&config.public_keys)?),
+            (true, false, true) => {
+                let remote = Remote::new(("JWKSURL", jwks), ("JWKSCACert", &config.jwks_authorities))?;
+                Keys::Fetched(Fetched::new(remote, Location::Jwks(jwks.clone())))
+            }
+            (true, true, false) => {
+                let authorities = ("OIDCDiscoveryCACert", &*config.discovery_authorities);
+                let remote = Remote::new(("OIDCDiscoveryURL", discovery), authorities)?;
+                Keys::Fetched(Fetched::new(remote, Location::Discovery(discovery.clone())))
+            }
+            _ => return Err("set exactly one of JWTValidationPubKeys, JWKSURL and OIDCDiscoveryURL".into()),
+        };
+        let parse =
+            |name: &String| name.parse::<Algorithm>().ok().filter(|known| known.family() != AlgorithmFamily::Hmac);
+        // Lists of all of Consul's algorithms have ES512, which the library lacks.
+        let algorithms: Vec<Algorithm> = config.algorithms.iter().filter_map(parse).collect();
+        let is_wrong = |name: &&String| parse(name).is_none() && (*name != "ES512" || algorithms.is_empty());
+        if let Some(name) = config.algorithms.iter().find(is_wrong) {
+            return Err(format!(
+                "JWTSupportedAlgs has {name:?}: use RS256 to RS512, PS256 to PS512, ES256, ES384 or EdDSA"
+            ));
+        }
+        for mappings in [&config.claim_mappings, &config.list_claim_mappings] {
+            if let Some(name) =
+                mappings.values().find(|name| mappings.values().filter(|other| other == name).count() > 1)
+            {
+                return Err(format!("two claims are mapped to {name:?}"));
+            }
+        }
+        Ok(Verifier { config, algorithms, keys })
+    }
+
+    pub async fn verify(&self, world: &World, jwt: &str) -> Result<Claims, String> {
+        let (jwt, began) = (jwt.trim(), world.clock.now());
+        let header = jsonwebtoken::decode_header(jwt).map_err(|_| "this is no signed JWT with a known algorithm")?;
+        let is_allowed = self.algorithms.is_empty() || self.algorithms.contains(&header.alg);
+        if !is_allowed || header.alg.family() == AlgorithmFamily::Hmac || header.crit.is_some() {
+            return Err(format!(
+                "the JWT is signed with {:?}, or has extensions, which this method refuses",
+                header.alg
+            ));
+        }
+        let mut validation = Validation::new(header.alg);
+        (validation.validate_exp, validation.validate_nbf, validation.validate_aud) = (false, false, false);
+        validation.required_spec_claims.clear();
+        let signed = |set: &KeySet| {
+            let named = set.keys.iter().filter(|(id, _)| id.is_none() || header.kid.is_none() || *id == header.kid);
+            let mut fitting = named.filter(|(_, key)| key.family() == header.alg.family());
+            fitting.find_map(|(_, key)| jsonwebtoken::decode::<Value>(jwt, key, &validation).ok())
+        };
+        let token = match &self.keys {
+            Keys::Configured(set) => signed(set),
+            Keys::Fetched(keys) => match signed(&*keys.get(world, None).await?) {
+                None => signed(&*keys.get(world, Some(began)).await?),
+                token => token,
+            },
+        };
+        let claims = token.ok_or("no known key successfully validated the token signature")?.claims;
+        self.check_times(&claims, world.clock.wall().0 as f64 / 1000.0)?;
+        self.check_parties(&claims)?;
+        self.mapped(&claims)
+    }
+
+    fn check_times(&self, claims: &Value, now: f64) -> Result<(), String> {
+        // Zero means the default, and less means none.
+        let leeway = |setting: GoDuration, default| match setting.to_std() {
+            Some(time) if time.is_zero() => default,
+            time => time.unwrap_or_default().as_secs_f64(),
+        };
+        let time = |name: &str| match &claims[name] {
+            Value::Null => Ok(None),
+            value => value.as_f64().map(Some).ok_or_else(|| format!("the claim {name} is no time")),
+        };
+        let (config, issued, not_before) = (&self.config, time("iat")?, time("nbf")?);
+        let latest = issued.into_iter().chain(not_before).reduce(f64::max);
+        let end = time("exp")?.or(latest.map(|start| start + leeway(config.expiration_leeway, CLAIM_LEEWAY)));
+        let end = end.ok_or("the JWT has none of the claims exp, nbf and iat, so it would never end")?;
+        let is_oidc = !config.discovery_url.is_empty();
+        let start = latest.or((!is_oidc).then(|| end - leeway(config.not_before_leeway, CLAIM_LEEWAY)));
+        let skew = leeway(config.clock_skew_leeway, CLOCK_SKEW_LEEWAY);
+        if now - skew > end {
+            return Err("token is expired (exp)".into());
+        }
+        if start.is_some_and(|start| now + skew < start) { Err("token not valid yet (nbf)".into()) } else { Ok(()) }
+    }
+
+    fn check_parties(&self, claims: &Value) -> Result<(), String> {
+        let Config { bound_issuer, discovery_url, bound_audiences, .. } = &self.config;
+        if [bound_issuer, discovery_url].iter().any(|issuer| !issuer.is_empty() && claims["iss"] != ***issuer) {
+            return Err("invalid issuer claim (iss)".into());
+        }
+        let audiences = list(&claims["aud"]);
+        match bound_audiences.is_empty() {
+            // A JWT for another service must not work here by default.
+            true if !audiences.is_empty() && discovery_url.is_empty() => {
+                Err("the JWT has an audience (aud), and the method has no BoundAudiences".into())
+            }
+            false if !audiences.iter().any(|own| bound_audiences.iter().any(|bound| own == bound)) => {
+                Err("aud claim does not match any bound audience".into())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn mapped(&self, claims: &Value) -> Result<Claims, String> {
+        let find = |name: &str| if name.starts_with('/') { claims.pointer(name) } else { claims.get(name) };
+        let find = |name: &str| find(name).filter(|value| !value.is_null());
+        let text = |name: &str, value: &Value| match value {
+            Value::String(text) => Ok(text.clone()),
+            Value::Bool(_) | Value::Number(_) => Ok(value.to_string()),
+            _ => Err(format!("the claim {name} is no text, number or truth value")),
+        };
+        let mut mapped = Claims::default();
+        for (name, target) in &self.config.claim_mappings {
+            mapped
+                .value
+                .extend(find(name).map(|value| text(name, value)).transpose()?.map(|text| (target.clone(), text)));
+        }
+        for (name, target) in &self.config.list_claim_mappings {
+            let Some(values) = find(name) else { continue };
+            let texts: Result<Vec<String>, String> = list(values).iter().map(|value| text(name, value)).collect();
+            mapped.list.insert(target.clone(), texts?.into_iter().filter(|text| !text.is_empty()).collect());
+        }
+        Ok(mapped)
+    }
+}
+
+/// A single value counts as a list.
+fn list(value: &Value) -> &[Value] {
+    match value {
+        Value::Null => &[],
+        Value::Array(list) => list,
+        one => std::slice::from_ref(one),
+    }
+}

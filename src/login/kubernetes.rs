@@ -1,0 +1,67 @@
+//! The auth method `kubernetes`: the API server reviews the token of a service account.
+
+use serde::Deserialize;
+use serde_json::json;
+
+use super::Remote;
+use crate::api::login::Claims;
+use crate::world::World;
+
+pub const CLAIMS: [&str; 3] = ["namespace", "name", "uid"];
+/// The annotation of a service account that replaces its name.
+const SERVICE_NAME: &str = "consul.hashicorp.com/service-name";
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct Config {
+    #[serde(rename = "Host")]
+    host: String,
+    #[serde(rename = "CACert")]
+    authorities: String,
+    /// May create token reviews and read service accounts.
+    #[serde(rename = "ServiceAccountJWT")]
+    reviewer: String,
+}
+
+pub struct Verifier {
+    remote: Remote,
+    url: String,
+}
+
+impl Verifier {
+    pub fn new(Config { host, authorities, reviewer }: Config) -> Result<Verifier, String> {
+        if host.is_empty() || authorities.is_empty() || reviewer.trim().is_empty() {
+            return Err("set Host, CACert and ServiceAccountJWT".into());
+        }
+        let url = if host.contains("://") { host } else { format!("https://{host}") };
+        let mut remote = Remote::new(("Host", &url), ("CACert", &authorities))?;
+        remote.headers.push(("Authorization".into(), format!("Bearer {}", reviewer.trim())));
+        Ok(Verifier { remote, url: url.trim_end_matches('/').into() })
+    }
+
+    pub async fn verify(&self, world: &World, token: &str) -> Result<Claims, String> {
+        let review =
+            json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token.trim()}});
+        let url = format!("{}/apis/authentication.k8s.io/v1/tokenreviews", self.url);
+        let status = &self.remote.json(world, &url, Some(review)).await?["status"];
+        if status["authenticated"] != true {
+            return Err(format!(
+                "Kubernetes refuses the token: {}",
+                status["error"].as_str().unwrap_or("not authenticated")
+            ));
+        }
+        let is_name =
+            |name: &str| !name.is_empty() && name.bytes().all(|c| c.is_ascii_alphanumeric() || b"-.".contains(&c));
+        let user = status["user"]["username"].as_str().and_then(|user| user.strip_prefix("system:serviceaccount:"));
+        let user =
+            user.and_then(|user| user.split_once(':')).filter(|(namespace, name)| is_name(namespace) && is_name(name));
+        let (namespace, name) = user.ok_or("the token is not that of a service account")?;
+        let url = format!("{}/api/v1/namespaces/{namespace}/serviceaccounts/{name}", self.url);
+        let account = self.remote.json(world, &url, None).await?;
+        let name = account["metadata"]["annotations"][SERVICE_NAME].as_str().unwrap_or(name);
+        let values = [namespace, name, status["user"]["uid"].as_str().unwrap_or_default()];
+        let serviceaccount =
+            CLAIMS.into_iter().zip(values).map(|(claim, value)| (claim.into(), value.into())).collect();
+        Ok(Claims { serviceaccount, ..Claims::default() })
+    }
+}

@@ -1,0 +1,129 @@
+//! Login: exchanges a credential of another system for a token.
+//!
+//! An auth method verifies the credential and returns its [`Claims`]. Its binding rules then turn the claims into
+//! rights (`binding.rs`). This module never writes to the state. Start with [`Verifiers::verify`].
+
+pub mod binding;
+mod jwt;
+mod keys;
+mod kubernetes;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::agent::probe::{self, Question};
+use crate::api::decode::{self, Unknown};
+use crate::api::login::Claims;
+use crate::limits;
+use crate::state::acl::{AuthMethod, Indexed};
+use crate::sync::{Mutex, PoisonError};
+use crate::tls::{self, Trust};
+use crate::world::World;
+
+enum Verifier {
+    Jwt(Box<jwt::Verifier>),
+    Kubernetes(kubernetes::Verifier),
+}
+
+impl Verifier {
+    fn new(method: &AuthMethod, unknown: Unknown) -> Result<Verifier, String> {
+        fn config<T: DeserializeOwned>(text: &str, unknown: Unknown) -> Result<T, String> {
+            decode::read(text.as_bytes(), unknown).map_err(|error| format!("Config: {error}"))
+        }
+        match &*method.kind {
+            "jwt" => Ok(Verifier::Jwt(jwt::Verifier::new(config(&method.config, unknown)?)?.into())),
+            "kubernetes" => Ok(Verifier::Kubernetes(kubernetes::Verifier::new(config(&method.config, unknown)?)?)),
+            other => Err(format!("there is no type {other:?}: use jwt or kubernetes")),
+        }
+    }
+}
+
+/// Checks a method before it is stored.
+///
+/// # Errors
+/// What is wrong with it.
+pub fn check(method: &AuthMethod) -> Result<(), String> {
+    Verifier::new(method, Unknown::Refused).map(drop)
+}
+
+/// The names that the rules of a method can use, such as `value.name`.
+pub fn variables(method: &AuthMethod) -> Vec<String> {
+    if method.kind == "kubernetes" {
+        return kubernetes::CLAIMS.map(|name| format!("serviceaccount.{name}")).into();
+    }
+    let config: jwt::Config = decode::read(method.config.as_bytes(), Unknown::Ignored).unwrap_or_default();
+    config.claim_mappings.values().map(|name| format!("value.{name}")).collect()
+}
+
+/// The verifier of each method that was used, with the keys that it has fetched. By the index of the method's last
+/// change, and its name.
+#[derive(Default)]
+pub struct Verifiers(Mutex<BTreeMap<(u64, String), Arc<Verifier>>>);
+
+impl Verifiers {
+    /// # Errors
+    /// Why the credential is refused. The text never contains it.
+    pub async fn verify(
+        &self,
+        world: &World,
+        method: &Indexed<AuthMethod>,
+        credential: &str,
+    ) -> Result<Claims, String> {
+        match &*self.of(method)? {
+            Verifier::Jwt(verifier) => verifier.verify(world, credential).await,
+            Verifier::Kubernetes(verifier) => verifier.verify(world, credential).await,
+        }
+    }
+
+    fn of(&self, method: &Indexed<AuthMethod>) -> Result<Arc<Verifier>, String> {
+        let (key, mut known) =
+            ((method.modify_index, method.value.name.clone()), self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        if let Some(verifier) = known.get(&key) {
+            return Ok(verifier.clone());
+        }
+        // An imported method may have settings of a later Consul.
+        let verifier = Arc::new(Verifier::new(&method.value, Unknown::Ignored)?);
+        known.retain(|(_, name), _| *name != key.1);
+        if known.len() >= limits::LOGIN_VERIFIERS {
+            known.pop_first();
+        }
+        known.insert(key, verifier.clone());
+        Ok(verifier)
+    }
+}
+
+/// A server that a method names.
+struct Remote {
+    tls: tls::Client,
+    headers: Vec<(String, String)>,
+}
+
+impl Remote {
+    /// `url` and `authorities` are each the name of a setting and its value.
+    fn new(url: (&str, &str), authorities: (&str, &str)) -> Result<Remote, String> {
+        let parsed = url.1.parse::<http::Uri>();
+        if !parsed.is_ok_and(|url| matches!(url.scheme_str(), Some("http" | "https")) && url.host().is_some()) {
+            return Err(format!("{} is not of the form https://HOST:PORT/PATH", url.0));
+        }
+        let trust = match authorities.1 {
+            "" => Trust::Authorities,
+            pem => Trust::These(tls::authorities_in(pem).map_err(|why| format!("{}: {why}", authorities.0))?.into()),
+        };
+        let headers = [("Accept", "application/json"), ("Content-Type", "application/json"), ("User-Agent", "quorate")];
+        let headers = headers.map(|(name, value)| (name.into(), value.into())).into();
+        Ok(Remote { tls: tls::Client { trust, ..tls::Client::default() }, headers })
+    }
+
+    /// Posts the body, if there is one.
+    async fn json(&self, world: &World, url: &str, body: Option<Value>) -> Result<Value, String> {
+        let (method, body) = body.map_or(("GET", String::new()), |body| ("POST", body.to_string()));
+        // A redirect could lead from HTTPS to HTTP, or take a credential elsewhere.
+        let question = Question { url, method, headers: &self.headers, body: &body, redirects: false, tls: &self.tls };
+        let answer = Box::pin(probe::fetch(world, &question, limits::LOGIN_FETCH, limits::LOGIN_DOCUMENT)).await?;
+        serde_json::from_slice(&answer)
+            .map_err(|error| format!("the answer of the identity provider is not JSON: {error}"))
+    }
+}

@@ -1,0 +1,165 @@
+//! `auto_encrypt`: a client agent gets its certificate from the servers, for HTTPS and for its connections to them.
+//!
+//! The private key never leaves the agent, and the agent token needs `node:write`. The agent starts without waiting, and
+//! stores its certificate, so it also restarts while no server answers.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::protection::Issued;
+use crate::acl::{Access, AccessControl, Purpose, Resource};
+use crate::agent::tokens::Tokens;
+use crate::config::AutoEncrypt;
+use crate::forward::Forwarder;
+use crate::gossip::Gossip;
+use crate::limits;
+use crate::rpc::{self, Guard};
+use crate::secret::Secret;
+use crate::storage::small;
+use crate::store::{ReadOptions, Store};
+use crate::tls::Credential;
+use crate::tls::issue::{self, KeyPair, Wanted};
+use crate::world::World;
+
+/// The file with the certificate and its key.
+pub(super) const CERTIFICATE: &str = "certificate";
+
+#[derive(Serialize, Deserialize)]
+struct Request {
+    node: String,
+    token: Secret,
+    public_key: Vec<u8>,
+    names: Vec<String>,
+    addresses: Vec<IpAddr>,
+}
+
+/// The certificate and then the root in PEM, or why there is none.
+type Response = Result<String, String>;
+
+/// Answers a request on a server.
+pub(super) async fn answer(store: &Store, access: &AccessControl, guard: &Guard, request: &[u8]) -> Vec<u8> {
+    let issued = async {
+        let Request { node, token, public_key, names, addresses } = serde_json::from_slice(request)?;
+        let rights = store.glance(&ReadOptions::default(), |state| access.rights(state, &token.0)).await?;
+        rights.value.ok_or_else(|| anyhow::anyhow!("there is no state"))??.demand(
+            Resource::Node,
+            &node,
+            Access::Write,
+        )?;
+        if let Some(name) =
+            names.iter().find(|name| name.to_ascii_lowercase().starts_with("server.") || name.contains('*'))
+        {
+            anyhow::bail!("{name:?} could stand for a server: remove it from auto_encrypt.dns_san");
+        }
+        let ((root, key), world) = (store.signing_root().await?, store.world());
+        guard.admit_agents(world, issue::parse(&root.certificate)?)?;
+        let id = percent_encoding::utf8_percent_encode(&node, percent_encoding::NON_ALPHANUMERIC)
+            .to_string()
+            .replace("%2D", "-");
+        let uri =
+            format!("spiffe://{}.consul/agent/client/dc/{}/id/{id}", root.trust_domain, store.identity().datacenter);
+        let wanted = Wanted { name: node, names, addresses, uri: Some(uri), life: limits::AGENT_CERTIFICATE_LIFE };
+        Ok(issue::certify(world, (&root.certificate, &key.0), &wanted, public_key)? + &root.certificate)
+    };
+    let response: Response = issued.await.map_err(|error: anyhow::Error| error.to_string());
+    serde_json::to_vec(&response).unwrap_or_default()
+}
+
+/// Lets a server accept the certificates that any server has issued.
+pub(super) async fn admit_agents(store: Store, guard: Guard) {
+    loop {
+        let root = store.here(|state| state.authority().signer().map(|(root, _)| issue::parse(&root.certificate)));
+        if let Some(Err(error)) = root.map(|root| guard.admit_agents(store.world(), root?)) {
+            tracing::error!(%error, "cannot accept the certificates of agents");
+        }
+        store.world().sleep(limits::ENROLLMENT_RETRY).await;
+    }
+}
+
+/// What an agent stores.
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    chain: String,
+    key: Secret,
+    /// When to ask for the next one, in milliseconds since 1970.
+    renew_at: u64,
+    /// The settings that it was made for.
+    settings: AutoEncrypt,
+}
+
+/// Keeps the certificate of a client agent valid.
+pub(super) struct Enrollment {
+    pub world: World,
+    pub node: String,
+    pub settings: AutoEncrypt,
+    pub file: PathBuf,
+    pub tokens: Arc<Tokens>,
+    pub gossip: Gossip,
+    pub forwarder: Forwarder,
+    pub issued: Arc<Issued>,
+}
+
+impl Enrollment {
+    pub async fn run(self) {
+        let (world, clock) = (&self.world, &self.world.clock);
+        let stored = small::read(world, &self.file).await.ok().flatten();
+        let stored = stored.and_then(|bytes| serde_json::from_slice::<Stored>(&bytes).ok());
+        let is_valid = |stored: &Stored| stored.settings == self.settings && self.install(stored).is_ok();
+        let (mut renew_at, mut pause) =
+            (stored.filter(is_valid).map_or(0, |stored| stored.renew_at), limits::ENROLLMENT_RETRY);
+        loop {
+            // The servers may refuse this certificate because a restore has changed their root.
+            let is_due = clock.wall().0 >= renew_at;
+            let servers = Vec::from_iter(self.gossip.members().iter().filter_map(|member| member.server()));
+            if !servers.is_empty() && (is_due || self.forwarder.is_cut_off()) {
+                let server = servers[world.entropy.below(servers.len() as u64) as usize];
+                match self.enroll(server).await {
+                    Ok(next) => renew_at = next,
+                    Err(error) if is_due => {
+                        tracing::warn!(%server, %error, "this agent gets no certificate (auto_encrypt)")
+                    }
+                    Err(_) => {}
+                }
+                pause = (pause * 2).min(limits::ENROLLMENT_PAUSE);
+            } else {
+                pause = limits::ENROLLMENT_RETRY;
+            }
+            world.sleep(pause).await;
+        }
+    }
+
+    /// Returns when to renew.
+    async fn enroll(&self, server: std::net::SocketAddr) -> anyhow::Result<u64> {
+        let (world, KeyPair { public, private }) = (&self.world, KeyPair::new(&self.world)?);
+        let loopback = [std::net::Ipv4Addr::LOCALHOST.into(), std::net::Ipv6Addr::LOCALHOST.into()];
+        let request = Request {
+            node: self.node.clone(),
+            token: self.tokens.or_default(Purpose::Agent),
+            public_key: public,
+            names: [vec!["localhost".into()], self.settings.names.clone()].concat(),
+            addresses: [&loopback[..], &self.settings.addresses].concat(),
+        };
+        let response = rpc::enroll(world, &self.issued.guard, server, &serde_json::to_vec(&request)?).await;
+        let chain =
+            serde_json::from_slice::<Response>(&response.map_err(anyhow::Error::msg)?)?.map_err(anyhow::Error::msg)?;
+        // Between a third and two thirds of its life, so that agents do not all ask at once.
+        let third = u64::try_from(limits::AGENT_CERTIFICATE_LIFE.as_millis() / 3)?;
+        let renew_at = world.clock.wall().0 + third + world.entropy.below(third);
+        let stored = Stored { chain, key: Secret(private), renew_at, settings: self.settings.clone() };
+        self.install(&stored)?;
+        tracing::info!(%server, "got a certificate (auto_encrypt)");
+        let bytes = serde_json::to_vec(&stored)?;
+        if let Err(error) = small::replace(world, &self.file, |_| bytes).await {
+            tracing::warn!(%error, "cannot store the certificate, so the next start needs a server");
+        }
+        Ok(renew_at)
+    }
+
+    fn install(&self, stored: &Stored) -> anyhow::Result<()> {
+        let credential = Credential::of_pem(&stored.chain, &stored.key.0);
+        Ok(self.issued.install(credential.ok_or_else(|| anyhow::anyhow!("the certificate cannot be read"))?)?)
+    }
+}

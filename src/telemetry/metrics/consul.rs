@@ -1,0 +1,136 @@
+//! Our metrics under Consul's names and in its units, for dashboards and alerts that were made for it.
+//!
+//! Only a metric with the same meaning has a row in [`NAMES`]. docs/monitoring.md lists the others.
+
+use std::fmt::Write;
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::{Metric, Value};
+use crate::config::Telemetry;
+use crate::meter::Distribution;
+
+/// Consul's name without its prefix, and ours.
+const NAMES: &[(&str, &str)] = &[
+    ("agent.tls.cert.expiry", "quorate_agent_tls_cert_expiry_seconds"),
+    ("autopilot.failure_tolerance", "quorate_autopilot_failure_tolerance"),
+    ("autopilot.healthy", "quorate_autopilot_healthy"),
+    ("client.rpc", "quorate_forwarded_requests_total"),
+    ("client.rpc.failed", "quorate_forwarded_failures_total"),
+    ("dns.domain_query", "quorate_dns_question_seconds"),
+    ("kvs.apply", "quorate_kv_write_seconds"),
+    ("members.clients", "quorate_gossip_clients"),
+    ("members.servers", "quorate_gossip_servers"),
+    ("raft.applied_index", "quorate_raft_applied_index"),
+    (APPLY, "quorate_raft_commit_seconds"),
+    ("raft.commitTime", "quorate_raft_commit_seconds"),
+    ("raft.last_index", "quorate_log_last_index"),
+    ("raft.leader.lastContact", "quorate_raft_follower_contact_seconds"),
+    ("raft.peers", "quorate_raft_voters"),
+    ("raft.state.candidate", "quorate_raft_candidacies_total"),
+    ("raft.state.leader", "quorate_raft_elections_won_total"),
+    ("rpc.queries_blocking", "quorate_blocking_queries"),
+    ("runtime.alloc_bytes", "process_anonymous_memory_bytes"),
+    ("runtime.sys_bytes", "process_resident_memory_bytes"),
+    ("server.isLeader", "quorate_raft_leads"),
+    ("session_ttl.active", "quorate_leases"),
+    ("state.kv_entries", "quorate_keys"),
+    ("state.nodes", "quorate_catalog_nodes"),
+    ("state.service_instances", "quorate_catalog_instances"),
+    ("txn.apply", "quorate_txn_seconds"),
+];
+
+/// Counts what our metric measures.
+const APPLY: &str = "raft.apply";
+
+pub struct Renamed {
+    /// Without the prefix.
+    pub name: &'static str,
+    help: &'static str,
+    pub reading: Reading,
+}
+
+pub enum Reading {
+    Gauge(u64),
+    Counter(u64),
+    Timer(Box<Distribution>),
+}
+
+/// The metrics that pass the filter of the settings.
+pub fn renamed(metrics: &[Metric], settings: &Telemetry) -> Vec<Renamed> {
+    let one = |(name, own): &(&'static str, &str)| {
+        let Metric { help, samples, .. } = metrics.iter().find(|metric| metric.name == *own)?;
+        let reading = match &samples.first()?.1 {
+            Value::Gauge(number) => Reading::Gauge(*number),
+            Value::Counter(number) => Reading::Counter(*number),
+            Value::Times(times) if *name == APPLY => Reading::Counter(times.total.times),
+            Value::Times(times) => Reading::Timer(times.clone()),
+            // Of several certificates, the first to expire.
+            _ => {
+                let seconds =
+                    |value: &Value| if let Value::Seconds(time) = value { Some(time.as_secs()) } else { None };
+                Reading::Gauge(samples.iter().filter_map(|(_, value)| seconds(value)).min()?)
+            }
+        };
+        settings.allows(&prefixed(settings, name)).then_some(Renamed { name, help, reading })
+    };
+    NAMES.iter().filter_map(one).collect()
+}
+
+pub fn prefixed(settings: &Telemetry, name: &str) -> String {
+    if settings.metrics_prefix.is_empty() { name.into() } else { format!("{}.{name}", settings.metrics_prefix) }
+}
+
+pub fn millis(time: Duration) -> f64 {
+    time.as_micros() as f64 / 1000.0
+}
+
+/// A timer is a summary in milliseconds, with the quantiles of its last times. The library has no summaries.
+pub fn prometheus(all: &[Renamed], settings: &Telemetry) -> String {
+    let mut text = String::new();
+    for Renamed { name, help, reading } in all {
+        let name = prefixed(settings, name).replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+        let mut line = |words: std::fmt::Arguments<'_>| text.write_fmt(words).expect("a String takes every text");
+        line(format_args!("# HELP {name} {help}\n# TYPE {name} "));
+        match reading {
+            Reading::Gauge(number) => line(format_args!("gauge\n{name} {number}\n")),
+            Reading::Counter(number) => line(format_args!("counter\n{name} {number}\n")),
+            Reading::Timer(times) => {
+                let mut recent = times.recent.clone();
+                recent.sort_unstable();
+                line(format_args!("summary\n"));
+                for percent in [50, 90, 99] {
+                    let value = recent.get(recent.len() * percent / 100).map_or(f64::NAN, |time| millis(*time));
+                    line(format_args!("{name}{{quantile=\"{}\"}} {value}\n", percent as f64 / 100.0));
+                }
+                line(format_args!("{name}_sum {}\n{name}_count {}\n", millis(times.total.took), times.total.times));
+            }
+        }
+    }
+    text
+}
+
+/// Adds them to the lists of the JSON.
+pub fn extend_json(document: &mut serde_json::Value, all: &[Renamed], settings: &Telemetry) {
+    for Renamed { name, reading, .. } in all {
+        let name = prefixed(settings, name);
+        let (list, entry) = match reading {
+            Reading::Gauge(number) => ("Gauges", json!({"Name": name, "Value": number, "Labels": {}})),
+            Reading::Counter(number) => {
+                ("Counters", json!({"Name": name, "Count": number, "Sum": number, "Labels": {}}))
+            }
+            Reading::Timer(times) => {
+                let recent = || times.recent.iter().copied();
+                let [least, most] = [recent().min(), recent().max()].map(|time| millis(time.unwrap_or_default()));
+                let (count, sum) = (times.total.times, millis(times.total.took));
+                let mean = millis(recent().sum()) / times.recent.len().max(1) as f64;
+                (
+                    "Samples",
+                    json!({"Name": name, "Count": count, "Sum": sum, "Min": least, "Max": most, "Mean": mean, "Labels": {}}),
+                )
+            }
+        };
+        document[list].as_array_mut().into_iter().for_each(|list| list.push(entry.clone()));
+    }
+}
