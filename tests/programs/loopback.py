@@ -1,0 +1,115 @@
+"""Hosts for tests that pull no cables. Each host is a loopback address and a directory in the test's network namespace."""
+
+import itertools
+import json
+import os
+import subprocess
+import time
+import urllib.error
+import urllib.request
+
+from hosts import FILES, LOGS, ip
+
+
+def prepare():
+    """Brings up the loopback device, puts the program under test on the PATH, and turns off update checks."""
+    ip("link set lo up")
+    os.makedirs(f"{FILES}/bin")
+    os.symlink(os.environ["QUORATE"], f"{FILES}/bin/quorate")
+    for name in list(os.environ):
+        if name.startswith(("CONSUL_", "VAULT_", "NOMAD_")) or name.upper().endswith("_PROXY"):
+            del os.environ[name]
+    os.environ.update(PATH=f"{FILES}/bin:{os.environ['PATH']}", HOME=FILES, CHECKPOINT_DISABLE="1")
+
+
+class Host:
+    numbers = itertools.count(1)
+
+    def __init__(self, name):
+        self.name, self.address, self.files = name, f"127.0.1.{next(Host.numbers)}", f"{FILES}/{name}"
+        self.environment = {"CONSUL_HTTP_ADDR": f"{self.address}:8500"}
+        os.makedirs(self.files)
+
+    def write(self, name, content):
+        """Writes a text, or anything else as JSON."""
+        os.makedirs(os.path.dirname(f"{self.files}/{name}"), exist_ok=True)
+        with open(f"{self.files}/{name}", "w") as file:
+            file.write(content if isinstance(content, str) else json.dumps(content))
+
+    def shell(self, command, **options):
+        return subprocess.Popen(
+            ["bash", "-euo", "pipefail", "-c", command],
+            cwd=self.files,
+            env=os.environ | self.environment,
+            stdin=subprocess.DEVNULL,
+            text=True,
+            **options,
+        )
+
+    def run(self, command):
+        """What a shell command prints. It must succeed."""
+        process = self.shell(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        output, _ = process.communicate(timeout=180)
+        assert process.returncode == 0, f"{self.name}: {command}\n{output}"
+        return output
+
+    def start(self, command):
+        """Starts a program, and returns its process. Each program has its own log."""
+        with open(self.log(command.split()[0]), "a") as log:
+            return self.shell(f"exec {command}", stdout=log, stderr=log)
+
+    def log(self, program):
+        return f"{LOGS}/{self.name}-{program}.log"
+
+    def request(self, method, port, path, value=None, headers=None):
+        """The JSON answer of a program on this host, and its headers."""
+        body = None if value is None else json.dumps(value).encode()
+        request = urllib.request.Request(f"http://{self.address}:{port}{path}", body, headers or {}, method=method)
+        try:
+            with urllib.request.urlopen(request, timeout=60) as answer:
+                return json.loads(answer.read() or "null"), answer.headers
+        except urllib.error.HTTPError as error:
+            raise OSError(f"{self.name}: {method} {path}: {error.code} {error.read().decode()}") from None
+
+    def ask(self, path, value=None):
+        """Asks this host's agent with this host's token. With a value, the request is a PUT."""
+        return self.request("GET" if value is None else "PUT", 8500, path, value, self.token())[0]
+
+    def token(self):
+        return {"X-Consul-Token": self.environment.get("CONSUL_HTTP_TOKEN", "")}
+
+    def configure_agent(self, servers, **settings):
+        """Writes `consul.d/agent.json`, for a cluster that denies by default."""
+        common = {
+            "node_name": self.name,
+            "data_dir": f"{self.files}/data",
+            "bind_addr": self.address,
+            "client_addr": self.address,
+            "retry_join": [server.address for server in servers if server is not self],
+            "disable_update_check": True,
+            "acl": {"enabled": True, "default_policy": "deny", "enable_token_persistence": True},
+        }
+        role = {"server": True, "bootstrap_expect": len(servers)} if self in servers else {}
+        self.write("consul.d/agent.json", common | role | settings)
+
+    def create_token(self, name, rules):
+        """The secret of a new token with a policy of its own."""
+        self.ask("/v1/acl/policy", {"Name": name, "Rules": rules})
+        return self.ask("/v1/acl/token", {"Policies": [{"Name": name}]})["SecretID"]
+
+    def give_agent_token(self):
+        rules = f'node "{self.name}" {{ policy = "write" }} service_prefix "" {{ policy = "read" }}'
+        self.ask("/v1/agent/token/agent", {"Token": self.create_token(self.name, rules)})
+
+
+def eventually(what, ready, seconds=120):
+    """Waits until `ready()` is true, and returns its value. A request that fails counts as false."""
+    end, last = time.monotonic() + seconds, None
+    while time.monotonic() < end:
+        try:
+            if last := ready():
+                return last
+        except OSError as error:
+            last = error
+        time.sleep(0.1)
+    raise TimeoutError(f"waited {seconds} s for {what}, and last got: {last}")

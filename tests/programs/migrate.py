@@ -1,0 +1,220 @@
+"""Moves a cluster from Consul to quorate and back, with the commands of `docs/migrating.md`.
+
+Consul has three servers and a client agent, access control and a gossip key. Vault keeps its data there. A service is
+registered at the client agent by the API. The page's commands run unchanged, except that its two directories are those
+of each host.
+
+Packages: iproute2
+Conda: consul=1.7.3 vault=2.0.1
+"""
+
+import base64
+import os
+import re
+import time
+from pathlib import Path
+
+from loopback import Host, eventually, prepare
+
+PAGE = Path("../../docs/migrating.md").read_text()
+VAULT_RULES = """
+key_prefix "vault/" { policy = "write" }
+service "vault" { policy = "write" }
+agent_prefix "" { policy = "read" }
+session_prefix "" { policy = "write" }
+"""
+# Each answer's index must not go back.
+WATCHED = ["/v1/kv/vault/?keys", "/v1/kv/motd", "/v1/catalog/nodes", "/v1/catalog/services", "/v1/health/service/web"]
+
+unused = set(re.findall(r"```sh\n(.*?)\n *```", PAGE, re.DOTALL))
+
+
+def commands(host, heading):
+    """The sh blocks between this text and the next step or section."""
+    text = re.split(r"\n(?:\*\*\d|## )", PAGE[PAGE.index(heading) :])[0]
+    blocks = re.findall(r"```sh\n(.*?)\n *```", text, re.DOTALL)
+    assert blocks, f"no commands under {heading}"
+    unused.difference_update(blocks)
+    script = "\n".join(blocks).strip()
+    return script.replace("/etc/consul.d", f"{host.files}/consul.d").replace("/opt/consul", f"{host.files}/data")
+
+
+def follow(host, heading):
+    return host.run(commands(host, heading))
+
+
+def stop(*processes):
+    for process in processes:
+        process.terminate()
+    for process in processes:
+        process.wait(60)
+
+
+class Vault:
+    def __init__(self, host):
+        self.host, self.root = host, ""
+        storage = {"address": f"{host.address}:8500", "token": host.create_token("vault", VAULT_RULES)}
+        own = {"X-Consul-Token": storage["token"]}
+        eventually("Vault's token", lambda: host.request("DELETE", 8500, "/v1/kv/vault/nothing", headers=own))
+        config = {
+            "storage": {"consul": storage},
+            "listener": {"tcp": {"address": f"{host.address}:8200", "tls_disable": True}},
+            "api_addr": f"http://{host.address}:8200",
+            "disable_mlock": True,
+        }
+        host.write("vault.json", config)
+
+    def ask(self, path, value=None):
+        method = "GET" if value is None else "PUT"
+        return self.host.request(method, 8200, f"/v1/{path}", value, {"X-Vault-Token": self.root})[0]
+
+    def start(self):
+        self.process = self.host.start("vault server -config=vault.json")
+        status = eventually("Vault", lambda: self.ask("sys/seal-status"))
+        if not self.root:
+            made = self.ask("sys/init", {"secret_shares": 1, "secret_threshold": 1})
+            self.key, self.root = made["keys"][0], made["root_token"]
+        else:
+            assert status["initialized"], "Vault has lost its data"
+        assert not self.ask("sys/unseal", {"key": self.key})["sealed"]
+        eventually("an active Vault", lambda: self.ask("sys/mounts"))
+
+    def secrets(self):
+        return {name: self.ask(f"secret/{name}")["data"] for name in self.ask("secret?list=true")["data"]["keys"]}
+
+
+def start_consul(servers, client):
+    def start(host):
+        host.agent = host.start("consul agent -config-dir consul.d")
+
+    for server in servers:
+        start(server)
+    eventually("Consul's leader", lambda: servers[0].ask("/v1/status/leader"))
+    start(client)
+
+    def client_answers():
+        # A client agent of Consul 1.7.3 with access control sometimes panics when it starts.
+        if client.agent.poll() is not None:
+            start(client)
+        return client.ask("/v1/status/leader")
+
+    eventually("Consul's client agent", client_answers)
+
+
+def indexes(host):
+    return {path: int(host.request("GET", 8500, path, headers=host.token())[1]["X-Consul-Index"]) for path in WATCHED}
+
+
+def check_services(server, client):
+    """The agent still runs the check of `web`, and may write its results to the catalog."""
+    assert client.ask("/v1/agent/services")["web"]["Tags"] == ["blue"]
+    assert client.ask("/v1/agent/checks")["service:web"]["Type"] == "tcp"
+    for output in (str(time.time()), ""):
+        client.ask("/v1/agent/check/update/heartbeat", {"Status": "warning" if output else "passing", "Output": output})
+        eventually(
+            "the check's result in the catalog",
+            lambda output=output: any(
+                (check["CheckID"], check["Output"]) == ("heartbeat", output) for check in server.ask("/v1/health/checks/web")
+            ),
+        )
+    for name in ("web", "vault"):
+        eventually(f"a healthy {name}", lambda name=name: server.ask(f"/v1/health/service/{name}?passing"))
+    eventually("four members", lambda: [member["Status"] for member in server.ask("/v1/agent/members")] == [1] * 4)
+
+
+def main():
+    prepare()
+    servers, client = [Host(f"server{number}") for number in range(3)], Host("client")
+    hosts, first = [*servers, client], servers[0]
+    key = base64.b64encode(os.urandom(32)).decode()
+    for host in hosts:
+        host.configure_agent(servers, encrypt=key)
+    start_consul(servers, client)
+    management = eventually("Consul's first token", lambda: first.ask("/v1/acl/bootstrap", {}))["SecretID"]
+    for host in hosts:
+        host.environment["CONSUL_HTTP_TOKEN"] = management
+        eventually("access control", lambda host=host: host.ask("/v1/acl/token/self"))
+        host.give_agent_token()
+
+    own = {"X-Consul-Token": first.create_token("web", 'service "web" { policy = "write" }')}
+    checks = [
+        {"CheckID": "service:web", "TCP": f"{client.address}:8500", "Interval": "1s"},
+        {"CheckID": "heartbeat", "TTL": "1h"},
+    ]
+    web = {"Name": "web", "Tags": ["blue"], "Port": 80, "Checks": checks}
+    # Consul may ask a server that does not know a new token yet.
+    eventually("the registration", lambda: client.request("PUT", 8500, "/v1/agent/service/register", web, own))
+    first.ask("/v1/kv/motd", "hello")
+    vault = Vault(client)
+    vault.start()
+    vault.ask("sys/mounts/secret", {"type": "kv"})
+    secrets = {f"s{number}": {"password": os.urandom(16).hex()} for number in range(100)}
+    for name, secret in secrets.items():
+        vault.ask(f"secret/{name}", secret)
+    check_services(first, client)
+    nodes = {node["Node"]: node["ID"] for node in first.ask("/v1/catalog/nodes")}
+    print("Vault runs on Consul", flush=True)
+
+    for host in hosts:
+        report = follow(host, "**1. ")
+        assert "warn" not in report.lower(), report
+    report = follow(first, "**2. ")
+    assert "snapshot of Consul" in report, report
+
+    began = time.monotonic()
+    stop(vault.process)
+    follow(first, "**4. ")
+    before = indexes(first)
+    stopped = time.monotonic()
+    stop(*(server.agent for server in servers))
+    stop(client.agent)
+    consul_gone = time.monotonic()
+    for server in servers:
+        follow(server, "**6. ")
+        server.agent = server.start(commands(server, "**7. "))
+    eventually("quorate's leader", lambda: first.ask("/v1/status/leader"))
+    print(follow(first, "**8. "), end="")
+    assert first.ask("/v1/kv/motd")
+    restored = time.monotonic()
+    client.agent = client.start(commands(client, "**7. "))
+    eventually("quorate's client agent", lambda: client.ask("/v1/kv/motd"))
+    vault.start()
+    assert vault.ask("secret/s0")["data"] == secrets["s0"]
+    ended = time.monotonic()
+    print(f"Consul took {consul_gone - stopped:.1f} s to stop")
+    print(f"The servers' API was away for {restored - stopped:.1f} s, and Vault for {ended - began:.1f} s", flush=True)
+
+    assert vault.secrets() == secrets
+    after = indexes(first)
+    assert all(after[path] > before[path] for path in WATCHED), f"indexes in Consul: {before}, in quorate: {after}"
+    check_services(first, client)
+    assert {node["Node"]: node["ID"] for node in first.ask("/v1/catalog/nodes")} == nodes
+    try:
+        client.request("GET", 8500, "/v1/kv/vault/core/keyring", headers=own)
+    except OSError as error:
+        assert " 403 " in str(error), error
+    else:
+        raise AssertionError("the token of `web` reads Vault's keys")
+    secrets["newer"] = {"password": "written on quorate"}
+    vault.ask("secret/newer", secrets["newer"])
+    print("Vault runs on quorate", flush=True)
+
+    stop(vault.process)
+    follow(first, "**1. Stop the programs that write,")
+    stop(*(server.agent for server in servers))
+    stop(client.agent)
+    for host in hosts:
+        follow(host, "**2. Stop quorate")
+    for server in servers:
+        follow(server, "**3. On each server, give")
+    start_consul(servers, client)
+    eventually("Consul's keys", lambda: first.ask("/v1/kv/motd"))
+    follow(first, "**5. Import")
+    vault.start()
+    assert vault.secrets() == secrets
+    check_services(first, client)
+    print("Vault runs on Consul again")
+    assert not unused, f"commands of the page that did not run: {unused}"
+
+
+main()
