@@ -1,0 +1,1 @@
+"""What the scenarios share: clusters, load, measurements and reports."""

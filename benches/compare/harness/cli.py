@@ -1,0 +1,110 @@
+"""The command line."""
+
+import argparse
+import contextlib
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from harness import load, namespace
+from harness.bench import Bench, Programs
+from harness.report import Report
+from harness.support import TARGET, Failure, progress
+
+
+@dataclass(frozen=True)
+class Scenario:
+    run: Callable[[Bench], None]
+    summary: str
+    # The defaults of --seconds and --rounds. Without rounds, a scenario is one long run.
+    seconds: float
+    rounds: int | None = None
+
+
+def positive(kind: Callable[[str], float]) -> Callable[[str], float]:
+    def number(text: str) -> float:
+        if not 0 < (value := kind(text)) < float("inf"):
+            raise argparse.ArgumentTypeError("must be above 0")
+        return value
+
+    return number
+
+
+def parse(description: str, scenarios: dict[str, Scenario]) -> argparse.Namespace:
+    listing = ["scenarios, with the defaults of --rounds and --seconds:"]
+    for name, scenario in scenarios.items():
+        rounds = f"{scenario.rounds} x " if scenario.rounds else ""
+        listing.append(f"  {name:<11} {f'{rounds}{scenario.seconds:g} s':>9}  {scenario.summary}")
+    parser = argparse.ArgumentParser(
+        prog="benches/compare/run",
+        description=description,
+        epilog="\n".join(listing),
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    add = parser.add_argument
+    add("scenarios", nargs="*", metavar="SCENARIO", default=["stores"], help="see below, or `all` (stores)")
+    add("--quorate", metavar="PATH", default=str(TARGET / "dist/quorate"), help="the build (target/dist/quorate)")
+    add("--baseline", metavar="PATH", help="an older quorate, to compare with")
+    add("--consul", metavar="PATH", default="consul", help="Consul (from the PATH)")
+    add("--etcd", metavar="PATH", default="etcd", help="etcd (from the PATH)")
+    add("--zookeeper", metavar="JAR", default="/usr/share/java/zookeeper.jar", help="ZooKeeper (%(default)s)")
+    add("--seconds", type=positive(float), help="the duration of one measurement")
+    add("--rounds", type=positive(int), help="how often the systems take turns; the tables have the median")
+    add("--out", metavar="DIR", type=Path, default=TARGET / "compare", help="for the results (target/compare)")
+    add("--data", metavar="DIR", type=Path, default=Path("/var/tmp"), help="on the disk for the servers (%(default)s)")
+    options = parser.parse_intermixed_args()
+    if "all" in options.scenarios:
+        options.scenarios = list(scenarios)
+    if unknown := [name for name in options.scenarios if name not in scenarios]:
+        parser.error(f"there is no scenario {unknown[0]}; choose from {', '.join(scenarios)}")
+    if not shutil.which(options.quorate):
+        parser.error(f"{options.quorate} is not a program; run `cargo build --profile dist`, or use --quorate")
+    if not options.data.is_dir():
+        parser.error(f"{options.data} is not a directory")
+    return options
+
+
+def find_programs(options: argparse.Namespace) -> Programs:
+    paths = {"quorate": options.quorate, "baseline": options.baseline, "Consul": options.consul, "etcd": options.etcd}
+    programs = {name: shutil.which(path) for name, path in paths.items() if path}
+    programs["ZooKeeper"] = options.zookeeper if shutil.which("java") and os.path.isfile(options.zookeeper) else None
+    return programs
+
+
+def run(name: str, scenario: Scenario, options: argparse.Namespace) -> bool:
+    """Writes what was measured, also if the scenario fails. Returns whether it finished."""
+    begun, finished = time.monotonic(), True
+    seconds, rounds = options.seconds or scenario.seconds, scenario.rounds and (options.rounds or scenario.rounds)
+    report = Report(name, options.out, seconds, rounds)
+    try:
+        scenario.run(Bench(find_programs(options), options.data, seconds, rounds or 1, report))
+    except Failure as failure:
+        report.note(f"**The scenario did not finish.**\n\n```\n{failure}\n```")
+        finished = False
+    print(report.write(), flush=True)
+    progress(f"{name} took {time.monotonic() - begun:.0f} s; see {options.out / name}.md")
+    return finished
+
+
+def main(description: str, scenarios: dict[str, Scenario]) -> int:
+    options = parse(description, scenarios)
+    # An exception unwinds the stack, which ends the servers and removes their data.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    with contextlib.suppress(KeyboardInterrupt):
+        try:
+            if not namespace.entered():
+                load.build_generator()
+                namespace.enter()
+            namespace.set_up()
+            options.out.mkdir(parents=True, exist_ok=True)
+        except (OSError, subprocess.CalledProcessError) as error:
+            sys.exit(f"cannot prepare the benchmark: {error}")
+        finished = [run(name, scenarios[name], options) for name in options.scenarios]
+        return 0 if all(finished) else 1
+    return 130

@@ -1,0 +1,105 @@
+"""The processes of one system."""
+
+import contextlib
+import itertools
+import os
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Self, TypeVar
+
+from harness.load import Load
+from harness.support import Failure, progress, wait_for
+
+T = TypeVar("T")
+
+NETWORKS = itertools.cycle(range(1, 255))
+
+
+class Cluster:
+    """Durable servers, each with its own address. They run inside a `with` block, and their data ends with it."""
+
+    def __init__(self, name: str, program: str, size: int, data: Path) -> None:
+        self.name, self.program, self.data = name, program, data
+        self.network = f"127.0.{next(NETWORKS)}"
+        self.servers = [f"{self.network}.{number + 1}" for number in range(size)]
+        self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        self.stack = contextlib.ExitStack()
+
+    def start(self) -> None:
+        raise NotImplementedError
+
+    def version(self) -> str:
+        raise NotImplementedError
+
+    def leads(self, server: str) -> bool:
+        raise NotImplementedError
+
+    def writes(self, keys: Sequence[str], value_bytes: int) -> Load:
+        """Writes at the leader."""
+        raise NotImplementedError
+
+    def creations(self, keys: Sequence[str], value_bytes: int) -> Load:
+        """Writes of keys that do not exist yet."""
+        return self.writes(keys, value_bytes)
+
+    def reads(self, keys: Sequence[str]) -> Load:
+        """The strongest reads of the system, at the leader."""
+        raise NotImplementedError
+
+    def __enter__(self) -> Self:
+        progress(f"{self.name}: starting {len(self.servers)} server(s)")
+        with contextlib.ExitStack() as self.stack:
+            self.directory = Path(self.stack.enter_context(tempfile.TemporaryDirectory(dir=self.data)))
+            self.start()
+            self.leader()
+            self.stack = self.stack.pop_all()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.stack.close()
+
+    def spawn(self, address: str, command: Sequence[str]) -> None:
+        with open(self.directory / f"{address}.log", "w") as log:
+            process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.directory)
+        self.processes[address] = self.stack.enter_context(process)
+        self.stack.callback(process.kill)
+
+    def check_running(self) -> None:
+        for address, process in self.processes.items():
+            if process.poll() is not None:
+                log = (self.directory / f"{address}.log").read_text(errors="replace")[-2000:]
+                raise Failure(f"{self.name} at {address} has ended with status {process.returncode}:\n{log.strip()}")
+
+    def wait_for(self, what: str, attempt: Callable[[], T | None]) -> T:
+        return wait_for(f"{what} ({self.name})", attempt, self.check_running)
+
+    def leader(self) -> str:
+        return self.wait_for("a leader", lambda: next(filter(self.leads, self.servers), None))
+
+    def cpu(self) -> float:
+        """The CPU time of all processes until now, in seconds."""
+        self.check_running()
+        stats = (Path(f"/proc/{process.pid}/stat").read_text() for process in self.processes.values())
+        ticks = sum(int(field) for stat in stats for field in stat.rpartition(")")[2].split()[11:13])
+        return ticks / os.sysconf("SC_CLK_TCK")
+
+    def memory(self) -> list[int]:
+        """The resident memory of each process, in bytes."""
+        self.check_running()
+        stats = (Path(f"/proc/{process.pid}/statm").read_text() for process in self.processes.values())
+        return [int(stat.split()[1]) * os.sysconf("SC_PAGE_SIZE") for stat in stats]
+
+    def rest(self) -> None:
+        """Waits until the processes use at most a fifth of a core, but no longer than 20 s."""
+        for _ in range(80):
+            before = self.cpu()
+            time.sleep(0.25)
+            if self.cpu() - before <= 0.05:
+                return
+
+
+def first_line(*command: str) -> str:
+    return subprocess.run(command, capture_output=True, text=True).stdout.partition("\n")[0]

@@ -1,0 +1,33 @@
+"""A cluster of etcd, with its default settings."""
+
+import contextlib
+import http.client
+import os
+from collections.abc import Sequence
+
+from harness.cluster import Cluster, first_line
+from harness.load import Load
+
+
+class Etcd(Cluster):
+    def start(self) -> None:
+        members = ",".join(f"{server}=http://{server}:2380" for server in self.servers)
+        for server in self.servers:
+            flags = [f"--name={server}", f"--data-dir={self.directory / server}", f"--initial-cluster={members}"]
+            flags += [f"--{kind}-client-urls=http://{server}:2379" for kind in ("listen", "advertise")]
+            flags += [f"--{kind}-peer-urls=http://{server}:2380" for kind in ("listen", "initial-advertise")]
+            self.spawn(server, [os.path.abspath(self.program), *flags])
+
+    def version(self) -> str:
+        return first_line(self.program, "--version").replace(" Version:", "")
+
+    def leads(self, server: str) -> bool:
+        with contextlib.closing(http.client.HTTPConnection(server, 2379, timeout=5)) as connection:
+            connection.request("GET", "/metrics")
+            return b"\netcd_server_is_leader 1" in connection.getresponse().read()
+
+    def writes(self, keys: Sequence[str], value_bytes: int) -> Load:
+        return Load([f"{self.leader()}:2379"], keys, protocol="etcd", method="PUT", value_bytes=value_bytes)
+
+    def reads(self, keys: Sequence[str]) -> Load:
+        return Load([f"{self.leader()}:2379"], keys, protocol="etcd")

@@ -1,0 +1,53 @@
+"""An ensemble of ZooKeeper, with the timing of its sample configuration. `program` is its jar."""
+
+import os
+import re
+import socket
+from collections.abc import Sequence
+
+from harness.cluster import Cluster
+from harness.load import Load
+
+SETTINGS = ["tickTime=2000", "initLimit=10", "syncLimit=5", "maxClientCnxns=0", "admin.enableServer=false"]
+MAIN = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
+
+
+class ZooKeeper(Cluster):
+    def start(self) -> None:
+        members = [f"server.{number}={server}:2888:3888" for number, server in enumerate(self.servers, 1)]
+        for number, server in enumerate(self.servers, 1):
+            data = self.directory / server
+            data.mkdir()
+            (data / "myid").write_text(str(number))
+            lines = [*SETTINGS, f"dataDir={data}", f"clientPortAddress={server}", "clientPort=2181"]
+            (data / "zoo.cfg").write_text("\n".join(lines + (members if len(members) > 1 else [])))
+            self.spawn(server, ["java", "-cp", os.path.abspath(self.program), MAIN, str(data / "zoo.cfg")])
+        self.wait_for("all servers", lambda: all("Mode: " in self.status(server) for server in self.servers))
+
+    def status(self, server: str) -> str:
+        with socket.create_connection((server, 2181), timeout=5) as connection, connection.makefile() as answer:
+            connection.sendall(b"srvr")
+            return answer.read()
+
+    def version(self) -> str:
+        found = re.search(r"version: ([\d.]+)", self.status(self.leader()))
+        return f"ZooKeeper {found[1] if found else ''}"
+
+    def leads(self, server: str) -> bool:
+        return bool(re.search("Mode: (leader|standalone)", self.status(server)))
+
+    def load(self, method: str, keys: Sequence[str], value_bytes: int = 0) -> Load:
+        paths = [f"/{key}" for key in keys]
+        return Load([f"{self.leader()}:2181"], paths, protocol="zookeeper", method=method, value_bytes=value_bytes)
+
+    def creations(self, keys: Sequence[str], value_bytes: int) -> Load:
+        return self.load("CREATE", keys, value_bytes)
+
+    def writes(self, keys: Sequence[str], value_bytes: int) -> Load:
+        return self.load("PUT", keys, value_bytes)
+
+    def reads(self, keys: Sequence[str]) -> Load:
+        return self.load("SYNC-GET", keys)
+
+    def local_reads(self, keys: Sequence[str]) -> Load:
+        return self.load("GET", keys)

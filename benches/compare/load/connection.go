@@ -1,0 +1,141 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+)
+
+// Connection speaks HTTP/1.1 with keep-alive. It reuses its buffers and has no goroutines of its own, so that it takes
+// less of the shared cores than net/http would.
+type Connection struct {
+	address string
+	socket  net.Conn
+	reader  *bufio.Reader
+	request []byte
+	// The last answer.
+	status int
+	index  uint64
+	body   []byte
+}
+
+func (c *Connection) dial() (err error) {
+	if c.socket, err = net.DialTimeout("tcp", c.address, timeout); err == nil {
+		c.reader = bufio.NewReader(c.socket)
+	}
+	return err
+}
+
+// call fails unless the status is 200. After a broken or closed connection, the next call opens a new one.
+func (c *Connection) call(method, path, token string, body []byte, patience time.Duration) error {
+	if c.socket == nil {
+		if err := c.dial(); err != nil {
+			return err
+		}
+	}
+	c.socket.SetDeadline(time.Now().Add(patience))
+	closes, err := false, c.send(method, path, token, body)
+	if err == nil {
+		closes, err = c.receive()
+	}
+	if err != nil || closes {
+		c.socket.Close()
+		c.socket = nil
+	}
+	if err == nil && c.status != 200 {
+		return refuse("status "+strconv.Itoa(c.status), c.body)
+	}
+	return err
+}
+
+func (c *Connection) send(method, path, token string, body []byte) error {
+	request := c.request[:0]
+	for _, part := range [...]string{method, " ", path, " HTTP/1.1\r\nHost: ", c.address} {
+		request = append(request, part...)
+	}
+	if token != "" {
+		request = append(append(request, "\r\nX-Consul-Token: "...), token...)
+	}
+	if method != "GET" {
+		request = strconv.AppendInt(append(request, "\r\nContent-Length: "...), int64(len(body)), 10)
+	}
+	c.request = append(append(request, "\r\n\r\n"...), body...)
+	_, err := c.socket.Write(c.request)
+	return err
+}
+
+// receive reads an answer, and says whether the server closes the connection after it.
+func (c *Connection) receive() (closes bool, err error) {
+	line, err := c.line()
+	if err != nil {
+		return false, err
+	}
+	if len(line) < len("HTTP/1.1 200") || !bytes.HasPrefix(line, []byte("HTTP/1.")) {
+		return false, fmt.Errorf("not a status line: %q", line)
+	}
+	c.status, _ = strconv.Atoi(string(line[9:12]))
+	c.body = c.body[:0]
+	length, chunked := 0, false
+	for {
+		if line, err = c.line(); err != nil {
+			return false, err
+		} else if len(line) == 0 {
+			break
+		}
+		name, value, _ := bytes.Cut(line, []byte(": "))
+		switch {
+		case equalFold(name, "Content-Length"):
+			length, _ = strconv.Atoi(string(value))
+		case equalFold(name, "Transfer-Encoding"):
+			chunked = true
+		case equalFold(name, "Connection"):
+			closes = equalFold(value, "close")
+		case equalFold(name, "X-Consul-Index"):
+			c.index, _ = strconv.ParseUint(string(value), 10, 64)
+		}
+	}
+	if chunked {
+		return closes, c.readChunks()
+	}
+	return closes, c.read(length)
+}
+
+func (c *Connection) readChunks() error {
+	for {
+		line, err := c.line()
+		if err != nil {
+			return err
+		}
+		size, err := strconv.ParseUint(string(line), 16, 31)
+		if err != nil {
+			return err
+		}
+		if err := c.read(int(size)); err != nil {
+			return err
+		}
+		if _, err := c.line(); err != nil || size == 0 {
+			return err
+		}
+	}
+}
+
+func (c *Connection) read(size int) error {
+	start := len(c.body)
+	c.body = slices.Grow(c.body, size)[:start+size]
+	_, err := io.ReadFull(c.reader, c.body[start:])
+	return err
+}
+
+func (c *Connection) line() ([]byte, error) {
+	line, err := c.reader.ReadSlice('\n')
+	return bytes.TrimRight(line, "\r\n"), err
+}
+
+func equalFold(text []byte, wanted string) bool {
+	return len(text) == len(wanted) && bytes.EqualFold(text, []byte(wanted))
+}

@@ -1,0 +1,20 @@
+"""Measures quorate beside Consul, etcd, ZooKeeper and an older quorate, and writes tables, raw figures and a plot.
+
+examples:
+  benches/compare/run stores
+  benches/compare/run --baseline old/quorate --consul /usr/bin/consul production costs
+  benches/compare/run --quorate target/release/quorate --seconds 20 scale overload
+
+Needs Linux, Python 3.11, Go, unshare and ip. A system that is not installed is left out; for etcd and ZooKeeper:
+  apt-get install --no-install-recommends etcd-server zookeeper
+
+All servers are durable, and run on loopback in a network namespace of their own. Each scenario writes NAME.md and
+NAME.json. The exit status is 1 if a scenario could not finish. Failed requests are listed below its tables.
+"""
+
+import sys
+
+from harness.cli import main
+from scenarios import SCENARIOS
+
+sys.exit(main(__doc__, SCENARIOS))
