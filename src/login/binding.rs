@@ -27,9 +27,19 @@ enum Target {
 /// # Errors
 /// What is wrong with it.
 pub fn check(rule: &BindingRule, method: &AuthMethod) -> Result<(), String> {
-    Filter::<Claims>::parse(&rule.selector).map_err(|error| format!("Selector: {error}"))?;
     let known = super::variables(method);
-    target(rule, &|name| known.iter().any(|own| own == name).then(|| "claim".into())).map(drop)
+    selector(rule, &known)?;
+    let is_text = |name: &str| !name.starts_with("list.") && known.iter().any(|own| own == name);
+    target(rule, &|name| is_text(name).then(|| "claim".into())).map(drop)
+}
+
+/// Refuses a claim that the method lacks, because `!=` would select every login with it.
+fn selector(rule: &BindingRule, known: &[String]) -> Result<Filter<Claims>, String> {
+    let filter = Filter::parse(&rule.selector).map_err(|error| format!("Selector: {error}"))?;
+    match crate::filter::paths(&rule.selector).into_iter().find(|path| !known.contains(path)) {
+        Some(path) => Err(format!("Selector: the auth method has no claim {path}; it has {}", known.join(", "))),
+        None => Ok(filter),
+    }
 }
 
 /// Applies all rules of a method. A role or a policy that does not exist is left out.
@@ -42,13 +52,14 @@ pub fn bind(acl: &Acl, method: &AuthMethod, claims: &Claims, datacenter: &str) -
     }
     let known = super::variables(method);
     let claim = |name: &str| {
-        let (kind, key) = name.split_once('.').filter(|_| known.iter().any(|own| own == name))?;
+        let (kind, key) =
+            name.split_once('.').filter(|(kind, _)| *kind != "list" && known.iter().any(|own| own == name))?;
         let values = if kind == "value" { &claims.value } else { &claims.serviceaccount };
         Some(values.get(key).map(|value| value.to_ascii_lowercase()).unwrap_or_default())
     };
     let mut bound = Bound::default();
     for (_, row) in acl.binding_rules_of(Some(&method.name)) {
-        if !Filter::parse(&row.value.selector).is_ok_and(|filter| filter.wants(claims)) {
+        if !selector(&row.value, &known).is_ok_and(|filter| filter.wants(claims)) {
             continue;
         }
         let grants = &mut bound.grants;

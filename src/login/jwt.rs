@@ -37,7 +37,7 @@ pub struct Config {
     bound_issuer: String,
     /// From the name of a claim, or a JSON pointer, to the name in binding rules.
     pub claim_mappings: BTreeMap<String, String>,
-    list_claim_mappings: BTreeMap<String, String>,
+    pub list_claim_mappings: BTreeMap<String, String>,
     expiration_leeway: GoDuration,
     not_before_leeway: GoDuration,
     clock_skew_leeway: GoDuration,
@@ -171,15 +171,15 @@ impl Verifier {
             Value::Bool(_) | Value::Number(_) => Ok(value.to_string()),
             _ => Err(format!("the claim {name} is no text, number or truth value")),
         };
+        // A missing claim is empty. If it were left out, `!= ""` and `is not empty` would select it.
         let mut mapped = Claims::default();
         for (name, target) in &self.config.claim_mappings {
-            mapped
-                .value
-                .extend(find(name).map(|value| text(name, value)).transpose()?.map(|text| (target.clone(), text)));
+            let value = find(name).map(|value| text(name, value)).transpose()?;
+            mapped.value.insert(target.clone(), value.unwrap_or_default());
         }
         for (name, target) in &self.config.list_claim_mappings {
-            let Some(values) = find(name) else { continue };
-            let texts: Result<Vec<String>, String> = list(values).iter().map(|value| text(name, value)).collect();
+            let values = find(name).map(list).unwrap_or_default();
+            let texts: Result<Vec<String>, String> = values.iter().map(|value| text(name, value)).collect();
             mapped.list.insert(target.clone(), texts?.into_iter().filter(|text| !text.is_empty()).collect());
         }
         Ok(mapped)

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use arc_swap::ArcSwapOption;
 use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
 use jsonwebtoken::{AlgorithmFamily, DecodingKey};
 use serde_json::Value;
@@ -21,6 +22,11 @@ pub struct KeySet {
 
 impl KeySet {
     pub fn of_pem(texts: &[String]) -> Result<KeySet, String> {
+        /// How the base64 of each public key on that curve begins.
+        const P521: &str = "MIGbMBAGByqGSM49AgEGBSuBBAAj";
+        if texts.iter().all(|text| text.contains(P521)) {
+            return Err("JWTValidationPubKeys has only keys on P-521, and ES512 is refused: use another kind".into());
+        }
         let readers = [DecodingKey::from_rsa_pem, DecodingKey::from_ec_pem, DecodingKey::from_ed_pem];
         let key = |(place, text): (usize, &String)| {
             let key =
@@ -53,47 +59,41 @@ pub enum Location {
 pub struct Fetched {
     remote: Remote,
     location: Location,
-    cache: tokio::sync::Mutex<Cache>,
-}
-
-#[derive(Default)]
-struct Cache {
-    keys: Option<(Instant, Arc<KeySet>)>,
-    /// When the last fetch began, and its error.
-    attempt: Option<(Instant, Option<String>)>,
+    /// With the time of their fetch. Logins that they serve never wait for another fetch.
+    keys: ArcSwapOption<(Instant, Arc<KeySet>)>,
+    /// When the last fetch began, and whether it has succeeded.
+    attempt: tokio::sync::Mutex<Option<(Instant, bool)>>,
 }
 
 impl Fetched {
     pub fn new(remote: Remote, location: Location) -> Fetched {
-        Fetched { remote, location, cache: Default::default() }
+        Fetched { remote, location, keys: Default::default(), attempt: Default::default() }
     }
 
     /// The keys. With `since`, they were fetched after that moment.
     pub async fn get(&self, world: &World, since: Option<Instant>) -> Result<Arc<KeySet>, String> {
         let asked = world.clock.now();
-        let mut cache = self.cache.lock().await;
-        let younger =
-            |cache: &Cache, age| cache.keys.clone().filter(|(at, _)| asked.since(*at) < age).map(|(_, keys)| keys);
-        if let Some(keys) = younger(&cache, limits::JWKS_FRESH).filter(|_| since.is_none()) {
+        let younger = |age| self.keys.load_full().filter(|kept| asked.since(kept.0) < age).map(|kept| kept.1.clone());
+        if let Some(keys) = younger(limits::JWKS_FRESH).filter(|_| since.is_none()) {
             return Ok(keys);
         }
-        let last = cache.attempt.as_ref().map(|(began, _)| *began);
-        if last.is_none_or(|began| began < since.unwrap_or(asked)) {
-            if let Some(began) = last {
+        let mut attempt = self.attempt.lock().await;
+        if attempt.is_none_or(|(began, _)| began < since.unwrap_or(asked)) {
+            if let Some((began, _)) = *attempt {
                 world.clock.sleep_until(began + limits::JWKS_PAUSE).await;
             }
             let began = world.clock.now();
             // Counts also if the client leaves.
-            cache.attempt = Some((began, Some("the keys of the issuer are not known yet: log in again".into())));
-            let fetched = self.fetch(world).await.map(|keys| cache.keys = Some((began, keys.into())));
-            cache.attempt = Some((began, fetched.err()));
+            *attempt = Some((began, false));
+            let fetched = self.fetch(world).await.map(|keys| self.keys.store(Some((began, keys.into()).into())));
+            // The client has no token, so it does not learn the URL.
+            let fetched =
+                fetched.inspect_err(|error| tracing::warn!(%error, "cannot fetch the keys of an auth method"));
+            *attempt = Some((began, fetched.is_ok()));
         }
         // An issuer that is down for a while must not stop all logins.
-        let error = cache.attempt.as_ref().and_then(|(_, error)| error.clone());
-        match younger(&cache, limits::JWKS_STALE).filter(|_| error.is_none() || since.is_none()) {
-            Some(keys) => Ok(keys),
-            None => Err(format!("cannot fetch the keys: {}", error.unwrap_or_default())),
-        }
+        let keys = younger(limits::JWKS_STALE).filter(|_| attempt.is_some_and(|(_, ok)| ok) || since.is_none());
+        keys.ok_or_else(|| "cannot fetch the keys of the issuer: the server's log says why".into())
     }
 
     async fn fetch(&self, world: &World) -> Result<KeySet, String> {

@@ -49,13 +49,14 @@ pub fn check(method: &AuthMethod) -> Result<(), String> {
     Verifier::new(method, Unknown::Refused).map(drop)
 }
 
-/// The names that the rules of a method can use, such as `value.name`.
+/// The claims that the rules of a method can use, such as `value.name` and `list.groups`.
 pub fn variables(method: &AuthMethod) -> Vec<String> {
     if method.kind == "kubernetes" {
         return kubernetes::CLAIMS.map(|name| format!("serviceaccount.{name}")).into();
     }
     let config: jwt::Config = decode::read(method.config.as_bytes(), Unknown::Ignored).unwrap_or_default();
-    config.claim_mappings.values().map(|name| format!("value.{name}")).collect()
+    let lists = config.list_claim_mappings.values().map(|name| format!("list.{name}"));
+    config.claim_mappings.values().map(|name| format!("value.{name}")).chain(lists).collect()
 }
 
 /// The verifier of each method that was used, with the keys that it has fetched. By the index of the method's last

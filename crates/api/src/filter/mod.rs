@@ -23,6 +23,21 @@ pub struct Filter<T> {
     test: Option<Test<T>>,
 }
 
+/// The fields that a filter names, such as `Meta.zone`. None if it is invalid.
+pub fn paths(text: &str) -> Vec<String> {
+    let (mut left, mut paths) = (Vec::from_iter(grammar::parse(text)), Vec::new());
+    while let Some(expression) = left.pop() {
+        match expression {
+            grammar::Expression::Any(parts) | grammar::Expression::All(parts) => left.extend(parts),
+            grammar::Expression::Not(inner) => left.push(*inner),
+            grammar::Expression::Match(question) => {
+                paths.push(Vec::from_iter(question.path.into_iter().map(|word| word.text)).join("."));
+            }
+        }
+    }
+    paths
+}
+
 impl<T: Selected> Filter<T> {
     /// Reads a filter. An empty text selects all rows.
     ///

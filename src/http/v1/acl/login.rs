@@ -182,6 +182,9 @@ async fn set_method(call: ServerCall, body: Body) -> Outcome {
     let mut method = AuthMethod::from(asked);
     match extract::rest(&call.head.uri, METHOD)? {
         path if path.is_empty() => {}
+        path if stored(&call, |acl| acl.auth_method(&path).is_none()).await? => {
+            return Err(Failure::internal(format!("cannot find auth method {path:?}")));
+        }
         path if method.name.is_empty() || method.name == path => method.name = path,
         _ => return Err(Failure::bad_request("The name in the path differs from that in the body")),
     }
