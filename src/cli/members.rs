@@ -81,7 +81,7 @@ fn standard(members: &[Member]) -> Vec<Vec<String>> {
     let row = |member: &Member| {
         let tag = |name: &str| member.tags.get(name).map_or("", String::as_str);
         let kind = if tag("role") == "consul" { "server" } else { "client" };
-        let build = if tag("build").is_empty() { "unknown" } else { tag("build") };
+        let build = tag("build").split(':').next().filter(|version| !version.is_empty()).unwrap_or("unknown");
         let address = address(member);
         cells([&member.name, &address, status(member), kind, build, tag("vsn"), tag("dc"), "default", segment(member)])
     };

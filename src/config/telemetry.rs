@@ -81,6 +81,9 @@ pub(super) fn metrics(read: &Read, warnings: &mut Vec<String>) -> Telemetry {
         let one = Value::Object(Map::from_iter([(key.clone(), value.clone())]));
         let why = match decode::from_value::<Telemetry>(one, Unknown::Refused) {
             _ if MOOT.contains(&&**key) => return false,
+            Ok(_) if value.as_str().is_some_and(|text| text.starts_with("unix://")) => {
+                "write the HOST:PORT of UDP".into()
+            }
             Ok(_) => return true,
             Err(why) if USED.contains(&&**key) => why.to_string(),
             Err(_) if asks_for_nothing(value) => return false,

@@ -241,20 +241,20 @@ fn keys_without_effect_are_told_once_with_a_sentence() {
         "connect": {"enabled": true}, "peering": {"enabled": false}, "segments": null, "version": "1.2",
         "acl": {"enabled": true, "default_policy": "allow", "tokens": {}}, "disable_update_check": true,
         "services": [{"name": "web"}], "check": {"name": "disk", "ttl": "10s"}, "watches": [{"type": "nodes"}]}"#;
-    let again = ("/b.json", r#"{"raft_protocol": 3}"#);
+    let again = ("/b.json", r#"{"version": "1.2"}"#);
     let warnings = load_files(&[("/a.json", text), again]).unwrap().warnings.join("\n");
     for (key, part) in [
         ("ui_dir", "\"ui_dir\" is called ui_config.dir now"),
         ("ports.rpc", "\"ports.rpc\" has no effect: old key, replaced by ports.http"),
-        ("raft_protocol", "/b.json: \"raft_protocol\" has no effect: there is one raft protocol"),
-        ("enable_syslog", "\"enable_syslog\" has no effect: replaced by log_json"),
         ("connect", "\"connect\" has no effect: there is no service mesh"),
-        ("version", "\"version\" has no effect"),
+        ("version", "/b.json: \"version\" has no effect"),
         ("ports.grpc", "/a.json: ports.grpc has no effect: gRPC is not served yet"),
     ] {
         assert_eq!(warnings.matches(part).count(), 1, "{key}: {warnings}");
     }
     for silent in [
+        "raft_protocol",
+        "enable_syslog",
         "services",
         "\"check\"",
         "watches",
@@ -320,7 +320,7 @@ fn certificates_are_those_of_their_kind_or_of_all() {
         (r#"{"verify_outgoing": true}"#, "verify_outgoing: say whose certificates to believe"),
         (r#"{"verify_incoming": true, "ca_file": "ca.pem"}"#, "verify_incoming: this node must show a certificate too"),
         (r#"{"tls_min_version": "SSLv3"}"#, "is no version of TLS"),
-        (r#"{"auto_encrypt": {"tls": true}}"#, "auto_encrypt.tls: an agent without a certificate shows"),
+        (r#"{"auto_encrypt": {"tls": true}}"#, "auto_encrypt.tls: this agent could not tell a server"),
     ] {
         let said = message(load_files(&[("/a.json", text)]));
         assert!(said.contains(why), "{text}: {said}");
@@ -435,7 +435,7 @@ fn each_bad_input_is_told_with_its_source_key_and_cure() {
         (r#"{"bind_addr": "10.0.0.1 10.0.0.2"}"#, "/a.json: bind_addr: \"10.0.0.1 10.0.0.2\" is more than one address"),
         (
             r#"{"client_addr": "unix:///s"}"#,
-            "/a.json: client_addr: unix:///s: Unix sockets are not served yet, write an IP address",
+            "/a.json: client_addr: unix:///s: only addresses.http and addresses.https take a Unix socket",
         ),
         (
             r#"{"bind_addr": "{{ GetPublicIP }}"}"#,

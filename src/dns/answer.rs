@@ -143,6 +143,9 @@ impl<'a> Search<'a> {
             _ if let Some(query) = self.facts.query.filter(|_| self.followed.len() == 1) => {
                 self.execute(name, &zone, kind, query)
             }
+            Some(Asked::Service { name, tag: None }) if ["_tcp", "_udp"].contains(&&*name.to_ascii_lowercase()) => {
+                Some(Answer { authority: vec![self.start(&zone)], ..ours(OptRcode::NOERROR) })
+            }
             Some(Asked::Node(node)) => self.node(name, kind, &node),
             Some(Asked::Service { name: service, tag }) => self.service(name, &zone, kind, (&service, tag.as_deref())),
             Some(Asked::Query(query)) => self.query(name, &zone, kind, &query),

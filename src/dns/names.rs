@@ -42,7 +42,6 @@ pub fn has_children(name: &Name, zone: &Name, datacenter: &str) -> bool {
     let is_here = |rest: &[&str]| matches!(rest, [] | ["dc"]) || rest == [datacenter] || rest == [datacenter, "dc"];
     match &*Vec::from_iter(labels.iter().map(String::as_str)) {
         [kind, rest @ ..] if is_kind(kind) => rest.len() <= 2,
-        [protocol, "service" | "query", rest @ ..] if protocol.starts_with('_') => is_here(rest),
         rest => is_here(rest),
     }
 }

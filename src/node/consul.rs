@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
+use sha2::{Digest, Sha256};
 
 use super::protection::KEYRING;
 use crate::acl::{Named, Purpose};
@@ -27,8 +28,22 @@ use crate::state::catalog::Status;
 use crate::storage::small;
 use crate::world::World;
 
-/// Says that the import is done.
+/// Says that the import is done. It has the digest of a file that Consul changes in each run.
 pub(super) const IMPORTED: &str = "consul-imported";
+/// What an earlier move has left.
+const OUTDATED: [&str; 11] = [
+    "agent",
+    "cluster-id",
+    "last-cluster-id",
+    "left-cluster-id",
+    "gossip",
+    "gossip-wan",
+    "members",
+    super::enrollment::CERTIFICATE,
+    KEYRING,
+    TOKENS,
+    IMPORTED,
+];
 const GUIDE: &str = "docs/migrating.md has the steps";
 
 /// Whether the directory is Consul's, and has not been imported yet.
@@ -48,7 +63,15 @@ pub(super) async fn is_pending(world: &World, dir: &Path, server: bool) -> Resul
             raft.display()
         )));
     }
-    Ok(has("serf", &["local.snapshot", "local.keyring"]).await && !has("", &[IMPORTED]).await)
+    if !has("serf", &["local.snapshot", "local.keyring"]).await {
+        return Ok(false);
+    }
+    let (source, marker) = (Source { world, dir }, dir.join(IMPORTED));
+    match source.read(&marker).await? {
+        imported if imported.is_empty() => Ok(true),
+        // The operator went back to Consul, and moves again. A server that has our log goes on with it.
+        imported => Ok(!has("raft", &["wal"]).await && imported != source.digest().await?.as_bytes()),
+    }
 }
 
 /// Leaves what quorate has stored itself. After a crash, it can be repeated.
@@ -56,7 +79,16 @@ pub(super) async fn is_pending(world: &World, dir: &Path, server: bool) -> Resul
 /// # Errors
 /// [`Error::Operator`] with a file that cannot be read or written.
 pub(super) async fn import(world: &World, dir: &Path, config: &Config) -> Result<()> {
-    let (source, own) = (Source { world, dir }, world.disk.list(dir).await.unwrap_or_default());
+    let (source, mut own) = (Source { world, dir }, world.disk.list(dir).await.unwrap_or_default());
+    if own.iter().any(|name| name == IMPORTED) {
+        // The marker is the last one.
+        for name in OUTDATED.iter().filter(|name| own.iter().any(|own| own == *name)) {
+            let (path, suffix) = (dir.join(name), format!("{}.old", world.clock.wall().0));
+            let renamed = world.disk.rename(&path, &path.with_added_extension(suffix)).await;
+            renamed.map_err(|error| Error::io(format!("cannot put {} aside", path.display()), &error))?;
+        }
+        own.clear();
+    }
     let lacks = |name: &str| !own.iter().any(|own| own == name);
     let (kept, states) = source.registrations().await?;
     let count = kept.len();
@@ -68,7 +100,7 @@ pub(super) async fn import(world: &World, dir: &Path, config: &Config) -> Result
         Keyring::import(world, &source.keys().await?, &config.encrypt, &dir.join(KEYRING)).await?;
     }
     let members = if lacks("gossip") { source.members(&config.node_name).await? } else { String::new() };
-    for (name, text) in [("gossip", members), (IMPORTED, "quorate has taken over Consul's files\n".into())] {
+    for (name, text) in [("gossip", members), (IMPORTED, source.digest().await?)] {
         let path = dir.join(name);
         if !text.is_empty() {
             let written = small::replace(world, &path, |_| text.into_bytes()).await;
@@ -93,6 +125,10 @@ impl Source<'_> {
             }
             read => read.map_err(|error| Error::io(format!("cannot read Consul's file {}", path.display()), &error)),
         }
+    }
+
+    async fn digest(&self) -> Result<String> {
+        Ok(crate::codec::hex(&Sha256::digest(self.read(&self.dir.join("serf/local.snapshot")).await?)))
     }
 
     /// Null for an empty file, which a power failure leaves behind.

@@ -28,7 +28,7 @@ pub(super) struct Data {
 /// The file with the node's id.
 pub(super) const ID: &str = "node-id";
 /// The names of our files in a data directory.
-const OURS: [&str; 16] = [
+const OURS: [&str; 17] = [
     "agent",
     // The usual directory of an audit log.
     "audit",
@@ -38,6 +38,7 @@ const OURS: [&str; 16] = [
     "gossip",
     "gossip-wan",
     KEYRING,
+    "last-cluster-id",
     "left-cluster-id",
     "lock",
     "members",

@@ -13,7 +13,7 @@ use super::protection::Issued;
 use crate::acl::{Access, AccessControl, Purpose, Resource};
 use crate::agent::tokens::Tokens;
 use crate::config::AutoEncrypt;
-use crate::forward::Forwarder;
+use crate::forward::{Content, Forwarder};
 use crate::gossip::Gossip;
 use crate::limits;
 use crate::rpc::{self, Guard};
@@ -108,16 +108,24 @@ impl Enrollment {
         let stored = small::read(world, &self.file).await.ok().flatten();
         let stored = stored.and_then(|bytes| serde_json::from_slice::<Stored>(&bytes).ok());
         let is_valid = |stored: &Stored| stored.settings == self.settings && self.install(stored).is_ok();
-        let (mut renew_at, mut pause) =
-            (stored.filter(is_valid).map_or(0, |stored| stored.renew_at), limits::ENROLLMENT_RETRY);
+        let (mut renew_at, mut chain) =
+            stored.filter(is_valid).map(|stored| (stored.renew_at, stored.chain)).unwrap_or_default();
+        let (mut pause, mut compared) = (limits::ENROLLMENT_RETRY, clock.now());
         loop {
+            if clock.now().since(compared) >= limits::ENROLLMENT_PAUSE {
+                let root = world.timeout(limits::ENROLLMENT_PAUSE, self.active_root()).await.flatten();
+                if root.is_some_and(|root| !chain.ends_with(&root)) {
+                    renew_at = 0;
+                }
+                compared = clock.now();
+            }
             // The servers may refuse this certificate because a restore has changed their root.
             let is_due = clock.wall().0 >= renew_at;
             let servers = Vec::from_iter(self.gossip.members().iter().filter_map(|member| member.server()));
             if !servers.is_empty() && (is_due || self.forwarder.is_cut_off()) {
                 let server = servers[world.entropy.below(servers.len() as u64) as usize];
                 match self.enroll(server).await {
-                    Ok(next) => renew_at = next,
+                    Ok(new) => (renew_at, chain) = (new.renew_at, new.chain),
                     Err(error) if is_due => {
                         tracing::warn!(%server, %error, "this agent gets no certificate (auto_encrypt)")
                     }
@@ -131,8 +139,16 @@ impl Enrollment {
         }
     }
 
-    /// Returns when to renew.
-    async fn enroll(&self, server: std::net::SocketAddr) -> anyhow::Result<u64> {
+    /// The root with which the servers sign. A restore can change it.
+    async fn active_root(&self) -> Option<String> {
+        let (head, ()) = http::Request::get("/v1/agent/connect/ca/roots").body(()).ok()?.into_parts();
+        let body = self.forwarder.send(head, Content::nothing()).await.ok()?.into_body();
+        let roots: serde_json::Value =
+            serde_json::from_slice(&axum::body::to_bytes(body, limits::MIB).await.ok()?).ok()?;
+        Some(roots["Roots"].as_array()?.iter().find(|root| root["Active"] == true)?["RootCert"].as_str()?.into())
+    }
+
+    async fn enroll(&self, server: std::net::SocketAddr) -> anyhow::Result<Stored> {
         let (world, KeyPair { public, private }) = (&self.world, KeyPair::new(&self.world)?);
         let loopback = [std::net::Ipv4Addr::LOCALHOST.into(), std::net::Ipv6Addr::LOCALHOST.into()];
         let request = Request {
@@ -155,7 +171,7 @@ impl Enrollment {
         if let Err(error) = small::replace(world, &self.file, |_| bytes).await {
             tracing::warn!(%error, "cannot store the certificate, so the next start needs a server");
         }
-        Ok(renew_at)
+        Ok(stored)
     }
 
     fn install(&self, stored: &Stored) -> anyhow::Result<()> {

@@ -52,7 +52,11 @@ impl LogFile {
         let writer = Writer { world: world.clone(), settings, kind };
         let failed =
             |e| Error::io(format!("cannot write the {} {}", writer.name(), writer.settings.path.display()), &e);
-        world.disk.create_dir_all(writer.dir()).await.map_err(failed)?;
+        let created = match kind {
+            Kind::Audit => world.disk.create_dir_all(writer.dir()),
+            Kind::Log => world.disk.create_shared_dir_all(writer.dir()),
+        };
+        created.await.map_err(failed)?;
         let (open, (jobs, queue)) = (writer.open().await.map_err(failed)?, mpsc::channel(limits::AUDIT_LINES));
         world.spawn(writer.run(open, queue));
         Ok(LogFile(jobs))

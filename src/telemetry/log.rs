@@ -85,7 +85,11 @@ pub fn level_named(name: &str) -> std::result::Result<Level, String> {
 /// Our own lines from this level on. Lines of libraries only from warnings on, except at the level `trace`.
 pub(super) fn targets(level: Level) -> Targets {
     let libraries = if level == Level::TRACE { Level::TRACE } else { Level::WARN.min(level) };
-    Targets::new().with_default(libraries).with_target(env!("CARGO_PKG_NAME"), level)
+    // h2 logs each line that it sends to a monitor.
+    Targets::new()
+        .with_default(libraries)
+        .with_target("h2", Level::WARN.min(level))
+        .with_target(env!("CARGO_PKG_NAME"), level)
 }
 
 /// Formats log lines.

@@ -203,8 +203,6 @@ def main():
     follow(first, "**1. Stop the programs that write,")
     stop(*(server.agent for server in servers))
     stop(client.agent)
-    for host in hosts:
-        follow(host, "**2. Stop quorate")
     for server in servers:
         follow(server, "**3. On each server, give")
     start_consul(servers, client)

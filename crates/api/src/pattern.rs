@@ -16,6 +16,8 @@ pub fn compile(text: &str) -> Result<Regex, regex::Error> {
 /// The same pattern for the `regex` crate, which reports what is invalid.
 fn translate(mut rest: &str) -> String {
     let (mut translated, mut in_class) = (String::new(), false);
+    // Whether the last member of a class can begin a range, and whether a range lacks its end.
+    let (mut is_single, mut in_range) = (false, false);
     while let Some(first) = rest.chars().next() {
         let through = |end: &str| rest.find(end).map(|at| at + end.len());
         let mut length = first.len_utf8();
@@ -26,6 +28,11 @@ fn translate(mut rest: &str) -> String {
             }
             ('\\', Some('p' | 'P' | 'x')) if rest[2..].starts_with('{') => {
                 length = through("}").unwrap_or(rest.len());
+                let negated = |(prefix, opposite)| Some(format!("{opposite}{}", rest[..length].strip_prefix(prefix)?));
+                [(r"\p{^", r"\P{"), (r"\P{^", r"\p{")].into_iter().find_map(negated)
+            }
+            ('\\', Some('p' | 'P')) => {
+                length = 2 + rest[2..].chars().next().map_or(0, char::len_utf8);
                 None
             }
             ('\\', Some(letter)) => {
@@ -48,11 +55,15 @@ fn translate(mut rest: &str) -> String {
             }
             // These would be operations on sets, or a range that begins with a set.
             ('[' | '&' | '~', _) if in_class => Some(format!(r"\{first}")),
-            ('-', _) if in_class && translated.ends_with('-') || ends_with_set(&translated) => Some(r"\-".into()),
+            ('-', next) if in_class && (!is_single || next == Some(']')) => Some(r"\-".into()),
             ('{', _) if !in_class && !is_repetition(rest) => Some(r"\{".into()),
             _ => None,
         };
-        translated += replacement.as_deref().unwrap_or(&rest[..length]);
+        let taken = &rest[..length];
+        let is_dash = in_class && taken == "-" && replacement.is_none();
+        is_single = in_class && !is_dash && !in_range && !is_set(taken, replacement.is_some());
+        in_range = is_dash;
+        translated += replacement.as_deref().unwrap_or(taken);
         rest = &rest[length..];
     }
     translated
@@ -75,8 +86,12 @@ fn escape(letter: char) -> Option<&'static str> {
     })
 }
 
-fn ends_with_set(translated: &str) -> bool {
-    translated.ends_with(":]]") || translated.ends_with(":]")
+/// Whether a part of a class is no single character: a set, or the class's own beginning.
+fn is_set(part: &str, is_replaced: bool) -> bool {
+    match part.strip_prefix('\\') {
+        Some(escape) => escape.starts_with(['w', 'W', 'd', 'D', 's', 'S', 'p', 'P']),
+        None => part.starts_with("[:") || (matches!(part, "[" | "[^") && !is_replaced),
+    }
 }
 
 /// Whether the text begins with `{3}`, `{3,}` or `{3,5}`.
@@ -105,6 +120,8 @@ mod tests {
             (r"^[[a&&b~~]+$", "[&~", "c"),
             (r"^[]a][^]a]$", "]b", "a]"),
             (r"^[[:alpha:]-]+[+--]$", "a-,", "a."),
+            (r"^[\pL-.]+[\p{L}-_]\p{^L}$", "é-.-1", "é,-1"),
+            (r"^[--a][a-c-e]$", "A-", "Ad"),
             (r"\bweb\b", "éweb", "aweb"),
             (r"^\<\101\x{42}\>$", "<AB>", "AB"),
         ] {

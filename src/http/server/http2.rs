@@ -31,7 +31,12 @@ pub(super) async fn serve<R: Answers>(
     let service = service_fn(|request: Request<Incoming>| {
         let (router, open) = (router.clone(), was_used.clone());
         open.store(true, Relaxed);
-        async move { Ok::<_, Infallible>(holding(router.answer(as_http1(request), client).await, open)) }
+        async move {
+            let is_head = request.method() == http::Method::HEAD;
+            let answer = router.answer(as_http1(request), client).await;
+            // hyper leaves it out only in HTTP/1.
+            Ok::<_, Infallible>(holding(if is_head { answer.map(|_| Body::empty()) } else { answer }, open))
+        }
     });
     let mut builder = http2::Builder::new(Tasks(world.clone()));
     builder

@@ -358,8 +358,8 @@ async fn serve_connection<R: Answers>(
 ) {
     let patience = Patience::new(world.clone());
     let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
-        let answering = patience.busy(super::may_wait(request.uri()), !request.body().is_end_stream());
-        router.answer(request.map(Body::new), client).map(|answer| {
+        let answering = patience.busy(super::may_wait(request.uri()));
+        router.answer(request.map(|body| patience.body(body)), client).map(|answer| {
             patience.answered();
             Ok::<_, Infallible>(holding(answer, answering))
         })

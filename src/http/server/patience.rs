@@ -7,10 +7,13 @@
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use axum::body::{Body, HttpBody};
+use http_body_util::BodyExt;
+use hyper::body::Incoming;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::request_line::RequestLine;
@@ -41,8 +44,8 @@ pub struct Patience {
     /// The nanoseconds of an [`Instant`].
     deadline: AtomicU64,
     answer: AtomicU8,
-    /// Whether a request of this connection had a body.
-    had_body: AtomicBool,
+    /// The bodies of requests that were not read to their end.
+    open_bodies: AtomicU64,
 }
 
 impl Patience {
@@ -50,16 +53,28 @@ impl Patience {
     pub fn new(world: World) -> Arc<Self> {
         let deadline = world.clock.now() + limits::HEAD_TIMEOUT;
         let (phase, deadline, answer) = (HEAD.into(), deadline.0.into(), SETTLED.into());
-        Arc::new(Patience { world, phase, deadline, answer, had_body: false.into() })
+        Arc::new(Patience { world, phase, deadline, answer, open_bodies: 0.into() })
     }
 
     /// Call this when a whole head has arrived and its handler begins.
     /// A request that `waits` ends as soon as its client closes. The caller keeps the result until the body is sent.
-    pub fn busy(self: &Arc<Self>, waits: bool, has_body: bool) -> Answering {
+    pub fn busy(self: &Arc<Self>, waits: bool) -> Answering {
         self.enter(BUSY, Instant(u64::MAX));
         self.answer.store(if waits { SETTLED } else { OWED }, Relaxed);
-        self.had_body.fetch_or(has_body, Relaxed);
         Answering(self.clone())
+    }
+
+    /// The body of a request, which tells when it has ended.
+    pub fn body(self: &Arc<Self>, body: Incoming) -> Body {
+        if body.is_end_stream() {
+            return Body::empty();
+        }
+        let patience = self.clone();
+        patience.open_bodies.fetch_add(1, Relaxed);
+        Body::new(body.with_trailers(async move {
+            patience.open_bodies.fetch_sub(1, Relaxed);
+            None
+        }))
     }
 
     /// Call this when the handler has returned its answer, which is not sent yet.
@@ -137,7 +152,7 @@ impl AsyncRead for Watched {
         let patience = &this.patience;
         if buffer.filled().len() > before {
             let begins = !std::mem::replace(&mut this.has_read, true) || patience.phase.load(Relaxed) == RESTING;
-            this.line.escape(buffer, before, begins && !patience.had_body.load(Relaxed));
+            this.line.escape(buffer, before, begins && patience.open_bodies.load(Relaxed) == 0);
             patience.has_read();
         } else if patience.answer.load(Relaxed) != SETTLED {
             // The request may also be incomplete, so this does not last for ever.

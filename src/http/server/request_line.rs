@@ -2,7 +2,7 @@
 //! are, and Go accepts them. hyper does not.
 //!
 //! Only hyper knows where a body ends, and a changed body could be read as a request. So nothing is changed on a
-//! connection once it has carried a body.
+//! connection until its bodies have been read to their ends.
 
 use bytes::{Buf, Bytes};
 use tokio::io::ReadBuf;

@@ -19,7 +19,7 @@ use crate::http::testing::{HandClock, test_world};
 use crate::world::{Listener, real};
 
 const GET: &[u8] = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n";
-const SLOW: &[u8] = b"GET /slow HTTP/1.1\r\nHost: x\r\n\r\n";
+const SLOW: &[u8] = b"GET /slow?index=1 HTTP/1.1\r\nHost: x\r\n\r\n";
 
 /// Accepts the connections that the test makes.
 struct Queue(Mutex<mpsc::UnboundedReceiver<(BoxStream, SocketAddr)>>);
@@ -297,7 +297,7 @@ async fn a_head_without_end_is_refused() {
 
 #[tokio::test]
 async fn no_bytes_bring_a_connection_down() {
-    let (world, _clock) = test_world();
+    let (world, clock) = test_world();
     let (_stop, stopping) = watch::channel(false);
     let router = Router::new().route("/", get(async || "hello").put(async |body: String| body));
     let router = Arc::new(router);
@@ -315,7 +315,13 @@ async fn no_bytes_bring_a_connection_down() {
         drop(client);
         // Not spawned, so that a panic fails the test.
         let client = Client { address: [127, 0, 0, 1].into(), loopback: true };
-        soon(serve_connection(world.clone(), router.clone(), stopping.clone(), client, Box::new(stream))).await;
+        let mut serving =
+            pin!(serve_connection(world.clone(), router.clone(), stopping.clone(), client, Box::new(stream)));
+        // A request that is cut short looks like a half-close, until its time is over.
+        if serving.as_mut().now_or_never().is_none() {
+            clock.advance(limits::HEAD_TIMEOUT * 2);
+            soon(serving).await;
+        }
     }
 }
 

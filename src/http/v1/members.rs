@@ -127,7 +127,8 @@ fn shown(edge: &Edge, member: &gossip::Member) -> Member {
     // Consul's clients recognize a server by this role.
     let role = if member.server_port.is_some() { "consul" } else { "node" };
     let mut tags = BTreeMap::from([
-        ("build", crate::api::agent::compatible_version(&member.version)),
+        // Nomad expects a colon, and then a revision.
+        ("build", crate::api::agent::compatible_version(&member.version) + ":"),
         ("dc", member.datacenter.clone()),
         ("id", member.id.to_string()),
         ("role", role.into()),

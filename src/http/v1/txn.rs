@@ -101,7 +101,11 @@ fn answer(
     outcome: Result<Vec<Given>, Vec<txn::Failure>>,
     style: json::Style,
 ) -> reply::Response {
-    let error = |failure: txn::Failure| TxnError { op_index: failure.operation as usize, what: failure.why };
+    let error = |txn::Failure { operation, why }| {
+        // Go programs compare the whole text.
+        let lacks_session = why.ends_with(&format!("invalid session \"{}\"", Uuid::nil()));
+        TxnError { op_index: operation as usize, what: if lacks_session { "missing session".into() } else { why } }
+    };
     let only_read = call.edge.access.is_on() && headers.contains_key(reply::KNOWN_LEADER);
     // The body says it, so the header is not needed.
     let filtered = only_read.then(|| call.caller.filtered().set(false));

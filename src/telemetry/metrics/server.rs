@@ -10,7 +10,11 @@ use crate::store::Figures;
 pub fn collect(figures: &Figures) -> Vec<Metric> {
     let (raft, catalog) = (&figures.raft, figures.catalog);
     let mut metrics: Vec<Metric> = [
-        ("quorate_raft_leads", "1 if this server leads, else 0.", Gauge(raft.leads.into())),
+        (
+            "quorate_raft_leads",
+            "1 if this server leads a majority, else 0.",
+            Gauge((raft.leads && raft.knows_leader).into()),
+        ),
         (
             "quorate_raft_knows_leader",
             "1 if there is a leader that this server hears, else 0.",

@@ -261,6 +261,7 @@ impl Raft {
             }
             Some(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Err(no_leader()),
             // The entry may have reached other servers, so a later leader decides about it.
+            Some(Err(RaftError::APIError(_))) => Err(unknown("the leader has changed")),
             Some(Err(error)) => Err(unknown(&error.to_string())),
             None => Err(unknown("no majority of the servers answered in time")),
         }

@@ -145,6 +145,16 @@ async fn certified(world: &World, certificate: &Path, key_file: &Path) -> Result
             format!("is no key of RSA with 2048 bits or more, P-256, P-384, P-521 or Ed25519. {MAKE_ANOTHER}"),
         )
     };
+    // The object identifiers of MD5 and SHA-1 with RSA, and of SHA-1 with ECDSA.
+    let weak: [&[u8]; 3] = [
+        b"\x06\x09*\x86H\x86\xf7\r\x01\x01\x04",
+        b"\x06\x09*\x86H\x86\xf7\r\x01\x01\x05",
+        b"\x06\x07*\x86H\xce=\x04\x01",
+    ];
+    if weak.iter().any(|id| chain[0].windows(id.len()).any(|bytes| bytes == *id)) {
+        let file = certificate.display();
+        tracing::warn!(%file, "peers refuse this certificate, because it is signed with SHA-1 or MD5. {MAKE_ANOTHER}");
+    }
     let key = provider().key_provider.load_private_key(key).map_err(unknown)?;
     match CertifiedKey::new(vec![normalized(&chain[0], Place::Leaf).into_owned()], key.clone()).keys_match() {
         Ok(()) => Ok(CertifiedKey::new(chain, key)),

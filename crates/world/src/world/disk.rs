@@ -61,6 +61,10 @@ pub trait Disk: Send + Sync {
     async fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
     /// Creates a directory and its parents, if they do not exist.
     async fn create_dir_all(&self, dir: &Path) -> io::Result<()>;
+    /// The same for files without secrets. The user's umask decides who else can enter.
+    async fn create_shared_dir_all(&self, dir: &Path) -> io::Result<()> {
+        self.create_dir_all(dir).await
+    }
     /// Renames a file. Replaces an existing file with the new name.
     async fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     async fn remove(&self, path: &Path) -> io::Result<()>;

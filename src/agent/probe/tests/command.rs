@@ -82,7 +82,7 @@ fn a_command_that_hangs_ends_with_all_its_children() {
         let script =
             format!("trap '' TERM HUP; sleep {mark} & (sleep {mark} &) ; timeout {mark} sleep {mark} & echo on; wait");
         let late = (Status::Critical, "Timed out (300ms) running check".to_owned());
-        assert_eq!(see_shortly(&world, shell(&script)).await, late);
+        assert_eq!(see_shortly(&world, shell(&script)).await, (late.0, format!("{}\n\non\n", late.1)));
         until(&world, "all are gone", || with_word(&mark).is_empty()).await;
         // The program has ended, but its child could still write output.
         assert_eq!(see_shortly(&world, shell(&format!("sleep {mark} & exit 0"))).await, late);

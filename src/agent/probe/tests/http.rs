@@ -15,6 +15,7 @@ async fn hear(stream: &mut BoxStream) -> String {
     let mut text = String::new();
     let whole = |text: &str| {
         let (head, body) = text.split_once("\r\n\r\n")?;
+        let head = head.to_ascii_lowercase();
         let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
         (body.len() == length.map_or(0, |length| length.parse().unwrap())).then_some(())
     };
@@ -103,14 +104,15 @@ fn a_request_says_what_the_check_says() {
             lines[1..].sort_unstable();
             *request = format!("{}\n\n{body}", lines.join("\n"));
         }
-        let common = "accept: text/plain, text/*, */*";
+        let common = "Accept-Encoding: gzip\nAccept: text/plain, text/*, */*";
         let first = format!(
-            "GET / HTTP/1.1\n{common}\nauthorization: Basic am9lOnMgZQ==\nconnection: close\nhost: {address}\n\
-             user-agent: quorate health check\n\n"
+            "GET / HTTP/1.1\n{common}\nAuthorization: Basic am9lOnMgZQ==\nConnection: close\nHost: {address}\n\
+             User-Agent: quorate health check\n\n"
         );
+        // Names keep the spelling of the check.
         let second = format!(
-            "PUT /?x=%20 HTTP/1.1\n{common}\nconnection: close\ncontent-length: 10\nhost: web\nuser-agent: me\n\
-             x-a: 1\nx-a: 2\n\nby a check"
+            "PUT /?x=%20 HTTP/1.1\n{common}\nConnection: close\nHost: web\nX-A: 1\nX-A: 2\ncontent-length: 10\n\
+             user-agent: me\n\nby a check"
         );
         assert_eq!(requests, [first, second]);
     })

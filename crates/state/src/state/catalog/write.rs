@@ -96,13 +96,13 @@ impl State {
 
     /// Registers an instance on an existing node.
     pub(in crate::state) fn put_service(&mut self, node: &str, service: &Service, step: &mut Step<'_>) -> Result<()> {
-        service.fits()?;
         let is_large = service.tags.len() > MAX_PAIRS || service.tags.iter().any(|tag| tag.len() > MAX_NAME);
+        // Older servers must give the same refusal, because digests cover the answers to requests with an id.
         if is_large && self.cluster_version() < SETTINGS_VERSION {
-            return Err(Error::Request(format!(
-                "before cluster version {SETTINGS_VERSION}, a service has at most {MAX_PAIRS} tags of {MAX_NAME} bytes"
-            )));
+            check_name("service", &service.name).and_then(|()| check_name("service id", &service.id))?;
+            return Err(Error::Request(format!("a service has at most {MAX_PAIRS} tags of {MAX_NAME} bytes")));
         }
+        service.fits()?;
         let node = self.registered(node)?;
         let key = inner_key(&node, &service.id);
         let old = self.catalog.services.get(key.as_bytes());

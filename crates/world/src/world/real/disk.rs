@@ -115,6 +115,11 @@ impl Disk for RealDisk {
         off_thread(move || linux::create_private_dirs(&dir)).await
     }
 
+    async fn create_shared_dir_all(&self, dir: &Path) -> io::Result<()> {
+        let dir = dir.to_path_buf();
+        off_thread(move || fs::create_dir_all(dir)).await
+    }
+
     async fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let (from, to) = (from.to_path_buf(), to.to_path_buf());
         off_thread(move || fs::rename(from, to)).await
@@ -126,7 +131,8 @@ impl Disk for RealDisk {
     }
 
     async fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        let dir = dir.to_path_buf();
+        // The parent of a bare name is empty.
+        let dir = Path::new(".").join(dir);
         off_thread(move || linux::sync_dir(&dir)).await
     }
 
