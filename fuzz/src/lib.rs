@@ -5,9 +5,13 @@
 
 mod world;
 
+use std::io::Write;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use sha2::{Digest, Sha256};
 use quorate::config::{Config, FlagValue, Flags};
 use quorate::node;
 use quorate::state::{Command, Entry, LogTime, State};
@@ -129,3 +133,21 @@ pub fn edit(bytes: &mut [u8], edits: &[u8]) {
         bytes.get_mut(place).into_iter().for_each(|byte| *byte = edit[2]);
     }
 }
+
+/// Packs files into a backup with valid checksums.
+pub fn packed(files: &[(String, Vec<u8>)]) -> Vec<u8> {
+    let others = Vec::from_iter(files.iter().filter(|(name, _)| name != "SHA256SUMS"));
+    let sum = |content: &[u8]| Sha256::digest(content).iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    let lines: String = others.iter().map(|(name, content)| format!("{}  {name}\n", sum(content))).collect();
+    let mut tar = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::none()));
+    let all = others.into_iter().map(|(name, content)| (&name[..], &content[..])).chain([("SHA256SUMS", lines.as_bytes())]);
+    for (name, content) in all {
+        let mut header = tar::Header::new_gnu();
+        header.set_size(content.len() as u64);
+        tar.append_data(&mut header, name, content).expect("memory does not fail");
+    }
+    let mut gzip = tar.into_inner().expect("memory does not fail");
+    gzip.flush().expect("memory does not fail");
+    gzip.finish().expect("memory does not fail")
+}
+

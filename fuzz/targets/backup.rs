@@ -2,18 +2,15 @@
 
 #![no_main]
 
-use std::io::{Read, Write};
+use std::io::Read;
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use flate2::Compression;
 use flate2::read::GzDecoder;
-use flate2::write::GzEncoder;
 use libfuzzer_sys::fuzz_target;
 use quorate::archive::{self, Origin};
 use quorate::state::{Command, Key};
-use quorate_fuzz::{edit, sealed, state};
-use sha2::{Digest, Sha256};
+use quorate_fuzz::{edit, packed, sealed, state};
 use uuid::Uuid;
 
 /// The length of the first line. `HEAD` is the length of a chunk's size, version and checksum.
@@ -37,23 +34,6 @@ static FILES: LazyLock<Vec<(String, Vec<u8>)>> = LazyLock::new(|| {
     });
     files.collect()
 });
-
-/// Packs files into a backup with valid checksums.
-fn packed(files: &[(String, Vec<u8>)]) -> Vec<u8> {
-    let (sums, others): (Vec<_>, Vec<_>) = files.iter().partition(|(name, _)| name == "SHA256SUMS");
-    let sum = |content: &[u8]| Sha256::digest(content).iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-    let lines: String = others.iter().map(|(name, content)| format!("{}  {name}\n", sum(content))).collect();
-    let mut tar = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::none()));
-    let all = others.into_iter().map(|(name, content)| (name, &content[..])).chain([(&sums[0].0, lines.as_bytes())]);
-    for (name, content) in all {
-        let mut header = tar::Header::new_gnu();
-        header.set_size(content.len() as u64);
-        tar.append_data(&mut header, name, content).expect("memory does not fail");
-    }
-    let mut gzip = tar.into_inner().expect("memory does not fail");
-    gzip.flush().expect("memory does not fail");
-    gzip.finish().expect("memory does not fail")
-}
 
 fuzz_target!(|data: &[u8]| {
     let Some((first, rest)) = data.split_first() else { return };

@@ -105,7 +105,14 @@ fn servers_say_which_version_each_of_them_runs() {
     for agent in cluster.agents.values() {
         wait_until("three versions", || stdout(&agent.run(&["members"])).matches(version).count() == 3);
         let members = agent.get("/v1/agent/members").json();
-        assert!(members.as_array().unwrap().iter().all(|member| member["Tags"]["build"] == version), "{members}");
+        assert!(
+            members
+                .as_array()
+                .unwrap()
+                .iter()
+                .all(|member| member["Tags"]["build"] == format!("1.17.0+quorate.{version}:")),
+            "{members}"
+        );
     }
 }
 

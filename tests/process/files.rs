@@ -1,14 +1,14 @@
 //! Files and settings as operators bring them, and the service manager that starts the agent.
 
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpListener;
+use std::io::Write;
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixDatagram;
 use std::process::Command;
 use std::time::Duration;
 
 use serde_json::json;
 
-use crate::support::{Agent, free_port, program, stderr, wait_until};
+use crate::support::{Agent, free_port, program, quorate, stderr, stdout, wait_until, web_server};
 
 fn utf16(text: &str) -> Vec<u8> {
     format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect()
@@ -46,17 +46,11 @@ fn files_from_windows_with_comments_or_from_a_pipe_are_read() {
 
 #[test]
 fn a_check_needs_no_name_no_host_and_no_escapes() {
-    let server = TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = server.local_addr().unwrap().port();
-    std::thread::spawn(move || {
-        for mut stream in server.incoming().flatten() {
-            let head: Vec<String> =
-                BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
-            let status =
-                if head.first().is_some_and(|line| line == "GET /a%20b?q=%22c%22 HTTP/1.1") { 200 } else { 500 };
-            let _ = write!(stream, "HTTP/1.1 {status} \r\nContent-Length: 0\r\n\r\n");
-        }
+    let server = web_server(|head| {
+        let status = if head.starts_with("GET /a%20b?q=%22c%22 HTTP/1.1") { 200 } else { 500 };
+        format!("HTTP/1.1 {status} \r\nContent-Length: 0\r\n\r\n").into()
     });
+    let port = server.port();
     let checks = json!({"checks": [
         {"id": "port", "tcp": format!(":{port}"), "interval": "1s"},
         {"id": "page", "http": format!("http://127.0.0.1:{port}/a b?q=\"c\""), "interval": "1s"},
@@ -81,4 +75,93 @@ fn the_service_manager_hears_when_the_agent_answers() {
     let length = manager.recv(&mut message).unwrap();
     assert_eq!(message[..length].trim_ascii(), b"READY=1");
     assert_eq!(agent.get("/v1/agent/self").status, 200);
+}
+
+/// The first output of a check.
+fn output_of(agent: &Agent, id: &str) -> (String, String) {
+    let field = |name: &str| agent.get("/v1/agent/checks").json()[id][name].as_str().unwrap().to_owned();
+    wait_until(id, || !field("Output").is_empty());
+    (field("Status"), field("Output"))
+}
+
+#[test]
+fn checks_get_along_with_odd_servers_and_a_proxy() {
+    let server = web_server(|head| {
+        let mut zipped = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        zipped.write_all(head.as_bytes()).unwrap();
+        let many: String = (0..300).map(|number| format!("X-{number}: a\r\n")).collect();
+        let head = format!("HTTP/1.1 200 OK\r\nFolded: a\r\n b\r\nOdd : c\r\n{many}Content-Encoding: gzip\r\n\r\n");
+        [head.into_bytes(), zipped.finish().unwrap()].concat()
+    });
+    let checks = json!({"enable_local_script_checks": true, "checks": [
+        {"id": "post", "http": format!("http://{server}/"), "method": "POST", "header": {"X-myAPI": ["1"]}, "interval": "1s"},
+        {"id": "far", "http": "http://far.invalid/up", "interval": "1s"},
+        {"id": "slow", "args": ["sh", "-c", "echo half; sleep 60"], "timeout": "1s", "interval": "10s"},
+    ]});
+    let (mut command, port) = (Command::new(program()), free_port());
+    command.env("HTTP_PROXY", format!("http://{server}")).env("NO_PROXY", "").env("no_proxy", "");
+    let args = ["agent".into(), "-dev".into(), format!("-http-port={port}"), format!("-hcl={checks}")];
+    let agent = Agent::spawn_by(command, &args, port);
+    agent.wait_for_leader();
+    for (id, wanted, parts) in [
+        ("post", "passing", &["POST / ", "Content-Length: 0", "X-myAPI: 1"][..]),
+        ("far", "passing", &["GET http://far.invalid/up "]),
+        ("slow", "critical", &["half"]),
+    ] {
+        let (status, output) = output_of(&agent, id);
+        assert!(status == wanted && parts.iter().all(|part| output.contains(part)), "{id} is {status}: {output}");
+    }
+}
+
+#[test]
+fn handlers_get_the_umask_and_the_shell_of_the_operator_and_the_data_stays_private() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name);
+    std::fs::write(path("shell"), "#!/bin/sh\nOURS=yes exec /bin/sh \"$@\"").unwrap();
+    std::fs::set_permissions(path("shell"), PermissionsExt::from_mode(0o755)).unwrap();
+    let handler = format!("echo $OURS > {}", path("seen").display());
+    let settings = json!({"pid_file": path("pid"), "data_dir": path("data"), "server": true, "bootstrap": true,
+        "bind_addr": "127.0.0.1", "watches": [{"type": "key", "key": "a", "handler": handler}]});
+    let (mut command, port) = (Command::new("sh"), free_port());
+    command.args(["-c", "umask 022; exec \"$0\" \"$@\""]).arg(program()).env("SHELL", path("shell"));
+    let _agent =
+        Agent::spawn_by(command, &["agent".into(), format!("-http-port={port}"), format!("-hcl={settings}")], port);
+    wait_until("the handler", || std::fs::read_to_string(path("seen")).is_ok_and(|seen| seen == "yes\n"));
+    let mode = |name| path(name).metadata().unwrap().permissions().mode() & 0o777;
+    assert_eq!(["seen", "pid", "data"].map(mode), [0o644, 0o644, 0o700]);
+}
+
+#[test]
+fn a_command_finds_the_agents_to_join() {
+    let port = free_port();
+    let server = Agent::start(&["-dev", "-node=server", &format!("-serf-lan-port={port}")]);
+    let dir = tempfile::tempdir().unwrap();
+    let bind = r#"-bind={{ GetAllInterfaces | include "network" "127.0.0.0/8" | limit 1 | attr `address` }}"#;
+    let (data, join) =
+        (format!("-data-dir={}", dir.path().display()), format!("-retry-join=exec=echo 127.0.0.1:{port}"));
+    let _client = Agent::start(&["-node=my host", bind, &data, &join]);
+    wait_until("the client's node", || {
+        server.get("/v1/catalog/node/my%20host").json()["Node"]["Address"] == "127.0.0.1"
+    });
+}
+
+#[test]
+fn validate_names_what_is_lost_or_collides_and_nothing_else() {
+    let dir = tempfile::tempdir().unwrap();
+    let validate = |text: &str| {
+        let file = dir.path().join("agent.hcl");
+        std::fs::write(&file, format!("data_dir = \"/data\"\nbind_addr = \"127.0.0.1\"\n{text}")).unwrap();
+        let output = quorate(&["validate", file.to_str().unwrap()]);
+        (output.status.success(), stdout(&output) + &stderr(&output))
+    };
+    let (is_valid, said) = validate("telemetry { prometheus_retention_time = \"1m\" }\ndisable_update_check = true");
+    assert!(is_valid && !said.contains("no effect"), "{said}");
+    for (text, valid, part) in [
+        ("telemetry { statsite_address = \"127.0.0.1:1\" }", true, "statsite_address has no effect"),
+        ("ports { dns = 8500 }", false, "8500"),
+        ("retry_join = [\"provider=none secret=hidden\"]", false, "exec="),
+    ] {
+        let (is_valid, said) = validate(text);
+        assert!(is_valid == valid && said.contains(part) && !said.contains("hidden"), "{text}: {said}");
+    }
 }

@@ -88,3 +88,52 @@ fn the_log_can_be_read_at_a_level_of_the_readers() {
     assert_eq!(refused.status.code(), Some(1));
     assert!(stderr(&refused).contains("loud"), "{}", stderr(&refused));
 }
+
+#[test]
+fn metrics_have_consuls_names_in_prometheus_and_statsd() {
+    let statsd = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+    statsd.set_read_timeout(Some(crate::support::HANG)).unwrap();
+    let telemetry = serde_json::json!({"telemetry": {"dogstatsd_addr": statsd.local_addr().unwrap(),
+        "dogstatsd_tags": ["env:test"], "disable_hostname": true, "prefix_filter": ["-consul.runtime"]}});
+    let agent = Agent::start(&["-dev", &format!("-hcl={telemetry}")]);
+    (0..3).for_each(|_| assert_eq!(agent.put("/v1/kv/a", "1").status, 200));
+    let all = figures(&agent);
+    assert_eq!([all["consul_kvs_apply_count"], all["consul_server_isLeader"]], [3.0, 1.0]);
+    assert!(all["process_resident_memory_bytes"] > 1e6 && !all.contains_key("consul_runtime_sys_bytes"));
+    let mut datagram = [0; 2048];
+    wait_until("the number of keys", || {
+        let length = statsd.recv(&mut datagram).unwrap();
+        String::from_utf8_lossy(&datagram[..length]).lines().any(|line| line == "consul.state.kv_entries:1|g|#env:test")
+    });
+}
+
+#[test]
+fn the_log_file_is_rotated_and_old_ones_are_removed() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = format!("-log-file={}/", dir.path().display());
+    let agent = Agent::start(&["-dev", &file, "-log-rotate-bytes=200", "-log-rotate-max-files=2"]);
+    let mut seen = std::collections::BTreeSet::new();
+    wait_until("five files, of which two and the current one stay", || {
+        agent.run(&["reload"]);
+        let names = Vec::from_iter(std::fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().file_name()));
+        seen.extend(names.clone());
+        seen.len() > 5 && names.len() == 3 && names.contains(&"consul.log".into())
+    });
+}
+
+#[test]
+fn the_archive_of_debug_has_no_secret() {
+    let dir = tempfile::tempdir().unwrap();
+    let key = "dGhlIGtleSBvZiBhIHRlc3QsIG5vdCBhIHNlY3JldCE=";
+    let acl = r#"-hcl=acl { enabled = true, default_policy = "deny", tokens { initial_management = "t0ps3cret" } }"#;
+    let agent = Agent::start(&["-dev", "-node=patient", acl, &format!("-encrypt={key}")]);
+    let mut debug = Command::new(program());
+    debug.args(["debug", "-token=t0ps3cret", "-duration=1s", "-interval=1s", "-output=report"]);
+    let done = debug.env("CONSUL_HTTP_ADDR", agent.http.to_string()).current_dir(&dir).output().unwrap();
+    assert!(done.status.success(), "{}", stderr(&done));
+    let archive = flate2::read::GzDecoder::new(std::fs::File::open(dir.path().join("report.tar.gz")).unwrap());
+    let text = String::from_utf8_lossy(&std::io::Read::bytes(BufReader::new(archive)).flatten().collect::<Vec<_>>())
+        .into_owned();
+    assert!(text.contains("patient") && text.contains("quorate_keys"));
+    assert!(!text.contains("t0ps3cret") && !text.contains(key));
+}

@@ -338,3 +338,20 @@ pub fn value_of(entry: &serde_json::Value) -> Vec<u8> {
         None => Vec::new(),
     }
 }
+
+/// Starts a web server. `answer` gets the head of each request, and returns all bytes of the response.
+pub fn web_server(answer: impl Fn(&str) -> Vec<u8> + Send + 'static) -> SocketAddr {
+    let server = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = server.local_addr().unwrap();
+    thread::spawn(move || {
+        for mut stream in server.incoming().flatten() {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
+            let head = Vec::from_iter(lines).join("\n");
+            let _ = stream.write_all(&answer(&head));
+            // Closing with an unread body would reset the connection.
+            let _ = stream.shutdown(std::net::Shutdown::Write);
+            let _ = std::io::copy(&mut stream, &mut std::io::sink());
+        }
+    });
+    address
+}

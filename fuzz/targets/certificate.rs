@@ -1,0 +1,21 @@
+//! Certificates as a stranger can show them: the bytes, or with a first byte of 0, changes to a valid one.
+
+#![no_main]
+
+use libfuzzer_sys::fuzz_target;
+use quorate::tls::normalize::{Place, normalized};
+use quorate_fuzz::edit;
+
+const VALID: &str = include_str!("../../tests/process/certificates/policies.crt");
+
+fuzz_target!(|data: &[u8]| {
+    let mut bytes = data.to_vec();
+    if let [0, edits @ ..] = data {
+        bytes = quorate::tls::issue::parse(VALID).expect("a certificate").to_vec();
+        edit(&mut bytes, edits);
+    }
+    let certificate = bytes.into();
+    for place in [Place::Leaf, Place::Authority] {
+        normalized(&certificate, place);
+    }
+});

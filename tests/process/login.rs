@@ -1,0 +1,112 @@
+//! Login with JWTs, at an agent that denies by default.
+
+use std::sync::{Arc, Mutex};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use jsonwebtoken::{Algorithm, EncodingKey, Header};
+use serde_json::{Value, json};
+
+use crate::support::{Agent, Response, web_server};
+
+/// The public keys of the Ed25519 seeds that consist of ones and of twos.
+const PUBLIC: [&str; 2] =
+    ["iojj3XQJ8ZX9UtstPLpdcspnCb8dlBIb83SIAbQPb1w", "gTl3Dqh9F19Wo1Rmw0x-zMuNipG07jeiXfYPW4_Js5Q"];
+const FIRST_PEM: &str = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEAiojj3XQJ8ZX9UtstPLpdcspnCb8dlBIb83SIAbQPb1w=\n-----END PUBLIC KEY-----";
+
+fn now() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs()
+}
+
+/// A valid JWT of the job `web`, with these changes.
+fn jwt(key: u8, changes: Value) -> String {
+    let pkcs8 = [&b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20"[..], &[key + 1; 32]].concat();
+    let mut claims = json!({"aud": "store", "iat": now(), "exp": now() + 600, "job": "web"});
+    claims.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+    jsonwebtoken::encode(&Header::new(Algorithm::EdDSA), &claims, &EncodingKey::from_ed_der(&pkcs8)).unwrap()
+}
+
+/// An agent with the method `ci`, which makes a job the service of its name.
+fn agent_with(mut config: Value) -> Agent {
+    let acl = r#"-hcl=acl { enabled = true, default_policy = "deny", tokens { initial_management = "root" } }"#;
+    let agent = Agent::start(&["-dev", acl]);
+    (config["BoundAudiences"], config["ClaimMappings"]) = (json!(["store"]), json!({"job": "job"}));
+    let rule = json!({"AuthMethod": "ci", "Selector": "value.job != other and value.job != \"\"", "BindType": "service", "BindName": "${value.job}"});
+    for (kind, body) in
+        [("auth-method", json!({"Name": "ci", "Type": "jwt", "Config": config})), ("binding-rule", rule)]
+    {
+        let response = agent.put(&format!("/v1/acl/{kind}?token=root"), body.to_string());
+        assert_eq!(response.status, 200, "{}", response.text());
+    }
+    agent
+}
+
+fn login(agent: &Agent, jwt: &str) -> Response {
+    agent.request("POST", "/v1/acl/login", json!({"AuthMethod": "ci", "BearerToken": jwt}).to_string().as_bytes())
+}
+
+#[test]
+fn a_token_has_the_bound_rights_until_logout_or_the_end_of_its_method() {
+    let agent = agent_with(json!({"JWTValidationPubKeys": [FIRST_PEM]}));
+    let secret = || login(&agent, &jwt(0, json!({}))).json()["SecretID"].as_str().unwrap().to_owned();
+    let (first, second) = (secret(), secret());
+    let register = |secret: &str, name: &str| {
+        agent.put(&format!("/v1/agent/service/register?token={secret}"), json!({"Name": name}).to_string()).status
+    };
+    assert_eq!([register(&first, "web"), register(&first, "db")], [200, 403]);
+    assert_eq!(agent.request("POST", &format!("/v1/acl/logout?token={first}"), b"").status, 200);
+    assert_eq!([register(&first, "web"), register(&second, "web")], [403, 200]);
+
+    let backup = agent.get("/v1/snapshot?token=root").body;
+    assert_eq!(agent.request("DELETE", "/v1/acl/auth-method/ci?token=root", b"").status, 200);
+    assert_eq!(register(&second, "web"), 403);
+    assert_eq!(agent.put("/v1/snapshot?token=root", backup).status, 200);
+    assert_eq!([register(&second, "web"), register(&secret(), "web")], [200, 200]);
+    assert_eq!(agent.request("POST", "/v1/acl/logout?token=root", b"").status, 403);
+}
+
+#[test]
+fn a_wrong_jwt_gets_no_token_and_is_never_repeated() {
+    let agent = agent_with(json!({"JWTValidationPubKeys": [FIRST_PEM]}));
+    let valid = jwt(0, json!({}));
+    let claims = valid.split('.').nth(1).unwrap();
+    let keyed = EncodingKey::from_secret(b"anybody can choose this one").unwrap();
+    for (jwt, cause) in [
+        (jwt(1, json!({})), "signature"),
+        (jwt(0, json!({"iat": 1, "exp": now() - 600})), "expired"),
+        (jwt(0, json!({"nbf": now() + 500})), "not valid yet"),
+        (jwt(0, json!({"iat": null, "exp": null})), "never end"),
+        (jwt(0, json!({"aud": ["bank"]})), "audience"),
+        (jwt(0, json!({"job": "other"})), "Permission denied"),
+        (jwt(0, json!({"job": null})), "Permission denied"),
+        (jwt(0, json!({"job": "a\" { policy = \"write\" }"})), "cannot be the name"),
+        (format!("eyJhbGciOiJub25lIn0.{claims}."), "no signed JWT"),
+        (jsonwebtoken::encode(&Header::new(Algorithm::HS256), &json!({"job": "web"}), &keyed).unwrap(), "HS256"),
+    ] {
+        let response = login(&agent, &jwt);
+        assert!(response.status >= 400 && response.text().contains(cause), "{cause}: {}", response.text());
+        assert!(!response.text().contains(&jwt) && !agent.log().contains(&jwt));
+    }
+    assert_eq!(agent.get("/v1/acl/tokens?token=root&authmethod=ci").json(), json!([]));
+    let mistyped = json!({"AuthMethod": "ci", "Selector": "value.jop != a", "BindType": "service", "BindName": "web"});
+    assert!(agent.put("/v1/acl/binding-rule?token=root", mistyped.to_string()).text().contains("no claim value.jop"));
+}
+
+#[test]
+fn keys_follow_their_issuer() {
+    let published = Arc::new(Mutex::new(PUBLIC[0]));
+    let key = published.clone();
+    let issuer = web_server(move |head| {
+        let host = head.lines().find_map(|line| line.strip_prefix("Host: ")).unwrap();
+        let document = match head.starts_with("GET /.well-known/openid-configuration ") {
+            true => json!({"issuer": format!("http://{host}"), "jwks_uri": format!("http://{host}/keys")}),
+            false => json!({"keys": [{"kty": "later"}, {"kty": "OKP", "crv": "Ed25519", "x": *key.lock().unwrap()}]}),
+        };
+        format!("HTTP/1.1 200 OK\r\n\r\n{document}").into()
+    });
+    let url = format!("http://{issuer}");
+    let agent = agent_with(json!({"OIDCDiscoveryURL": url}));
+    let works = |key, issuer: &str| login(&agent, &jwt(key, json!({"iss": issuer}))).status == 200;
+    assert_eq!([works(0, &url), works(1, &url), works(0, "other")], [true, false, false]);
+    *published.lock().unwrap() = PUBLIC[1];
+    assert_eq!([works(1, &url), works(0, &url)], [true, false]);
+}

@@ -1,0 +1,67 @@
+//! Starting on a data directory of Consul. `tests/programs/migrate.py` has a real Consul.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::json;
+
+use crate::support::{Agent, quorate, stderr, wait_until};
+
+const NODE: &str = "20000000-0000-4000-8000-000000000001";
+
+fn write(dir: &Path, files: &[(&str, String)]) {
+    for (name, text) in files {
+        fs::create_dir_all(dir.join(name).parent().unwrap()).unwrap();
+        fs::write(dir.join(name), text).unwrap();
+    }
+}
+
+#[test]
+fn a_server_names_the_way_and_keeps_its_node_id() {
+    let dir = tempfile::tempdir().unwrap();
+    write(
+        dir.path(),
+        &[("raft/raft.db", "log".into()), ("node-id", NODE.into()), ("serf/local.snapshot", String::new())],
+    );
+    let args = ["-server", "-bootstrap", "-bind=127.0.0.1", &format!("-data-dir={}", dir.path().display())];
+    let said = stderr(&quorate(&[&["agent"], &args[..]].concat()));
+    assert!(said.contains("the data of a Consul server") && said.contains("raft.consul"), "{said}");
+    fs::rename(dir.path().join("raft"), dir.path().join("raft.consul")).unwrap();
+    assert_eq!(Agent::start(&args).get("/v1/agent/self").json()["Config"]["NodeID"], NODE);
+    assert_eq!(fs::read(dir.path().join("raft.consul/raft.db")).unwrap(), b"log");
+}
+
+#[test]
+fn an_agent_takes_over_services_and_checks_once_and_leaves_the_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let check = json!({"Check": {"CheckID": "alive", "Name": "alive", "ServiceID": "web-1"}, "ChkType": {"TTL": 3_600_000_000_000_u64}});
+    let files = [
+        ("node-id", NODE.into()),
+        ("serf/local.snapshot", "clock: 3\n".into()),
+        ("services/0a", json!({"Service": {"ID": "web-1", "Service": "web", "Port": 80, "Later": 1}}).to_string()),
+        ("checks/0b", check.to_string()),
+        (
+            "checks/state/0b",
+            json!({"CheckID": "alive", "Status": "passing", "Output": "ok", "Expires": u32::MAX}).to_string(),
+        ),
+    ];
+    write(dir.path(), &files);
+    let start = || {
+        let agent = Agent::spawn(&["-bind=127.0.0.1", &format!("-data-dir={}", dir.path().display())]);
+        wait_until("the agent", || agent.run(&["members"]).status.success());
+        agent
+    };
+    let agent = start();
+    assert_eq!(agent.get("/v1/agent/service/web-1").json()["Port"], 80);
+    let check = &agent.get("/v1/agent/checks").json()["alive"];
+    assert_eq!((&check["Status"], &check["Output"]), (&json!("passing"), &json!("ok")));
+    assert_eq!(agent.put("/v1/agent/service/deregister/web-1", "").status, 200);
+    drop(agent);
+    assert_eq!(start().get("/v1/agent/services").json(), json!({}));
+    for (name, text) in files {
+        assert_eq!(fs::read_to_string(dir.path().join(name)).unwrap(), text);
+    }
+    // Consul has run again.
+    write(dir.path(), &[("serf/local.snapshot", "clock: 9\n".into())]);
+    assert_eq!(start().get("/v1/agent/service/web-1").json()["Port"], 80);
+}
