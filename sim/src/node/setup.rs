@@ -82,11 +82,6 @@ pub struct Timeouts {
 }
 
 impl Setup {
-    /// Whether the cluster copies a prefix of dc2. An earlier release cannot.
-    pub fn replicates(&self) -> bool {
-        self.federated && self.old_servers == 0
-    }
-
     /// The settings of autopilot that count.
     pub fn autopilot(&self) -> Autopilot {
         let min_quorum = if self.founders >= 3 { 3 } else { 0 };
@@ -171,12 +166,10 @@ impl Node {
                     set("acl.tokens.replication", json!(MANAGEMENT)),
                 ]);
             }
-            if self.setup.replicates() {
-                scalars.extend([
-                    set("replication.prefixes", json!({"dc2/": "dc2"})),
-                    set("replication.overwrite", json!(true)),
-                ]);
-            }
+            scalars.extend([
+                set("replication.prefixes", json!({"dc2/": "dc2"})),
+                set("replication.overwrite", json!(true)),
+            ]);
         }
         if self.setup.encrypted {
             scalars.push(set("encrypt", json!(KEY)));

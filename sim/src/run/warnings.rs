@@ -13,6 +13,9 @@ pub fn judge(shared: &Shared, now: Duration) {
         if line.contains("because of a bug") {
             shared.contradict("bug", format!("{host} logs: {line}"));
         }
+        for node in shared.hosts.iter().filter(|node| line.contains(&format!("name {} is taken", node.machine.name))) {
+            shared.machines.shadow(node.ip);
+        }
         if line.contains("autopilot a server is removed")
             && let Some(server) =
                 shared.hosts.iter().find(|node| line.ends_with(&format!(" name={}", node.machine.name)))

@@ -82,7 +82,13 @@ fn versions(scene: &mut Scene, rng: &mut Rng) {
         scene.setup.old_servers = scene.founders;
         return;
     }
-    for place in 0..rng.between(1, scene.founders as u64) as usize {
+    let old = rng.between(1, scene.founders as u64) as usize;
+    upgrade(scene, rng, old);
+}
+
+/// So many servers begin as an earlier release, and are upgraded.
+fn upgrade(scene: &mut Scene, rng: &mut Rng, old: usize) {
+    for place in 0..old {
         let at = rng.within(scene.span);
         scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Upgrade, place) });
     }
@@ -100,6 +106,9 @@ fn timeouts(scene: &mut Scene, rng: &mut Rng) {
 /// Each has a site of its own. Its link is cut again and again: in both directions or in one, from all servers or some.
 fn datacenters(scene: &mut Scene, rng: &mut Rng) {
     scene.setup.federated = true;
+    // An earlier release knows no other datacenter.
+    let old = std::mem::take(&mut scene.setup.old_servers);
+    upgrade(scene, rng, old);
     scene.datacenters = scene.the::<Datacenters>().others as usize;
     scene.sites += scene.datacenters;
     for site in (scene.sites - scene.datacenters..scene.sites).map(Host::Site) {

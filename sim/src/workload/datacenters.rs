@@ -120,9 +120,7 @@ impl Workload for Datacenters {
             self.copies.audit_tokens(calm, calm.client_of(*address)).await?;
         }
         self.visits.audit(calm, calm.client(), HOME).await?;
-        if calm.shared.setup.replicates() {
-            self.copies.audit(calm, (&others[0], calm.client_of(running[&others[0]])), calm.client()).await?;
-        }
+        self.copies.audit(calm, (&others[0], calm.client_of(running[&others[0]])), calm.client()).await?;
         self.fail_over(calm, &running).await
     }
 
@@ -131,13 +129,10 @@ impl Workload for Datacenters {
     }
 }
 
-/// Whether all nodes reach a datacenter, and it reaches dc1. Servers that were rebuilt have forgotten it.
+/// Whether all nodes reach a datacenter, and it reaches dc1. No operator helps: `retry_join_wan` must be enough.
 async fn connect(calm: &Calm, datacenter: &str, address: SocketAddr) -> Result<(), String> {
-    let mut there = calm.client_of(address);
-    if there.put(&format!("/v1/kv/wan/ready?dc={HOME}"), Value::Null).await.is_err() {
-        there.put(&format!("/v1/agent/join/{}?wan=1", calm.shared.hosts[0].rpc_addr()), Value::Null).await?;
-        return Err(format!("D1: {datacenter} does not reach {HOME}"));
-    }
+    let written = calm.client_of(address).put(&format!("/v1/kv/wan/ready?dc={HOME}"), Value::Null).await;
+    written.map_err(|error| format!("D1: {datacenter} does not reach {HOME}: {error}"))?;
     for node in &calm.nodes {
         calm.client_of(*node).put(&format!("/v1/kv/wan/ready?dc={datacenter}"), Value::Null).await?;
     }

@@ -277,6 +277,7 @@ impl Locker<'_> {
         let node = serde_json::from_slice(&body).ok().and_then(|body: Value| shared.node(body.pointer("/0/Node")?));
         if let Some(node) = node
             && !shared.machines.is_forgotten_since(node.ip(), session.born)
+            && !shared.machines.is_shadowed_since(node.ip(), session.born)
         {
             let sentence = format!("{} cannot renew its session, although {node} is no lost node", self.client.player);
             shared.contradict_since(session.born, "L6", sentence);

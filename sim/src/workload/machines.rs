@@ -13,6 +13,8 @@ use crate::world::hold;
 pub struct Machines {
     lost: Mutex<Moments>,
     left: Mutex<Moments>,
+    /// When the catalog last had the node of a lost machine under the name of the one that replaces it.
+    shadowed: Mutex<Moments>,
     /// When a fault first affected each node, and when one first made it unreachable for all others.
     affected: Mutex<BTreeMap<IpAddr, (Duration, Option<Duration>)>>,
     /// Servers that autopilot has removed.
@@ -120,6 +122,13 @@ impl Machines {
         is_since(&self.lost, machine, moment)
     }
 
+    /// The catalog still has the node that was lost here. Sessions with its name end when it is removed.
+    pub fn shadow(&self, machine: IpAddr) {
+        if self.lost_since(machine, Duration::ZERO) {
+            hold(&self.shadowed).insert(machine, Some(trace::now()));
+        }
+    }
+
     /// Its node leaves for good. The catalog forgets what was registered there.
     pub fn leaves(&self, machine: IpAddr) {
         hold(&self.left).insert(machine, None);
@@ -137,6 +146,11 @@ impl Machines {
         let affected = hold(&self.affected).get(&machine).map(|(first, _)| trace::now() - *first);
         let reaped = affected.zip(self.reconnect).is_some_and(|(affected, reconnect)| affected >= reconnect);
         reaped || self.is_removed(machine) || self.lost_since(machine, moment) || is_since(&self.left, machine, moment)
+    }
+
+    /// Whether a session of this moment may belong to the node that the machine has replaced.
+    pub fn is_shadowed_since(&self, machine: IpAddr, moment: Duration) -> bool {
+        is_since(&self.shadowed, machine, moment)
     }
 
     /// Asks for a change of a machine. The run makes the change in its next step.

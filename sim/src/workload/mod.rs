@@ -20,6 +20,7 @@ pub mod http;
 pub mod keyring;
 pub mod lists;
 pub mod locks;
+pub mod logins;
 pub mod machines;
 pub mod members;
 pub mod minority;
@@ -77,6 +78,7 @@ pub const WORKLOADS: &[Drawn] = &[
     draw::<minority::Minority>,
     draw::<backups::Backups>,
     draw::<datacenters::Datacenters>,
+    draw::<logins::Logins>,
 ];
 
 fn draw<W: Workload>(seed: u64) -> Arc<dyn Workload> {

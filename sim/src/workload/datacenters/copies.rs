@@ -118,7 +118,7 @@ impl Copies {
     /// Reads the copy of a source. `settings` are those of this datacenter, unless it is dc1.
     pub async fn read(&self, mut client: Client, source: &str, settings: Option<&Settings>) {
         let mut seen = 0;
-        while client.goes_on() && (settings.is_some() || client.shared.setup.replicates()) {
+        while client.goes_on() {
             client.pause(10, 250).await;
             client.turn();
             let complete = if client.rng.chance(300) { complete_until(&mut client, true).await } else { None };
