@@ -30,7 +30,7 @@ pub use entropy::Entropy;
 pub use machine::{Machine, Space, Usage};
 pub use memory::MemoryDisk;
 pub use net::{BoxListener, BoxStream, Interface, Link, Listener, Network, Requester, Socket, SocketOwner, Stream};
-pub use spawn::{Abort, BoxTask, Given, Program, Spawn, Task, TaskLost};
+pub use spawn::{Abort, BoxTask, Given, Pool, Program, Spawn, Task, TaskLost};
 use timeout::Timeout;
 
 /// Cloning it copies five pointers.
@@ -67,6 +67,23 @@ impl World {
     /// [`TaskLost`] if the work panicked or the world is shutting down.
     pub async fn blocking<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, TaskLost> {
         spawn::blocking(self, work).await
+    }
+
+    /// The same world with its tasks on new threads. In a world with one thread, or for no threads, it is this one.
+    ///
+    /// # Errors
+    /// Those of the operating system.
+    pub fn pool(&self, pool: Pool, threads: usize) -> std::io::Result<World> {
+        let spawn = if threads == 0 { None } else { self.spawn.pool(pool, threads)? };
+        Ok(World { spawn: spawn.unwrap_or_else(|| self.spawn.clone()), ..self.clone() })
+    }
+
+    /// Runs a future on the threads of this world, for a caller on any thread. Dropping the result aborts it.
+    ///
+    /// # Errors
+    /// [`TaskLost`] if it panicked or the world is shutting down.
+    pub async fn run<T: Send + 'static>(&self, future: Pin<Box<dyn Future<Output = T> + Send>>) -> Result<T, TaskLost> {
+        (&mut spawn::Owned(self.spawn(future)).0).await
     }
 
     pub fn sleep(&self, duration: Duration) -> Sleep {

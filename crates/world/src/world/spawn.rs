@@ -4,6 +4,7 @@ use std::future::Future;
 use std::io;
 use std::path::Path;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use async_trait::async_trait;
@@ -41,11 +42,32 @@ pub struct Given {
     pub input: Bytes,
 }
 
+/// What the threads of a pool do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Pool {
+    /// Tasks that serve clients.
+    Workers,
+    /// Long computations, by [`Spawn::blocking`]. They give way to all other threads.
+    Background,
+}
+
 #[async_trait]
 pub trait Spawn: Send + Sync {
     fn spawn(&self, task: BoxTask) -> Box<dyn Abort>;
     /// Runs work that blocks, without blocking the tasks.
     fn blocking(&self, work: Box<dyn FnOnce() + Send>);
+    /// Starts threads with their own tasks. They end with their last handle, or with this world. `None` in a world with
+    /// one thread.
+    ///
+    /// # Errors
+    /// Those of the operating system.
+    fn pool(&self, _pool: Pool, _threads: usize) -> io::Result<Option<Arc<dyn Spawn>>> {
+        Ok(None)
+    }
+    /// How many processors this process may use.
+    fn processors(&self) -> usize {
+        1
+    }
     /// Starts a program with its arguments. It inherits no open files. Some test worlds have no programs.
     async fn program(&self, _words: &[String], _given: &Given) -> io::Result<Box<dyn Program>> {
         Err(io::ErrorKind::Unsupported.into())
@@ -87,6 +109,15 @@ impl<T> Future for Task<T> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         Pin::new(&mut self.result).poll(cx).map_err(|_| TaskLost)
+    }
+}
+
+/// Aborts its task when it is dropped.
+pub(super) struct Owned<T>(pub Task<T>);
+
+impl<T> Drop for Owned<T> {
+    fn drop(&mut self) {
+        self.0.abort();
     }
 }
 

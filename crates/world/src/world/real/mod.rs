@@ -14,7 +14,9 @@ mod net;
 pub mod owner;
 pub mod process;
 pub mod shell;
+mod stream;
 pub mod supervise;
+mod threads;
 
 use std::future::Future;
 use std::io;
@@ -40,14 +42,13 @@ pub fn world() -> World {
     }
 }
 
-/// Runs a future on a runtime with one thread. On two cores, one thread is faster than two: by a quarter for one node,
-/// and by half for three. A prototype of this server showed that.
+/// Runs a future on this thread. Its world starts all tasks here, whichever thread asks, and can start [pools](World::pool).
 ///
 /// # Errors
 /// If the operating system provides no event queue.
 pub fn block_on<F: Future>(future: impl FnOnce(World) -> F) -> io::Result<F::Output> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let world = world();
+    let world = World { spawn: Arc::new(threads::Threads::of(runtime.handle().clone())), ..world() };
     let output = runtime.block_on(world.enter(future(world.clone())));
     // Does not wait for blocking work, such as a sync. It is safe to interrupt.
     runtime.shutdown_background();
@@ -84,6 +85,11 @@ impl Spawn for RealSpawn {
     async fn machine(&self, dir: &Path) -> io::Result<Machine> {
         let dir = dir.to_owned();
         tokio::task::spawn_blocking(move || linux::describe(&dir)).await?
+    }
+
+    fn processors(&self) -> usize {
+        // Follows the affinity and the quota of the cgroup.
+        std::thread::available_parallelism().map_or(1, usize::from)
     }
 
     fn usage(&self) -> Option<Usage> {

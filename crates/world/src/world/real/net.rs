@@ -12,6 +12,7 @@ use tokio::io::{Interest, ReadBuf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket, lookup_host};
 
 use super::linux;
+use super::stream::MovableStream;
 use crate::world::{BoxListener, BoxStream, Interface, Link, Listener, Network, Requester, Socket, SocketOwner};
 
 /// The length of the kernel's queue for new connections. A burst of clients must fit.
@@ -30,9 +31,7 @@ impl Network for RealNetwork {
     }
 
     async fn connect(&self, addr: SocketAddr) -> io::Result<BoxStream> {
-        let stream = TcpStream::connect(addr).await?;
-        stream.set_nodelay(true)?;
-        Ok(Box::new(stream))
+        MovableStream::boxed(TcpStream::connect(addr).await?)
     }
 
     async fn bind(&self, addr: SocketAddr) -> io::Result<Arc<dyn Socket>> {
@@ -105,8 +104,7 @@ struct RealListener(TcpListener);
 impl Listener for RealListener {
     async fn accept(&self) -> io::Result<(BoxStream, SocketAddr)> {
         let (stream, peer) = self.0.accept().await?;
-        stream.set_nodelay(true)?;
-        Ok((Box::new(stream), peer))
+        Ok((MovableStream::boxed(stream)?, peer))
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {

@@ -22,7 +22,7 @@ pub use machine::{describe, usage};
 pub use net::{
     connect_path, default_interface, host_name, listen_path, receive_request, report_asked_address, send_from,
 };
-pub use process::{cpu_of, notify_ready, open_files, own_cpu, raise_open_files};
+pub use process::{cpu_of, lower_thread_priority, notify_ready, open_files, own_cpu, raise_open_files};
 pub use program::Running;
 pub use shell::{SHELL, STDIN_PATH, shell_command};
 pub use signals::{Signals, discard_unused_signals};

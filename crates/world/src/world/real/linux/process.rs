@@ -57,3 +57,9 @@ pub fn raise_open_files() -> io::Result<()> {
 pub fn notify_ready() -> io::Result<()> {
     sd_notify::notify(&[sd_notify::NotifyState::Ready])
 }
+
+/// Lets the other threads go first. On Linux, each thread has its own priority.
+pub fn lower_thread_priority() {
+    // Without it, they only wait longer.
+    let _ = rustix::process::nice(10);
+}

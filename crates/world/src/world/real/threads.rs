@@ -1,0 +1,141 @@
+//! Threads with their own tasks: the first thread of a world, and its pools. Each has its own runtime, so the tasks and
+//! sockets of one never wait for those of another.
+
+use std::cell::Cell;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::sync::oneshot;
+
+use super::{RealSpawn, TokioTask, linux};
+use crate::world::{Abort, BoxTask, Given, Machine, Pool, Program, Spawn, Usage};
+
+/// How long the end of a pool waits for its threads to drop their tasks.
+const SHUTDOWN: Duration = Duration::from_secs(1);
+
+thread_local! {
+    /// The number of this thread's pool, or 0.
+    pub(super) static POOL: Cell<usize> = const { Cell::new(0) };
+}
+
+pub(super) struct Threads {
+    runtime: Handle,
+    /// Dropping the sender ends the pool.
+    pool: Option<(Pool, oneshot::Sender<()>)>,
+}
+
+impl Threads {
+    pub fn of(runtime: Handle) -> Threads {
+        Threads { runtime, pool: None }
+    }
+}
+
+#[async_trait]
+impl Spawn for Threads {
+    fn spawn(&self, task: BoxTask) -> Box<dyn Abort> {
+        Box::new(TokioTask(self.runtime.spawn(task)))
+    }
+
+    fn blocking(&self, work: Box<dyn FnOnce() + Send>) {
+        match self.pool {
+            Some((Pool::Background, _)) => drop(self.runtime.spawn(async { work() })),
+            _ => drop(self.runtime.spawn_blocking(work)),
+        }
+    }
+
+    fn pool(&self, pool: Pool, threads: usize) -> io::Result<Option<Arc<dyn Spawn>>> {
+        static POOLS: AtomicUsize = AtomicUsize::new(1);
+        let (number, mut builder) = (POOLS.fetch_add(1, Ordering::Relaxed), Builder::new_multi_thread());
+        match pool {
+            Pool::Workers => builder.thread_name("worker").on_thread_start(move || POOL.set(number)),
+            Pool::Background => builder.thread_name("background").on_thread_start(linux::lower_thread_priority),
+        };
+        let runtime = builder.worker_threads(threads).enable_all().build()?;
+        let (handle, owner, (alive, dropped)) = (runtime.handle().clone(), Owner(Some(runtime)), oneshot::channel());
+        self.runtime.spawn(async move {
+            let _ = dropped.await;
+            drop(owner);
+        });
+        Ok(Some(Arc::new(Threads { runtime: handle, pool: Some((pool, alive)) })))
+    }
+
+    fn processors(&self) -> usize {
+        RealSpawn.processors()
+    }
+
+    async fn program(&self, words: &[String], given: &Given) -> io::Result<Box<dyn Program>> {
+        RealSpawn.program(words, given).await
+    }
+
+    async fn machine(&self, dir: &Path) -> io::Result<Machine> {
+        RealSpawn.machine(dir).await
+    }
+
+    fn usage(&self) -> Option<Usage> {
+        RealSpawn.usage()
+    }
+
+    fn variable(&self, name: &str) -> Option<String> {
+        RealSpawn.variable(name)
+    }
+}
+
+/// Ends a runtime. Its tasks can hold ports and files, which the next node of this process may want.
+struct Owner(Option<Runtime>);
+
+impl Drop for Owner {
+    fn drop(&mut self) {
+        let Some(runtime) = self.0.take() else { return };
+        // tokio forbids this wait on the thread of a runtime.
+        let ending = std::thread::Builder::new().spawn(move || runtime.shutdown_timeout(SHUTDOWN));
+        let _ = ending.map(std::thread::JoinHandle::join);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+    use std::thread;
+
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+    use crate::world::real::block_on;
+
+    #[test]
+    fn tasks_run_in_the_world_that_starts_them_and_end_with_the_first_one() {
+        let (held, dropped) = mpsc::channel::<()>();
+        let run = block_on(async |world| {
+            let (workers, first) = (world.pool(Pool::Workers, 1).unwrap(), thread::current().id());
+            let ids = async move { (thread::current().id(), world.spawn(async { thread::current().id() }).await) };
+            let (worker, back) = workers.spawn(ids).await.unwrap();
+            assert!(worker != first && back == Ok(first));
+            let keeps = (workers.clone(), held);
+            workers.spawn(async move { drop((std::future::pending::<()>().await, keeps)) });
+        });
+        run.unwrap();
+        assert_eq!(dropped.recv_timeout(Duration::from_secs(60)), Err(mpsc::RecvTimeoutError::Disconnected));
+    }
+
+    #[test]
+    fn a_stream_that_has_moved_does_not_need_the_thread_that_accepted_it() {
+        let run = block_on(async |world| {
+            let listener = world.net.listen(([127, 0, 0, 1], 0).into()).await.unwrap();
+            let mut client = world.net.connect(listener.local_addr().unwrap()).await.unwrap();
+            let (mut server, _) = listener.accept().await.unwrap();
+            let (workers, (send, received)) = (world.pool(Pool::Workers, 1).unwrap(), mpsc::channel());
+            workers.spawn(async move {
+                let (byte, _) = tokio::join!(server.read_u8(), client.write_u8(7));
+                send.send(byte.unwrap())
+            });
+            // Blocks this thread and its event queue.
+            assert_eq!(received.recv_timeout(Duration::from_secs(60)), Ok(7));
+        });
+        run.unwrap();
+    }
+}
