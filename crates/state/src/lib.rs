@@ -11,5 +11,5 @@ pub mod limits;
 pub mod prepared_query;
 pub mod state;
 
-use quorate_api::{api, hcl};
+use quorate_api::{api, filter, hcl};
 use quorate_base::{codec, coordinate, error, secret, sync};

@@ -60,7 +60,9 @@ pub const DUE_TOKENS: usize = 256;
 pub const MAX_ACL_LINKS: usize = 256;
 /// Longest text of a policy's rules, in bytes.
 pub const MAX_POLICY: usize = 128 * KIB;
-/// Tokens whose computed rights a node remembers.
+/// The compiled rules that a server remembers, by the length of their policies.
+pub const COMPILED_RULES_BYTES: usize = 128 * MIB;
+/// Tokens whose rights a node remembers if it gets them from another one.
 pub const RIGHTS_KEPT: usize = 4096;
 /// Longest secret of a token, in bytes. Usually it is an id, which is several times shorter.
 pub const MAX_SECRET: usize = 128;
@@ -130,3 +132,7 @@ pub(crate) const IMPORT_DEPTH: usize = 128;
 /// The report of an import names this many kinds of problems, and for each this many examples.
 pub(crate) const IMPORT_NOTES: usize = 100;
 pub(crate) const IMPORT_EXAMPLES: usize = 5;
+/// The storage quota of a new cluster. A backup of this much data can still be restored.
+pub const DEFAULT_QUOTA: u64 = 2048 * MIB as u64;
+/// The largest value with which a lock can be taken when the quota is reached.
+pub const LOCK_VALUE_ABOVE_QUOTA: usize = 4 * KIB;

@@ -13,6 +13,11 @@ pub struct ClusterStatus {
     pub enforce_agent_tokens: bool,
     /// How much longer no lock is granted.
     pub lock_delay: GoDuration,
+    /// The size of the data, and its quota. 0 for no quota.
+    #[serde(default)]
+    pub stored_bytes: u64,
+    #[serde(default)]
+    pub quota_bytes: u64,
     pub servers: Vec<ServerVersion>,
 }
 
@@ -32,4 +37,5 @@ pub struct ServerVersion {
 pub struct ClusterSettings {
     pub enforce_agent_tokens: Option<bool>,
     pub lock_delay: Option<GoDuration>,
+    pub quota_bytes: Option<u64>,
 }

@@ -18,6 +18,13 @@ pub use mistake::Error;
 pub use selected::Selected;
 use selected::Test;
 
+/// What an implementation of [`Selected`] in another crate needs.
+pub mod implement {
+    pub use super::grammar::{Match, Word};
+    pub use super::mistake::Mistake;
+    pub use super::selected::{Test, inside};
+}
+
 pub struct Filter<T> {
     /// `None` selects all rows.
     test: Option<Test<T>>,

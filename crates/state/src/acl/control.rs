@@ -1,21 +1,17 @@
 //! Finds the rights of a token in the state, and creates the first policies and tokens.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use uuid::Uuid;
 
+use super::compiled::Compiled;
 use super::secondary::Secondary;
 use crate::acl::{Access, Authorizer, Bearer, Denied, Filtered, Resource, Rights, Rules};
-use crate::limits;
 use crate::secret::Secret;
-use crate::state::acl::{
-    ANONYMOUS, Change, Grants, INITIAL_TOKEN, MANAGEMENT, Owner, Policy, READ_ONLY, Token, TokenRow,
-};
+use crate::state::acl::{ANONYMOUS, Change, Grants, INITIAL_TOKEN, MANAGEMENT, Policy, READ_ONLY, Token, TokenRow};
 use crate::state::{State, Subject};
-use crate::sync::{Mutex, PoisonError};
 
 /// The rules of a policy that gives the same access to everything.
 fn everything(access: Access) -> String {
@@ -101,8 +97,7 @@ pub struct AccessControl {
     datacenter: String,
     /// The primary datacenter, if it is another one. Only there may the first token be created.
     pub primary: Option<String>,
-    /// A cache of rights for one index of tokens, policies and roles.
-    kept: Mutex<(u64, BTreeMap<Uuid, Rights>)>,
+    compiled: Compiled,
     /// The index up to which the stored policies have been checked.
     checked: AtomicU64,
     /// Set on servers.
@@ -120,7 +115,7 @@ impl AccessControl {
             everything: Rights::everything(),
             datacenter: datacenter.into(),
             primary: None,
-            kept: Mutex::default(),
+            compiled: Compiled::default(),
             checked: AtomicU64::new(0),
             secondary: OnceLock::new(),
         }
@@ -159,19 +154,10 @@ impl AccessControl {
         if row.until.is_some_and(|until| until <= state.log_time()) {
             return Err(UnknownToken);
         }
-        let index = state.index_of(Subject::Acl);
-        self.check_policies(state, index);
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        if kept.0 != index || kept.1.len() >= limits::RIGHTS_KEPT {
-            *kept = (index, BTreeMap::new());
-        }
-        let rights = kept.1.entry(accessor).or_insert_with(|| {
-            let bearer = if accessor == ANONYMOUS { Bearer::Anonymous } else { Bearer::Token(accessor) };
-            let mut rules = Rules::default();
-            self.gather(state, Owner::Token(accessor), &row.token.grants, &mut rules);
-            Rights::new(bearer, rules, self.otherwise)
-        });
-        Ok(rights.clone())
+        self.check_policies(state, state.index_of(Subject::Acl));
+        let bearer = if accessor == ANONYMOUS { Bearer::Anonymous } else { Bearer::Token(accessor) };
+        let rules = self.compiled.rules(state.acl(), accessor, &row.token.grants, &self.datacenter);
+        Ok(Rights::sharing(bearer, rules, self.otherwise))
     }
 
     /// What the owner of a token may see of this state.
@@ -201,42 +187,14 @@ impl AccessControl {
 
     /// Warns once about each version of a policy that needs to be rewritten.
     fn check_policies(&self, state: &State, index: u64) {
-        let checked = self.checked.fetch_max(index, Ordering::Relaxed);
-        if checked >= index {
+        if self.checked.load(Ordering::Relaxed) >= index {
             return;
         }
+        let checked = self.checked.fetch_max(index, Ordering::Relaxed);
         for (id, row) in state.acl().all_policies().filter(|(_, row)| row.modify_index > checked) {
             if let Some(reason) = Rules::warning(&row.policy.rules) {
                 tracing::warn!(policy = row.policy.name, %id, %reason, "rewrite this policy with quorate acl policy update");
             }
-        }
-    }
-
-    /// Adds the rules of a token or a role.
-    fn gather(&self, state: &State, owner: Owner, grants: &Grants, rules: &mut Rules) {
-        let here = |datacenters: &[String]| datacenters.is_empty() || datacenters.contains(&self.datacenter);
-        for row in grants.policies.iter().filter_map(|id| state.acl().policy(*id)) {
-            if here(&row.policy.datacenters) {
-                rules.join(&Rules::of_stored(&row.policy.rules));
-            }
-        }
-        for service in grants.services.iter().filter(|service| here(&service.datacenters)) {
-            let sidecar = format!("{}-sidecar-proxy", service.name);
-            rules.join(&Rules::one(Resource::Service, &service.name, Access::Write));
-            rules.join(&Rules::one(Resource::Service, &sidecar, Access::Write));
-            rules.join(&Rules::beginning(Resource::Service, "", Access::Read));
-            rules.join(&Rules::beginning(Resource::Node, "", Access::Read));
-        }
-        for node in grants.nodes.iter().filter(|node| node.datacenter == self.datacenter) {
-            rules.join(&Rules::one(Resource::Node, &node.name, Access::Write));
-            rules.join(&Rules::beginning(Resource::Service, "", Access::Read));
-        }
-        let templates = state.acl().extension(owner).into_iter().flat_map(|extension| &extension.templates);
-        for templated in templates.filter(|templated| here(&templated.datacenters)) {
-            rules.join(&templated.rules().unwrap_or_default());
-        }
-        for (id, row) in grants.roles.iter().filter_map(|id| Some((*id, state.acl().role(*id)?))) {
-            self.gather(state, Owner::Role(id), &row.role.grants, rules);
         }
     }
 }

@@ -7,6 +7,7 @@
 
 mod authorize;
 mod authorizer;
+mod compiled;
 mod control;
 mod policy;
 mod purpose;

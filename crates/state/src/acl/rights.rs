@@ -117,13 +117,17 @@ pub struct Rights(Arc<Held>);
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Held {
     bearer: Bearer,
-    rules: Rules,
+    rules: Arc<Rules>,
     otherwise: Access,
 }
 
 impl Rights {
     /// Combines rules with the default access `otherwise`.
     pub fn new(bearer: Bearer, rules: Rules, otherwise: Access) -> Rights {
+        Rights::sharing(bearer, rules.into(), otherwise)
+    }
+
+    pub(super) fn sharing(bearer: Bearer, rules: Arc<Rules>, otherwise: Access) -> Rights {
         Rights(Arc::new(Held { bearer, rules, otherwise }))
     }
 

@@ -14,6 +14,7 @@ impl Default for Builder {
     fn default() -> Self {
         let mut state = State::default();
         state.upgrade(STATE_FORMAT, true);
+        state.cluster.iter_mut().for_each(|cluster| cluster.quota = 0);
         Builder(state)
     }
 }

@@ -33,6 +33,8 @@ pub enum ClusterChange {
         enforce_agent_tokens: Option<bool>,
         /// No lock is granted for this long. It replaces the delay of a recovery.
         lock_delay: Option<Duration>,
+        /// The storage quota in bytes. 0 for none.
+        quota: Option<u64>,
     },
 }
 
@@ -40,12 +42,15 @@ pub enum ClusterChange {
 pub(super) struct ClusterSettings {
     pub version: u8,
     pub enforce_agent_tokens: bool,
+    /// 0 for none.
+    pub quota: u64,
 }
 
 impl ClusterSettings {
     pub fn fields(&self, hash: &mut RowHash) {
         hash.number(self.version.into());
         hash.number(self.enforce_agent_tokens.into());
+        hash.number(self.quota);
     }
 }
 
@@ -74,13 +79,14 @@ impl State {
     pub(super) fn change_cluster(&mut self, change: ClusterChange, step: &mut Step<'_>) -> Result<bool> {
         match change {
             ClusterChange::Upgrade { version, new } => self.upgrade(version, new),
-            ClusterChange::Configure { enforce_agent_tokens, lock_delay } => {
+            ClusterChange::Configure { enforce_agent_tokens, lock_delay, quota } => {
                 let Some(cluster) = &mut self.cluster else {
                     return Err(Error::Request(format!("these settings need cluster version {SETTINGS_VERSION}")));
                 };
                 if lock_delay.is_some_and(|delay| delay > MAX_RECOVERY_DELAY) {
                     return Err(Error::Request(format!("locks can be delayed by at most {MAX_RECOVERY_DELAY:?}")));
                 }
+                cluster.quota = quota.unwrap_or(cluster.quota);
                 if let Some(enforce) = enforce_agent_tokens.filter(|enforce| *enforce != cluster.enforce_agent_tokens) {
                     cluster.enforce_agent_tokens = enforce;
                     step.touch(Subject::Acl, Key::from(""));
@@ -96,7 +102,8 @@ impl State {
 
     /// Takes no revision, because no answer to a client changes.
     pub(super) fn upgrade(&mut self, version: u8, new: bool) {
-        let cluster = self.cluster.get_or_insert(ClusterSettings { version, enforce_agent_tokens: new });
+        let quota = if new { crate::limits::DEFAULT_QUOTA } else { 0 };
+        let cluster = self.cluster.get_or_insert(ClusterSettings { version, enforce_agent_tokens: new, quota });
         cluster.version = cluster.version.max(version);
     }
 

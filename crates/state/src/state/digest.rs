@@ -53,27 +53,35 @@ impl Sum for Digest {
 pub(super) struct RowHash {
     form: [u8; WIDTH],
     len: usize,
+    /// The size of the key and the fields.
+    size: u64,
 }
 
 impl RowHash {
     pub fn new(table: u8, key: &[u8]) -> Self {
-        let mut hash = RowHash { form: [0; WIDTH], len: 0 };
+        let mut hash = RowHash { form: [0; WIDTH], len: 0, size: 0 };
         hash.field([table]);
         hash.bytes(key);
         hash
     }
 
     pub fn number(&mut self, number: u64) {
+        self.size += 8;
         self.field(number.to_le_bytes());
     }
 
     pub fn bytes(&mut self, bytes: &[u8]) {
+        self.size += bytes.len() as u64;
         self.field(XxHash3_128::oneshot(bytes).to_le_bytes());
     }
 
     pub fn option(&mut self, bytes: Option<&[u8]>) {
         self.field([u8::from(bytes.is_some())]);
         self.bytes(bytes.unwrap_or_default());
+    }
+
+    pub fn size(&self) -> u64 {
+        self.size
     }
 
     pub fn finish(self) -> Digest {

@@ -119,11 +119,11 @@ impl History {
         self.changes.focus().narrow(start..).into_iter()
     }
 
-    /// Undoes the changes after a revision, for the keys with a prefix.
-    pub(super) fn undo(&self, rows: &mut Table<KvRow>, prefix: &[u8], revision: u64) {
+    /// Undoes the changes after a revision, for some keys.
+    pub(super) fn undo(&self, rows: &mut Table<KvRow>, wanted: impl Fn(&[u8]) -> bool, revision: u64) {
         // The oldest change of a key has the row that was there before all changes.
         let mut before = BTreeMap::new();
-        for change in self.after(revision).filter(|change| change.key.as_bytes().starts_with(prefix)) {
+        for change in self.after(revision).filter(|change| wanted(change.key.as_bytes())) {
             before.entry(&change.key).or_insert(&change.before);
         }
         for (key, row) in before {
@@ -184,8 +184,12 @@ impl History {
         self.digest
     }
 
-    pub(super) fn visit(&self, visit: &mut dyn FnMut(StoredRow)) {
-        self.changes.iter().for_each(|change| visit(change.stored(true)));
+    pub(super) fn stored_after<'a>(&'a self, key: Option<&'a [u8]>) -> impl Iterator<Item = StoredRow> + 'a {
+        let revision = key.and_then(<[u8]>::first_chunk).map_or(0, |revision| u64::from_be_bytes(*revision));
+        let changes = self.after(revision.saturating_sub(1));
+        changes
+            .skip_while(move |change| key.is_some_and(|key| change.place()[..] <= *key))
+            .map(|change| change.stored(true))
     }
 
     /// Changes are added at one end and dropped at the other, so all differences are at the ends.

@@ -136,8 +136,16 @@ impl KvTable {
     /// The keys under a prefix as they were at a revision, which must not be below the history's floor. The cost
     /// depends on the number of changes since then.
     pub fn as_of(&self, revision: u64, prefix: &[u8]) -> KvTable {
+        self.as_of_between(revision, prefix, b"", None)
+    }
+
+    /// The same, but only for the keys after `after` and before `before`. All others can be as they are now.
+    pub fn as_of_between(&self, revision: u64, prefix: &[u8], after: &[u8], before: Option<&[u8]>) -> KvTable {
         let mut then = KvTable { rows: self.rows.clone(), newest: revision, ..KvTable::default() };
-        self.history.undo(&mut then.rows, prefix, revision);
+        if self.prefix_index(prefix) > revision {
+            let wanted = |key: &[u8]| before.is_none_or(|end| key < end) && key > after && key.starts_with(prefix);
+            self.history.undo(&mut then.rows, wanted, revision);
+        }
         then
     }
 

@@ -11,6 +11,7 @@ pub mod acl;
 mod authority;
 mod autopilot;
 mod builder;
+mod capacity;
 pub mod catalog;
 mod cluster;
 mod command;
@@ -42,6 +43,7 @@ pub use acl::Acl;
 pub use authority::{Authority, Root, RootRow};
 pub use autopilot::{Autopilot, AutopilotConfig, AutopilotRow};
 pub(crate) use builder::Builder;
+pub use capacity::QUOTA_EXCEEDED;
 pub use catalog::Catalog;
 pub use cluster::ClusterChange;
 pub use cluster::{BASE_VERSION, SETTINGS_VERSION};
@@ -203,7 +205,7 @@ impl State {
         let revision = self.revision.max(1) + 1;
         let (before, previous) = (touched.len(), self.revision);
         let mut step = Step::new(revision, term, self.log_time, touched);
-        let dispatched = self.dispatch(command, &mut step);
+        let dispatched = self.dispatch_within_quota(command, &mut step);
         let reply = match dispatched.and_then(|reply| self.hand_over_freed(&mut step).map(|()| reply)) {
             Ok(reply) => reply,
             Err(refusal) => {

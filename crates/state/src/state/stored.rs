@@ -182,7 +182,9 @@ trait Declared: Sync {
     /// The kind of its rows, for people. Consul's word if there is one.
     fn kind(&self) -> &'static str;
     fn digest(&self, state: &State) -> Digest;
-    fn visit(&self, state: &State, visit: &mut dyn FnMut(StoredRow));
+    /// The size of its rows, and whether a backup has them.
+    fn size(&self, state: &State) -> (u64, bool);
+    fn rows_after<'a>(&self, state: &'a State, key: Option<&'a [u8]>) -> Box<dyn Iterator<Item = StoredRow> + 'a>;
     /// Visits the differences from an older state: rows to write and rows to remove.
     fn visit_changes(&self, state: &State, older: &State, visit: &mut dyn FnMut(StoredRow));
     /// Loads a stored row, which can be from an older version.
@@ -212,8 +214,12 @@ impl<R: Row> Declared for Rows<R> {
         (self.of)(state).digest()
     }
 
-    fn visit(&self, state: &State, visit: &mut dyn FnMut(StoredRow)) {
-        (self.of)(state).visit(visit);
+    fn size(&self, state: &State) -> (u64, bool) {
+        ((self.of)(state).bytes(), self.leave_behind.is_none())
+    }
+
+    fn rows_after<'a>(&self, state: &'a State, key: Option<&'a [u8]>) -> Box<dyn Iterator<Item = StoredRow> + 'a> {
+        Box::new((self.of)(state).stored_after(key))
     }
 
     fn visit_changes(&self, state: &State, older: &State, visit: &mut dyn FnMut(StoredRow)) {
@@ -254,8 +260,12 @@ impl Declared for Changes {
         state.kv.history.digest()
     }
 
-    fn visit(&self, state: &State, visit: &mut dyn FnMut(StoredRow)) {
-        state.kv.history.visit(visit);
+    fn size(&self, state: &State) -> (u64, bool) {
+        (state.kv.history.bytes(), false)
+    }
+
+    fn rows_after<'a>(&self, state: &'a State, key: Option<&'a [u8]>) -> Box<dyn Iterator<Item = StoredRow> + 'a> {
+        Box::new(state.kv.history.stored_after(key))
     }
 
     fn visit_changes(&self, state: &State, older: &State, visit: &mut dyn FnMut(StoredRow)) {
@@ -386,8 +396,26 @@ impl State {
 
     /// Visits all rows: a full snapshot.
     pub fn rows(&self, visit: &mut dyn FnMut(StoredRow)) {
-        visit(self.header_row());
-        TABLES.iter().for_each(|table| table.visit(self, visit));
+        self.rows_after(None).for_each(visit);
+    }
+
+    /// The rows that follow the one with this table and key. The cost depends on the rows that the caller takes.
+    pub fn rows_after<'a>(&'a self, after: Option<(u8, &'a [u8])>) -> impl Iterator<Item = StoredRow> + 'a {
+        let tables = TABLES.iter().filter(move |table| after.is_none_or(|(id, _)| table.id() >= id));
+        let rows = tables.flat_map(move |table| {
+            table.rows_after(self, after.filter(|(id, _)| table.id() == *id).map(|(_, key)| key))
+        });
+        after.is_none().then(|| self.header_row()).into_iter().chain(rows)
+    }
+
+    /// The size of the data that a backup contains. It is the same on every server, and counts against the quota.
+    pub fn stored_bytes(&self) -> u64 {
+        TABLES.iter().map(|table| table.size(self)).filter(|(_, is_saved)| *is_saved).map(|(bytes, _)| bytes).sum()
+    }
+
+    /// The same with all else that a checkpoint has, such as the history.
+    pub fn total_bytes(&self) -> u64 {
+        TABLES.iter().map(|table| table.size(self).0).sum()
     }
 
     /// Visits the rows that differ from an older state, and always the header. Removed rows are `None`. The function

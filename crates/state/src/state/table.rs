@@ -95,18 +95,20 @@ pub type Rows<'a, R> = tree::Iter<'a, Arc<R>>;
 pub(super) struct Table<R> {
     rows: Tree<Arc<R>>,
     digest: Digest,
+    /// The size of all that the digest covers.
+    bytes: u64,
 }
 
 // `derive` would require that rows can be cloned, too.
 impl<R> Clone for Table<R> {
     fn clone(&self) -> Self {
-        Table { rows: self.rows.clone(), digest: self.digest }
+        Table { rows: self.rows.clone(), digest: self.digest, bytes: self.bytes }
     }
 }
 
 impl<R> Default for Table<R> {
     fn default() -> Self {
-        Table { rows: Tree::default(), digest: Digest::default() }
+        Table { rows: Tree::default(), digest: Digest::default(), bytes: 0 }
     }
 }
 
@@ -117,6 +119,10 @@ impl<R: Row> Table<R> {
 
     pub fn digest(&self) -> Digest {
         self.digest
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.bytes
     }
 
     pub fn get(&self, key: &[u8]) -> Option<&Arc<R>> {
@@ -141,20 +147,28 @@ impl<R: Row> Table<R> {
     /// Writes a row and returns the old one.
     pub fn insert(&mut self, key: Key, row: impl Into<Arc<R>>) -> Option<Arc<R>> {
         let row = row.into();
-        self.digest.add(hash(key.as_bytes(), &*row));
+        let hash = hash(key.as_bytes(), &*row);
+        self.bytes += hash.size();
+        self.digest.add(hash.finish());
         let old = self.rows.insert(key.clone(), row)?;
-        self.digest.remove(hash(key.as_bytes(), &*old));
+        self.subtract(key.as_bytes(), &old);
         Some(old)
     }
 
     pub fn remove(&mut self, key: &[u8]) -> Option<Arc<R>> {
         let old = self.rows.remove(key)?;
-        self.digest.remove(hash(key, &*old));
+        self.subtract(key, &old);
         Some(old)
     }
 
-    pub fn visit(&self, visit: &mut dyn FnMut(StoredRow)) {
-        self.prefix(b"", None).for_each(|(key, row)| visit(stored(key, Some(row))));
+    fn subtract(&mut self, key: &[u8], row: &R) {
+        let hash = hash(key, row);
+        self.bytes -= hash.size();
+        self.digest.remove(hash.finish());
+    }
+
+    pub fn stored_after(&self, key: Option<&[u8]>) -> impl Iterator<Item = StoredRow> + use<'_, R> {
+        self.prefix(b"", key).map(|(key, row)| stored(key, Some(row)))
     }
 
     /// Visits the differences from an older table: rows to write and rows to remove. It skips what the two tables
@@ -169,12 +183,12 @@ impl<R: Row> Table<R> {
     }
 }
 
-fn hash<R: Row>(key: &[u8], row: &R) -> Digest {
+fn hash<R: Row>(key: &[u8], row: &R) -> RowHash {
     let mut hash = RowHash::new(R::TABLE, key);
     if !row.fields(&mut hash) {
         hash.bytes(&seal(row));
     }
-    hash.finish()
+    hash
 }
 
 /// The hash of a row as the older version computed it that stored the row, and as this version does.
@@ -183,7 +197,7 @@ pub(super) fn hashed_then<R: Row>(key: &Key, row: &R, stored: &[u8]) -> (Digest,
     if !row.fields(&mut then) {
         then.bytes(stored);
     }
-    (then.finish(), hash(key.as_bytes(), row))
+    (then.finish(), hash(key.as_bytes(), row).finish())
 }
 
 fn stored<R: Row>(key: &Key, row: Option<&Arc<R>>) -> StoredRow {

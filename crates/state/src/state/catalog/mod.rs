@@ -184,8 +184,13 @@ pub struct Catalog {
     pub(super) places: Table<Coordinate>,
     /// Derived from the rows, like all fields below. They are not stored.
     by_id: OrdMap<Uuid, Key>,
-    /// The instances of each service, by its name in lower case.
-    by_name: OrdSet<(Key, Key)>,
+    /// The instances of each service, by its name in lower case and their keys. Each has its number in `numbered`.
+    by_name: OrdMap<(Key, Key), (usize, Arc<ServiceRow>)>,
+    /// The same, numbered from 0 without a gap, so that a sample need not look at all. Servers can differ in the order.
+    numbered: OrdMap<(Key, usize), Arc<ServiceRow>>,
+    /// The keys of the nodes and of the instances that have an IP address.
+    nodes_at: OrdSet<(IpAddr, Key)>,
+    services_at: OrdSet<(IpAddr, Key)>,
     /// The checks of each instance and of each node. A node can have thousands of checks, and an instance only a few.
     by_target: OrdSet<(Key, Key)>,
     /// The number of instances for each name and each tag: see [`offers`].
@@ -249,8 +254,42 @@ impl Catalog {
     pub fn instances(&self, name: &str) -> impl Iterator<Item = &Arc<ServiceRow>> {
         let name = node_key(name);
         let from = (name.clone(), Key::from(""));
-        let keys = self.by_name.range(from..).take_while(move |(own, _)| *own == name);
-        keys.filter_map(|(_, key)| self.services.get(key.as_bytes()))
+        self.by_name.range(from..).take_while(move |((own, _), _)| *own == name).map(|(_, (_, row))| row)
+    }
+
+    pub fn instance_count(&self, name: &str) -> usize {
+        self.count(&node_key(name))
+    }
+
+    fn count(&self, name: &Key) -> usize {
+        let last = self.numbered.get_prev(&(name.clone(), usize::MAX));
+        last.filter(|((own, _), _)| own == name).map_or(0, |((_, number), _)| number + 1)
+    }
+
+    /// The instances in a random order. The cost depends on how many the caller takes. `below` draws a number below
+    /// its argument.
+    pub fn shuffled_instances<F: FnMut(usize) -> usize>(
+        &self,
+        name: &str,
+        mut below: F,
+    ) -> impl Iterator<Item = &Arc<ServiceRow>> + use<'_, F> {
+        // The shuffle of Fisher and Yates, with only the places that have changed.
+        let (name, mut moved) = (node_key(name), BTreeMap::new());
+        (0..self.count(&name)).rev().filter_map(move |last| {
+            let (place, replacement) = (below(last + 1), moved.remove(&last).unwrap_or(last));
+            let number = if place == last { replacement } else { moved.insert(place, replacement).unwrap_or(place) };
+            self.numbered.get(&(name.clone(), number))
+        })
+    }
+
+    /// The nodes with this address.
+    pub fn nodes_at(&self, address: IpAddr) -> impl Iterator<Item = &Arc<NodeRow>> {
+        keys_at(&self.nodes_at, address).filter_map(|key| self.nodes.get(key.as_bytes()))
+    }
+
+    /// The instances that have this address themselves.
+    pub fn services_at(&self, address: IpAddr) -> impl Iterator<Item = &Arc<ServiceRow>> {
+        keys_at(&self.services_at, address).filter_map(|key| self.services.get(key.as_bytes()))
     }
 
     /// All services by name, each with the tags of all its instances. The cost does not depend on the number of
@@ -264,6 +303,11 @@ impl Catalog {
             }
         }
         found
+    }
+
+    /// How many [`Catalog::services`] returns of both.
+    pub fn names_and_tags(&self) -> usize {
+        self.offered.len()
     }
 
     pub fn all_services(&self) -> impl Iterator<Item = &Arc<ServiceRow>> {
@@ -295,9 +339,8 @@ impl Catalog {
     }
 
     pub(super) fn load_node(&mut self, key: Key, row: NodeRow) {
-        if let Some(old) = self.nodes.get(key.as_bytes()).and_then(|old| old.node.id) {
-            self.by_id.remove(&old);
-        }
+        self.forget_node(&key);
+        self.nodes_at.extend(at(&row.node.address, &key));
         if let Some(id) = row.node.id {
             self.by_id.insert(id, key.clone());
         }
@@ -306,7 +349,11 @@ impl Catalog {
 
     pub(super) fn load_service(&mut self, key: Key, row: ServiceRow) {
         self.forget_service(&key);
-        self.by_name.insert((node_key(&row.service.name), key.clone()));
+        let (name, row) = (node_key(&row.service.name), Arc::new(row));
+        let number = self.count(&name);
+        self.numbered.insert((name.clone(), number), row.clone());
+        self.by_name.insert((name, key.clone()), (number, row.clone()));
+        self.services_at.extend(at(&row.service.address, &key));
         offers(&row.service).for_each(|offer| *self.offered.entry(offer).or_default() += 1);
         self.services.insert(key, row);
     }
@@ -317,6 +364,12 @@ impl Catalog {
         self.checks.insert(key, row);
     }
 
+    fn forget_node(&mut self, key: &Key) {
+        let Some(old) = self.nodes.remove(key.as_bytes()) else { return };
+        old.node.id.and_then(|id| self.by_id.remove(&id));
+        at(&old.node.address, key).and_then(|place| self.nodes_at.remove(&place));
+    }
+
     fn forget_check(&mut self, key: &Key) -> Option<Arc<CheckRow>> {
         let old = self.checks.remove(key.as_bytes())?;
         self.by_target.remove(&(inner_key(&old.node_name, &old.check.service_id), key.clone()));
@@ -325,7 +378,15 @@ impl Catalog {
 
     fn forget_service(&mut self, key: &Key) -> Option<Arc<ServiceRow>> {
         let old = self.services.remove(key.as_bytes())?;
-        self.by_name.remove(&(node_key(&old.service.name), key.clone()));
+        let name = node_key(&old.service.name);
+        let (number, _) = self.by_name.remove(&(name.clone(), key.clone()))?;
+        // The last instance takes its number.
+        let last = self.count(&name) - 1;
+        if let Some(row) = self.numbered.remove(&(name.clone(), last)).filter(|_| last != number) {
+            self.by_name.insert((name.clone(), inner_key(&row.node_name, &row.service.id)), (number, row.clone()));
+            self.numbered.insert((name, number), row);
+        }
+        at(&old.service.address, key).and_then(|place| self.services_at.remove(&place));
         for offer in offers(&old.service) {
             match self.offered.get_mut(&offer) {
                 Some(count) if *count > 1 => *count -= 1,
@@ -334,6 +395,15 @@ impl Catalog {
         }
         Some(old)
     }
+}
+
+/// The entry of a row in an index of addresses.
+fn at(address: &str, key: &Key) -> Option<(IpAddr, Key)> {
+    Some((address.parse().ok()?, key.clone()))
+}
+
+fn keys_at(index: &OrdSet<(IpAddr, Key)>, address: IpAddr) -> impl Iterator<Item = &Key> {
+    index.range((address, Key::from(""))..).take_while(move |(own, _)| *own == address).map(|(_, key)| key)
 }
 
 /// What an instance adds to `offered`: the name of its service, and for each tag the name, a zero byte and the tag.

@@ -172,9 +172,7 @@ impl State {
         if self.catalog.places.remove(key.as_bytes()).is_some() {
             step.touch(Subject::Place, key.clone());
         }
-        if let Some(id) = self.catalog.nodes.remove(key.as_bytes()).and_then(|row| row.node.id) {
-            self.catalog.by_id.remove(&id);
-        }
+        self.catalog.forget_node(&key);
         self.end_sessions_without_checks(name, step);
     }
 

@@ -141,10 +141,10 @@ fn the_header_keeps_its_format_and_its_former_one_is_read() {
     };
     let sixth = "069576b5e4020304050600000000000000000809fb2c010a00fe00000000000000000700000000000000";
     assert_eq!(codec::open::<Header>(&bytes(sixth)).unwrap(), header);
-    let cluster = Some(cluster::ClusterSettings { version: 8, enforce_agent_tokens: true });
+    let cluster = Some(cluster::ClusterSettings { version: 8, enforce_agent_tokens: true, quota: 5 });
     let eighth = Header { cluster, ..header.clone() };
     let (before, after) = (codec::seal(&header).unwrap(), codec::seal(&eighth).unwrap());
-    assert_eq!((after[0], after[5..].strip_prefix(&before[5..])), (8, Some(&[1, 8, 1][..])));
+    assert_eq!((after[0], after[5..].strip_prefix(&before[5..])), (8, Some(&[1, 8, 1, 5][..])));
     assert_eq!(codec::open::<Header>(&after).unwrap(), eighth);
     // Each new subject makes the header longer.
     let with_fewer_subjects = [
@@ -346,5 +346,10 @@ fn login_keeps_its_format() {
         assert_eq!(state.apply(1, &entry, &mut Vec::new()).reply, Reply::Done(true));
         codec::hex(&codec::seal(&entry).unwrap())
     });
-    assert_eq!(format!("{} {}", entries.join(" "), state.digest()), "FORMAT");
+    assert_eq!(
+        format!("{} {}", entries.join(" "), state.digest()),
+        "04ced207b90000150a016d036a77740000000000027b7d00 042199dd6c0000150c100102030405060708090a0b0c0d0e0f1001016d00\
+         00000001017600 04b6ede83800001508100102030405060708090a0b0c0d0e0f1001017300000000000000000001016d0101\
+         74016e01016400 c17bda9a63834d13cb25d3a578a3ced9"
+    );
 }

@@ -104,7 +104,24 @@ fn compare(state: &State, model: &Model) {
     for name in SERVICES {
         let named = model.services.values().filter(|service| low(&service.name) == low(name));
         assert!(catalog.instances(name).map(|row| &row.service).eq(named), "{name}");
+        for seed in 0..3 {
+            let mut sample = Vec::from_iter(catalog.shuffled_instances(name, |bound| seed % bound));
+            sample.sort_by_key(|row| (low(&row.node_name), low(&row.service.id)));
+            assert!(sample.len() == catalog.instance_count(name) && sample.into_iter().eq(catalog.instances(name)));
+        }
     }
+    for address in (0..4).map(|last| std::net::IpAddr::from([10, 0, 0, last])) {
+        let there = model.nodes.values().filter(|node| node.address == address.to_string());
+        assert!(catalog.nodes_at(address).map(|row| &row.node).eq(there));
+    }
+    let mut rows = Vec::new();
+    state.rows(&mut |row| rows.push(row));
+    let mut loader = State::loader();
+    for (place, row) in rows.iter().enumerate() {
+        assert_eq!(state.rows_after(Some((row.table, &row.key))).next().as_ref(), rows.get(place + 1));
+        loader.row(row.clone()).unwrap();
+    }
+    assert_eq!(loader.finish().unwrap().stored_bytes(), state.stored_bytes());
     let mut services: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for service in model.services.values() {
         services.entry(service.name.clone()).or_default().extend(service.tags.clone());

@@ -419,6 +419,7 @@ fn command(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
         "configure" => Command::Cluster(ClusterChange::Configure {
             enforce_agent_tokens: args.lookup_parse("enforce")?,
             lock_delay: args.lookup_parse("delay")?.map(Duration::from_secs),
+            quota: args.lookup_parse("quota")?,
         }),
         "place" => {
             let at = |pair: &goldenscript::Argument| -> Parsed<(String, Coordinate)> {

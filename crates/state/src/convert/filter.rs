@@ -1,0 +1,180 @@
+//! Lets filters test rows of the state, so that a read converts only those that it returns.
+//!
+//! A field that a row has as the API shows it is tested in place. For any other, the row is converted. So the types of
+//! the API alone say which fields exist.
+
+use std::sync::Arc;
+
+use super::to_api;
+use crate::filter::implement::{Match, Mistake, Test, Word, inside};
+use crate::filter::{Filter, Selected};
+use crate::state::Catalog;
+use crate::state::catalog::{CheckRow, NodeRow, ServiceRow, Status};
+
+/// An instance, and the catalog that has its node and its checks.
+pub struct Instance<const HEALTH: bool> {
+    catalog: Catalog,
+    row: Arc<ServiceRow>,
+}
+
+/// An instance as `/v1/health` shows it, and as `/v1/catalog` does.
+pub type HealthInstance = Instance<true>;
+pub type CatalogInstance = Instance<false>;
+
+/// Says which instances a filter selects.
+pub fn selector<'a, const HEALTH: bool>(
+    filter: &'a Filter<Instance<HEALTH>>,
+    catalog: &'a Catalog,
+) -> impl FnMut(&&Arc<ServiceRow>) -> bool + 'a
+where
+    Instance<HEALTH>: Selected,
+{
+    let mut tested: Option<Instance<HEALTH>> = None;
+    move |row| {
+        filter.wants_all() || {
+            let catalog = tested.take().map_or_else(|| catalog.clone(), |before| before.catalog);
+            filter.wants(tested.insert(Instance { catalog, row: Arc::clone(row) }))
+        }
+    }
+}
+
+fn converted<R: 'static, T: Selected>(
+    convert: fn(&R) -> Option<T>,
+    path: &[Word],
+    question: &Match,
+) -> Result<Test<R>, Mistake> {
+    let test = T::test(path, question)?;
+    Ok(Box::new(move |row| convert(row).is_some_and(|shown| test(&shown))))
+}
+
+fn of_node<const HEALTH: bool>(test: Test<NodeRow>) -> Test<Instance<HEALTH>> {
+    Box::new(move |Instance { catalog, row }| catalog.node(&row.node_name).is_some_and(|node| test(node)))
+}
+
+macro_rules! in_place {
+    ($type:ty, $convert:expr; $($name:ident $($field:ident).+,)*) => {
+        impl Selected for $type {
+            fn test(path: &[Word], question: &Match) -> Result<Test<Self>, Mistake> {
+                match path.split_first() {
+                    $(Some((name, rest)) if name.text == stringify!($name) => {
+                        inside(|row: &Self| &row.$($field).+, rest, question)
+                    })*
+                    _ => converted(|row| Some($convert(row)), path, question),
+                }
+            }
+        }
+    };
+}
+
+in_place!(NodeRow, to_api::node;
+    Node node.name, Address node.address, Datacenter node.datacenter, TaggedAddresses node.tagged_addresses,
+    Meta node.meta,
+);
+
+in_place!(ServiceRow, to_api::service;
+    Kind service.kind, ID service.id, Service service.name, Tags service.tags, Address service.address,
+    Meta service.meta, Port service.port,
+);
+
+in_place!(CheckRow, to_api::check;
+    Node node_name, CheckID check.id, Name check.name, Status check.status, Notes check.notes, Output check.output,
+    ServiceID check.service_id, ServiceName check.service_name, ServiceTags check.service_tags, Type check.kind,
+);
+
+impl Selected for Status {
+    fn test(path: &[Word], question: &Match) -> Result<Test<Self>, Mistake> {
+        let (test, mut wanted) =
+            (String::test(path, question)?, vec![Status::Passing, Status::Warning, Status::Critical]);
+        wanted.retain(|status| test(&to_api::status(*status).into()));
+        Ok(Box::new(move |status| wanted.contains(status)))
+    }
+}
+
+impl Selected for HealthInstance {
+    fn test(path: &[Word], question: &Match) -> Result<Test<Self>, Mistake> {
+        match path.split_first().map(|(name, rest)| (&*name.text, rest)) {
+            Some(("Service", rest)) => inside(|instance: &Self| &*instance.row, rest, question),
+            Some(("Node", rest)) => NodeRow::test(rest, question).map(of_node),
+            Some(("Checks", rest @ [_, ..])) => {
+                let test = CheckRow::test(rest, question)?;
+                Ok(Box::new(move |Instance { catalog, row }| {
+                    catalog.checks_of(&row.node_name, &row.service.id).any(|check| test(check))
+                }))
+            }
+            _ => converted(|Instance { catalog, row }| to_api::service_entry(catalog, row), path, question),
+        }
+    }
+}
+
+impl Selected for CatalogInstance {
+    fn test(path: &[Word], question: &Match) -> Result<Test<Self>, Mistake> {
+        let renamed = |name: &str| [&[Word { text: name.into(), ..path[0].clone() }], &path[1..]].concat();
+        let of_service = |name| inside(|instance: &Self| &*instance.row, &renamed(name), question);
+        match path.first().map_or("", |name| &name.text) {
+            "ServiceName" => of_service("Service"),
+            name @ ("ServiceKind" | "ServiceID" | "ServiceTags" | "ServiceAddress" | "ServiceMeta" | "ServicePort") => {
+                of_service(&name["Service".len()..])
+            }
+            "NodeMeta" => NodeRow::test(&renamed("Meta"), question).map(of_node),
+            "Node" | "Address" | "Datacenter" | "TaggedAddresses" => NodeRow::test(path, question).map(of_node),
+            _ => converted(|Instance { catalog, row }| to_api::catalog_service(catalog, row), path, question),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::catalog::{CatalogService, ServiceEntry};
+    use crate::state::catalog::{Check, Node, Service};
+
+    /// Every field has another value, so a mix-up shows.
+    #[test]
+    fn rows_answer_as_their_converted_forms_do() {
+        let pair = |value: &str| [("k".to_owned(), value.to_owned())].into();
+        let [name, address, datacenter] = ["0", "1", "2"].map(String::from);
+        let node = Node { id: None, name, address, datacenter, tagged_addresses: pair("3"), meta: pair("4") };
+        let [id, name, address, kind, tag] = ["5", "6", "7", "8", "9"].map(String::from);
+        let service =
+            Service { id, name, address, kind, tags: vec![tag], meta: pair("10"), port: 11, ..Service::default() };
+        let [id, name, notes, output, kind, service_id, service_name, tag] =
+            ["12", "13", "14", "15", "16", "5", "6", "9"].map(String::from);
+        let check = Check {
+            id,
+            name,
+            notes,
+            output,
+            kind,
+            service_id,
+            service_name,
+            service_tags: vec![tag],
+            ..Check::default()
+        };
+        let (node_name, create_index, modify_index) = (node.name.clone(), 1, 1);
+        let service = ServiceRow { service, node_name: node_name.clone(), create_index, modify_index };
+        let check = CheckRow { check, node_name: node_name.clone(), create_index, modify_index };
+        let catalog =
+            &Catalog::of_node(NodeRow { node, node_name, create_index, modify_index }, vec![service], vec![check]);
+        let row = catalog.all_services().next().unwrap();
+        let (entry, flat) =
+            (to_api::service_entry(catalog, row).unwrap(), to_api::catalog_service(catalog, row).unwrap());
+        let fields = "ID Node Address Datacenter TaggedAddresses.k Meta.k Kind Service Name Tags Port Weights.Passing CheckID \
+                      Status Notes Output ServiceID ServiceName ServiceTags Type Unknown";
+        let mut selected = 0;
+        for part in ["", "Node", "Service", "Node.", "Service.", "Checks."] {
+            for value in (0..17).map(|number| number.to_string()).chain(["critical".into()]) {
+                for (field, relation) in
+                    fields.split(' ').flat_map(|field| ["==", "!=", "contains"].map(|sign| (field, sign)))
+                {
+                    let text = &format!("{part}{field} {relation} {value}");
+                    let own = Filter::<HealthInstance>::parse(text).map(|filter| selector(&filter, catalog)(&row));
+                    assert_eq!(own, Filter::<ServiceEntry>::parse(text).map(|filter| filter.wants(&entry)), "{text}");
+                    let own = Filter::<CatalogInstance>::parse(text).map(|filter| selector(&filter, catalog)(&row));
+                    assert_eq!(own, Filter::<CatalogService>::parse(text).map(|filter| filter.wants(&flat)), "{text}");
+                    selected += usize::from(relation == "==" && own == Ok(true));
+                }
+            }
+        }
+        assert!(selected >= 11, "{selected}");
+    }
+}

@@ -1,0 +1,52 @@
+//! The storage quota: once the data has reached it, commands that add more are refused.
+//!
+//! A full cluster must stay usable, and able to become smaller. So the quota never refuses deletions, sessions, locks,
+//! results of checks, tokens, the registration of members, a restore or a replica.
+
+use super::session::SERF_HEALTH;
+use super::txn::{KvVerb, Operation};
+use super::{Command, Reply, State, Step};
+use crate::error::{Error, Result};
+use crate::limits::LOCK_VALUE_ABOVE_QUOTA;
+
+/// The beginning of the refusal.
+pub const QUOTA_EXCEEDED: &str = "Storage quota exceeded";
+
+impl State {
+    /// The limit for [`State::stored_bytes`].
+    pub fn storage_quota(&self) -> Option<u64> {
+        self.cluster.map(|cluster| cluster.quota).filter(|quota| *quota > 0)
+    }
+
+    /// [`State::dispatch`] within the quota.
+    pub(super) fn dispatch_within_quota(&mut self, command: &Command, step: &mut Step<'_>) -> Result<Reply> {
+        let quota = self.storage_quota().filter(|_| self.counts_against_quota(command));
+        let full = quota.map(|quota| (self.stored_bytes(), quota)).filter(|(bytes, quota)| bytes >= quota);
+        let Some((bytes, quota)) = full else { return self.dispatch(command, step) };
+        self.all_or_nothing(step, |state, step| match state.dispatch(command, step)? {
+            reply if state.stored_bytes() <= bytes => Ok(reply),
+            _ => Err(Error::Request(format!(
+                "{QUOTA_EXCEEDED}: the cluster stores {bytes} bytes, and its quota is {quota}. Delete data, or raise the \
+                 quota with quorate operator cluster set -quota-bytes"
+            ))),
+        })
+    }
+
+    fn counts_against_quota(&self, command: &Command) -> bool {
+        match command {
+            Command::KvSet { .. } | Command::KvFenced { .. } | Command::QuerySet { .. } => true,
+            Command::Txn(operations) => operations.iter().any(|operation| match operation {
+                Operation::Kv { verb: KvVerb::Lock { value, .. } | KvVerb::Unlock { value, .. }, .. } => {
+                    value.len() > LOCK_VALUE_ABOVE_QUOTA
+                }
+                other => !other.only_reads(),
+            }),
+            Command::KvAcquire { value, .. } => value.len() > LOCK_VALUE_ABOVE_QUOTA,
+            Command::Register(all) if all.checks.iter().all(|check| check.id != SERF_HEALTH) => {
+                all.service.iter().any(|service| self.catalog.service(&all.node.name, &service.id).is_none())
+                    || all.checks.iter().any(|check| self.catalog.check(&all.node.name, &check.id).is_none())
+            }
+            _ => false,
+        }
+    }
+}
