@@ -34,6 +34,8 @@ pub(crate) const SYNC_WARNINGS: usize = 10_000;
 pub const MAX_WAITS: usize = 100_000;
 /// Recent changes that the watch index remembers. With them, repeating a query of unchanged data costs one comparison.
 pub const WATCH_RECENT: usize = 16_384;
+/// The most of them that a read looks through to save making its answer. The state machine waits meanwhile.
+pub const WATCH_SCAN: usize = 2_048;
 
 // --- Leases (guarantees.md G1) ---------------------------------------------------------------------------------------
 
@@ -153,7 +155,7 @@ pub const RAFT_MULTIPLIER: std::ops::RangeInclusive<u32> = 1..=10;
 pub const MAX_SERVERS: usize = 64;
 /// Longest name and longest address of a server in a message from another server, in bytes.
 pub const MEMBER_TEXT: usize = 256;
-/// Entries in one append message. openraft's own default is lower.
+/// Entries in one append message.
 pub const APPEND_ENTRIES: usize = 1024;
 /// Bytes of entries in one append message. A larger entry is a message by itself.
 pub const APPEND_BYTES: usize = MIB;
@@ -379,3 +381,5 @@ pub(crate) const JOIN_COMMAND_TIME: Duration = Duration::from_secs(60);
 pub(crate) const JOIN_COMMAND_OUTPUT: u64 = 1 << 20;
 /// How long a node that cannot be joined has to show that it is a Consul.
 pub(crate) const CONSUL_PROBE: Duration = Duration::from_millis(500);
+/// How much room a checkpoint may take beyond twice its rows, before it is written anew.
+pub const CHECKPOINT_SLACK: u64 = 16 * MIB as u64;

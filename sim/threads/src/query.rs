@@ -45,3 +45,20 @@ pub fn against_writer(register_first: bool) {
     other.join().unwrap();
     assert_eq!(index.waiting(), 0, "whoever hangs up frees its wait");
 }
+
+/// A worker asks whether a body is still right while the first thread publishes a change of its rows. The worker can
+/// see the new state before the index has heard of it.
+pub fn body_against_writer() {
+    let (index, state) = (Arc::new(WatchIndex::default()), Arc::new(Mutex::new(0)));
+    let writer = {
+        let (index, state) = (index.clone(), state.clone());
+        thread::spawn(move || {
+            *state.lock().unwrap() = 1;
+            index.published(&Arc::default(), Some(&[touched(1)]));
+        })
+    };
+    let seen = *state.lock().unwrap();
+    let unchanged = index.unchanged_between(&Scope::Key(Subject::Kv, "k".into()), 0, seen);
+    assert_eq!(unchanged, seen == 0, "an old body is served for a new state");
+    writer.join().unwrap();
+}

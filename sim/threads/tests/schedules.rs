@@ -30,3 +30,8 @@ fn a_log_that_fails_tells_everyone_who_waits_and_who_watches() {
     shuttle::check_random(|| wal::against_writer(true), SCHEDULES);
     shuttle::check_pct(|| wal::against_writer(true), SCHEDULES, 3);
 }
+
+#[test]
+fn no_body_is_kept_across_a_change_that_the_index_has_not_heard_yet() {
+    shuttle::check_random(query::body_against_writer, SCHEDULES);
+}

@@ -23,6 +23,7 @@ use super::{Inner, Member, events};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::{self, Client, Peer, Receiver, RpcError, Sender};
+use crate::world::World;
 
 /// The kinds of calls: exchange everything, exchange only the keys, probe, or describe a server of the WAN pool.
 const EXCHANGE: u8 = 1;
@@ -231,6 +232,16 @@ pub(super) struct Service(pub(super) Arc<std::sync::OnceLock<Weak<Inner>>>);
 
 #[async_trait]
 impl rpc::Service for Service {
+    fn call_world(&self, kind: u8) -> Option<World> {
+        let Area::Wan { service, .. } = &self.0.get()?.upgrade()?.area else { return None };
+        service.call_world(kind)
+    }
+
+    fn stream_world(&self, kind: u8) -> Option<World> {
+        let Area::Wan { service, .. } = &self.0.get()?.upgrade()?.area else { return None };
+        service.stream_world(kind)
+    }
+
     fn superseded(&self, peer: &Peer) {
         if let Some(inner) = self.0.get().and_then(Weak::upgrade).filter(|inner| inner.hears(peer.address.ip())) {
             inner.call_survivor(peer);

@@ -44,8 +44,9 @@ pub(super) struct Checkpointer {
     wal: Wal,
     /// The state that the store has on disk.
     stored: ArcSwap<View>,
-    /// Prevents an install and a checkpoint at the same time.
-    turn: Mutex<()>,
+    /// Prevents an install and a checkpoint at the same time. It guards by how much the last compacted checkpoint was
+    /// larger than its rows.
+    turn: Mutex<u64>,
 }
 
 impl Checkpointer {
@@ -75,7 +76,7 @@ impl Checkpointer {
             }
         };
         let stored = ArcSwap::from_pointee(stored);
-        Ok(Checkpointer { world: world.clone(), store, wal, stored, turn: Mutex::new(()) })
+        Ok(Checkpointer { world: world.clone(), store, wal, stored, turn: Mutex::new(0) })
     }
 
     /// The state that the store has on disk. It survives a crash.
@@ -85,7 +86,7 @@ impl Checkpointer {
 
     /// Writes `view`, unless the store already has a newer state. Returns the state that the store has on disk then.
     pub(super) async fn checkpoint(&self, view: &View) -> Arc<View> {
-        let _turn = self.turn.lock().await;
+        let mut overhead = self.turn.lock().await;
         let stored = self.stored();
         // A snapshot may have been installed since this view was taken. Never replace a newer state with an older one.
         if stored.applied < view.applied {
@@ -93,8 +94,29 @@ impl Checkpointer {
             self.persist(view, |meta| self.store.write(meta, Box::new(rows.clone()))).await;
             drop((rows, stored));
             self.replace(view).await;
+            self.compact(view, &mut overhead).await;
         }
         self.stored()
+    }
+
+    /// Writes the checkpoint anew if most of its room is taken by replaced rows. That at most doubles what is written.
+    async fn compact(&self, view: &View, overhead: &mut u64) {
+        let rows = view.state.total_bytes();
+        if self.store.disk_bytes().await.is_none_or(|bytes| bytes <= 2 * (rows + *overhead) + limits::CHECKPOINT_SLACK)
+        {
+            return;
+        }
+        let meta = SnapshotMeta { last_log_id: view.applied, last_membership: view.membership.clone() };
+        let Ok(meta) = seal_kept(&meta, self.wal.durable().batch) else { return };
+        // After an error, the store has the same rows, as the old checkpoint or as the new one.
+        match self.store.install(meta, Box::new(Everything(view.state.clone()))).await {
+            Ok(()) => *overhead = self.store.disk_bytes().await.unwrap_or_default().saturating_sub(rows),
+            Err(error) => {
+                // The next attempt comes when it has doubled.
+                *overhead = self.store.disk_bytes().await.unwrap_or_default();
+                tracing::warn!(%error, "cannot compact the checkpoint");
+            }
+        }
     }
 
     /// Replaces the state in the store with `view`. It is on disk when this returns.

@@ -253,6 +253,8 @@ impl Raft {
         inner.writable()?;
         let proposal = inner.seal(self.log_clock().await?, origin, command.clone())?;
         let _admitted = inner.admit(proposal.0.len()).await?;
+        // The other requests of this thread arrive first, so they share a batch.
+        tokio::task::yield_now().await;
         let (began, write) = (inner.world.clock.now(), inner.raft.client_write(proposal));
         match inner.world.timeout(limits::WRITE_WAIT, write).await {
             Some(Ok(written)) => {
@@ -467,6 +469,7 @@ fn config(multiplier: u32) -> Result<Config> {
         heartbeat_interval: millis(limits::HEARTBEAT),
         election_timeout_min: millis(limits::ELECTION),
         election_timeout_max: millis(limits::ELECTION) * 2,
+        max_payload_entries: limits::APPEND_ENTRIES as u64,
         enable_pre_vote: Some(true),
         // A restarted leader must ask for votes again. If it continued in its old term, it would answer reads from a
         // state that may lack acknowledged writes.

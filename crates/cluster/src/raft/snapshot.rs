@@ -39,10 +39,9 @@ pub(super) async fn send(
     };
     let sending = async {
         put(message::seal(&head)?).await?;
-        let mut done = 0;
+        let mut done = None;
         loop {
-            // A window limits the memory. A visit of the rows always begins at the first row, so each window skips
-            // those before it.
+            // A window limits the memory.
             let state = snapshot.snapshot.clone();
             let [chunk_bytes, window_bytes] =
                 [limits::SNAPSHOT_CHUNK, limits::SNAPSHOT_WINDOW].map(|most| world.entropy.portion(most));
@@ -53,8 +52,8 @@ pub(super) async fn send(
                 put(chunk).await?;
             }
             match window.end {
-                Some(end) => done = end,
                 None => return Ok::<(), Error>(()),
+                end => done = end,
             }
         }
     };
@@ -76,24 +75,26 @@ pub(super) async fn send(
 /// Some rows of a state, encoded.
 struct Window {
     chunks: Vec<Bytes>,
-    /// The number of rows that were visited. `None` if these were the last ones.
-    end: Option<u64>,
+    /// The last row. `None` if no more follow.
+    end: Option<Place>,
 }
 
-/// The rows after the first `skip` ones, up to [`limits::SNAPSHOT_WINDOW`].
-fn window(state: &State, skip: u64, mut filling: Filling) -> Result<Window> {
-    let mut number = 0;
-    state.rows(&mut |row| {
-        number += 1;
-        if number > skip && filling.full.is_none() {
-            filling.add(row, number);
+/// The table and the key of a row.
+type Place = (u8, Vec<u8>);
+
+/// The next rows, up to [`limits::SNAPSHOT_WINDOW`].
+fn window(state: &State, after: Option<Place>, mut filling: Filling) -> Result<Window> {
+    let mut end = None;
+    for row in state.rows_after(after.as_ref().map(|(table, key)| (*table, &key[..]))) {
+        let size = row.key.len() + row.row.as_ref().map_or(0, Vec::len);
+        end = (filling.total + size >= filling.window_bytes).then(|| (row.table, row.key.clone()));
+        filling.add(row)?;
+        if end.is_some() {
+            break;
         }
-    });
-    filling.flush();
-    if let Some(error) = filling.failed {
-        return Err(error);
     }
-    Ok(Window { chunks: filling.chunks, end: filling.full.filter(|end| *end < number) })
+    filling.flush()?;
+    Ok(Window { chunks: filling.chunks, end })
 }
 
 #[derive(Default)]
@@ -105,36 +106,28 @@ struct Filling {
     rows: SnapshotRows,
     bytes: usize,
     total: usize,
-    /// The number of the last row that fitted.
-    full: Option<u64>,
-    failed: Option<Error>,
 }
 
 impl Filling {
-    fn add(&mut self, row: StoredRow, number: u64) {
+    fn add(&mut self, row: StoredRow) -> Result<()> {
         let content = row.row.unwrap_or_default();
         let size = row.key.len() + content.len();
         if self.bytes + size > self.chunk_bytes {
-            self.flush();
+            self.flush()?;
         }
         self.rows.rows.push((row.table, row.key.into(), content.into()));
         self.bytes += size;
         self.total += size;
-        if self.total >= self.window_bytes {
-            self.full = Some(number);
-        }
+        Ok(())
     }
 
-    fn flush(&mut self) {
-        if self.rows.rows.is_empty() {
-            return;
-        }
-        match message::seal(&self.rows) {
-            Ok(chunk) => self.chunks.push(chunk),
-            Err(error) => self.failed = Some(error),
+    fn flush(&mut self) -> Result<()> {
+        if !self.rows.rows.is_empty() {
+            self.chunks.push(message::seal(&self.rows)?);
         }
         self.rows.rows.clear();
         self.bytes = 0;
+        Ok(())
     }
 }
 
@@ -158,9 +151,13 @@ pub(super) async fn receive(
     tracing::info!(from = %peer, at = ?meta.last_log_id, "receiving a snapshot");
     let mut loader = State::loader();
     while let Some(chunk) = next(&mut incoming).await? {
-        for (table, key, row) in message::open::<SnapshotRows>(&chunk)?.rows {
-            loader.row(StoredRow { table, key: key.into(), row: Some(row.into()) })?;
-        }
+        let load = move || {
+            for (table, key, row) in message::open::<SnapshotRows>(&chunk)?.rows {
+                loader.row(StoredRow { table, key: key.into(), row: Some(row.into()) })?;
+            }
+            Ok::<_, Error>(loader)
+        };
+        loader = world.blocking(load).await.map_err(|e| Error::Retry(e.to_string()))??;
     }
     let state = world.blocking(move || loader.finish()).await.map_err(|e| Error::Retry(e.to_string()))??;
     let response = raft.install_full_snapshot(vote, Snapshot { meta, snapshot: Arc::new(state) }).await;

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use tokio::io::AsyncRead;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use uuid::Uuid;
 
 use super::connection::{FrameReader, split, write_queue};
@@ -42,6 +42,16 @@ pub trait Service: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// The world for the calls of this kind, if it is not the server's. Their connection moves there, too.
+    fn call_world(&self, _kind: u8) -> Option<World> {
+        None
+    }
+
+    /// The same for a stream.
+    fn stream_world(&self, _kind: u8) -> Option<World> {
+        None
+    }
+
     /// Answers a call, in its own task. The future is dropped if the caller gives up or is lost. If it panics, the
     /// caller gets [`Error::Unknown`].
     async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes>;
@@ -60,6 +70,9 @@ pub struct Server {
     accepting: Option<Task<()>>,
     node: Arc<Node>,
 }
+
+/// Takes the world of a connection.
+type Choose = oneshot::Sender<Option<World>>;
 
 /// What all connections of a server share.
 struct Node {
@@ -152,10 +165,7 @@ impl Node {
         let greeted = self.world.timeout(limits::RPC_HANDSHAKE, self.greet(stream, address)).await;
         hold(&self.greeting).remove(&number);
         let lost = match greeted {
-            Some(Ok(Some((lane, seat, stream)))) => match lane {
-                Lane::Calls => self.serve_calls(&seat, stream).await,
-                Lane::Stream(kind) => self.serve_stream(&seat, kind, stream).await,
-            },
+            Some(Ok(Some((lane, seat, stream)))) => self.serve(lane, seat, stream).await,
             // The refusal is in the log.
             Some(Ok(None)) => return,
             Some(Err(lost)) => self.handshake_failed(address, lost),
@@ -216,14 +226,31 @@ impl Node {
         self.identity.admission().admits_cluster(self.identity.cluster(), cluster)
     }
 
-    async fn serve_calls(self: &Arc<Self>, seat: &Arc<Seat>, stream: BoxStream) -> Lost {
+    /// Serves a connection here, until its first request asks for another world.
+    async fn serve(self: &Arc<Self>, lane: Lane, seat: Arc<Seat>, stream: BoxStream) -> Lost {
+        let (node, (choose, chosen)) = (self.clone(), oneshot::channel());
+        let mut serving = match lane {
+            Lane::Calls => async move { node.serve_calls(&seat, stream, choose).await }.boxed(),
+            Lane::Stream(kind) => {
+                let _ = choose.send(self.service.stream_world(kind));
+                async move { node.serve_stream(&seat, kind, stream).await }.boxed()
+            }
+        };
+        tokio::select! {
+            biased;
+            Ok(Some(world)) = chosen => world.run(serving).await.unwrap_or(Lost::Left),
+            lost = &mut serving => lost,
+        }
+    }
+
+    async fn serve_calls(self: &Arc<Self>, seat: &Arc<Seat>, stream: BoxStream, choose: Choose) -> Lost {
         let [incoming, outgoing] = seat.rooms();
         let (mut reader, mut writer) = split(&self.world, stream, incoming);
         let (push, mut pop) = queue(outgoing);
         let running = StopOnDrop(Tasks::new());
         tokio::select! {
             biased;
-            lost = self.read_calls(seat, &mut reader, &push, &running.0) => lost,
+            lost = self.read_calls(seat, &mut reader, &push, (&running.0, choose)) => lost,
             written = write_queue(&self.world, &mut writer, &mut pop) => written.err().unwrap_or(Lost::Left),
         }
     }
@@ -233,8 +260,9 @@ impl Node {
         seat: &Seat,
         reader: &mut FrameReader<R>,
         answers: &Push,
-        running: &Arc<Tasks>,
+        (running, choose): (&Arc<Tasks>, Choose),
     ) -> Lost {
+        let mut choose = Some(choose);
         loop {
             let Queued { frame, room } = match reader.next().await {
                 Ok(_) if !self.welcome(seat.peer.cluster) => return Lost::Stranger,
@@ -247,8 +275,10 @@ impl Node {
                 What::Request if running.contains(number) => return Lost::Protocol("a call's number is in use"),
                 What::Request => match seat.admit(&frame).filter(|_| running.len() < limits::RPC_IN_FLIGHT) {
                     Some(admitted) => {
+                        let world = self.service.call_world(frame.kind);
+                        let _ = choose.take().map(|choose| choose.send(world.clone()));
                         let call = self.clone().run(seat.peer.clone(), frame, answers.clone(), admitted);
-                        running.spawn(&self.world, number, call);
+                        running.spawn(world.as_ref().unwrap_or(&self.world), number, call);
                     }
                     None => {
                         let busy = Error::Retry("the node works on as many calls as it can".into());
@@ -286,8 +316,8 @@ impl Node {
         let (sender, receiver, wire) = pair(&self.world, stream, peer.address, seat.rooms());
         let handlers = StopOnDrop(Tasks::new());
         let service = self.service.clone();
-        let (done, finished) = tokio::sync::oneshot::channel::<()>();
-        handlers.0.spawn(&self.world, 0, async move {
+        let (done, finished) = oneshot::channel::<()>();
+        handlers.0.spawn(self.service.stream_world(kind).as_ref().unwrap_or(&self.world), 0, async move {
             let _done = done;
             service.stream(peer, kind, receiver, sender).await;
         });

@@ -141,6 +141,11 @@ impl CallKind {
         }
     }
 
+    /// Whether client agents send it.
+    pub fn is_for_agents(self) -> bool {
+        self.senders() == Senders::All
+    }
+
     /// The same row, if a server of this cluster version has it.
     ///
     /// # Errors

@@ -151,6 +151,11 @@ impl Store {
         view.state.index_of(scope.subject()) <= index || self.inner.watch.changed_since(scope, index) == Some(false)
     }
 
+    /// Whether all states from one revision up to another have the same rows in a scope. Can be `false` without need.
+    pub fn unchanged_between(&self, scope: &Scope, from: u64, to: u64) -> bool {
+        self.inner.watch.unchanged_between(scope, from, to)
+    }
+
     fn wait_time(&self, asked: Option<Duration>) -> Duration {
         let settings = &self.inner.settings;
         let wait = asked.filter(|wait| !wait.is_zero()).unwrap_or(settings.default_query_time);

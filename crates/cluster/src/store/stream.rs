@@ -98,19 +98,27 @@ impl Store {
         prefix: Key,
         at: u64,
     ) -> Result<Result<Answer<KvTable>, Forgotten>> {
+        let now = match self.remembering(options, at).await? {
+            Ok(now) => now,
+            forgotten => return Ok(forgotten),
+        };
+        // Undoing the whole history can take a while.
+        let undo = move || now.map(|table| Some(table.as_of(at, prefix.as_bytes())));
+        self.inner.world.blocking(undo).await.map(Ok).map_err(|lost| Error::Retry(lost.to_string()))
+    }
+
+    /// The keys as they are now, with a history that reaches back to a revision. The answer has that index.
+    ///
+    /// # Errors
+    /// As [`Store::stream`].
+    pub async fn remembering(&self, options: &ReadOptions, at: u64) -> Result<Result<Answer<KvTable>, Forgotten>> {
         let mut look = self.look(options).await?;
         look.view = self.reached(look.view, at).await?;
-        let floor = look.view.state.kv().history().floor();
-        if at < floor {
-            return Ok(Err(Forgotten { oldest: floor }));
+        let table = look.view.state.kv();
+        if at < table.history().floor() {
+            return Ok(Err(Forgotten { oldest: table.history().floor() }));
         }
-        // Undoing the whole history can take a while.
-        let undo = {
-            let view = look.view.clone();
-            move || view.state.kv().as_of(at, prefix.as_bytes())
-        };
-        let then = self.inner.world.blocking(undo).await.map_err(|lost| Error::Retry(lost.to_string()))?;
-        Ok(Ok(self.answer(Found { value: Some(then), index: at }, &look)))
+        Ok(Ok(self.answer(Found { value: Some(table.clone()), index: at }, &look)))
     }
 
     /// A view that has reached a revision. If this server is behind, it reads linearizably.

@@ -134,8 +134,22 @@ impl WatchIndex {
             return None;
         }
         let start = recent.changes.partition_point(|change| change.revision <= revision);
+        // The rows of keys know their own indexes, so a long search would save nothing.
+        if scope.subject() == Subject::Kv && recent.changes.len() - start > limits::WATCH_SCAN {
+            return None;
+        }
         // Newest first, because a read that has just been woken usually looks for the last change.
         Some(recent.changes.range(start..).rev().any(|change| scope.holds(change)))
+    }
+
+    /// Whether it is certain that nothing in `scope` changed after `from` and up to `to`. A view is published before
+    /// this index hears of it, so another thread can be ahead of the index.
+    pub(super) fn unchanged_between(&self, scope: &Scope, from: u64, to: u64) -> bool {
+        let inner = self.lock();
+        let changes = &inner.recent.changes;
+        let [start, end] = [from, to].map(|revision| changes.partition_point(|change| change.revision <= revision));
+        let is_known = inner.recent.since <= from && from <= to && to <= inner.told;
+        is_known && end - start <= limits::WATCH_SCAN && !changes.range(start..end).any(|change| scope.holds(change))
     }
 
     /// The number of waiting reads.

@@ -63,7 +63,11 @@ fn a_new_command_waits_for_the_last_server_and_then_no_old_server_joins() {
         let (two, two_is_old, _port) = start(world, 2, discovery).await;
         while one.linearizable().await.is_err() {}
         world.sleep(limits::UPGRADE_POLL * 2).await;
-        let command = Command::Cluster(ClusterChange::Configure { enforce_agent_tokens: Some(true), lock_delay: None });
+        let command = Command::Cluster(ClusterChange::Configure {
+            enforce_agent_tokens: Some(true),
+            lock_delay: None,
+            quota: None,
+        });
         for server in [&one, &two] {
             let refusal = server.propose(None, &command).await.unwrap_err().to_string();
             assert!(refusal.contains("needs cluster version 8, and the cluster has version 7"), "{refusal}");

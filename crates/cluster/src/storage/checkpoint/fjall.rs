@@ -118,8 +118,29 @@ impl CheckpointStore for FjallCheckpoint {
     }
 
     async fn install(&self, meta: Vec<u8>, rows: Box<dyn Rows>) -> Result<()> {
-        self.with_open("install", move |open| open.install(meta, rows.as_ref())).await
+        let installed = self.with_open("install", move |open| open.install(meta, rows.as_ref())).await;
+        if installed.is_err() {
+            // Opening removes the incomplete generation, which may have filled the disk.
+            let _ = self.with_open("open", |_| Ok(())).await;
+        }
+        installed
     }
+
+    async fn disk_bytes(&self) -> Option<u64> {
+        let dir = self.dir.clone();
+        self.world.blocking(move || size_of_dir(&dir)).await.ok()
+    }
+}
+
+/// fjall counts only the files that it still reads. A merge can remove a file meanwhile.
+fn size_of_dir(dir: &Path) -> u64 {
+    let size = |entry: std::fs::DirEntry| match entry.metadata() {
+        Ok(meta) if meta.is_dir() => size_of_dir(&entry.path()),
+        // A journal has room reserved, and stays empty.
+        Ok(meta) if entry.path().extension().is_none_or(|ending| ending != "jnl") => meta.len(),
+        _ => 0,
+    };
+    std::fs::read_dir(dir).into_iter().flatten().flatten().map(size).sum()
 }
 
 /// The open directory. All methods from here on block.

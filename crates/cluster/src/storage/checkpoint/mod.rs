@@ -68,4 +68,9 @@ pub trait CheckpointStore: Send + Sync {
     /// Replaces the whole checkpoint. Atomic, and on disk when it returns. Until then the old one stays current, so
     /// both need room on the disk.
     async fn install(&self, meta: Vec<u8>, rows: Box<dyn Rows>) -> Result<()>;
+    /// The room that the checkpoint takes, with replaced rows that only [`CheckpointStore::install`] removes for
+    /// certain. `None` if the store has no such rows, or does not know.
+    async fn disk_bytes(&self) -> Option<u64> {
+        None
+    }
 }

@@ -56,7 +56,7 @@ struct Inner {
     store: Store,
     access: Arc<AccessControl>,
     is_recovery: Box<dyn Fn(&str) -> bool + Send + Sync>,
-    /// The index of the newest change of tokens, policies and roles on this server.
+    /// The index of the newest change that can concern the rights of an existing token.
     acl_index: watch::Sender<u64>,
     warnings: anti_entropy::Warnings,
     stopping: watch::Receiver<bool>,

@@ -6,7 +6,7 @@ use std::pin::pin;
 use tokio::sync::watch;
 
 use super::{AccessError, AuthorizedStore, Caller, Evaluate, stopped};
-use crate::acl::{AccessControl, Authorizer};
+use crate::acl::{AccessControl, Authorizer, Rights, UnknownToken};
 use crate::error::Error;
 use crate::limits;
 use crate::state::{Key, KvTable, State, Subject};
@@ -14,6 +14,9 @@ use crate::store::{Answer, Consistency, Forgotten, Found, ReadOptions, Scope, St
 
 /// What a read has found, without its type.
 type Erased = Box<dyn Any + Send>;
+
+/// What tells of changes of rights, and the rights that a waiting read was allowed with.
+type Followed = (watch::Receiver<u64>, Result<Rights, UnknownToken>);
 
 impl AuthorizedStore {
     /// Reads what the caller may see, after a wait if `options` ask for one. `evaluate` checks the rights, and can be
@@ -58,12 +61,18 @@ impl AuthorizedStore {
         if options.index == 0 {
             return settled(store.read(options, scope.clone(), &authorized).await);
         }
-        if self.0.access.is_on() {
-            // A refusal does not wait for a change.
-            self.decide(caller, false, evaluate).await?;
-        }
         {
-            let changed = pin!(self.rights_changed(caller));
+            // Before the decision, so that no change falls between it and the wait.
+            let changes = self.0.access.is_on().then(|| self.0.acl_index.subscribe());
+            let allowed = |state: &State, authorizer: &Authorizer| {
+                evaluate(state, authorizer).map(|_| self.0.access.rights(state, caller.token()))
+            };
+            let followed = match changes {
+                // A refusal does not wait for a change.
+                Some(changes) => Some((changes, self.decide(caller, false, &allowed).await?)),
+                None => None,
+            };
+            let changed = pin!(self.rights_changed(caller, followed));
             let reading = pin!(store.read(options, scope.clone(), &authorized));
             tokio::select! {
                 biased;
@@ -74,20 +83,16 @@ impl AuthorizedStore {
         settled(store.read(&ReadOptions { index: 0, ..options.clone() }, scope.clone(), &authorized).await)
     }
 
-    /// Waits until the rights of the caller's token are not what they are when this function is called.
-    fn rights_changed<'a>(&'a self, caller: &'a Caller) -> impl Future<Output = ()> + 'a {
-        let rights = move || self.0.store.here(|state| self.0.access.rights(state, caller.token()));
-        let mut followed = self.0.access.is_on().then(|| (self.0.acl_index.subscribe(), rights()));
-        async move {
-            while let Some((changes, before)) = &mut followed
-                && changes.changed().await.is_ok()
-            {
-                if rights() != *before {
-                    return;
-                }
+    /// Waits until the rights of the caller's token differ from these.
+    async fn rights_changed(&self, caller: &Caller, mut followed: Option<Followed>) {
+        while let Some((changes, before)) = &mut followed
+            && changes.changed().await.is_ok()
+        {
+            if self.0.store.here(|state| self.0.access.rights(state, caller.token())) != *before {
+                return;
             }
-            std::future::pending().await
         }
+        std::future::pending().await
     }
 
     /// Reads one state, as fresh as `options` say. `evaluate` checks the rights.
@@ -122,15 +127,33 @@ impl AuthorizedStore {
         Ok(then.map(|then| (then, authorizer)))
     }
 
-    /// Notes every change of tokens, policies and roles on this server, until the server stops.
+    /// [`Store::remembering`], and what the caller may see now.
+    ///
+    /// # Errors
+    /// As [`AuthorizedStore::past`].
+    pub async fn remembering(
+        &self,
+        caller: &Caller,
+        options: &ReadOptions,
+        at: u64,
+    ) -> Result<Result<(Answer<KvTable>, Authorizer), Forgotten>, AccessError> {
+        let now = self.0.store.remembering(options, at).await?;
+        // That read has made this server's state as fresh as `options` say.
+        let authorizer = self.authorizer_here(caller)?;
+        Ok(now.map(|now| (now, authorizer)))
+    }
+
+    /// Notes every change that can concern the rights of an existing token, until the server stops.
     pub(super) async fn follow_acl(self) {
         let (store, seen) = (&self.0.store, &self.0.acl_index);
-        let changes = |state: &State| Found { value: Some(()), index: state.index_of(Subject::Acl) };
+        // Only a copy can add a policy or a role that a token names already.
+        let subject = if self.0.access.primary.is_some() { Subject::Acl } else { Subject::Revoked };
+        let changes = |state: &State| Found { value: Some(()), index: state.index_of(subject) };
         let following = async {
             loop {
                 let index = (*seen.borrow()).max(1);
                 let options = ReadOptions { consistency: Consistency::Stale, index, ..ReadOptions::default() };
-                match store.read(&options, Scope::Prefix(Subject::Acl, "".into()), changes).await {
+                match store.read(&options, Scope::Prefix(subject, "".into()), changes).await {
                     Ok(answer) => {
                         seen.send_if_modified(|seen| std::mem::replace(seen, answer.index) != answer.index);
                     }

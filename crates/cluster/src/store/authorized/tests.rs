@@ -190,8 +190,9 @@ fn only_an_agent_of_this_datacenter_is_exempt_and_only_for_its_own_node() {
     run(async |server| {
         let store = &server.store;
         let agent = |datacenter: &str| Caller::syncing_agent(Secret::default(), "c1".into(), datacenter.into());
-        let enforce =
-            |on| Command::Cluster(ClusterChange::Configure { enforce_agent_tokens: Some(on), lock_delay: None });
+        let enforce = |on| {
+            Command::Cluster(ClusterChange::Configure { enforce_agent_tokens: Some(on), lock_delay: None, quota: None })
+        };
         server.apply(enforce(true)).await;
         assert!(is_denied(store.sync(&agent("dc1"), None, register("c1")).await));
 

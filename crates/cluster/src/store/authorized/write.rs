@@ -29,6 +29,9 @@ impl AuthorizedStore {
             match self.0.store.write(Origin { request, rights }, &command).await?.reply {
                 // The rights have changed since they were checked.
                 Reply::RightsChanged => {}
+                Reply::Refused(why) if why.starts_with(crate::state::QUOTA_EXCEEDED) => {
+                    return Err(Error::Operator(why).into());
+                }
                 reply => return Ok(reply),
             }
         }
