@@ -44,9 +44,9 @@ pub const ACTIVITY_MOMENTS: usize = 1_440;
 /// So they take little memory, and other requests do not wait for the whole list.
 pub const LIST_CHUNK: usize = 64 * KIB;
 /// Bodies of answers about services that a server keeps for the next client. Above that, it forgets all of them.
-pub const RENDERED_BODIES: usize = 4_096;
+pub const RENDERED_BODIES: usize = 16_384;
 /// The bytes of these bodies and of their questions. The newest body can exceed the bound.
-pub const RENDERED_BYTES: usize = 16 * MIB;
+pub const RENDERED_BYTES: usize = 64 * MIB;
 /// Bytes of a refused body that the server still reads. Closing the socket earlier would reset the connection, and the
 /// client could not read the error.
 pub const DRAIN_BYTES: usize = 4 * MIB;
@@ -415,3 +415,20 @@ pub(crate) const STATSD_DATAGRAM: usize = 1400;
 pub(crate) const METRICS_WAIT: Duration = Duration::from_secs(1);
 /// The most bytes of log in the archive of `quorate debug`.
 pub(crate) const DEBUG_LOG: usize = 256 * MIB;
+
+/// The most worker threads that a server and a client agent start by default, and the most that can be configured.
+pub(crate) const SERVER_WORKERS: usize = 32;
+pub(crate) const CLIENT_WORKERS: usize = 4;
+pub(crate) const MAX_WORKERS: i64 = 256;
+/// A read of the catalog that looks at more rows runs in the background. Fewer cost less than the way there and back.
+pub(crate) const INLINE_ROWS: usize = 100;
+/// How long such a read waits for its turn before it is refused.
+pub(crate) const OFFLOAD_WAIT: Duration = Duration::from_secs(10);
+/// From this share of the storage quota on, servers warn. They look this often, and repeat the warning that often.
+pub(crate) const QUOTA_WARNING_PERCENT: u64 = 80;
+pub(crate) const QUOTA_POLL: Duration = Duration::from_secs(5);
+pub(crate) const QUOTA_WARNING_PAUSE: Duration = Duration::from_secs(10 * 60);
+/// A client agent with more rules in `service_ttl` sends only a fingerprint of its DNS settings with a question.
+pub(crate) const DNS_INLINE_TTLS: usize = 4;
+/// How many such settings a server remembers.
+pub(crate) const DNS_SETTINGS_CACHED: usize = 256;

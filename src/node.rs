@@ -50,7 +50,7 @@ use crate::store::Store;
 use crate::telemetry::audit::Audit;
 use crate::tls::Certificates;
 use crate::wan::Wan;
-use crate::world::{Lock, MemoryDisk, Task, World};
+use crate::world::{Lock, MemoryDisk, Pool, Task, World};
 
 use enrollment::Enrollment;
 use protection::Protection;
@@ -149,6 +149,7 @@ async fn launch(mut world: World, mut config: Config, open_checkpoint: OpenCheck
         server_port,
         version: VERSION,
     };
+    let workers = pool(&world, &config, Pool::Workers)?;
     if !config.server {
         if config.ports.serf_lan.is_none() {
             return Err(Error::Operator(
@@ -160,10 +161,15 @@ async fn launch(mut world: World, mut config: Config, open_checkpoint: OpenCheck
         let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, &known_as.guard).await?;
         let gossip = gossip(&world, &config, &identity, (&known_as, keyring)).await?;
         let gossip = gossip.ok_or_else(|| Error::Bug("the port for gossip is on".into()))?;
-        let carrier = Forwarder::new(&world, &known_as, &identity.name, &gossip);
+        let carrier = Forwarder::new(&workers, &known_as, &identity.name, &gossip);
         let others = (None, Some(gossip), None);
         let data = Data::Elsewhere(carrier);
-        return edges(&world, &config, identity, data, others, (ui, audit, protection), lock).await;
+        let parts = (ui, audit, protection);
+        return on(
+            workers,
+            move |world| async move { edges(&world, &config, identity, data, others, parts, lock).await },
+        )
+        .await;
     }
     let mut data = data::open(&world, &dir, &config).await?;
     let address = SocketAddr::new(advertise, config.ports.server.unwrap_or(0)).to_string();
@@ -174,7 +180,7 @@ async fn launch(mut world: World, mut config: Config, open_checkpoint: OpenCheck
     let cluster = Cluster::open(&world, &dir, id).await?.supporting(config.supported_version);
     let guard = &cluster.identity().guard;
     let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, guard).await?;
-    let bound = server::bind(&world, &config, cluster).await?;
+    let bound = server::bind(&world, &workers, &config, cluster).await?;
     let identity = own(&config, id, bound.port());
     let gossip = gossip(&world, &config, &identity, (bound.cluster.identity(), keyring.clone())).await?;
     let in_wan = rpc::Identity { guard: protection.wan.clone(), ..bound.cluster.identity().clone() };
@@ -184,7 +190,27 @@ async fn launch(mut world: World, mut config: Config, open_checkpoint: OpenCheck
     let server = Box::pin(bound.start(&world, &config, &identity, nodes, data, open_checkpoint)).await?;
     let data = Data::Here(server.store.clone());
     let wan = wan::start(&config, &identity, &server, (in_wan, keyring, gossip.clone())).await?;
-    edges(&world, &config, identity, data, (Some(server), gossip, Some(wan)), (ui, audit, protection), lock).await
+    let (others, parts) = ((Some(server), gossip, Some(wan)), (ui, audit, protection));
+    on(workers, move |world| async move { edges(&world, &config, identity, data, others, parts, lock).await }).await
+}
+
+/// How many threads serve clients. One processor is left for raft and gossip.
+fn worker_threads(world: &World, config: &Config) -> usize {
+    let most = if config.server { limits::SERVER_WORKERS } else { limits::CLIENT_WORKERS };
+    config.worker_threads.unwrap_or_else(|| world.spawn.processors().saturating_sub(1).clamp(1, most))
+}
+
+fn pool(world: &World, config: &Config, pool: Pool) -> Result<World> {
+    let started = world.pool(pool, worker_threads(world, config));
+    started.map_err(|error| Error::io("cannot start the threads of performance.worker_threads", &error))
+}
+
+/// Starts the node on the workers, so that its sockets belong to them.
+async fn on<F>(workers: World, start: impl FnOnce(World) -> F) -> Result<Node>
+where
+    F: Future<Output = Result<Node>> + Send + 'static,
+{
+    workers.run(Box::pin(start(workers.clone()))).await.map_err(|lost| Error::Bug(format!("starting: {lost}")))?
 }
 
 /// Starts the parts that serve clients: the agent, HTTP and DNS.
@@ -252,12 +278,14 @@ async fn edges(
     };
     let secure = protection.https(config.https_addrs());
     let federation = Federation { wan: wan.clone(), replication, translate, primary };
+    let background = config.server.then(|| pool(world, config, Pool::Background)).transpose()?;
     let options = http::Options {
         sockets: config.sockets.clone(),
         allowed_hosts: config.allowed_hosts.clone(),
         telemetry: config.telemetry.clone(),
         dns_addrs: dns.addrs().into(),
         enable_debug: config.enable_debug,
+        background: background.map(|background| (background, worker_threads(world, config))),
     };
     let (http, carried) =
         http::serve_federated(served, HttpConfig { ui, secure, ..http_config(config) }, federation, options).await?;

@@ -47,7 +47,7 @@ macro_rules! scripts {
     };
 }
 
-scripts! { agent any_key bad_parameters blocking catalog consistency coordinate delete encoding fences filters get habits keys locks methods page paging past put query recurse request_id session sizes snapshot summary txn watch }
+scripts! { agent any_key bad_parameters blocking catalog consistency coordinate delete encoding fences filters get habits keys lists locks methods page paging past put query recurse request_id session sizes snapshot summary txn watch }
 
 /// The fields that contain an index.
 const INDEXES: [&str; 5] = ["CreateIndex", "ModifyIndex", "Index", "Oldest", "Fence"];

@@ -88,7 +88,11 @@ impl Defined {
 pub struct Agent {
     inner: Arc<Inner>,
     tasks: Arc<Vec<Task<()>>>,
+    guard: Option<Arc<Guard>>,
 }
+
+/// Says whether a change is allowed.
+type Guard = dyn Fn(&Local) -> Result<(), Refused> + Send + Sync;
 
 struct Inner {
     world: World,
@@ -194,7 +198,12 @@ impl Agent {
             tasks.push(world.spawn(events::hear(inner.clone(), gossip.events().follow())));
             tasks.push(world.spawn(place::tell(inner.clone(), gossip)));
         }
-        Ok(Agent { inner, tasks: Arc::new(tasks) })
+        Ok(Agent { inner, tasks: Arc::new(tasks), guard: None })
+    }
+
+    /// A handle whose changes first ask `guard`, with no other change in between.
+    pub(crate) fn guarded(&self, guard: impl Fn(&Local) -> Result<(), Refused> + Send + Sync + 'static) -> Agent {
+        Agent { guard: Some(Arc::new(guard)), ..self.clone() }
     }
 
     /// Reads the services and checks.
@@ -264,7 +273,7 @@ impl Agent {
     /// # Errors
     /// No check has this id, or programs cannot report this check.
     pub async fn report(&self, id: &str, status: Status, output: &str) -> Result<(), Refused> {
-        let upto = self.inner.change(|local, now| {
+        let upto = self.apply(|local, now| {
             let before = local.changes();
             local.report(id, status, output, now)?;
             // A report that only renews the TTL does not wait for other items, which can be stuck without a leader.
@@ -324,9 +333,15 @@ impl Agent {
 
     /// Makes a change, stores it, and waits until the cluster has received it.
     async fn change<T>(&self, change: impl FnOnce(&mut Local, Instant) -> Result<T, Refused>) -> Result<T, Refused> {
-        let done = self.inner.change(change)?;
-        let upto = *self.inner.changes.borrow();
+        let (done, upto) = self.apply(|local, now| Ok((change(local, now)?, local.changes())))?;
         self.commit(done, upto).await
+    }
+
+    fn apply<T>(&self, change: impl FnOnce(&mut Local, Instant) -> Result<T, Refused>) -> Result<T, Refused> {
+        self.inner.change(|local, now| {
+            self.guard.iter().try_for_each(|guard| guard(local))?;
+            change(local, now)
+        })
     }
 
     /// Stores all changes, and returns `done` when the cluster has received those up to this number.
@@ -364,7 +379,8 @@ impl Inner {
         }
         let changes = local.changes();
         drop(local);
-        self.changes.send_if_modified(|seen| std::mem::replace(seen, changes) != changes);
+        // Another thread can have sent a later number.
+        self.changes.send_if_modified(|seen| std::mem::replace(seen, changes.max(*seen)) < changes);
         done
     }
 

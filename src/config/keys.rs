@@ -339,6 +339,7 @@ static TABLE: &[Key] = &[
     key("performance.grpc_keepalive_interval", Duration, Idle("gRPC is not served")),
     key("performance.grpc_keepalive_timeout", Duration, Idle("gRPC is not served")),
     key("performance.raft_multiplier", Number, Used),
+    key("performance.worker_threads", Number, Used),
     key("performance.rpc_hold_timeout", Duration, Idle("requests wait 7s for a leader")),
     key("pid_file", Text, Used),
     key("ports", Section, Used),

@@ -110,6 +110,8 @@ pub struct Config {
     pub pid_file: Option<PathBuf>,
     /// How this node finds others.
     pub join: Join,
+    /// `performance.worker_threads`. `None` follows the machine.
+    pub(crate) worker_threads: Option<usize>,
     pub(crate) gossip_lan: GossipLan,
     pub(crate) wan: super::wan::Wan,
     pub(crate) replication: super::Replication,

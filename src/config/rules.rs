@@ -102,6 +102,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         log_level: read.parsed("log_level", log_level)?.unwrap_or(LogLevel::Info),
         log_json: read.flag("log_json", false),
         enable_debug: read.flag("enable_debug", false),
+        worker_threads: worker_threads(&read)?,
         performance: Performance { raft_multiplier: raft_multiplier(&read)? },
         log_segment_bytes: log_segment_bytes(&read)?,
         history: history(&read)?,
@@ -452,6 +453,12 @@ fn autopilot(read: &Read, bootstrap_expect: u32) -> Result<Autopilot> {
         min_quorum: read.number("autopilot.min_quorum", founders, 0, most)?.unsigned_abs(),
         server_stabilization_time: stable.unwrap_or(limits::STABILIZATION_TIME),
     })
+}
+
+fn worker_threads(read: &Read) -> Result<Option<usize>> {
+    const KEY: &str = "performance.worker_threads";
+    let threads = read.number(KEY, 0, 0, limits::MAX_WORKERS)?;
+    Ok(read.value(KEY).map(|_| threads.unsigned_abs() as usize))
 }
 
 fn raft_multiplier(read: &Read) -> Result<u32> {

@@ -439,17 +439,16 @@ fn each_bad_input_is_told_with_its_source_key_and_cure() {
         ),
         (
             r#"{"bind_addr": "{{ GetPublicIP }}"}"#,
-            "/a.json: bind_addr: {{ GetPublicIP }} is not a template that is known here: use {{ GetPrivateIP }}, \
-             {{ GetInterfaceIP \"eth0\" }} or an IP address",
+            "/a.json: bind_addr: GetPublicIP: no network card has such an address; there are lo, eth0, eth1",
         ),
         (
             r#"{"bind_addr": "{{ GetInterfaceIP \"eth9\" }}"}"#,
-            "/a.json: bind_addr: GetInterfaceIP: no network card \"eth9\" with an address; there are lo, eth0, eth1",
+            "/a.json: bind_addr: GetInterfaceIP: no network card has such an address; there are lo, eth0, eth1",
         ),
-        (r#"{"bind_addr": "{{ GetPrivateIP"}"#, "/a.json: bind_addr: \"{{ GetPrivateIP\" lacks the closing }}"),
+        (r#"{"bind_addr": "{{ `10.0.0.1`"}"#, "/a.json: bind_addr: a template lacks the closing }}"),
         (
-            r#"{"node_name": "a b"}"#,
-            "/a.json: node_name: \"a b\": a node name has 1 to 128 letters, digits, '-', '_' and '.'",
+            r#"{"node_name": "é"}"#,
+            "/a.json: node_name: \"é\": a node name has 1 to 128 ASCII characters, without quotes",
         ),
         (r#"{"node_id": "7"}"#, "/a.json: node_id: \"7\" is not a UUID"),
         (r#"{"datacenter": "a.b"}"#, "/a.json: datacenter: \"a.b\": a datacenter has letters, digits, '-' and '_'"),

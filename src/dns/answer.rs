@@ -9,9 +9,9 @@ use domain::base::Serial;
 use domain::base::iana::{Class, OptRcode, Rtype};
 use domain::base::record::Ttl;
 use domain::rdata::{A, Aaaa, Cname, Ns, Ptr, Soa, Srv, Txt};
-use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
+use rand::{RngExt, SeedableRng};
 
 use super::names::{self, Asked};
 use super::question::Question;
@@ -182,13 +182,13 @@ impl<'a> Search<'a> {
     fn service(&mut self, name: &Name, zone: &Name, kind: Rtype, asked: (&str, Option<&str>)) -> Option<Answer> {
         let (service, tag) = asked;
         let (catalog, settings) = (self.facts.state.catalog(), self.facts.settings);
-        let rows = catalog.instances(service).map(|row| &**row);
-        let mut rows: Vec<&ServiceRow> = rows.filter(|row| self.facts.authorizer.instance(row)).collect();
-        rows.shuffle(&mut self.luck);
+        let (mut luck, authorizer) = (StdRng::from_rng(&mut self.luck), self.facts.authorizer);
+        let rows = catalog.shuffled_instances(service, move |bound| luck.random_range(..bound));
+        let rows = rows.map(|row| &**row).filter(|row| authorizer.instance(row));
         let tagged =
             |row: &&ServiceRow| tag.is_none_or(|tag| row.service.tags.iter().any(|own| own.eq_ignore_ascii_case(tag)));
         let worst = if settings.dns.only_passing { Status::Passing } else { Status::Warning };
-        let instances = rows.into_iter().filter(tagged).filter_map(|row| instance(catalog, row, worst));
+        let instances = rows.filter(tagged).filter_map(|row| instance(catalog, row, worst));
         self.instances(name, zone, kind, settings.dns.service_ttl(service), instances)
     }
 
@@ -333,17 +333,16 @@ impl<'a> Search<'a> {
     fn owner(&self, name: &Name, kind: Rtype) -> Option<Answer> {
         let address = reverse_lookup(name, kind)?;
         let (catalog, settings) = (self.facts.state.catalog(), self.facts.settings);
-        let has = |text: &str| text.parse() == Ok(address);
         let node = || {
             catalog
-                .nodes()
-                .find(|row| has(&row.node.address) && self.facts.authorizer.node(&row.node.name))
+                .nodes_at(address)
+                .find(|row| self.facts.authorizer.node(&row.node.name))
                 .map(|row| (&row.node.name, "node"))
         };
         let service = || {
             catalog
-                .all_services()
-                .find(|row| has(&row.service.address) && self.facts.authorizer.instance(row))
+                .services_at(address)
+                .find(|row| self.facts.authorizer.instance(row))
                 .map(|row| (&row.service.name, "service"))
         };
         let (owner, what) = node().or_else(service)?;

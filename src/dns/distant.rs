@@ -11,7 +11,7 @@ use super::answer::{Aliases, Better, Reply};
 use super::outside::records;
 use super::question::{Question, Way};
 use super::resolver::{Request, Resolver};
-use super::settings::Settings;
+use super::settings::{Fingerprint, Settings, SettingsCache};
 use super::wire::{Name, Record};
 use crate::acl::AccessControl;
 use crate::codec::{Grown, Stored};
@@ -58,16 +58,20 @@ struct Ask {
     /// [`Request::query`], as JSON.
     #[serde(default)]
     query: Option<String>,
+    /// Stands for the settings. `dns` then lacks its long parts.
+    #[serde(default)]
+    fingerprint: Option<Fingerprint>,
 }
 
 impl Stored for Ask {
     const NAME: &'static str = "question to the DNS of a server";
-    const VERSION: u8 = 4;
+    const VERSION: u8 = 5;
     const OLDEST: u8 = 3;
     const GROWN: &'static [Grown] = &[
         Grown { name: "Ask", until: 1, fields: 8 },
         Grown { name: "Ask", until: 2, fields: 9 },
         Grown { name: "Ask", until: 3, fields: 10 },
+        Grown { name: "Ask", until: 4, fields: 12 },
     ];
 }
 
@@ -109,7 +113,8 @@ pub async fn ask(forwarder: &Forwarder, request: Request<'_>) -> Result<Reply> {
     let mut ask = Ask {
         message: message.into(),
         tcp: question.way == Way::Tcp,
-        dns: settings.dns.clone(),
+        dns: settings.sent(),
+        fingerprint: settings.fingerprint,
         datacenter: datacenter.into(),
         node: node.into(),
         seed,
@@ -121,6 +126,11 @@ pub async fn ask(forwarder: &Forwarder, request: Request<'_>) -> Result<Reply> {
         query: query.and_then(|query| serde_json::to_string(query).ok()),
     };
     let mut response = forwarder.request::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await;
+    // This server has not seen the settings yet, or is of an older version.
+    if matches!(response, Err(Error::Request(_))) && ask.fingerprint.take().is_some() {
+        ask.dns = settings.dns.clone();
+        response = forwarder.request::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await;
+    }
     // A server of an older version cannot read the setting, and knows no other datacenter.
     if matches!(response, Err(Error::Request(_))) && std::mem::take(&mut ask.translate) {
         response = forwarder.request::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await;
@@ -139,15 +149,37 @@ pub async fn ask(forwarder: &Forwarder, request: Request<'_>) -> Result<Reply> {
 /// # Errors
 /// If the question is invalid, or this server cannot answer it.
 pub async fn look(store: &Store, access: &AccessControl, body: &[u8]) -> Result<Bytes> {
-    Resolver { store, access, wan: None }.answer_call(body).await
+    Resolver { store, access, wan: None }.answer_call(body, &SettingsCache::default()).await
 }
 
 impl Resolver<'_> {
     /// Answers [`CALL`], of a client agent or of another datacenter.
-    pub(crate) async fn answer_call(&self, body: &[u8]) -> Result<Bytes> {
-        let Ask { message, tcp, dns, datacenter, node, seed, now, aliases, token, client, translate, query } =
-            DnsCall::decode_request(body)?;
-        let settings = &Settings { translate, ..Settings::new(dns, &self.store.identity().datacenter)? };
+    pub(crate) async fn answer_call(&self, body: &[u8], cache: &SettingsCache) -> Result<Bytes> {
+        let Ask {
+            message,
+            tcp,
+            dns,
+            datacenter,
+            node,
+            seed,
+            now,
+            aliases,
+            token,
+            client,
+            translate,
+            query,
+            fingerprint,
+        } = DnsCall::decode_request(body)?;
+        let settings = &match fingerprint {
+            Some(fingerprint) => {
+                cache.get(fingerprint, translate).ok_or_else(|| unreadable("its settings are unknown"))?
+            }
+            None => {
+                let settings = Settings { translate, ..Settings::new(dns, &self.store.identity().datacenter)? }.into();
+                cache.insert(&settings);
+                settings
+            }
+        };
         let way = if tcp { Way::Tcp } else { Way::Udp };
         let question = &Question::read(&message, way, settings).map_err(|_| unreadable("it asks for nothing"))?;
         let aliases = aliases.into_iter().take(limits::DNS_ALIAS_RECORDS);

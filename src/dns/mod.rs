@@ -24,3 +24,4 @@ pub use distant::{CALL, look};
 pub(crate) use resolver::Resolver;
 pub(crate) use server::serve_federated;
 pub use server::{Server, serve};
+pub(crate) use settings::SettingsCache;

@@ -1,9 +1,16 @@
 //! The operator's settings, with the domains as DNS names.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use sha2::{Digest, Sha256};
+
 use super::names;
 use super::wire::Name;
 use crate::config::Dns;
 use crate::error::{Error, Result};
+use crate::limits;
+use crate::sync::{Mutex, PoisonError};
 
 #[derive(Debug, Clone)]
 pub struct Settings {
@@ -15,6 +22,29 @@ pub struct Settings {
     pub zones: Vec<Name>,
     /// `translate_wan_addrs`
     pub translate: bool,
+    /// Stands for `dns` in questions to a server. `None` if `dns` is short.
+    pub fingerprint: Option<Fingerprint>,
+}
+
+pub type Fingerprint = [u8; 32];
+
+/// The long settings that client agents have sent to this server.
+#[derive(Default)]
+pub struct SettingsCache(Mutex<BTreeMap<(Fingerprint, bool), Arc<Settings>>>);
+
+impl SettingsCache {
+    pub fn get(&self, fingerprint: Fingerprint, translate: bool) -> Option<Arc<Settings>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&(fingerprint, translate)).cloned()
+    }
+
+    pub fn insert(&self, settings: &Arc<Settings>) {
+        let Some(fingerprint) = settings.fingerprint else { return };
+        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if cached.len() >= limits::DNS_SETTINGS_CACHED {
+            cached.clear();
+        }
+        cached.insert((fingerprint, settings.translate), settings.clone());
+    }
 }
 
 impl Settings {
@@ -32,7 +62,24 @@ impl Settings {
         };
         let texts = [("domain", &dns.domain)].into_iter().chain(dns.alt_domain.iter().map(|alt| ("alt_domain", alt)));
         let zones = texts.map(zone).collect::<Result<Vec<Name>>>()?;
-        Ok(Settings { dns, datacenter: datacenter.into(), zones, translate: false })
+        let is_long = dns.service_ttls.len() > limits::DNS_INLINE_TTLS;
+        let fingerprint =
+            is_long.then(|| serde_json::to_vec(&dns).ok()).flatten().map(|json| Sha256::digest(json).into());
+        Ok(Settings { dns, datacenter: datacenter.into(), zones, translate: false, fingerprint })
+    }
+
+    /// What a question to a server has of `dns`.
+    pub fn sent(&self) -> Dns {
+        let Dns { domain, alt_domain, recursors, service_ttls, soa, .. } = &self.dns;
+        Dns {
+            domain: domain.clone(),
+            alt_domain: alt_domain.clone(),
+            // The server only needs to know whether there are any.
+            recursors: recursors.iter().take(1).copied().collect(),
+            service_ttls: if self.fingerprint.is_some() { BTreeMap::new() } else { service_ttls.clone() },
+            soa: soa.clone(),
+            ..self.dns
+        }
     }
 
     /// The zone at the end of a name, in the spelling of the name.

@@ -216,6 +216,8 @@ pub(crate) struct Options {
     /// `GET /v1/agent/self` shows this and the next.
     pub dns_addrs: Vec<SocketAddr>,
     pub enable_debug: bool,
+    /// Where long answers are made, and its number of threads.
+    pub background: Option<(World, usize)>,
 }
 
 /// What all requests share.

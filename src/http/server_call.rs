@@ -1,12 +1,17 @@
 //! A request that only a server can answer. Its handler gets the store with it, and no other handler does.
 
 use std::ops::Deref;
+use std::sync::Arc;
 
+use http::HeaderMap;
+
+use super::server::offload;
 use super::server::rendered::{Question, Rendered};
 use super::server::reply::{self, Encoded, Failure};
 use super::{Call, Outcome, extract};
 use crate::acl::Authorizer;
 use crate::api::json;
+use crate::limits;
 use crate::state::{Command, Reply, RequestId, State, Subject};
 use crate::store::{Answer, AuthorizedStore, Consistency, Found, ReadOptions, Scope};
 
@@ -60,16 +65,92 @@ impl ServerCall {
     pub(super) async fn answer_subject<T: serde::Serialize>(
         &self,
         scope: Scope,
-        find: impl Fn(&State, &Authorizer) -> Option<T> + Sync,
+        find: impl Fn(&State, &Authorizer) -> Option<T> + Send + Sync,
     ) -> Outcome {
         let encode = |state: &State, authorizer: &Authorizer| json::to_vec(&find(state, authorizer), self.style());
         self.answer_encoded(scope, &encode).await
     }
 
     /// The body of [`ServerCall::answer_subject`]. It is not generic, so that all handlers share one copy.
-    async fn answer_encoded(&self, scope: Scope, encode: &(dyn Fn(&State, &Authorizer) -> Vec<u8> + Sync)) -> Outcome {
-        let mut options = self.query.read_options()?;
+    async fn answer_encoded(&self, scope: Scope, encode: &Encode<'_>) -> Outcome {
         let subject = scope.subject();
+        let (seen, headers) = self.read_subject(scope, subject).await?;
+        let shown =
+            || Encoded::new(&self.head.headers, encode(&seen.state, &seen.authorizer).into()).json(headers.clone());
+        self.edge.held.make(&self.edge.world, shown).await
+    }
+
+    /// [`ServerCall::answer_subject`] for a list of the catalog, which can be long. It has the index of `subject`.
+    pub(super) fn answer_list<T: serde::Serialize>(
+        &self,
+        (scope, subject): (Scope, Subject),
+        find: impl Fn(&State, &Authorizer) -> T + Send + Sync + 'static,
+    ) -> impl Future<Output = Outcome> {
+        let style = self.style();
+        self.answer_shared(
+            scope,
+            subject,
+            Arc::new(move |state, authorizer| json::to_vec(&find(state, authorizer), style)),
+        )
+    }
+
+    async fn answer_shared(&self, scope: Scope, subject: Subject, encode: Arc<Encode<'static>>) -> Outcome {
+        let (seen, headers) = self.read_subject(scope.clone(), subject).await?;
+        // The order by distance depends on the client and on coordinates. Lists of checks also depend on nodes.
+        let shared = subject != Subject::Check && !(self.route.declares("near") && self.query.has("near"));
+        let unchanged = |from, to| {
+            seen.state.index_of(scope.subject()) <= from || self.store.unchecked().unchanged_between(&scope, from, to)
+        };
+        let shown = || async {
+            let (render, index) = (self.render(&scope, &seen, &encode), seen.state.index_of(subject));
+            let Rendered { body, hides } = match shared {
+                true => {
+                    let question = Question::of(&self.head, self.caller.token());
+                    let body = self.edge.bodies.get(question, (index, &unchanged), seen.authorizer.rights(), render);
+                    // After a failure, each read that has waited for the body tries on its own.
+                    self.edge.world.timeout(limits::OFFLOAD_WAIT * 2, body).await.ok_or_else(offload::busy)??
+                }
+                false => render.await?,
+            };
+            self.caller.filtered().set(hides);
+            Ok(body.json(headers.clone()))
+        };
+        // Boxed, because the future of a waiting query would have room for it.
+        Box::pin(self.edge.held.make_with(&self.edge.world, shown)).await
+    }
+
+    /// Makes a body here, or in the background if the scope has many rows.
+    async fn render(
+        &self,
+        scope: &Scope,
+        seen: &Arc<Seen>,
+        encode: &Arc<Encode<'static>>,
+    ) -> Result<Rendered, Failure> {
+        let catalog = seen.state.catalog();
+        let rows = match scope {
+            Scope::Prefix(Subject::Service, key) if let Some(name) = key.as_bytes().strip_suffix(b"\0") => {
+                catalog.instance_count(&String::from_utf8_lossy(name))
+            }
+            Scope::Prefix(Subject::NodeServices, _) if !self.query.has("filter") && !self.query.has("node-meta") => {
+                catalog.names_and_tags()
+            }
+            Scope::Prefix(Subject::Node, _) => catalog.counts().nodes,
+            Scope::Prefix(Subject::Check, _) => catalog.counts().checks,
+            _ => catalog.counts().instances,
+        };
+        let (seen, encode, filtered) = (seen.clone(), encode.clone(), self.caller.filtered().clone());
+        let gzip = reply::accepts_gzip(&self.head.headers);
+        let render = move || {
+            let body = Encoded::accepting(gzip, encode(&seen.state, &seen.authorizer).into());
+            Rendered { body, hides: filtered.get() }
+        };
+        let is_short = rows <= self.edge.world.entropy.portion(limits::INLINE_ROWS);
+        if is_short { Ok(render()) } else { self.edge.offload.run(render).await }
+    }
+
+    /// Waits as the request says. Returns the state, and the headers of the answer.
+    async fn read_subject(&self, scope: Scope, subject: Subject) -> Result<(Arc<Seen>, HeaderMap), Failure> {
+        let mut options = self.query.read_options()?;
         let discovery = !matches!(
             subject,
             Subject::Kv | Subject::Session | Subject::Root | Subject::Lock | Subject::Acl | Subject::Place
@@ -81,31 +162,23 @@ impl ServerCall {
         {
             options.max_stale = self.edge.config.discovery_max_stale;
         }
-        // Boxed, because a state is large, and the future of a waiting query would have room for it.
         let found = |state: &State, authorizer: &Authorizer| {
-            Ok(Found { value: Some((Box::new(state.clone()), authorizer.clone())), index: state.index_of(subject) })
+            let seen = Seen { state: state.clone(), authorizer: authorizer.clone() };
+            Ok(Found { value: Some(Arc::new(seen)), index: state.index_of(subject) })
         };
         let answer = self.read(&options, scope, found).await?;
-        let (state, authorizer) =
-            answer.value.as_ref().ok_or_else(|| Failure::internal("bug: a state is always there"))?;
-        let filtered = self.caller.filtered();
-        let render = || {
-            let body = Encoded::new(&self.head.headers, encode(state, authorizer).into());
-            Rendered { body, hides: filtered.get() }
-        };
-        // The order by distance depends on the client and on coordinates, which have another index.
-        let shared = subject == Subject::Service && !(self.route.declares("near") && self.query.has("near"));
-        let shown = || {
-            let question = || Question::of(&self.head, self.caller.token());
-            let Rendered { body, hides } = match shared {
-                true => self.edge.bodies.get(question(), answer.index, authorizer.rights(), render),
-                false => render(),
-            };
-            filtered.set(hides);
-            body.json(if discovery { reply::discovered(&answer) } else { reply::indexed(&answer) })
-        };
-        self.edge.held.make(&self.edge.world, shown).await
+        let headers = if discovery { reply::discovered(&answer) } else { reply::indexed(&answer) };
+        Ok((answer.value.ok_or_else(|| Failure::internal("bug: a state is always there"))?, headers))
     }
+}
+
+/// Writes the JSON of an answer.
+type Encode<'a> = dyn Fn(&State, &Authorizer) -> Vec<u8> + Send + Sync + 'a;
+
+/// A state, and what the client may see of it.
+struct Seen {
+    state: State,
+    authorizer: Authorizer,
 }
 
 #[cfg(test)]

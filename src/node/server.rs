@@ -7,7 +7,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use super::service::Service;
-use super::{OpenCheckpoint, data};
+use super::{OpenCheckpoint, Stopping, data};
 use crate::acl::{self, AccessControl};
 use crate::agent::SyncService;
 use crate::config::Config;
@@ -37,6 +37,7 @@ pub(super) struct Bound {
 pub(super) struct Server {
     pub(super) raft: Raft,
     leader: Leader,
+    _quota: Stopping,
     pub(super) store: Store,
     pub(super) service: Service,
     rpc: Option<rpc::Server>,
@@ -44,12 +45,25 @@ pub(super) struct Server {
 
 /// Opens the port for other nodes: on `bind_addr`, or else on all IPv4 addresses, as Consul does. With `-dev` only on
 /// loopback.
-pub(super) async fn bind(world: &World, config: &Config, cluster: Cluster) -> Result<Bound> {
-    let service = Service::new(world, cluster.supported_version());
+pub(super) async fn bind(world: &World, workers: &World, config: &Config, cluster: Cluster) -> Result<Bound> {
+    let service = Service::new(workers, cluster.supported_version());
     let Some(port) = config.ports.server else { return Ok(Bound { cluster, service, rpc: None }) };
     let addr = SocketAddr::new(listen(config), port);
     let rpc = rpc::serve(world, addr, cluster.identity(), Arc::new(service.clone())).await?;
     Ok(Bound { cluster, service, rpc: Some(rpc) })
+}
+
+/// Warns while the data nears its quota.
+async fn warn_about_quota(store: Store) {
+    loop {
+        let (bytes, quota) = store.here(|state| (state.stored_bytes(), state.storage_quota()));
+        let near = quota.filter(|quota| bytes >= quota / 100 * limits::QUOTA_WARNING_PERCENT);
+        if let Some(quota) = near {
+            let cure = "delete data, or raise it with quorate operator cluster set -quota-bytes";
+            tracing::warn!(bytes, quota, "at the storage quota, writes that add data are refused: {cure}");
+        }
+        store.world().sleep(if near.is_some() { limits::QUOTA_WARNING_PAUSE } else { limits::QUOTA_POLL }).await;
+    }
 }
 
 /// The address to listen on for other nodes.
@@ -106,7 +120,8 @@ impl Bound {
         };
         let leader = Leader::start(world, identity.clone(), leading(config, world), nodes, raft.clone(), &news);
         let store = Store::new(world, identity.clone(), settings, (raft.clone(), leader.clone()), watch);
-        Ok(Server { raft, leader, store, service: self.service, rpc: self.rpc })
+        let _quota = Stopping(world.spawn(warn_about_quota(store.clone())));
+        Ok(Server { raft, leader, store, _quota, service: self.service, rpc: self.rpc })
     }
 }
 

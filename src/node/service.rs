@@ -24,7 +24,9 @@ use crate::world::World;
 /// The port opens before the server is ready, so that an occupied port is noticed early.
 #[derive(Clone)]
 pub(super) struct Service {
-    world: World,
+    /// Where the requests of client agents run.
+    pub(super) workers: World,
+    dns_settings: Arc<dns::SettingsCache>,
     supported_version: u8,
     pub(super) raft: raft::Service,
     edges: Arc<OnceLock<Edges>>,
@@ -44,10 +46,20 @@ pub(super) struct Edges {
 }
 
 impl Service {
-    pub(super) fn new(world: &World, supported_version: u8) -> Service {
+    pub(super) fn new(workers: &World, supported_version: u8) -> Service {
         let (raft, streams) = (raft::Service::default(), Streams::default());
-        let (edges, gossip_port, wan, guard) = Default::default();
-        Service { world: world.clone(), supported_version, raft, edges, streams, gossip_port, wan, guard }
+        let (edges, gossip_port, wan, guard, dns_settings) = Default::default();
+        Service {
+            workers: workers.clone(),
+            dns_settings,
+            supported_version,
+            raft,
+            edges,
+            streams,
+            gossip_port,
+            wan,
+            guard,
+        }
     }
 
     /// Begins to answer client agents.
@@ -72,6 +84,14 @@ fn starting() -> Error {
 impl rpc::Service for Service {
     fn is_member(&self, peer: &Peer) -> bool {
         self.raft.is_member(peer)
+    }
+
+    fn call_world(&self, kind: u8) -> Option<World> {
+        CallKind::from_number(kind).is_some_and(CallKind::is_for_agents).then(|| self.workers.clone())
+    }
+
+    fn stream_world(&self, kind: u8) -> Option<World> {
+        (kind == StreamKind::Http.number()).then(|| self.workers.clone())
     }
 
     async fn enroll(&self, request: &[u8]) -> Vec<u8> {
@@ -102,7 +122,7 @@ impl rpc::Service for Service {
             | CallKind::Recovery => self.raft.call(peer, kind, body).await,
             CallKind::Dns => {
                 let Edges { store, access, .. } = self.edges()?;
-                dns::Resolver { store, access, wan: self.wan().as_ref() }.answer_call(&body).await
+                dns::Resolver { store, access, wan: self.wan().as_ref() }.answer_call(&body, &self.dns_settings).await
             }
             CallKind::Rights => self.edges()?.http.rights(&body).await,
             CallKind::ResolveToken => self.edges()?.http.resolve_token(&body).await,
@@ -142,6 +162,6 @@ impl Service {
                 None => Either::Right(edges.get().map(|edges| edges.http.clone()).unwrap_or_default().answer(request)),
             }
         };
-        self.streams.serve(&self.world, incoming, outgoing, answer).await;
+        self.streams.serve(&self.workers, incoming, outgoing, answer).await;
     }
 }

@@ -19,6 +19,7 @@ use crate::replication::Source;
 use crate::rpc::{self, CallKind, Peer, Receiver, Sender, StreamKind};
 use crate::storage::small;
 use crate::wan::{self, Setup, Wan};
+use crate::world::World;
 
 /// The file with the addresses of the WAN pool.
 const KNOWN: &str = "gossip-wan";
@@ -53,7 +54,7 @@ pub(super) async fn start(
         None => false,
     };
     let opens = setup.is_some() && (wan.open || was_joined);
-    let wan = Wan::new(server.store.clone(), setup);
+    let wan = Wan::new(server.store.clone(), server.service.workers.clone(), setup);
     let _ = server.service.wan.set(wan.downgrade());
     // Its own datacenter needs this server all the same.
     if opens && let Err(error) = wan.open().await {
@@ -78,6 +79,15 @@ impl WanService {
 
 #[async_trait]
 impl rpc::Service for WanService {
+    fn call_world(&self, kind: u8) -> Option<World> {
+        // The numbers of gossip have no row.
+        CallKind::from_number(kind).filter(|kind| *kind != CallKind::LocateWan).map(|_| self.service.workers.clone())
+    }
+
+    fn stream_world(&self, _kind: u8) -> Option<World> {
+        Some(self.service.workers.clone())
+    }
+
     async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
         match CallKind::admit(&peer, kind)? {
             CallKind::Dns | CallKind::ResolveToken | CallKind::Rights => self.service.call(peer, kind, body).await,

@@ -24,7 +24,7 @@ use crate::limits;
 use crate::rpc;
 use crate::store::Store;
 use crate::sync::{Mutex, MutexGuard, PoisonError};
-use crate::world::{Instant, Task};
+use crate::world::{Instant, Task, World};
 
 /// The words that Consul's clients know.
 pub(crate) const NO_PATH: &str = crate::api::datacenter::NO_PATH;
@@ -50,6 +50,8 @@ pub(crate) struct WeakWan(Weak<Inner>);
 
 struct Inner {
     store: Store,
+    /// Where the connections for forwarded requests run.
+    workers: World,
     /// `None` if the port is off, or the server has stopped.
     setup: tokio::sync::Mutex<Option<Setup>>,
     open: Mutex<Option<Open>>,
@@ -79,8 +81,8 @@ impl WeakWan {
 }
 
 impl Wan {
-    pub fn new(store: Store, setup: Option<Setup>) -> Wan {
-        Wan(Arc::new(Inner { store, setup: setup.into(), open: Mutex::default() }))
+    pub fn new(store: Store, workers: World, setup: Option<Setup>) -> Wan {
+        Wan(Arc::new(Inner { store, workers, setup: setup.into(), open: Mutex::default() }))
     }
 
     pub fn downgrade(&self) -> WeakWan {
@@ -101,6 +103,13 @@ impl Wan {
     /// # Errors
     /// [`Error::Operator`] if the port is off, or none can be used.
     pub async fn open(&self) -> Result<Gossip> {
+        // On the first thread, because a socket belongs to the thread that opens it.
+        let wan = self.clone();
+        let opened = self.0.store.world().run(Box::pin(async move { wan.open_here().await })).await;
+        opened.map_err(|lost| Error::Retry(lost.to_string()))?
+    }
+
+    async fn open_here(&self) -> Result<Gossip> {
         let setup = self.0.setup.lock().await;
         let off = || Error::Operator("This server does not join other datacenters (ports.serf_wan is -1)".into());
         let Setup { identity, keyring, settings, timing, service } = setup.as_ref().ok_or_else(off)?;
@@ -144,7 +153,7 @@ impl Wan {
         let datacenter = pool.datacenter(name)?;
         if !links.get(name).is_some_and(|link| link.leads_to(&datacenter)) {
             let store = &self.0.store;
-            links.insert(name.into(), Forwarder::to_datacenter(store.world(), &store.identity().name, &datacenter));
+            links.insert(name.into(), Forwarder::to_datacenter(&self.0.workers, &store.identity().name, &datacenter));
         }
         links.get(name).cloned()
     }

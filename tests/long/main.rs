@@ -109,7 +109,7 @@ fn disk_use_stays_bounded_under_a_days_overwrites() {
     }
     println!("{}", report(load));
     println!("at most {most} bytes on disk in {samples} samples");
-    assert!(most < 600 << 20, "{most} bytes on disk");
+    assert!(most < 300 << 20, "{most} bytes on disk");
 }
 
 #[test]

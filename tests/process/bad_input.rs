@@ -26,7 +26,7 @@ fn flags_that_make_no_sense_are_refused() {
     refused(&["agent", "-dev", "-http-port=web"], &["web"]);
     refused(&["agent", "-dev", "-client=nonsense"], &["nonsense"]);
     refused(&["agent", "-dev", "-bind=1.2.3"], &["1.2.3"]);
-    refused(&["agent", "-dev", "-node=a b"], &["a b"]);
+    refused(&["agent", "-dev", "-node=a\tb"], &["-node"]);
     refused(&["agent", "-dev", "-node-id=7"], &["7"]);
     refused(&["agent", "-dev", "-datacenter=a.b"], &["a.b"]);
     refused(&["agent", "-dev", "-log-level=loud"], &["loud"]);

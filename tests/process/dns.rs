@@ -119,7 +119,7 @@ fn an_address_that_cannot_be_used_is_named_with_its_setting() {
     let taken = UdpSocket::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port();
     let (http, dns) = (format!("-http-port={}", free_port()), format!("-dns-port={port}"));
-    let output = quorate(&["agent", "-dev", "-server-port=0", &http, &dns]);
+    let output = quorate(&["agent", "-dev", "-server-port=0", "-serf-lan-port=0", &http, &dns]);
     let text = stdout(&output) + &stderr(&output);
     assert_eq!(output.status.code(), Some(1), "{text}");
     assert!(text.contains(&format!("127.0.0.1:{port}")) && text.contains("ports.dns"), "{text}");
@@ -132,6 +132,25 @@ fn server_and_host(dir: &Path, both: &[&str], flags: &[&str]) -> (Agent, Agent, 
     let (data, join) = (format!("-data-dir={}", dir.display()), format!("-retry-join=127.0.0.1:{lan}"));
     let own = ["-bind=127.0.0.1", "-node=h", "-retry-interval=1s", &data, &join, &format!("-dns-port={port}")];
     (server, Agent::start(&[&own, both, flags].concat()), port)
+}
+
+#[test]
+fn the_long_settings_of_a_client_agent_count_for_every_question() {
+    let dir = tempfile::tempdir().unwrap();
+    let ttls = r#"-hcl=dns_config { service_ttl { a = "1s", b = "2s", c = "3s", d = "4s", consul = "77s" } }"#;
+    let (server, _host, port) = server_and_host(dir.path(), &[], &[ttls]);
+    wait_until("the server's service", || server.get("/v1/catalog/service/consul").json() != serde_json::json!([]));
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    socket.set_read_timeout(Some(crate::support::HANG)).unwrap();
+    let question = b"\0\x01\0\0\0\x01\0\0\0\0\0\0\x06consul\x07service\x06consul\0\0\x01\0\x01";
+    // The first question brings the settings to the server, and the second only their fingerprint.
+    for _ in 0..2 {
+        let mut answer = [0; 512];
+        socket.send_to(question, ("127.0.0.1", port)).unwrap();
+        let length = socket.recv(&mut answer).unwrap();
+        let record = [0, 0, 0, 77, 0, 4, 127, 0, 0, 1];
+        assert!(answer[..length].windows(record.len()).any(|bytes| bytes == record), "{:?}", &answer[..length]);
+    }
 }
 
 #[test]

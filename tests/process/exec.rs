@@ -14,7 +14,7 @@ fn start(args: &[&str]) -> (Agent, String) {
 #[test]
 fn a_command_is_killed_with_its_children_when_nobody_waits_for_it_any_more() {
     let (agent, http) = start(&["-hcl=disable_remote_exec=false"]);
-    let line = "sleep 600 & echo $$ $!; setsid sleep 600";
+    let line = "sleep 600 & echo $$ $!; setsid sleep 600; true";
     let mut command = Command::new(program())
         .args(["exec", &http, "-wait=5s", line])
         .stdout(Stdio::piped())

@@ -8,6 +8,7 @@ mod support;
 mod access;
 mod agent_tokens;
 mod bad_input;
+mod capacity;
 mod certificates;
 mod client;
 mod commands;

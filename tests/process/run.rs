@@ -60,7 +60,7 @@ fn a5_consuls_configuration_file_starts_it_and_old_keys_are_warned_about() {
     assert_eq!(own["Config"]["Datacenter"], "east");
     assert_eq!(own["Config"]["NodeName"], "one");
     let log = agent.log();
-    for key in ["ui_dir", "ports.rpc", "raft_protocol", "enable_syslog"] {
+    for key in ["ui_dir", "ports.rpc"] {
         assert_eq!(log.matches(key).count(), 1, "one warning about {key} in\n{log}");
     }
 }

@@ -25,7 +25,8 @@ fn example(route: &Route) -> String {
 
 #[test]
 fn every_route_refuses_a_target_that_it_cannot_honour() {
-    const HONOURED: [(&str, &str); 7] = [
+    const HONOURED: [(&str, &str); 8] = [
+        ("/v1/acl/binding-rules", "authmethod"),
         ("/v1/acl/tokens", "authmethod"),
         ("/v1/acl/tokens", "servicename"),
         ("/v1/agent/force-leave/{*node}", "wan"),
@@ -93,6 +94,8 @@ fn every_command_refuses_another_datacenter() {
     let (agent, dir) = (start(), tempfile::tempdir().unwrap());
     let backup = dir.path().join("backup").display().to_string();
     assert!(agent.run(&["snapshot", "save", "-datacenter=dc1", &backup]).status.success());
+    let [bearer, sink] = ["bearer", "sink"].map(|name| dir.path().join(name).display().to_string());
+    std::fs::write(&bearer, "jwt").unwrap();
     let all = commands(&[]);
     assert!(all.contains(&"operator raft remove-peer".into()), "{all:?}");
     for command in all {
@@ -101,6 +104,10 @@ fn every_command_refuses_another_datacenter() {
             ["acl", "token", "create"] => &["-policy-id", ID],
             ["acl", "role", "create"] => &["-name=a", "-policy-id", ID],
             ["acl", "policy", "create"] => &["-name=a", "-rules=acl = \"read\""],
+            ["acl", "auth-method", "create"] => &["-name=a", "-type=jwt", "-config={}"],
+            ["acl", "binding-rule", "create"] => &["-method=a", "-bind-name=a"],
+            ["acl", "auth-method" | "templated-policy", "read" | "update" | "delete" | "preview"] => &["-name=a"],
+            ["login"] => &["-method=a", "-bearer-token-file", &bearer, "-token-sink-file", &sink],
             ["acl", _, "read" | "update" | "delete" | "clone"] | [.., "remove-peer" | "deregister"] => &["-id", ID],
             ["acl", "set-agent-token"] => &["dns", ID],
             ["event"] | ["services", "register"] => &["-name=a"],

@@ -53,7 +53,7 @@ pub enum Templates {
 pub async fn run(cx: &mut Context, command: Templates) -> anyhow::Result<()> {
     match command {
         Templates::List { output, http } => {
-            let all = http.acl(cx).await?.templates().await?;
+            let all = all(cx, &http).await?;
             output.print(cx, &all, |_| all.keys().map(|name| format!("{name}\n")).collect())
         }
         Templates::Preview { name, var, output, http } => {
@@ -61,7 +61,7 @@ pub async fn run(cx: &mut Context, command: Templates) -> anyhow::Result<()> {
             output.print(cx, &policy, |_| page(&policy.name, &policy.description, &policy.rules))
         }
         Templates::Read { name, output, http } => {
-            let template = http.acl(cx).await?.templates().await?.remove(&name);
+            let template = all(cx, &http).await?.remove(&name);
             let template = template
                 .with_context(|| format!("There is no {name:?}: quorate acl templated-policy list shows all"))?;
             output.print(cx, &template, |_| page(&name, &template.description, &template.template))
@@ -75,4 +75,13 @@ fn page(name: &str, description: &str, rules: &str) -> String {
     page.line("Description", description);
     page.block("Rules", rules);
     page.finish()
+}
+
+/// The agent itself answers, because the templates are a part of the program.
+async fn all(
+    cx: &Context,
+    http: &HttpFlags,
+) -> anyhow::Result<std::collections::BTreeMap<String, crate::api::login::Template>> {
+    http.agent_client(cx).await?;
+    Ok(http.acl(cx).await?.templates().await?)
 }

@@ -53,10 +53,11 @@ pub async fn run(cx: &mut Context, agent: Agent) -> anyhow::Result<ExitCode> {
         config = Config::load(&world, &flags) => config?,
         _ = signals.next_stop() => return Ok(ExitCode::FAILURE),
     };
-    let outputs = output::Outputs::open(&world, &config.log_targets).await?;
+    let (outputs, warnings) = output::Outputs::open(&world, &config.log_targets).await;
     let (subscriber, logs) =
         log::logger(log::level(config.log_level), config.log_json, world.clock.clone(), outputs.clone());
     tracing::subscriber::set_global_default(subscriber).context("a logger is running already")?;
+    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     let ended = live(cx, flags, config, logs, signals).await;
     outputs.flush(&world).await;
     ended

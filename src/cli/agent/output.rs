@@ -3,7 +3,6 @@
 use std::io::{self, Write};
 use std::sync::Arc;
 
-use anyhow::Context as _;
 use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
 
@@ -20,17 +19,20 @@ pub struct Outputs {
 }
 
 impl Outputs {
-    pub async fn open(world: &World, targets: &LogTargets) -> anyhow::Result<Outputs> {
-        let syslog = targets
-            .syslog
-            .map(Syslog::open)
-            .transpose()
-            .context("enable_syslog: no syslog daemon listens at /dev/log")?;
-        let file = match targets.file.clone() {
-            Some(settings) => Some(LogFile::start(world, settings, Kind::Log).await?),
-            None => None,
-        };
-        Ok(Outputs { file, syslog: syslog.map(Arc::new) })
+    /// Also returns warnings about the targets that cannot be used. They do not keep an agent from starting.
+    pub async fn open(world: &World, targets: &LogTargets) -> (Outputs, Vec<String>) {
+        let (mut outputs, mut warnings) = (Outputs { file: None, syslog: None }, Vec::new());
+        match targets.syslog.map(Syslog::open).transpose() {
+            Ok(syslog) => outputs.syslog = syslog.map(Arc::new),
+            Err(error) => warnings.push(format!("enable_syslog has no effect: no daemon listens at /dev/log: {error}")),
+        }
+        if let Some(settings) = targets.file.clone() {
+            match LogFile::start(world, settings, Kind::Log).await {
+                Ok(file) => outputs.file = Some(file),
+                Err(error) => warnings.push(format!("log_file has no effect: {error}")),
+            }
+        }
+        (outputs, warnings)
     }
 
     /// Waits until the last lines are in the file.

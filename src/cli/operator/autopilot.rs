@@ -94,8 +94,7 @@ pub async fn run(cx: &mut Context, autopilot: Autopilot) -> anyhow::Result<ExitC
         }
         Autopilot::SetConfig(set) => {
             let client = set.http.client(cx).await?;
-            let now = client.autopilot().await?;
-            let wanted = Configuration {
+            let wanted = |now: Configuration| Configuration {
                 cleanup_dead_servers: set.cleanup_dead_servers.unwrap_or(now.cleanup_dead_servers),
                 last_contact_threshold: set.last_contact_threshold.unwrap_or(now.last_contact_threshold),
                 max_trailing_logs: set.max_trailing_logs.unwrap_or(now.max_trailing_logs),
@@ -103,7 +102,9 @@ pub async fn run(cx: &mut Context, autopilot: Autopilot) -> anyhow::Result<ExitC
                 server_stabilization_time: set.server_stabilization_time.unwrap_or(now.server_stabilization_time),
                 ..now
             };
-            if !client.set_autopilot(&wanted).await? {
+            let attempt = async || client.set_autopilot(&wanted(client.autopilot().await?)).await;
+            // The first leader of a cluster stores the settings of its configuration at about this time.
+            if !attempt().await? && !attempt().await? {
                 bail!(
                     "another client changed the settings at the same time: check them with get-config, and try again"
                 );

@@ -33,9 +33,10 @@ pub struct Status {
 
 /// Changes settings. Settings without a flag keep their values
 #[derive(Args)]
-#[group(id = "settings", required = true, args = ["enforce_agent_tokens", "lock_delay"])]
+#[group(id = "settings", required = true, args = ["enforce_agent_tokens", "lock_delay", "quota_bytes"])]
 #[command(after_help = "Examples:\n  \
     quorate operator cluster set -enforce-agent-tokens=true    after all agents have tokens\n  \
+    quorate operator cluster set -quota-bytes=4000000000       if the servers have the memory for it\n  \
     quorate operator cluster set -lock-delay=0s                after a recovery, if all old holders have stopped")]
 pub struct Set {
     /// Agents need tokens to register their node, services and checks
@@ -45,6 +46,9 @@ pub struct Set {
     /// Grant no lock for this long from now on. Replaces the delay of a recovery
     #[arg(long, value_name = "DURATION")]
     lock_delay: Option<GoDuration>,
+    /// Refuse writes that add data once this much is stored. 0 for no quota
+    #[arg(long, value_name = "BYTES")]
+    quota_bytes: Option<u64>,
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -55,7 +59,8 @@ pub async fn run(cx: &mut Context, cluster: Cluster) -> anyhow::Result<ExitCode>
             let status = http.client(cx).await?.cluster_status(http.stale).await?;
             writeln!(cx.out, "Version = {}", status.version)?;
             writeln!(cx.out, "EnforceAgentTokens = {}", status.enforce_agent_tokens)?;
-            writeln!(cx.out, "LockDelay = {}\n", status.lock_delay)?;
+            writeln!(cx.out, "LockDelay = {}", status.lock_delay)?;
+            writeln!(cx.out, "StoredBytes = {}\nQuotaBytes = {}\n", status.stored_bytes, status.quota_bytes)?;
             let mut rows = vec![["Server", "ID", "Supports"].map(String::from).to_vec()];
             rows.extend(status.servers.into_iter().map(|server| {
                 let version = server.supported_version.map_or("no answer".into(), |version| version.to_string());
@@ -63,8 +68,11 @@ pub async fn run(cx: &mut Context, cluster: Cluster) -> anyhow::Result<ExitCode>
             }));
             write!(cx.out, "{}", columns(&rows))?;
         }
-        Cluster::Set(Set { enforce_agent_tokens, lock_delay, http }) => {
-            http.client(cx).await?.configure_cluster(&ClusterSettings { enforce_agent_tokens, lock_delay }).await?;
+        Cluster::Set(Set { enforce_agent_tokens, lock_delay, quota_bytes, http }) => {
+            http.client(cx)
+                .await?
+                .configure_cluster(&ClusterSettings { enforce_agent_tokens, lock_delay, quota_bytes })
+                .await?;
             writeln!(cx.out, "Settings updated")?;
         }
     }

@@ -38,8 +38,19 @@ impl Held {
     /// # Errors
     /// 503 if there is no room for [`limits::HELD_WAIT`].
     pub async fn make(&self, world: &World, make: impl Fn() -> Response) -> Result<Response, Failure> {
+        self.make_with(world, || std::future::ready(Ok(make()))).await
+    }
+
+    /// [`Held::make`] for an answer that takes time.
+    ///
+    /// # Errors
+    /// The same, and those of `make`.
+    pub async fn make_with<F>(&self, world: &World, make: impl Fn() -> F) -> Result<Response, Failure>
+    where
+        F: Future<Output = Result<Response, Failure>>,
+    {
         let units = {
-            let response = make();
+            let response = make().await?;
             let units = units(&response);
             match self.0.clone().try_acquire_many_owned(units) {
                 Ok(_) if units == 0 => return Ok(response),
@@ -48,7 +59,7 @@ impl Held {
             }
         };
         let room = self.room(world, units).await?;
-        sent(make(), room).await
+        sent(make().await?, room).await
     }
 
     /// Keeps an answer in memory until there is room for it. Only one such answer can wait at a time.

@@ -109,7 +109,10 @@ pub(crate) async fn serve_federated(
     }
     let (stop, stopping) = watch::channel(false);
     let per_client = config.connections_per_client;
-    let offload = Offload::new(&world);
+    let offload = options
+        .background
+        .as_ref()
+        .map_or_else(|| Offload::new(&world), |(world, threads)| Offload::on(world, *threads));
     let domain = Arc::new(ArcSwap::from_pointee(config.domain.clone()));
     let stop_waits = watch::Sender::new(false);
     let backend = match &node.data {

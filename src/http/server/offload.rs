@@ -1,45 +1,69 @@
-//! Makes the bodies of long answers on another thread.
+//! Makes long answers on background threads.
 //!
-//! On the main thread, one long list would delay all other clients. Only one chunk is made at a time for all answers
-//! together, so that long lists use at most one processor.
+//! On a worker, one long list would delay all other clients of that worker. The answers take turns, one piece at a time.
 
 use std::sync::Arc;
 
 use axum::body::Body;
 use futures_util::stream;
-use tokio::sync::Mutex;
+use tokio::sync::Semaphore;
 
+use super::reply::Failure;
+use crate::error::Error;
+use crate::limits;
 use crate::world::{TaskLost, World};
 
-/// Makes chunks on other threads.
+pub fn busy() -> Error {
+    Error::Busy("Too many expensive reads wait on this server; repeat the request later".into())
+}
+
+/// Runs work on other threads.
 #[derive(Clone)]
 pub struct Offload {
     world: World,
-    turn: Arc<Mutex<()>>,
+    turns: Arc<Semaphore>,
 }
 
 impl Offload {
-    /// Uses the world's threads for blocking work.
+    /// Uses one of the world's threads for blocking work.
     pub fn new(world: &World) -> Offload {
-        Offload { world: world.clone(), turn: Arc::default() }
+        Offload { world: world.clone(), turns: Arc::new(Semaphore::new(1)) }
+    }
+
+    /// Uses a pool. Each of its threads finds its next piece waiting.
+    pub fn on(pool: &World, threads: usize) -> Offload {
+        Offload { world: pool.clone(), turns: Arc::new(Semaphore::new((threads * 2).max(1))) }
     }
 
     /// Runs one piece of work.
-    pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, TaskLost> {
-        let _turn = self.turn.lock().await;
-        self.world.blocking(work).await
+    ///
+    /// # Errors
+    /// 503 if its turn does not come within [`limits::OFFLOAD_WAIT`].
+    pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Failure> {
+        let turn =
+            self.world.timeout(limits::OFFLOAD_WAIT, self.turns.clone().acquire_owned()).await.ok_or_else(busy)?;
+        self.in_turn(turn, work).await.map_err(|lost| Failure::internal(lost.to_string()))
     }
 
     /// A body of chunks. Each chunk is made after the client has taken the one before.
     pub fn body(&self, chunks: impl Iterator<Item = Vec<u8>> + Send + 'static) -> Body {
         let offload = self.clone();
         Body::from_stream(stream::try_unfold(chunks, move |mut chunks| {
-            let Offload { world, turn } = offload.clone();
+            let offload = offload.clone();
             async move {
-                let _turn = turn.lock().await;
-                world.blocking(move || chunks.next().map(|chunk| (chunk, chunks))).await
+                let turn = offload.turns.clone().acquire_owned().await;
+                offload.in_turn(turn, move || chunks.next().map(|chunk| (chunk, chunks))).await
             }
         }))
+    }
+
+    /// The turn lasts as long as the work, also if the client leaves.
+    async fn in_turn<T: Send + 'static>(
+        &self,
+        turn: impl Send + 'static,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, TaskLost> {
+        self.world.blocking(move || (work(), turn).0).await
     }
 }
 

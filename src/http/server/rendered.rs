@@ -1,12 +1,15 @@
-//! Keeps the bodies of answers about services until an instance changes.
+//! Keeps the bodies of answers about the catalog until their rows change.
 //!
 //! Many clients ask for the same service, and one change wakes all its watchers. Writing and compressing the JSON is
 //! most of the cost of such a read, so the server does it once. Every read still gets its own state and its own rights
-//! first (R1, A1). It takes a kept body only if that body was made for the same index and the same rights.
+//! first (R1, A1). It takes a kept body only if that body was made from the same rows with the same rights.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 use http::request::Parts;
+use tokio::sync::OnceCell;
 
 use super::reply::{self, Encoded};
 use crate::acl::Rights;
@@ -39,39 +42,77 @@ pub struct Rendered {
     pub hides: bool,
 }
 
-/// The bodies for the newest index that a read has seen.
 #[derive(Default)]
-pub struct Bodies(Mutex<Kept>);
-
-#[derive(Default)]
-struct Kept {
-    index: u64,
-    bodies: BTreeMap<Question, (Rights, Rendered)>,
-    bytes: usize,
+pub struct Bodies {
+    entries: Mutex<BTreeMap<Question, Arc<Entry>>>,
+    /// The size of their bodies and questions, roughly.
+    bytes: AtomicUsize,
 }
+
+struct Entry {
+    rights: Rights,
+    /// The first and the last index that is known to have this body.
+    from: u64,
+    until: AtomicU64,
+    /// Reads that come while it is made wait for it.
+    body: OnceCell<Rendered>,
+}
+
+/// Says whether the rows of a question are the same from one index up to another.
+pub type Unchanged<'a> = &'a (dyn Fn(u64, u64) -> bool + Sync);
 
 impl Bodies {
     /// The kept body for this question, or else a new one.
-    pub fn get(&self, question: Question, index: u64, rights: &Rights, render: impl FnOnce() -> Rendered) -> Rendered {
-        let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if index < kept.index {
-            return render();
+    ///
+    /// # Errors
+    /// Those of `render`.
+    pub async fn get<E>(
+        &self,
+        question: Question,
+        (index, unchanged): (u64, Unchanged<'_>),
+        rights: &Rights,
+        render: impl Future<Output = Result<Rendered, E>>,
+    ) -> Result<Rendered, E> {
+        let size = question.target.len() + question.token.len();
+        let entry = self.entry(question, index, unchanged, rights);
+        let counted = || async {
+            let count = |rendered: &Rendered| _ = self.bytes.fetch_add(size + rendered.body.bytes.len(), Relaxed);
+            render.await.inspect(count)
+        };
+        entry.body.get_or_try_init(counted).await.cloned()
+    }
+
+    fn entry(&self, question: Question, index: u64, unchanged: Unchanged<'_>, rights: &Rights) -> Arc<Entry> {
+        let lock = || self.entries.lock().unwrap_or_else(PoisonError::into_inner);
+        let new =
+            || Arc::new(Entry { rights: rights.clone(), from: index, until: index.into(), body: OnceCell::new() });
+        let kept = lock().get(&question).filter(|entry| entry.rights == *rights).cloned();
+        if let Some(entry) = kept {
+            let until = entry.until.load(Relaxed);
+            if index < entry.from {
+                return new();
+            }
+            if index <= until || unchanged(until, index) {
+                entry.until.fetch_max(index, Relaxed);
+                return entry;
+            }
         }
-        if index > kept.index || kept.bytes > limits::RENDERED_BYTES || kept.bodies.len() >= limits::RENDERED_BODIES {
-            *kept = Kept { index, ..Kept::default() };
+        let (entry, mut entries) = (new(), lock());
+        let is_full = self.bytes.load(Relaxed) > limits::RENDERED_BYTES || entries.len() >= limits::RENDERED_BODIES;
+        let forgotten = is_full.then(|| (std::mem::take(&mut *entries), self.bytes.store(0, Relaxed)));
+        let replaced = entries.insert(question, entry.clone());
+        if let Some(old) = replaced.as_ref().and_then(|old| old.body.get()) {
+            let _ = self.bytes.fetch_update(Relaxed, Relaxed, |bytes| bytes.checked_sub(old.body.bytes.len()));
         }
-        if let Some((_, rendered)) = kept.bodies.get(&question).filter(|(allowed, _)| allowed == rights) {
-            return rendered.clone();
-        }
-        let rendered = render();
-        kept.bytes += question.target.len() + question.token.len() + rendered.body.bytes.len();
-        kept.bodies.insert(question, (rights.clone(), rendered.clone()));
-        rendered
+        // Freeing takes long, so it comes after the lock.
+        drop((entries, forgotten, replaced));
+        entry
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt;
     use http::{HeaderMap, Request};
 
     use super::*;
@@ -84,10 +125,13 @@ mod tests {
     /// Whether a read has to make its body, which has this size.
     fn renders(bodies: &Bodies, uri: &str, index: u64, rights: &Rights, size: usize) -> bool {
         let mut rendered = false;
-        bodies.get(question(uri, ""), index, rights, || {
+        let render = async {
             rendered = true;
-            Rendered { body: Encoded::new(&HeaderMap::new(), vec![0; size].into()), hides: false }
-        });
+            Ok::<_, ()>(Rendered { body: Encoded::new(&HeaderMap::new(), vec![0; size].into()), hides: false })
+        };
+        // The rows change at index 6.
+        let unchanged = |from, to| !(from + 1..=to).contains(&6);
+        assert!(bodies.get(question(uri, ""), (index, &unchanged), rights, render).now_or_never().unwrap().is_ok());
         rendered
     }
 
@@ -101,10 +145,10 @@ mod tests {
     }
 
     #[test]
-    fn a_body_serves_only_its_own_index_and_rights() {
+    fn a_body_serves_only_the_same_rows_and_rights() {
         let (bodies, all) = (Bodies::default(), Rights::everything());
         let at = |index| renders(&bodies, "/web", index, &all, 1);
-        assert_eq!([5, 5, 6, 5, 6].map(at), [true, false, true, true, false]);
+        assert_eq!([4, 5, 6, 5, 9, 7].map(at), [true, false, true, true, false, false]);
         let none = Rights::new(Bearer::Agent("n".into()), Rules::default(), Access::Deny);
         assert!(renders(&bodies, "/web", 6, &none, 1));
     }
@@ -113,7 +157,7 @@ mod tests {
     fn many_questions_take_no_more_room() {
         for (count, size) in [(limits::RENDERED_BODIES, 1), (4, limits::RENDERED_BYTES / 4)] {
             let (bodies, all) = (Bodies::default(), Rights::everything());
-            assert!((0..count).chain([0]).all(|number| renders(&bodies, &format!("/{number}"), 1, &all, size)));
+            assert!((0..=count).chain([0]).all(|number| renders(&bodies, &format!("/{number}"), 1, &all, size)));
         }
     }
 }

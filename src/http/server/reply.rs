@@ -292,7 +292,12 @@ pub struct Encoded {
 
 impl Encoded {
     pub fn new(request: &HeaderMap, body: Bytes) -> Encoded {
-        let gzip = body.len() >= limits::GZIP_MIN && accepts_gzip(request);
+        Encoded::accepting(body.len() >= limits::GZIP_MIN && accepts_gzip(request), body)
+    }
+
+    /// The same for a client that accepts gzip, or does not.
+    pub fn accepting(gzip: bool, body: Bytes) -> Encoded {
+        let gzip = gzip && body.len() >= limits::GZIP_MIN;
         Encoded { bytes: if gzip { Gzip::new(std::iter::once(body)).flatten().collect() } else { body }, gzip }
     }
 

@@ -315,13 +315,15 @@ async fn no_bytes_bring_a_connection_down() {
         drop(client);
         // Not spawned, so that a panic fails the test.
         let client = Client { address: [127, 0, 0, 1].into(), loopback: true };
-        let mut serving =
-            pin!(serve_connection(world.clone(), router.clone(), stopping.clone(), client, Box::new(stream)));
+        let serving = pin!(serve_connection(world.clone(), router.clone(), stopping.clone(), client, Box::new(stream)));
         // A request that is cut short looks like a half-close, until its time is over.
-        if serving.as_mut().now_or_never().is_none() {
-            clock.advance(limits::HEAD_TIMEOUT * 2);
-            soon(serving).await;
-        }
+        let time = async {
+            loop {
+                tokio::task::yield_now().await;
+                clock.advance(limits::HEAD_TIMEOUT);
+            }
+        };
+        soon(futures_util::future::select(serving, pin!(time))).await;
     }
 }
 

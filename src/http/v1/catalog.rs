@@ -11,6 +11,7 @@ use crate::api::catalog::{Node, NodeServiceList, NodeServices};
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::api::register::Deregistration;
+use crate::convert::filter::{CatalogInstance, selector};
 use crate::convert::to_api;
 use crate::convert::to_state;
 use crate::http::extract::{self, Query};
@@ -19,7 +20,7 @@ use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall};
-use crate::state::catalog::{ServiceRow, first_id, watch_key};
+use crate::state::catalog::{NodeRow, ServiceRow, first_id, watch_key};
 use crate::state::{Catalog, Command, Key, Reply, State, Subject};
 use crate::store::Scope;
 use crate::wan::Wan;
@@ -134,35 +135,31 @@ pub async fn datacenters(call: ServerCall) -> Outcome {
 /// `GET /v1/catalog/nodes`
 pub async fn nodes(call: ServerCall) -> Outcome {
     let query = &call.query;
-    let (wanted, filter, near) = (Wanted::on_nodes(query), query.filter()?, call.near());
-    let nodes = |state: &State, sight: &Authorizer| {
+    let (wanted, filter, near) = (Wanted::on_nodes(query), query.filter::<NodeRow>()?, call.near());
+    let nodes = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
         let nodes = catalog.nodes().filter(|row| wanted.has_meta(&row.node.meta) && sight.node(&row.node.name));
-        Some(filter.of(to_api::all(near.sorted(catalog, nodes, |row| &row.node.name), to_api::node)))
+        to_api::all(near.sorted(catalog, nodes.filter(|row| filter.wants(row)), |row| &row.node.name), to_api::node)
     };
-    call.answer_subject(Scope::Prefix(Subject::Node, "".into()), nodes).await
+    call.answer_list((Scope::Prefix(Subject::Node, "".into()), Subject::Node), nodes).await
 }
 
 /// `GET /v1/catalog/services`
 pub async fn services(call: ServerCall) -> Outcome {
     let query = &call.query;
-    let (wanted, filter) = (Wanted::on_nodes(query), query.filter()?);
-    let services = |state: &State, sight: &Authorizer| {
+    let (wanted, filter) = (Wanted::on_nodes(query), query.filter::<CatalogInstance>()?);
+    let services = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
         if wanted.meta.is_empty() && filter.wants_all() {
             let mut services = catalog.services();
             if !sight.is_open() {
                 services.retain(|name, _| sight.service(name));
             }
-            return Some(services);
+            return services;
         }
-        let fits = |row: &ServiceRow| {
-            filter.wants_all() || to_api::catalog_service(catalog, row).is_some_and(|row| filter.wants(&row))
-        };
         let mut found: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        let wanted =
-            |row: &&Arc<ServiceRow>| wanted.has_node(catalog, row) && fits(row) && sight.service(&row.service.name);
-        for row in catalog.all_services().filter(wanted) {
+        let rows = catalog.all_services().filter(|row| wanted.has_node(catalog, &row.node_name));
+        for row in rows.filter(selector(&filter, catalog)).filter(|row| sight.service(&row.service.name)) {
             let tags = found.entry(row.service.name.clone()).or_default();
             tags.extend(row.service.tags.iter().cloned());
         }
@@ -170,9 +167,10 @@ pub async fn services(call: ServerCall) -> Outcome {
             tags.sort();
             tags.dedup();
         }
-        Some(found)
+        found
     };
-    call.answer_subject(Scope::Prefix(Subject::Service, "".into()), services).await
+    // Checks do not change the list, so they end no wait. They do raise its index.
+    call.answer_list((Scope::Prefix(Subject::NodeServices, "".into()), Subject::Service), services).await
 }
 
 /// `GET /v1/catalog/service/:name`
@@ -189,14 +187,15 @@ pub async fn connect(call: ServerCall) -> Outcome {
 
 async fn listed(call: &ServerCall, which: Instances) -> Outcome {
     let query = &call.query;
-    let (scope, wanted, filter, near) = (which.scope()?, Wanted::tagged(query), query.filter()?, call.near());
-    let instances = |state: &State, sight: &Authorizer| {
+    let (scope, wanted, near) = (which.scope()?, Wanted::tagged(query), call.near());
+    let filter = query.filter::<CatalogInstance>()?;
+    let instances = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
         let rows = which.rows(catalog).filter(|row| wanted.has(catalog, row) && sight.instance(row));
-        let rows = near.sorted(catalog, rows, |row| &row.node_name);
-        Some(filter.of(rows.filter_map(|row| to_api::catalog_service(catalog, row)).collect()))
+        let rows = near.sorted(catalog, rows.filter(selector(&filter, catalog)), |row| &row.node_name);
+        Vec::from_iter(rows.filter_map(|row| to_api::catalog_service(catalog, row)))
     };
-    call.answer_subject(scope, instances).await
+    call.answer_list((scope, Subject::Service), instances).await
 }
 
 /// Which instances the client asks for.
@@ -349,11 +348,12 @@ impl Wanted {
     /// Whether an instance is selected.
     pub fn has(&self, catalog: &Catalog, row: &ServiceRow) -> bool {
         let tagged = |tag: &String| row.service.tags.iter().any(|own| own.to_lowercase() == *tag);
-        self.tags.iter().all(tagged) && self.has_node(catalog, row)
+        self.tags.iter().all(tagged) && self.has_node(catalog, &row.node_name)
     }
 
-    fn has_node(&self, catalog: &Catalog, row: &ServiceRow) -> bool {
-        self.meta.is_empty() || catalog.node(&row.node_name).is_some_and(|row| self.has_meta(&row.node.meta))
+    /// Whether a node is selected.
+    pub fn has_node(&self, catalog: &Catalog, name: &str) -> bool {
+        self.meta.is_empty() || catalog.node(name).is_some_and(|row| self.has_meta(&row.node.meta))
     }
 
     /// Whether a node with this metadata is selected.

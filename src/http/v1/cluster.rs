@@ -33,7 +33,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Changes settings of the cluster.",
         parameters: &[],
         body: Content::Json(
-            "EnforceAgentTokens, which also needs acl:write, and LockDelay. A missing setting keeps its value.",
+            "EnforceAgentTokens, which also needs acl:write, LockDelay and QuotaBytes. A missing setting keeps its value.",
         ),
         needs: &[Right::Operator(Access::Write)],
         by: By::Server,
@@ -55,6 +55,8 @@ pub async fn status(call: ServerCall) -> Outcome {
             version: state.cluster_version(),
             enforce_agent_tokens: state.cluster_version() >= SETTINGS_VERSION && state.enforces_agent_tokens(),
             lock_delay: state.lock_delay().into(),
+            stored_bytes: state.stored_bytes(),
+            quota_bytes: state.storage_quota().unwrap_or(0),
             servers: servers.collect(),
         })
     };
@@ -66,7 +68,8 @@ pub async fn status(call: ServerCall) -> Outcome {
 pub async fn configure(call: ServerCall, body: Body) -> Outcome {
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
     let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
-    let ClusterSettings { enforce_agent_tokens, lock_delay } = body::json(&call, &body, Unknown::Refused)?;
+    let ClusterSettings { enforce_agent_tokens, lock_delay, quota_bytes: quota } =
+        body::json(&call, &body, Unknown::Refused)?;
     let lock_delay = lock_delay.map(|delay| time("LockDelay", delay)).transpose().map_err(Failure::bad_request)?;
-    kv::done(call.write(Command::Cluster(ClusterChange::Configure { enforce_agent_tokens, lock_delay })).await?)
+    kv::done(call.write(Command::Cluster(ClusterChange::Configure { enforce_agent_tokens, lock_delay, quota })).await?)
 }

@@ -4,6 +4,7 @@ use http::Method;
 
 use super::catalog::{Instances, Wanted, of_service};
 use crate::acl::Authorizer;
+use crate::convert::filter::{HealthInstance, selector};
 use crate::convert::to_api;
 use crate::http::extract;
 use crate::http::parameters::{CACHED, FILTER, FRESH, NEAR, NODE_META, TAG, WAIT, flag};
@@ -95,17 +96,18 @@ pub async fn node(call: ServerCall) -> Outcome {
 /// `GET /v1/health/checks/:service`
 pub async fn checks(call: ServerCall) -> Outcome {
     let name = named(&call, CHECKS, "Missing service name")?;
-    let (wanted, filter, near) = (Wanted::on_nodes(&call.query), call.query.filter()?, call.near());
-    let checks = |state: &State, sight: &Authorizer| {
+    let (wanted, filter, near) = (Wanted::on_nodes(&call.query), call.query.filter::<CheckRow>()?, call.near());
+    let scope = of_service(&name);
+    let checks = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
         let rows = catalog.instances(&name).filter(|row| wanted.has(catalog, row) && sight.instance(row));
         let own = rows.flat_map(|row| {
             let of_it = |check: &&std::sync::Arc<CheckRow>| !check.check.service_id.is_empty();
             catalog.checks_of(&row.node_name, &row.service.id).filter(of_it)
         });
-        Some(filter.of(to_api::all(near.sorted(catalog, own, |row| &row.node_name), to_api::check)))
+        to_api::all(near.sorted(catalog, own.filter(|row| filter.wants(row)), |row| &row.node_name), to_api::check)
     };
-    call.answer_subject(of_service(&name), checks).await
+    call.answer_list((scope, Subject::Service), checks).await
 }
 
 /// `GET /v1/health/service/:service`
@@ -122,40 +124,42 @@ pub async fn connect(call: ServerCall) -> Outcome {
 
 async fn instances(call: &ServerCall, which: Instances) -> Outcome {
     let query = &call.query;
-    let (scope, wanted, filter, near) = (which.scope()?, Wanted::tagged(query), query.filter()?, call.near());
+    let (scope, wanted, near) = (which.scope()?, Wanted::tagged(query), call.near());
+    let filter = query.filter::<HealthInstance>()?;
     // Without a value, or with a Boolean, as in Consul.
     let passing = match query.text("passing").as_deref() {
         None | Some("false" | "0" | "f" | "F" | "FALSE" | "False") => false,
         Some("" | "true" | "1" | "t" | "T" | "TRUE" | "True") => true,
         Some(_) => return Err(Failure::bad_request("Invalid value for ?passing")),
     };
-    let instances = |state: &State, sight: &Authorizer| {
+    let instances = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
         let well = |row: &crate::state::catalog::ServiceRow| {
             !passing
                 || catalog.checks_of(&row.node_name, &row.service.id).all(|row| row.check.status == Status::Passing)
         };
         let rows = which.rows(catalog).filter(|row| wanted.has(catalog, row) && well(row) && sight.instance(row));
-        let rows = near.sorted(catalog, rows, |row| &row.node_name);
-        Some(filter.of(rows.filter_map(|row| to_api::service_entry(catalog, row)).collect()))
+        let rows = near.sorted(catalog, rows.filter(selector(&filter, catalog)), |row| &row.node_name);
+        Vec::from_iter(rows.filter_map(|row| to_api::service_entry(catalog, row)))
     };
-    call.answer_subject(scope, instances).await
+    call.answer_list((scope, Subject::Service), instances).await
 }
 
 /// `GET /v1/health/state/:state`
 pub async fn state(call: ServerCall) -> Outcome {
     let name = named(&call, STATE, "Missing check state")?;
-    let (wanted, filter, near) = (Wanted::on_nodes(&call.query), call.query.filter()?, call.near());
+    let (wanted, filter, near) = (Wanted::on_nodes(&call.query), call.query.filter::<CheckRow>()?, call.near());
     let status = to_api::status_named(&name);
-    let checks = |state: &State, sight: &Authorizer| {
+    let checks = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
-        let on = |row: &CheckRow| catalog.node(&row.node_name).is_some_and(|node| wanted.has_meta(&node.node.meta));
         // An unknown state gives an empty list: some programs ask for Consul's "maintenance".
         let in_state = |row: &CheckRow| name == "any" || status == Some(row.check.status);
-        let rows = catalog.checks().filter(|row| in_state(row) && on(row) && sight.check(row));
-        Some(filter.of(to_api::all(near.sorted(catalog, rows, |row| &row.node_name), to_api::check)))
+        let rows = catalog
+            .checks()
+            .filter(|row| in_state(row) && wanted.has_node(catalog, &row.node_name) && sight.check(row));
+        to_api::all(near.sorted(catalog, rows.filter(|row| filter.wants(row)), |row| &row.node_name), to_api::check)
     };
-    call.answer_subject(Scope::Prefix(Subject::Check, "".into()), checks).await
+    call.answer_list((Scope::Prefix(Subject::Check, "".into()), Subject::Check), checks).await
 }
 
 fn named(call: &Call, route: &str, missing: &'static str) -> Result<String, Failure> {

@@ -90,10 +90,10 @@ pub async fn get(call: ServerCall) -> Outcome {
     let key = extract::key(&call.head.uri)?;
     if query.has("keys") {
         let separator = query.bytes("separator").or_else(|| query.bytes("seperator")).unwrap_or_default();
-        return list(&call, Name::new(key), Shape::Names { separator: separator.to_vec() }).await;
+        return Box::pin(list(&call, Name::new(key), Shape::Names { separator: separator.to_vec() })).await;
     }
     if query.has("recurse") {
-        return list(&call, Name::new(key), Shape::Entries).await;
+        return Box::pin(list(&call, Name::new(key), Shape::Entries)).await;
     }
     check_named(&key)?;
     one(&call, Name::new(key)).await
@@ -142,22 +142,25 @@ async fn one(call: &ServerCall, name: Name) -> Outcome {
         })
     };
     let prefix = name.prefix();
-    let answer = match past(call, &prefix).await? {
-        Some((then, sight)) => {
-            let found = find(then.value.as_ref().unwrap_or(&KvTable::default()), &sight)?;
-            then.map(|_| found)
-        }
-        None => {
-            let scope = if name.cleaned.is_some() { Scope::Prefix } else { Scope::Key };
-            let reading = call.read(&options, scope(Subject::Kv, prefix.clone()), |state, sight| {
-                let index = match name.cleaned {
-                    None => state.kv().key_index(name.exact.as_bytes()),
-                    Some(_) => state.kv().prefix_index(prefix.as_bytes()),
-                };
-                Ok(Found { value: find(state.kv(), sight)?, index })
-            });
-            reading.await?
-        }
+    let (changed, is_exact) = (prefix.clone(), name.cleaned.is_none());
+    let undo = move |now: &KvTable, at, _: &Authorizer| {
+        let next = is_exact.then(|| [changed.as_bytes(), b"\0"].concat());
+        now.as_of_between(at, changed.as_bytes(), b"", next.as_deref())
+    };
+    let answer = if let Some((then, sight)) = past(call, undo).await? {
+        let found = find(then.value.as_ref().unwrap_or(&KvTable::default()), &sight)?;
+        then.map(|_| found)
+    } else {
+        let scope = if name.cleaned.is_some() { Scope::Prefix } else { Scope::Key };
+        let reading = call.read(&options, scope(Subject::Kv, prefix.clone()), |state, sight| {
+            let value = find(state.kv(), sight)?;
+            let index = match value.as_ref().map_or(name.cleaned.is_none(), |(key, _)| *key == name.exact) {
+                true => state.kv().key_index(name.exact.as_bytes()),
+                false => state.kv().prefix_index(prefix.as_bytes()),
+            };
+            Ok(Found { value, index })
+        });
+        reading.await?
     };
     let mut headers = reply::indexed(&answer);
     let Some((key, row)) = answer.value else { return Ok(reply::empty(StatusCode::NOT_FOUND, headers)) };
@@ -192,18 +195,22 @@ async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
             Ok((!selection.is_empty(table)).then(|| (table.clone(), selection)))
         })
     };
-    let answer = match past(call, &prefix).await? {
-        Some((then, sight)) => {
-            let found = then.value.as_ref().map_or(Ok(None), |table| selected(table, &sight))?;
-            then.map(|_| found)
-        }
-        None => {
-            let reading = call.read(&options, Scope::Prefix(Subject::Kv, prefix.clone()), |state, sight| {
-                let table = state.kv();
-                Ok(Found { value: selected(table, sight)?, index: table.prefix_index(prefix.as_bytes()) })
-            });
-            reading.await?
-        }
+    let page = (prefix.clone(), shape.clone(), start_after.clone(), limit.filter(|_| name.cleaned.is_none()));
+    let undo = move |now: &KvTable, at, sight: &Authorizer| {
+        let (prefix, shape, start_after, limit) = page;
+        Selection { prefix, shape, start_after, sight: sight.clone() }.as_of(now, at, limit)
+    };
+    let answer = if let Some((then, sight)) = past(call, undo).await? {
+        let found = then.value.as_ref().map_or(Ok(None), |table| selected(table, &sight))?;
+        then.map(|_| found)
+    } else {
+        let reading = call.read(&options, Scope::Prefix(Subject::Kv, prefix.clone()), |state, sight| {
+            let table = state.kv();
+            let value = selected(table, sight)?;
+            let is_exact = value.as_ref().is_some_and(|(_, selection)| selection.prefix == name.exact);
+            Ok(Found { value, index: table.prefix_index(if is_exact { &name.exact } else { &prefix }.as_bytes()) })
+        });
+        reading.await?
     };
     let mut headers = reply::indexed(&answer);
     let (table, selection) = match answer.value {
@@ -223,13 +230,22 @@ async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
     Ok(reply::json_chunks(&call.edge.offload, &call.head.headers, headers, listing))
 }
 
-/// The keys under a prefix as they were at `?at=`, and what the client may see of them now. `None` without `?at=`.
-async fn past(call: &ServerCall, prefix: &Key) -> Result<Option<(Answer<KvTable>, Authorizer)>, Failure> {
+/// The keys as they were at `?at=`, and what the client may see of them now. `None` without `?at=`. `undo` gets the
+/// keys of now and the revision, and takes back the changes that matter.
+async fn past(
+    call: &ServerCall,
+    undo: impl FnOnce(&KvTable, u64, &Authorizer) -> KvTable + Send + 'static,
+) -> Result<Option<(Answer<KvTable>, Authorizer)>, Failure> {
     let query = &call.query;
     query.check_exclusive(&["at", "index"])?;
     let Some(at) = query.index("at")? else { return Ok(None) };
-    let then = call.store.past(&call.caller, &query.read_options()?, prefix.clone(), at).await?;
-    then.map(Some).map_err(Failure::gone)
+    let undone = async {
+        let now = call.store.remembering(&call.caller, &query.read_options()?, at).await?;
+        let (now, sight) = now.map_err(Failure::gone)?;
+        call.edge.offload.run(move || (now.map(|table| Some(undo(&table, at, &sight))), sight)).await
+    };
+    // Boxed, because the future of a waiting query would have room for it.
+    Box::pin(undone).await.map(Some)
 }
 
 /// `PUT /v1/kv/:key`

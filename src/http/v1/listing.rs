@@ -76,6 +76,15 @@ impl Selection {
         self.elements(table, self.start_after.as_deref()).next().is_none()
     }
 
+    /// The table at a revision, as far as a page of this list needs it.
+    pub fn as_of(&self, now: &KvTable, revision: u64, limit: Option<usize>) -> KvTable {
+        let after = self.start_after.as_deref();
+        // These elements existed then, too. So the page ends before the one that follows `limit` of them.
+        let mut old = self.elements(now, after).filter(|element| element.row.create_index <= revision);
+        let before = limit.and_then(|limit| old.nth(limit)).map(|element| element.name);
+        now.as_of_between(revision, self.prefix.as_bytes(), after.unwrap_or_default(), before)
+    }
+
     /// The last name of a page, if more names follow.
     pub fn page_end(&self, table: &KvTable, limit: usize) -> Option<Vec<u8>> {
         let mut rest = self.elements(table, self.start_after.as_deref()).skip(limit - 1);
@@ -187,6 +196,32 @@ mod tests {
             state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
         }
         state.kv().clone()
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(41), ..Default::default() })]
+
+        #[test]
+        fn a_page_of_the_past_needs_only_its_own_changes_undone(
+            changes in prop::collection::vec(("[ab/]{1,3}", any::<bool>()), 1..40),
+            (at, limit, after, separator) in (0..30_u64, 1..4_usize, "[ab/]{0,2}", "/?"),
+        ) {
+            let mut state = State::default();
+            for (number, (key, deletes)) in (0..).zip(changes) {
+                let command = match deletes {
+                    true => Command::KvDelete { key: Key::from(&*key), cas: None },
+                    false => Command::KvSet { key: Key::from(&*key), value: Bytes::new(), flags: number, cas: None },
+                };
+                state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
+            }
+            let selection = names("", &separator, Some(after.as_bytes()));
+            let page = |table: KvTable| {
+                let elements = selection.elements(&table, Some(after.as_bytes())).take(limit);
+                let shown = Vec::from_iter(elements.map(|one| (one.name.to_vec(), (!one.cut).then_some(one.row.flags))));
+                (shown, selection.page_end(&table, limit))
+            };
+            prop_assert_eq!(page(selection.as_of(state.kv(), at, Some(limit))), page(state.kv().as_of(at, b"")));
+        }
     }
 
     fn names(prefix: &str, separator: &str, start_after: Option<&[u8]>) -> Selection {

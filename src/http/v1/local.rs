@@ -8,8 +8,10 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use serde::de::DeserializeOwned;
 use twox_hash::XxHash3_128;
 
-use super::local_rights::LocalAuthorizer;
+use super::local_rights::{LocalAuthorizer, Owner};
+use crate::acl::Authorizer;
 use crate::acl::{Access, Denied, Resource};
+use crate::agent::Agent;
 use crate::agent::local::{Local, NODE_MAINTENANCE, OwnCheck, OwnService, Refused, SERVICE_MAINTENANCE};
 use crate::api::agent::{AgentCheck, AgentService, CheckUpdate, ServiceHealth};
 use crate::api::catalog as api;
@@ -229,10 +231,8 @@ pub async fn service(call: Call) -> Outcome {
     let known = query.text("hash");
     let wait = query.read_options()?.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
     let until = call.edge.world.clock.now() + wait;
-    demand(&call, Owner::Service(&id), Access::Read).await?;
     loop {
-        let (found, seen) =
-            call.edge.agent.look(|local| (local.service(&id).map(|own| service_of(&call, own)), local.changes()));
+        let (found, seen) = look(&call, &id, |_, own| service_of(&call, own)).await?;
         let mut service =
             found.ok_or_else(|| Failure::new(StatusCode::NOT_FOUND, format!("unknown service ID: {id}")))?;
         let text = json::to_vec(&service, json::Style::Compact);
@@ -254,18 +254,19 @@ pub async fn service(call: Call) -> Outcome {
 pub async fn register(call: Call, body: Body) -> Outcome {
     let replace = call.query.switch("replace-existing-checks")?;
     let mut definition: ServiceDefinition = read(&call, body).await?;
-    authorize(&call, |authorizer| authorizer.service(&definition)).await?;
+    let asked = definition.clone();
+    let agent = authorize(&call, move |authorizer| authorizer.service(&asked)).await?;
     definition.token = call.caller.token().into();
     // The checks get the token of their service.
     definition.check.iter_mut().chain(&mut definition.checks).for_each(|check| check.token.clear());
-    done(call.edge.agent.register(definition, replace).await)
+    done(agent.register(definition, replace).await)
 }
 
 /// `PUT /v1/agent/service/deregister/:id`
 pub async fn deregister(call: Call) -> Outcome {
     let id = named(&call, "/v1/agent/service/deregister/", "service ID")?;
-    demand(&call, Owner::Service(&id), Access::Write).await?;
-    done(call.edge.agent.deregister(&id).await)
+    let agent = demand(&call, Owner::Service(id.clone())).await?;
+    done(agent.deregister(&id).await)
 }
 
 /// `PUT /v1/agent/service/maintenance/:id`
@@ -284,25 +285,26 @@ async fn maintain(call: &Call, service: Option<&str>) -> Outcome {
     if !query.has("enable") {
         return Err(Failure::bad_request("Missing value for enable: use true or false"));
     }
-    demand(call, service.map_or(Owner::Node, Owner::Service), Access::Write).await?;
+    let agent = demand(call, service.map_or(Owner::Node, |id| Owner::Service(id.into()))).await?;
     let reason = query.text("reason").unwrap_or_default();
     let reason = query.switch("enable")?.then_some(&*reason);
-    done(call.edge.agent.maintain_with(service, reason, call.caller.token().into()).await)
+    done(agent.maintain_with(service, reason, call.caller.token().into()).await)
 }
 
 /// `PUT /v1/agent/check/register`
 pub async fn register_check(call: Call, body: Body) -> Outcome {
     let mut definition: CheckDefinition = read(&call, body).await?;
-    authorize(&call, |authorizer| authorizer.check(&definition, None)).await?;
+    let asked = definition.clone();
+    let agent = authorize(&call, move |authorizer| authorizer.check(&asked, None)).await?;
     definition.token = call.caller.token().into();
-    done(call.edge.agent.register_check(definition).await)
+    done(agent.register_check(definition).await)
 }
 
 /// `PUT /v1/agent/check/deregister/:id`
 pub async fn deregister_check(call: Call) -> Outcome {
     let id = named(&call, "/v1/agent/check/deregister/", "check ID")?;
-    demand(&call, Owner::Check(&id), Access::Write).await?;
-    done(call.edge.agent.deregister_check(&id).await)
+    let agent = demand(&call, Owner::Check(id.clone())).await?;
+    done(agent.deregister_check(&id).await)
 }
 
 /// `PUT /v1/agent/check/pass/:id`
@@ -322,29 +324,27 @@ pub async fn fail(call: Call) -> Outcome {
 
 async fn report(call: &Call, route: &str, status: Status) -> Outcome {
     let (query, id) = (&call.query, named(call, route, "check ID")?);
-    demand(call, Owner::Check(&id), Access::Write).await?;
+    let agent = demand(call, Owner::Check(id.clone())).await?;
     let note = query.text("note").unwrap_or_default();
-    done(call.edge.agent.report(&id, status, &note).await)
+    done(agent.report(&id, status, &note).await)
 }
 
 /// `PUT /v1/agent/check/update/:id`
 pub async fn update(call: Call, body: Body) -> Outcome {
     let id = named(&call, "/v1/agent/check/update/", "check ID")?;
     let CheckUpdate { status, output } = read(&call, body).await?;
-    demand(&call, Owner::Check(&id), Access::Write).await?;
+    let agent = demand(&call, Owner::Check(id.clone())).await?;
     let known = to_api::status_named(&status);
     let status = known.ok_or_else(|| {
         Failure::bad_request(format!("Invalid check status {status:?}: use passing, warning or critical"))
     })?;
-    done(call.edge.agent.report(&id, status, &output).await)
+    done(agent.report(&id, status, &output).await)
 }
 
 /// `GET /v1/agent/health/service/id/:id`
 pub async fn health_by_id(call: Call) -> Outcome {
     let id = named_or(&call, "/v1/agent/health/service/id/", || Failure::internal("Missing service ID"))?;
-    demand(&call, Owner::Service(&id), Access::Read).await?;
-    let health = call.edge.agent.look(|local| local.service(&id).map(|own| health(&call, local, own)));
-    match health {
+    match look(&call, &id, |local, own| health(&call, local, own)).await?.0 {
         Some(health) => healthy(&call, health.aggregated_status, &health),
         None => {
             let none = ServiceHealth { aggregated_status: "critical", checks: None, service: None };
@@ -446,41 +446,33 @@ fn service_of(call: &Call, own: &OwnService) -> AgentService {
     }
 }
 
-/// Whose right a client needs to see or change something of this node.
-#[derive(Clone, Copy)]
-enum Owner<'a> {
-    /// That of the node.
-    Node,
-    /// That of the service with this id.
-    Service(&'a str),
-    /// That of the check's service, or of the node if the check has no service.
-    Check(&'a str),
+/// Checks the client's right to something of this node. If that does not exist, the handler says so.
+async fn demand(call: &Call, owner: Owner) -> Result<Agent, Failure> {
+    authorize(call, move |authorizer| authorizer.item(&owner, Access::Write)).await
 }
 
-/// Checks the client's right. If the service or the check does not exist, the handler says so.
-async fn demand(call: &Call, owner: Owner<'_>, wanted: Access) -> Result<(), Failure> {
-    let node = (Resource::Node, call.edge.identity.name.clone());
-    let owner = call.edge.agent.look(|local| match owner {
-        Owner::Node => Some(node),
-        Owner::Service(id) => local.service(id).map(|own| (Resource::Service, own.service.name.clone())),
-        Owner::Check(id) => local.check(id).map(|own| match &own.check.service_name {
-            name if name.is_empty() => node,
-            name => (Resource::Service, name.clone()),
-        }),
-    });
-    let Some((resource, name)) = owner else { return call.demand(&|_| Ok(())).await.map(drop) };
-    call.demand(&|sight| sight.demand(resource, &name, wanted)).await.map(drop)
-}
-
-/// Checks the client's rights for a registration.
+/// Checks the client's rights for a change. The result checks them again when it makes the change, because another
+/// client can register the same id meanwhile.
 async fn authorize(
     call: &Call,
-    check: impl Fn(&LocalAuthorizer<'_>) -> Result<(), Denied> + Sync,
-) -> Result<(), Failure> {
-    let (agent, node) = (&call.edge.agent, &call.edge.identity);
-    call.demand(&|sight| agent.look(|local| check(&LocalAuthorizer { rights: sight.rights(), node, local })))
-        .await
-        .map(drop)
+    check: impl Fn(&LocalAuthorizer<'_>) -> Result<(), Denied> + Send + Sync + 'static,
+) -> Result<Agent, Failure> {
+    let edge = call.edge.clone();
+    let check = move |sight: &Authorizer, local: &Local| {
+        check(&LocalAuthorizer { rights: sight.rights(), node: &edge.identity, local })
+    };
+    let sight = call.demand(&|sight| call.edge.agent.look(|local| check(sight, local))).await?;
+    Ok(call.edge.agent.guarded(move |local| check(&sight, local).map_err(|denied| Refused::Denied(denied.to_string()))))
+}
+
+/// Reads a service of this node with the client's right to it. Also returns the number of the agent's changes.
+async fn look<T>(call: &Call, id: &str, show: impl Fn(&Local, &OwnService) -> T) -> Result<(Option<T>, u64), Failure> {
+    let (name, found, changes) = call.edge.agent.look(|local| {
+        let own = local.service(id);
+        (own.map(|own| own.service.name.clone()), own.map(|own| show(local, own)), local.changes())
+    });
+    call.demand(&|sight| name.iter().try_for_each(|name| sight.demand(Resource::Service, name, Access::Read))).await?;
+    Ok((found, changes))
 }
 
 async fn read<T: DeserializeOwned>(call: &Call, body: Body) -> Result<T, Failure> {
@@ -503,6 +495,7 @@ fn done(done: Result<(), Refused>) -> Outcome {
         Ok(()) => return Ok(reply::empty(StatusCode::OK, HeaderMap::new())),
         Err(Refused::Invalid(_)) => StatusCode::BAD_REQUEST,
         Err(Refused::Missing(_)) => StatusCode::NOT_FOUND,
+        Err(Refused::Denied(why)) if why.starts_with("Permission denied") => StatusCode::FORBIDDEN,
         Err(Refused::Denied(_)) => StatusCode::INTERNAL_SERVER_ERROR,
     };
     Err(Failure::new(status, done.map_or_else(|refused| refused.text().to_string(), |()| String::new())))

@@ -17,7 +17,27 @@ pub(crate) struct LocalAuthorizer<'a> {
     pub local: &'a Local,
 }
 
+/// Whose right a client needs to change something of this node.
+pub(crate) enum Owner {
+    /// That of the node.
+    Node,
+    /// That of the service with this id.
+    Service(String),
+    /// That of the check's service, or of the node if the check has no service.
+    Check(String),
+}
+
 impl LocalAuthorizer<'_> {
+    /// What does not exist needs no right.
+    pub fn item(&self, owner: &Owner, wanted: Access) -> Result<(), Denied> {
+        let service = match owner {
+            Owner::Node => Some(""),
+            Owner::Service(id) => self.local.service(id).map(|own| &*own.service.name),
+            Owner::Check(id) => self.local.check(id).map(|own| &*own.check.service_name),
+        };
+        service.map_or(Ok(()), |name| self.owner(Some(name).filter(|name| !name.is_empty()), wanted))
+    }
+
     pub fn service(&self, service: &ServiceDefinition) -> Result<(), Denied> {
         self.rights.demand(Resource::Service, &service.name, Write)?;
         if let Some(replaced) = self.name_of(service.own_id(), None) {

@@ -123,6 +123,7 @@ fn of_data(edge: &Edge) -> Vec<Metric> {
         Data::Here(store) => {
             let mut metrics = server::collect(&store.figures());
             metrics.extend(server::activity(store.activity()).into_iter().chain(edge.traffic.writes()));
+            metrics.extend(store.here(server::storage));
             metrics
         }
         Data::Elsewhere(carrier) => {

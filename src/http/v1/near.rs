@@ -13,14 +13,15 @@ use crate::state::Catalog;
 pub const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 
 /// How to sort a list.
-pub struct Near<'a> {
+pub struct Near {
     /// See [`sort`]. Empty for the usual order.
-    pub node: String,
-    /// Decides what `_agent` and `_ip` mean.
-    pub asking: Asking<'a>,
+    node: String,
+    /// Decides what `_agent` and `_ip` mean, as in [`Asking`].
+    agent: String,
+    client: Option<IpAddr>,
 }
 
-impl Near<'_> {
+impl Near {
     /// Sorts rows.
     pub fn sorted<'a, R>(
         &self,
@@ -29,15 +30,16 @@ impl Near<'_> {
         node: fn(&R) -> &str,
     ) -> std::vec::IntoIter<&'a Arc<R>> {
         let mut rows: Vec<&Arc<R>> = rows.collect();
-        sort(catalog, &self.node, self.asking, &mut rows, |row| node(row));
+        sort(catalog, &self.node, Asking { agent: &self.agent, client: self.client }, &mut rows, |row| node(row));
         rows.into_iter()
     }
 }
 
 impl Call {
     /// Reads `?near=`.
-    pub fn near(&self) -> Near<'_> {
-        Near { node: self.query.text("near").unwrap_or_default().into_owned(), asking: self.asking() }
+    pub fn near(&self) -> Near {
+        let Asking { agent, client } = self.asking();
+        Near { node: self.query.text("near").unwrap_or_default().into_owned(), agent: agent.into(), client }
     }
 
     /// The client of the request. A proxy names its own client.

@@ -298,8 +298,7 @@ async fn look<T: Send + 'static>(
     let answer = call.read(&options, scope.clone(), found).await?;
     let headers = reply::indexed(&answer);
     let (state, sight) = answer.value.ok_or_else(|| Failure::internal("bug: a state is always there"))?;
-    let seen = call.edge.offload.run(move || look(&state, &sight)).await;
-    Ok((headers, seen.map_err(|lost| Failure::internal(lost.to_string()))?))
+    Ok((headers, call.edge.offload.run(move || look(&state, &sight)).await?))
 }
 
 fn answer(call: &Call, headers: HeaderMap, body: &impl Serialize) -> reply::Response {

@@ -65,3 +65,9 @@ pub fn activity(activity: &Activity) -> [Metric; 3] {
     ]
     .map(|(name, help, value)| Metric::one(name, help, value))
 }
+
+pub fn storage(state: &crate::state::State) -> impl Iterator<Item = Metric> + use<> {
+    let help = "At this size of the data, writes that add more are refused.";
+    let quota = state.storage_quota().map(|quota| Metric::one("quorate_storage_quota_bytes", help, Gauge(quota)));
+    [Metric::one("quorate_stored_bytes", "The size of the data.", Gauge(state.stored_bytes()))].into_iter().chain(quota)
+}
