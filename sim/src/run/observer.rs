@@ -31,11 +31,11 @@ const TOGETHER: Duration = Duration::from_secs(60);
 /// Queries that wait at an idle server: each agent waits for changes of its services and of its checks.
 const AGENT_WAITS: u64 = 2;
 /// Tasks that a server has when nobody asks it for anything; for gossip, for each other server, and for each client agent, which waits
-/// there for changes.
-const TASKS: usize = 30;
+/// there for changes. A connection that has moved to the workers has two.
+const TASKS: usize = 31;
 const TASKS_FOR_GOSSIP: usize = 10;
 const TASKS_FOR_SERVER: usize = 7;
-const TASKS_FOR_AGENT: usize = 5;
+const TASKS_FOR_AGENT: usize = 7;
 /// Tasks of a client agent, and for each server that it has asked: one for calls, one for the rpc stream, and two for
 /// HTTP/2.
 const TASKS_OF_AGENT: usize = 22;
@@ -45,7 +45,7 @@ const TASKS_FOR_CACHED: usize = 2;
 /// Tasks of a name server.
 const TASKS_FOR_NAMES: usize = 2;
 /// The WAN pool with its links and a replica, and its connections with each other server of the cluster.
-const TASKS_FOR_WAN: (usize, usize) = (16, 3);
+const TASKS_FOR_WAN: (usize, usize) = (20, 3);
 /// How long servers may take to let go of what clients left behind.
 const LET_GO: Duration = Duration::from_secs(10);
 

@@ -16,7 +16,7 @@ use hyper::Method;
 use quorate::archive;
 use serde_json::Value;
 
-use self::tables::{LEFT_OUT, TABLES, Table};
+use self::tables::{LEFT_OUT, OF_LOGIN, TABLES, Table};
 use super::http::{Http, Reply};
 use super::{About, Calm, Client, Workload};
 use crate::record::restores::Attempt;
@@ -76,10 +76,13 @@ impl Workload for Backups {
     }
 
     async fn audit(&self, calm: &Calm) -> Result<(), String> {
-        let tables: Vec<&Table> =
+        let mut tables: Vec<&Table> =
             TABLES.iter().filter(|table| calm.shared.setup.access || !table.kind.starts_with("ACL")).collect();
         let (mut client, retry) = (calm.client(), calm.retry(PATIENCE * 2));
         while retry.again(client.put("/v1/kv/backups/ready", Value::Null).await).await? {}
+        if client.get::<Value>("/v1/operator/cluster").await?["Version"].as_u64() < Some(8) {
+            tables.retain(|table| !OF_LOGIN.contains(&table.kind));
+        }
         let mut saved = Vec::new();
         for table in &tables {
             saved.push(table.create(calm, &mut client).await?);

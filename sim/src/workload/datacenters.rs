@@ -99,7 +99,7 @@ impl Workload for Datacenters {
         tokio::join!(
             self.visits.play(client.beside("visits", &nodes), &others),
             self.copies.write(client.beside("writer", &nodes), HOME),
-            self.copies.read(client.beside("reader", &nodes), &others[0], None),
+            self.copies.read(client.beside("reader", &nodes), &others[0]),
             self.copies.keep_tokens(client.beside("keeper", &nodes)),
         );
     }

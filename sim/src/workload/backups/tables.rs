@@ -10,6 +10,9 @@ use crate::workload::{Calm, Client};
 /// Kinds of rows that a restore does not bring back as they were.
 pub const LEFT_OUT: [&str; 3] = ["Index", "Session", "LockDelay"];
 
+/// Kinds that need cluster version 8.
+pub const OF_LOGIN: [&str; 3] = ["ACLExtension", "ACLAuthMethod", "ACLBindingRule"];
+
 /// A method, a path and a body. `{id}` in the path stands for the id of the row.
 type Write = (Method, &'static str, &'static str);
 
@@ -29,7 +32,7 @@ const DEREGISTER: &str = "/v1/catalog/deregister";
 const AUTOPILOT: &str = "/v1/operator/autopilot/configuration";
 
 /// Each row may need those before it, and shows nothing of those after it.
-pub static TABLES: [Table; 11] = [
+pub static TABLES: [Table; 14] = [
     Table {
         kind: "KVS",
         path: "/v1/kv/backups/?recurse",
@@ -146,6 +149,45 @@ pub static TABLES: [Table; 11] = [
             (Method::DELETE, "/v1/acl/token/20000000-0000-4000-8000-000000000002", ""),
         ]),
     },
+    Table {
+        kind: "ACLExtension",
+        path: "/v1/acl/role/name/templated?consistent",
+        blocks: true,
+        writes: Some([
+            (
+                Method::PUT,
+                "/v1/acl/role",
+                r#"{"Name": "templated", "TemplatedPolicies": [{"TemplateName": "builtin/dns"}]}"#,
+            ),
+            (Method::DELETE, "/v1/acl/role/{id}", ""),
+        ]),
+    },
+    Table {
+        kind: "ACLAuthMethod",
+        path: "/v1/acl/auth-method/backups?consistent",
+        blocks: true,
+        writes: Some([
+            (
+                Method::PUT,
+                "/v1/acl/auth-method",
+                r#"{"Name": "backups", "Type": "jwt", "Config": {"JWKSURL": "http://127.0.0.1:1/"}}"#,
+            ),
+            (Method::DELETE, "/v1/acl/auth-method/backups", ""),
+        ]),
+    },
+    Table {
+        kind: "ACLBindingRule",
+        path: "/v1/acl/binding-rules?consistent&authmethod=backups",
+        blocks: true,
+        writes: Some([
+            (
+                Method::PUT,
+                "/v1/acl/binding-rule",
+                r#"{"AuthMethod": "backups", "BindType": "role", "BindName": "backups"}"#,
+            ),
+            (Method::DELETE, "/v1/acl/binding-rule/{id}", ""),
+        ]),
+    },
 ];
 
 impl Table {
@@ -176,7 +218,7 @@ impl Table {
     /// Returns the row once it differs from `before`.
     async fn write(&self, calm: &Calm, client: &mut Client, write: &Write, before: &Value) -> Result<Value, String> {
         let (method, path, body) = write;
-        let id = before["ID"].as_str().or(before["Query"]["ID"].as_str()).unwrap_or_default();
+        let id = ["/ID", "/Query/ID", "/0/ID"].iter().find_map(|id| before.pointer(id)?.as_str()).unwrap_or_default();
         let reply = client.send(method.clone(), &path.replace("{id}", id), *body, PATIENCE).await;
         let Reply::Answer { status: 200, .. } = reply else { return Err(format!("{write:?} is answered {reply:?}")) };
         let retry = calm.retry(SOON);

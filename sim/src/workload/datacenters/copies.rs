@@ -115,8 +115,8 @@ impl Copies {
         }
     }
 
-    /// Reads the copy of a source. `settings` are those of this datacenter, unless it is dc1.
-    pub async fn read(&self, mut client: Client, source: &str, settings: Option<&Settings>) {
+    /// Reads the copy of a source.
+    pub async fn read(&self, mut client: Client, source: &str) {
         let mut seen = 0;
         while client.goes_on() {
             client.pause(10, 250).await;

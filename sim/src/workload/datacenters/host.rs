@@ -46,7 +46,7 @@ pub async fn run(of: &Datacenters, mut client: Client, settings: &Settings) {
         tokio::join!(
             of.visits.play(visitor, &targets),
             of.copies.write(writer, &own),
-            of.copies.read(reader, HOME, Some(settings)),
+            of.copies.read(reader, HOME),
             of.copies.use_tokens(guest, settings),
         )
     };
