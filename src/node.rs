@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, join_all};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use uuid::Uuid;
 
 use crate::acl::Access;
@@ -165,10 +165,9 @@ async fn launch(mut world: World, mut config: Config, open_checkpoint: OpenCheck
         let others = (None, Some(gossip), None);
         let data = Data::Elsewhere(carrier);
         let parts = (ui, audit, protection);
-        return on(
-            workers,
-            move |world| async move { edges(&world, &config, identity, data, others, parts, lock).await },
-        )
+        return on(&world, workers, move |world, opened| async move {
+            edges(&world, &config, identity, data, others, parts, (lock, opened)).await
+        })
         .await;
     }
     let mut data = data::open(&world, &dir, &config).await?;
@@ -191,7 +190,10 @@ async fn launch(mut world: World, mut config: Config, open_checkpoint: OpenCheck
     let data = Data::Here(server.store.clone());
     let wan = wan::start(&config, &identity, &server, (in_wan, keyring, gossip.clone())).await?;
     let (others, parts) = ((Some(server), gossip, Some(wan)), (ui, audit, protection));
-    on(workers, move |world| async move { edges(&world, &config, identity, data, others, parts, lock).await }).await
+    on(&world, workers, move |world, opened| async move {
+        edges(&world, &config, identity, data, others, parts, (lock, opened)).await
+    })
+    .await
 }
 
 /// How many threads serve clients. One processor is left for raft and gossip.
@@ -205,12 +207,16 @@ fn pool(world: &World, config: &Config, pool: Pool) -> Result<World> {
     started.map_err(|error| Error::io("cannot start the threads of performance.worker_threads", &error))
 }
 
-/// Starts the node on the workers, so that its sockets belong to them.
-async fn on<F>(workers: World, start: impl FnOnce(World) -> F) -> Result<Node>
+/// Starts the node on the workers, so that its sockets belong to them. HTTP is served once the caller has the node, so
+/// a client that gets an answer can also stop it in order.
+async fn on<F>(world: &World, workers: World, start: impl FnOnce(World, watch::Receiver<()>) -> F) -> Result<Node>
 where
     F: Future<Output = Result<Node>> + Send + 'static,
 {
-    workers.run(Box::pin(start(workers.clone()))).await.map_err(|lost| Error::Bug(format!("starting: {lost}")))?
+    let (open, opened) = watch::channel(());
+    let started = workers.run(Box::pin(start(workers.clone(), opened))).await;
+    world.spawn(async move { drop(open) });
+    started.map_err(|lost| Error::Bug(format!("starting: {lost}")))?
 }
 
 /// Starts the parts that serve clients: the agent, HTTP and DNS.
@@ -221,7 +227,7 @@ async fn edges(
     data: Data,
     (server, gossip, wan): (Option<Server>, Option<Gossip>, Option<Wan>),
     (ui, audit, protection): (Option<Ui>, Option<Audit>, Protection),
-    lock: Box<dyn Lock>,
+    (lock, opened): (Box<dyn Lock>, watch::Receiver<()>),
 ) -> Result<Node> {
     let Identity { id, name, datacenter, advertise, version, .. } = &identity;
     let mut node = catalog::Node::with_agent(*id, name, datacenter, *advertise, Some(version));
@@ -285,6 +291,7 @@ async fn edges(
         telemetry: config.telemetry.clone(),
         dns_addrs: dns.addrs().into(),
         enable_debug: config.enable_debug,
+        opened: Some(opened),
         background: background.map(|background| (background, worker_threads(world, config))),
     };
     let (http, carried) =

@@ -70,14 +70,13 @@ impl Settings {
 
     /// What a question to a server has of `dns`.
     pub fn sent(&self) -> Dns {
-        let Dns { domain, alt_domain, recursors, service_ttls, soa, .. } = &self.dns;
+        let Dns { domain, alt_domain, recursors, service_ttls, .. } = &self.dns;
         Dns {
             domain: domain.clone(),
             alt_domain: alt_domain.clone(),
             // The server only needs to know whether there are any.
             recursors: recursors.iter().take(1).copied().collect(),
             service_ttls: if self.fingerprint.is_some() { BTreeMap::new() } else { service_ttls.clone() },
-            soa: soa.clone(),
             ..self.dns
         }
     }

@@ -218,6 +218,8 @@ pub(crate) struct Options {
     pub enable_debug: bool,
     /// Where long answers are made, and its number of threads.
     pub background: Option<(World, usize)>,
+    /// No connection is accepted until its sender is dropped.
+    pub opened: Option<watch::Receiver<()>>,
 }
 
 /// What all requests share.

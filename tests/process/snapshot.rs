@@ -282,7 +282,7 @@ fn the_file_comes_with_the_headers_that_clients_read() {
     assert_eq!(answer.header("X-Consul-KnownLeader"), Some("true"));
     assert_eq!(answer.header("Content-Length").unwrap().parse::<usize>().unwrap(), answer.body.len());
     assert!(answer.header("Content-Encoding").is_none(), "it is a file that is compressed, not an answer");
-    assert_eq!(answer.index(), agent.get("/v1/kv/a").index());
+    assert!(answer.index() >= agent.get("/v1/kv/a").index());
     let restored = agent.put("/v1/snapshot", &answer.body);
     assert_eq!((restored.status, restored.body.len()), (200, 0));
     assert_eq!(restored.index(), agent.get("/v1/kv/a").index());

@@ -108,6 +108,7 @@ pub(crate) async fn serve_federated(
         }
     }
     let (stop, stopping) = watch::channel(false);
+    let opened = options.opened.clone();
     let per_client = config.connections_per_client;
     let offload = options
         .background
@@ -165,7 +166,14 @@ pub(crate) async fn serve_federated(
     for (listener, loopback, tls) in listeners {
         let (world, router, stopping, seats) = (world.clone(), router.clone(), stopping.clone(), seats.clone());
         let acceptor = Acceptor { world, router, stopping, seats, loopback, tls };
-        acceptor.world.clone().spawn(acceptor.accept(listener));
+        let mut opened = opened.clone();
+        acceptor.world.clone().spawn(async move {
+            if let Some(opened) = &mut opened {
+                // Nothing is ever sent.
+                let _ = opened.changed().await;
+            }
+            acceptor.accept(listener).await;
+        });
     }
     let carried = Carried(Arc::downgrade(&router));
     Ok((Server { addrs, secure, stop, stop_waits, domain, router: Some(router) }, carried))

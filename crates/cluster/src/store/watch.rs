@@ -420,6 +420,7 @@ mod tests {
             touch(&index, 13 + revision, "b");
         }
         assert_eq!(index.changed_since(&scope, 11), None, "forgotten by now");
-        assert_eq!(index.changed_since(&scope, 12), Some(false));
+        assert_eq!(index.changed_since(&scope, 12), None, "the keys themselves tell it sooner");
+        assert_eq!(index.changed_since(&Scope::Prefix(Subject::Service, "".into()), 12), Some(false));
     }
 }

@@ -51,9 +51,10 @@ async fn one(call: Call) -> Outcome {
 }
 
 async fn preview(call: Call, body: Body) -> Outcome {
-    let (template, bytes) = (named(&call, "/v1/acl/templated-policy/preview/")?, read_bytes(&call, body).await?);
+    let bytes = read_bytes(&call, body).await?;
     let asked: Option<api::Variables> =
         if bytes.is_empty() { None } else { body::json(&call, &bytes, Unknown::Refused)? };
+    let template = named(&call, "/v1/acl/templated-policy/preview/")?;
     let rules = template.render(&asked.unwrap_or_default().name).map_err(Failure::bad_request)?;
     let (name, description) = (template.name.into(), template.description.into());
     answer(&call, &acl::Policy { name, description, rules, ..acl::Policy::default() })
