@@ -6,6 +6,7 @@ use http::{HeaderMap, Method, StatusCode};
 use super::authority::date;
 use super::kv;
 use crate::acl::Authorizer;
+use crate::api::agent::compatible_version;
 use crate::api::autopilot::{Configuration, Health, ServerHealth, ServerState, State, time};
 use crate::api::decode::Unknown;
 use crate::api::json;
@@ -123,7 +124,7 @@ pub async fn health(call: ServerCall) -> Outcome {
             name: server.member.name.clone(),
             address: server.member.address.clone(),
             serf_status: condition.status.clone(),
-            version: call.store.unchecked().version(server),
+            version: shown_version(call.store.unchecked().version(server)),
             leader: server.leader,
             last_contact: condition.last_contact.into(),
             last_term: *last_term,
@@ -172,7 +173,7 @@ fn server_state(call: &ServerCall, condition: &Condition) -> ServerState {
         name: server.member.name.clone(),
         address: server.member.address.clone(),
         node_status: condition.status.clone(),
-        version: store.version(server),
+        version: shown_version(store.version(server)),
         last_contact: condition.last_contact.into(),
         last_term: condition.last_term,
         last_index: server.last_index,
@@ -199,4 +200,8 @@ pub(super) fn tolerance(conditions: &[Condition]) -> usize {
     let voters: Vec<&Condition> = conditions.iter().filter(|condition| condition.server.voter).collect();
     let healthy = voters.iter().filter(|condition| condition.healthy).count();
     healthy.saturating_sub(voters.len() / 2 + 1)
+}
+
+fn shown_version(own: String) -> String {
+    if own == "unknown" { own } else { compatible_version(&own) }
 }

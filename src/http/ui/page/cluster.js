@@ -82,7 +82,7 @@ async function describeAgent() {
 async function membersHere() {
   const { data } = await getLocal('/v1/agent/members');
   // Consul's numbers: 1 is alive, 0 is unknown.
-  return data.map(({ Tags, Status }) => ({ id: Tags.id, version: Tags.build, state: { 0: 'unknown', 1: 'passing' }[Status] ?? 'critical' }));
+  return data.map(({ Tags, Status }) => ({ id: Tags.id, version: ownVersion(Tags.build), state: { 0: 'unknown', 1: 'passing' }[Status] ?? 'critical' }));
 }
 
 /** The agent knows only the members of its own datacenter. In another one, the leader tells which servers are alive. */
@@ -95,7 +95,7 @@ async function membersElsewhere(leader) {
   });
   return data.Servers.map(({ ID, Version, SerfStatus }) => ({
     id: ID,
-    version: Version,
+    version: ownVersion(Version),
     state: { none: 'unknown', alive: 'passing' }[SerfStatus] ?? 'critical',
   }));
 }
@@ -126,4 +126,9 @@ function together(members, { Servers, Index }, leader) {
     spare: alive - majority,
     leader: servers.find((server) => server.leader),
   };
+}
+
+/** The API puts the compatible version of Consul in front. */
+function ownVersion(version) {
+  return version?.replace(/^.*quorate\.|:$/g, '');
 }
