@@ -11,13 +11,13 @@ use std::time::Duration;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use sha2::{Digest, Sha256};
 use quorate::config::{Config, FlagValue, Flags};
 use quorate::node;
 use quorate::state::{Command, Entry, LogTime, State};
 use quorate::store::ReadOptions;
 use quorate::world::World;
 use serde_json::json;
+use sha2::{Digest, Sha256};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime::{Builder, Runtime};
 
@@ -140,7 +140,8 @@ pub fn packed(files: &[(String, Vec<u8>)]) -> Vec<u8> {
     let sum = |content: &[u8]| Sha256::digest(content).iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     let lines: String = others.iter().map(|(name, content)| format!("{}  {name}\n", sum(content))).collect();
     let mut tar = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::none()));
-    let all = others.into_iter().map(|(name, content)| (&name[..], &content[..])).chain([("SHA256SUMS", lines.as_bytes())]);
+    let all =
+        others.into_iter().map(|(name, content)| (&name[..], &content[..])).chain([("SHA256SUMS", lines.as_bytes())]);
     for (name, content) in all {
         let mut header = tar::Header::new_gnu();
         header.set_size(content.len() as u64);
@@ -150,4 +151,3 @@ pub fn packed(files: &[(String, Vec<u8>)]) -> Vec<u8> {
     gzip.flush().expect("memory does not fail");
     gzip.finish().expect("memory does not fail")
 }
-

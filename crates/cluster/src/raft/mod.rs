@@ -253,8 +253,6 @@ impl Raft {
         inner.writable()?;
         let proposal = inner.seal(self.log_clock().await?, origin, command.clone())?;
         let _admitted = inner.admit(proposal.0.len()).await?;
-        // The other requests of this thread arrive first, so they share a batch.
-        tokio::task::yield_now().await;
         let (began, write) = (inner.world.clock.now(), inner.raft.client_write(proposal));
         match inner.world.timeout(limits::WRITE_WAIT, write).await {
             Some(Ok(written)) => {

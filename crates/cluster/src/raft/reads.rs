@@ -83,8 +83,6 @@ impl Reads {
     }
 
     async fn queued(&self) -> Result<Round> {
-        // The other requests of this thread arrive first, so they share a round.
-        tokio::task::yield_now().await;
         let (send, answer) = oneshot::channel();
         self.queue.send(send).await.map_err(|_| stopping())?;
         answer.await.map_err(|_| stopping())?

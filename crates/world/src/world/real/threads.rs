@@ -6,10 +6,11 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
 use super::{RealSpawn, TokioTask, linux};
@@ -50,13 +51,23 @@ impl Spawn for Threads {
 
     fn pool(&self, pool: Pool, threads: usize) -> io::Result<Option<Arc<dyn Spawn>>> {
         static POOLS: AtomicUsize = AtomicUsize::new(1);
-        let (number, mut builder) = (POOLS.fetch_add(1, Ordering::Relaxed), Builder::new_multi_thread());
+        let number = POOLS.fetch_add(1, Ordering::Relaxed);
+        // This scheduler runs tasks in their order, so more answers share a write. The other prefers the newest task.
+        let is_alone = pool == Pool::Workers && threads == 1;
+        let mut builder = if is_alone { Builder::new_current_thread() } else { Builder::new_multi_thread() };
         match pool {
             Pool::Workers => builder.thread_name("worker").on_thread_start(move || POOL.set(number)),
             Pool::Background => builder.thread_name("background").on_thread_start(linux::lower_thread_priority),
         };
         let runtime = builder.worker_threads(threads).enable_all().build()?;
-        let (handle, owner, (alive, dropped)) = (runtime.handle().clone(), Owner(Some(runtime)), oneshot::channel());
+        let (handle, (stop, stopped), (alive, dropped)) =
+            (runtime.handle().clone(), oneshot::channel(), oneshot::channel());
+        let thread = thread::Builder::new().name(if is_alone { "worker" } else { "pool" }.into()).spawn(move || {
+            POOL.set(number);
+            let _ = runtime.block_on(stopped);
+            runtime.shutdown_timeout(SHUTDOWN);
+        })?;
+        let owner = Owner(Some((stop, thread)));
         self.runtime.spawn(async move {
             let _ = dropped.await;
             drop(owner);
@@ -86,21 +97,19 @@ impl Spawn for Threads {
 }
 
 /// Ends a runtime. Its tasks can hold ports and files, which the next node of this process may want.
-struct Owner(Option<Runtime>);
+struct Owner(Option<(oneshot::Sender<()>, thread::JoinHandle<()>)>);
 
 impl Drop for Owner {
     fn drop(&mut self) {
-        let Some(runtime) = self.0.take() else { return };
-        // tokio forbids this wait on the thread of a runtime.
-        let ending = std::thread::Builder::new().spawn(move || runtime.shutdown_timeout(SHUTDOWN));
-        let _ = ending.map(std::thread::JoinHandle::join);
+        let Some((stop, thread)) = self.0.take() else { return };
+        drop(stop);
+        let _ = thread.join();
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::sync::mpsc;
-    use std::thread;
 
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
