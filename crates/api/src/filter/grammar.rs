@@ -31,7 +31,7 @@ pub struct Match {
     pub relation: Relation,
     /// Whether the opposite was asked.
     pub negated: bool,
-    /// The value to compare with. Empty for [`Relation::Empty`].
+    /// The value to compare with. Empty for `is empty`.
     pub value: Word,
 }
 
