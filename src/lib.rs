@@ -17,6 +17,7 @@ pub mod http;
 pub mod limits;
 mod login;
 pub mod node;
+mod proxy;
 mod replication;
 #[doc(hidden)]
 pub mod telemetry;

@@ -432,3 +432,30 @@ pub(crate) const QUOTA_WARNING_PAUSE: Duration = Duration::from_secs(10 * 60);
 pub(crate) const DNS_INLINE_TTLS: usize = 4;
 /// How many such settings a server remembers.
 pub(crate) const DNS_SETTINGS_CACHED: usize = 256;
+
+// --- The service mesh ------------------------------------------------------------------------------------------------
+
+/// Services whose certificates an agent caches. Above it, the one that nobody has asked for longest goes.
+pub(crate) const CACHED_LEAVES: usize = 4096;
+/// The longest wait for the servers while the agent has a valid certificate, and the pause before it asks them again.
+pub(crate) const LEAF_RETRY: Duration = Duration::from_secs(1);
+/// Largest answer to a request that an agent sends to itself. The intentions of a service and of `*` fit.
+pub(crate) const SUBREQUEST_BODY: usize = 8 * MIB;
+/// How often a server looks whether it has become the leader, and must write the mesh's settings of its configuration.
+pub(crate) const MESH_BOOTSTRAP: Duration = Duration::from_millis(250);
+/// Connections of a proxy. Each needs two open files, and fewer of those lower the bound.
+pub(crate) const PROXY_CONNECTIONS: usize = 100_000;
+/// A TLS handshake of a proxy, and a connection to an upstream. Consul's default.
+pub(crate) const PROXY_HANDSHAKE: Duration = Duration::from_secs(10);
+/// A connection of a proxy to its own service. Consul's default.
+pub(crate) const PROXY_LOCAL_CONNECT: Duration = Duration::from_secs(5);
+/// Instances that a proxy tries for one connection.
+pub(crate) const PROXY_ATTEMPTS: usize = 3;
+/// The bytes that a proxy reads at once in each direction: two records of TLS.
+pub(crate) const PROXY_BUFFER: usize = 32 * KIB;
+/// How long a query of a proxy waits for a change. An agent that has fallen silent is noticed after that.
+pub(crate) const PROXY_WAIT: Duration = Duration::from_secs(60);
+/// The pause of a proxy after a failed query or accept, and the shortest time between two queries without news.
+pub(crate) const PROXY_RETRY: Duration = Duration::from_millis(250);
+/// The most threads of a proxy.
+pub(crate) const PROXY_THREADS: usize = 8;

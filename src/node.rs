@@ -9,6 +9,7 @@ mod anti_entropy;
 mod consul;
 mod data;
 mod enrollment;
+mod mesh;
 mod protection;
 mod recovery;
 mod server;
@@ -83,6 +84,7 @@ pub struct Node {
     exec: Option<Exec>,
     /// The task of `auto_encrypt`.
     enrollment: Option<Stopping>,
+    _mesh: Option<Stopping>,
     /// Requests of clients for the program around the node.
     asks: mpsc::Receiver<Ask>,
     /// Held until the node has stopped, so that no other process uses the directory.
@@ -240,9 +242,16 @@ async fn edges(
         config.data_dir.as_ref().filter(|_| config.acl.persist).map(|dir| dir.join(crate::agent::tokens::TOKENS));
     let tokens = Tokens::open(world, config.acl.tokens.clone(), file).await?;
     let (servers, sync_started) = anti_entropy::connect(config, &data);
-    let agent =
-        Agent::start_with(world, servers, tokens.clone(), (node, identity.server), gossip.clone(), files, defined)
-            .await?;
+    let agent = Agent::start_with(
+        world,
+        servers,
+        tokens.clone(),
+        (node, identity.server),
+        gossip.clone(),
+        files,
+        (defined, config.mesh.sidecar_ports.clone()),
+    )
+    .await?;
     let (ask, asks) = mpsc::channel(1);
     let answered = Arc::<Meter>::default();
     let (names, settings) = (config.dns_addrs(), config.dns.clone());
@@ -269,6 +278,11 @@ async fn edges(
         _ => None,
     };
     let enrollment = enrollment.map(|task| Stopping(world.spawn(task)));
+    let mut settings = config.mesh.clone();
+    // A secondary datacenter gets its entries from the primary one.
+    settings.bootstrap.retain(|_| config.other_primary.is_none());
+    let mesh = server.as_ref().filter(|_| settings.authority.is_some() || !settings.bootstrap.is_empty());
+    let mesh = mesh.map(|server| Stopping(world.spawn(mesh::bootstrap(server.store.clone(), settings))));
     let id = identity.id;
     let served = Served {
         world: world.clone(),
@@ -291,6 +305,7 @@ async fn edges(
         telemetry: config.telemetry.clone(),
         dns_addrs: dns.addrs().into(),
         enable_debug: config.enable_debug,
+        mesh: config.mesh.clone(),
         opened: Some(opened),
         background: background.map(|background| (background, worker_threads(world, config))),
     };
@@ -319,6 +334,7 @@ async fn edges(
         protection,
         exec,
         enrollment,
+        _mesh: mesh,
         asks,
         _lock: lock,
     })
@@ -354,7 +370,7 @@ async fn gossip(
 /// # Errors
 /// [`Error::Operator`] with the mistake.
 pub fn check(config: &Config) -> Result<()> {
-    defined(config, Certificates::default()).check(&config.node_name)?;
+    defined(config, Certificates::default()).check_with(&config.node_name, config.mesh.sidecar_ports.clone())?;
     config.check_ports()?;
     watches::read(&config.watches).map(drop)
 }

@@ -27,6 +27,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "wan",
             "agent",
             "login",
+            "proxy",
             "replication",
             "dns",
             "http",

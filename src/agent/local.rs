@@ -6,6 +6,7 @@
 //! As in the catalog, ids that differ only in case are the same.
 
 mod kept;
+mod sidecars;
 mod tokens;
 mod unsent;
 
@@ -140,6 +141,7 @@ pub struct Local {
     /// This node's name.
     node: String,
     rules: CheckRules,
+    sidecar_ports: std::ops::RangeInclusive<u16>,
     services: BTreeMap<String, OwnService>,
     checks: BTreeMap<String, OwnCheck>,
     /// The checks by the time when they are due.
@@ -166,6 +168,7 @@ impl Local {
         Local {
             node,
             rules,
+            sidecar_ports: limits::SIDECAR_PORTS,
             services: BTreeMap::new(),
             checks: BTreeMap::new(),
             schedule: BTreeSet::new(),
@@ -222,6 +225,7 @@ impl Local {
         replace_checks: bool,
         now: Instant,
     ) -> Result<()> {
+        self.assign_port(&mut definition)?;
         let checks = take_checks(&mut definition);
         let service = taken::service(&definition).map_err(Refused::Invalid)?;
         let id = service.id.to_ascii_lowercase();
@@ -276,7 +280,7 @@ impl Local {
         Ok(())
     }
 
-    /// Removes a service and its checks.
+    /// Removes a service with its checks and its sidecar.
     pub fn deregister(&mut self, id: &str, now: Instant) -> Result<()> {
         let key = id.to_ascii_lowercase();
         let own = self.services.remove(&key).ok_or_else(|| unknown("service", id))?;
@@ -289,7 +293,7 @@ impl Local {
         }
         self.tell(Item::Service(key), now);
         self.follow(now);
-        Ok(())
+        self.sidecar_of(id).map_or(Ok(()), |sidecar| self.deregister(&sidecar, now))
     }
 
     pub fn deregister_check(&mut self, id: &str, now: Instant) -> Result<()> {
@@ -363,7 +367,7 @@ impl Local {
     pub fn reload(
         &mut self,
         rules: CheckRules,
-        services: Vec<ServiceDefinition>,
+        mut services: Vec<ServiceDefinition>,
         checks: Vec<CheckDefinition>,
         now: Instant,
     ) -> Result<()> {
@@ -373,7 +377,9 @@ impl Local {
         let gone =
             new.services.iter().filter(|(id, own)| own.source == Source::Configuration && !defined.contains(*id));
         let gone: Vec<String> = gone.map(|(id, _)| id.clone()).collect();
-        gone.iter().try_for_each(|id| new.deregister(id, now))?;
+        // A sidecar comes before its service.
+        gone.iter().rev().try_for_each(|id| new.deregister(id, now))?;
+        services.sort_by_key(sidecars::needs_port);
         let named: BTreeSet<String> = services.iter().flat_map(check_ids).chain(checks.iter().map(own_id)).collect();
         let gone = new.checks.iter().filter(|(id, own)| own.source == Source::Configuration && !named.contains(*id));
         let gone: Vec<String> = gone.map(|(id, _)| id.clone()).collect();
@@ -735,6 +741,7 @@ fn unknown(what: &str, id: &str) -> Refused {
 
 /// Takes the checks out of a definition, and gives them their ids, and the id and the token of the service.
 pub(crate) fn take_checks(definition: &mut ServiceDefinition) -> Vec<CheckDefinition> {
+    definition.add_sidecar_checks();
     let id = definition.own_id().to_string();
     let one = definition.check.take().filter(|check| !check.is_empty());
     let mut checks: Vec<CheckDefinition> = one.into_iter().chain(std::mem::take(&mut definition.checks)).collect();

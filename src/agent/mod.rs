@@ -32,6 +32,7 @@ mod work;
 mod tests;
 
 use std::io;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -41,6 +42,7 @@ use tokio::sync::{Mutex as AsyncMutex, watch};
 use crate::acl::Named;
 use crate::agent::tokens::Tokens;
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
+use crate::api::sidecar::Registration;
 use crate::config::CheckRules;
 use crate::error::{Error, Result};
 use crate::gossip::Gossip;
@@ -77,8 +79,17 @@ impl Defined {
     /// # Errors
     /// A definition is wrong.
     pub fn check(self, node: &str) -> Result<()> {
+        self.check_with(node, limits::SIDECAR_PORTS)
+    }
+
+    pub(crate) fn check_with(self, node: &str, sidecar_ports: RangeInclusive<u16>) -> Result<()> {
         let Defined { rules, services, checks, .. } = self;
-        let done = Local::new(node.into(), rules).reload(rules, services, checks, Instant::default());
+        let done = Local::new(node.into(), rules).with_sidecar_ports(sidecar_ports).reload(
+            rules,
+            services,
+            checks,
+            Instant::default(),
+        );
         done.map_err(|refused| Error::Operator(refused.text().into()))
     }
 }
@@ -133,7 +144,16 @@ impl Agent {
         defined: Defined,
     ) -> Result<Agent> {
         let tokens = Tokens::open(world, Named::new(), None).await?;
-        Agent::start_with(world, Arc::new(WithoutAcl(cluster)), tokens, (node, server), gossip, dir, defined).await
+        Agent::start_with(
+            world,
+            Arc::new(WithoutAcl(cluster)),
+            tokens,
+            (node, server),
+            gossip,
+            dir,
+            (defined, limits::SIDECAR_PORTS),
+        )
+        .await
     }
 
     /// Like [`Agent::start`], for servers that ask for tokens.
@@ -144,10 +164,10 @@ impl Agent {
         (node, server): (Node, bool),
         gossip: Option<Gossip>,
         dir: Option<PathBuf>,
-        defined: Defined,
+        (defined, sidecar_ports): (Defined, RangeInclusive<u16>),
     ) -> Result<Agent> {
         let now = world.clock.now();
-        let mut local = Local::new(node.name.clone(), defined.rules);
+        let mut local = Local::new(node.name.clone(), defined.rules).with_sidecar_ports(sidecar_ports);
         let mut states = files::States::new();
         let files = match dir {
             None => None,
@@ -217,8 +237,13 @@ impl Agent {
     /// # Errors
     /// The definition is wrong, or the cluster refuses it.
     pub async fn register(&self, service: ServiceDefinition, replace_checks: bool) -> Result<(), Refused> {
-        let item = Item::Service(service.own_id().to_ascii_lowercase());
-        self.register_item(item, |local, now| local.register(service, Source::Program, replace_checks, now)).await
+        self.register_all(Registration { service, sidecar: None }, replace_checks).await
+    }
+
+    /// The same for a service that can have a sidecar.
+    pub(crate) async fn register_all(&self, all: Registration, replace_checks: bool) -> Result<(), Refused> {
+        let item = Item::Service(all.service.own_id().to_ascii_lowercase());
+        self.register_item(item, |local, now| local.register_all(all, replace_checks, now)).await
     }
 
     /// Makes a registration, and reports if the cluster refuses it. An earlier refusal does not count for it.

@@ -11,6 +11,8 @@ mod argv;
 mod bench;
 mod catalog;
 mod completion;
+mod config;
+mod connect;
 mod context;
 mod debug;
 mod event;
@@ -21,6 +23,7 @@ mod exec;
 mod fake;
 mod http_flags;
 mod info;
+mod intention;
 mod join;
 mod keygen;
 mod keyring;
@@ -81,6 +84,12 @@ enum Command {
     Catalog(catalog::Catalog),
     /// Prints a completion script for a shell
     Completion(completion::Completion),
+    /// Reads and writes the config entries of the service mesh
+    #[command(subcommand)]
+    Config(Box<config::Config>),
+    /// Runs a proxy of the service mesh, and manages its certificate authority
+    #[command(subcommand)]
+    Connect(Box<connect::Connect>),
     /// Records an agent's settings, metrics and log for a report
     Debug(Box<debug::Debug>),
     /// Sends a short message to all agents, or to some
@@ -91,6 +100,9 @@ enum Command {
     ForceLeave(join::ForceLeave),
     /// Prints an agent's metrics
     Info(info::Info),
+    /// Says which services may connect to which
+    #[command(subcommand)]
+    Intention(Box<intention::Intentions>),
     /// Makes an agent join others
     Join(join::Join),
     /// Prints a new key for the agents of a datacenter
@@ -225,6 +237,9 @@ async fn dispatch(cx: &mut Context, command: Command) -> anyhow::Result<ExitCode
         Command::Logout(logout) => login::logout(cx, logout).await,
         Command::Catalog(catalog) => catalog::run(cx, catalog).await,
         Command::Completion(completion) => completion::run(cx, &completion),
+        Command::Config(config) => config::run(cx, *config).await,
+        Command::Connect(connect) => Box::pin(connect::run(cx, *connect)).await,
+        Command::Intention(intention) => intention::run(cx, *intention).await,
         Command::Event(event) => event::run(cx, event).await,
         Command::Exec(exec) => Box::pin(exec::run(cx, *exec)).await,
         Command::ForceLeave(command) => join::force_leave(cx, command).await,

@@ -98,7 +98,7 @@ pub struct Deregister {
     http: HttpFlags,
 }
 
-fn pair(text: &str) -> Result<(String, String), &'static str> {
+pub(super) fn pair(text: &str) -> Result<(String, String), &'static str> {
     match text.split_once('=') {
         Some((key, value)) if !key.is_empty() => Ok((key.into(), value.into())),
         _ => Err("use KEY=VALUE"),
@@ -123,8 +123,12 @@ pub async fn run(cx: &mut Context, services: Services) -> anyhow::Result<ExitCod
                 (Some(_), _) => bail!("give a file or flags, not both"),
                 (None, files) => services_in(&cx.world, files).await?,
             };
-            for definition in definitions {
-                client.register_service(&definition).await?;
+            let mut definitions = definitions.into_iter().peekable();
+            while let Some(definition) = definitions.next() {
+                match definitions.next_if(|next| next.connect.is_sidecar()) {
+                    Some(sidecar) => client.register_with_sidecar(&definition, &sidecar).await?,
+                    None => client.register_service(&definition).await?,
+                }
                 writeln!(cx.out, "Registered service: {}", definition.name)?;
             }
         }
@@ -136,7 +140,9 @@ pub async fn run(cx: &mut Context, services: Services) -> anyhow::Result<ExitCod
                 (Some(_), _) => bail!("give a file or -id, not both"),
                 (None, files) => {
                     let definitions = services_in(&cx.world, files).await?;
-                    definitions.iter().map(|definition| definition.own_id().to_string()).collect()
+                    // A sidecar ends with its service.
+                    let services = definitions.iter().filter(|definition| !definition.connect.is_sidecar());
+                    services.map(|definition| definition.own_id().to_string()).collect()
                 }
             };
             for id in ids {

@@ -96,7 +96,7 @@ impl Kind {
     }
 }
 
-/// Whether a value turns a feature off, such as `"connect": {"enabled": false}`. Then no warning is needed.
+/// Whether a value turns a feature off, such as `"peering": {"enabled": false}`. Then no warning is needed.
 pub fn asks_for_nothing(value: &Value) -> bool {
     match value {
         Value::Null | Value::Bool(false) => true,
@@ -131,7 +131,7 @@ const fn key(path: &'static str, kind: Kind, fate: Fate) -> Key {
 }
 
 const SUITES: &str = "all offered suites are safe";
-const NO_MESH: &str = "there is no service mesh";
+const NO_ENVOY: &str = "the service mesh has no Envoy, gateways or routing";
 const NO_CLOUD: &str = "quorate has no hosted service";
 const NO_MIGRATION: &str = "servers of a new version get a vote when they are stable";
 const NO_PARTITIONS: &str = "segments and partitions belong to Consul Enterprise";
@@ -226,11 +226,11 @@ static TABLE: &[Key] = &[
     key("checks", Checks, Used),
     key("client_addr", Text, Used),
     key("cloud", Any, Idle(NO_CLOUD)),
-    key("config_entries", Any, Idle(NO_MESH)),
-    key("connect", Any, Idle(NO_MESH)),
+    key("config_entries", Any, Used),
+    key("connect", Any, Used),
     key("data_dir", Text, Used),
     key("datacenter", Text, Used),
-    key("default_intention_policy", Text, Idle(NO_MESH)),
+    key("default_intention_policy", Text, Used),
     key("default_query_time", Duration, Used),
     key("disable_anonymous_signature", Bool, Moot),
     key("disable_coordinates", Bool, Used),
@@ -268,7 +268,7 @@ static TABLE: &[Key] = &[
     key("domain", Text, Used),
     key("enable_acl_replication", Bool, Used),
     key("enable_agent_tls_for_checks", Bool, Used),
-    key("enable_central_service_config", Bool, Idle(NO_MESH)),
+    key("enable_central_service_config", Bool, Moot),
     key("enable_debug", Bool, Used),
     key("enable_local_script_checks", Bool, Used),
     key("enable_script_checks", Bool, Used),
@@ -320,7 +320,7 @@ static TABLE: &[Key] = &[
     key("limits.rpc_rate", Any, Idle(NO_RATES)),
     key("limits.sessions_per_client", Number, Used),
     key("limits.txn_max_req_len", Number, Used),
-    key("locality", Any, Idle(NO_MESH)),
+    key("locality", Any, Idle(NO_ENVOY)),
     key("log_file", Text, Used),
     key("log_json", Bool, Used),
     key("log_level", Text, Used),
@@ -344,23 +344,23 @@ static TABLE: &[Key] = &[
     key("pid_file", Text, Used),
     key("ports", Section, Used),
     key("ports.dns", Number, Used),
-    key("ports.expose_max_port", Number, Idle(NO_MESH)),
-    key("ports.expose_min_port", Number, Idle(NO_MESH)),
+    key("ports.expose_max_port", Number, Idle(NO_ENVOY)),
+    key("ports.expose_min_port", Number, Idle(NO_ENVOY)),
     key("ports.grpc", Number, Used),
     key("ports.grpc_tls", Number, Used),
     key("ports.http", Number, Used),
     key("ports.https", Number, Used),
-    key("ports.proxy_max_port", Number, Idle(NO_MESH)),
-    key("ports.proxy_min_port", Number, Idle(NO_MESH)),
+    key("ports.proxy_max_port", Number, Idle(NO_ENVOY)),
+    key("ports.proxy_min_port", Number, Idle(NO_ENVOY)),
     key("ports.rpc", Number, Idle("old key, replaced by ports.http: the command line speaks HTTP")),
     key("ports.serf_lan", Number, Used),
     key("ports.serf_wan", Number, Used),
     key("ports.server", Number, Used),
-    key("ports.sidecar_max_port", Number, Idle(NO_MESH)),
-    key("ports.sidecar_min_port", Number, Idle(NO_MESH)),
+    key("ports.sidecar_max_port", Number, Used),
+    key("ports.sidecar_min_port", Number, Used),
     key("primary_datacenter", Text, Used),
-    key("primary_gateways", Texts, Idle(NO_MESH)),
-    key("primary_gateways_interval", Duration, Idle(NO_MESH)),
+    key("primary_gateways", Texts, Idle(NO_ENVOY)),
+    key("primary_gateways_interval", Duration, Idle(NO_ENVOY)),
     key("protocol", Number, Moot),
     key("raft_boltdb", Any, Moot),
     key("raft_logstore", Section, Used),
@@ -480,5 +480,5 @@ static TABLE: &[Key] = &[
     key("verify_server_hostname", Bool, Old("tls.internal_rpc.verify_server_hostname")),
     key("version", Text, Idle("the program has its own version")),
     key("watches", Watches, Used),
-    key("xds", Any, Idle(NO_MESH)),
+    key("xds", Any, Idle(NO_ENVOY)),
 ];

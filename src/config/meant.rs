@@ -113,6 +113,7 @@ pub struct Config {
     /// `performance.worker_threads`. `None` follows the machine.
     pub(crate) worker_threads: Option<usize>,
     pub(crate) gossip_lan: GossipLan,
+    pub(crate) mesh: super::Mesh,
     pub(crate) wan: super::wan::Wan,
     pub(crate) replication: super::Replication,
     /// How the traffic between agents is encrypted.

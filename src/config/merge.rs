@@ -108,6 +108,8 @@ fn collect(prefix: &str, section: &Map<String, Value>, leaves: &mut Vec<Leaf>) {
             _ if value.is_null() => continue,
             Kind::Texts if value.is_string() => Value::Array(vec![value.clone()]),
             Kind::Services | Kind::Checks | Kind::Watches if value.is_object() => Value::Array(vec![value.clone()]),
+            // Each file adds its entries.
+            Kind::Any if key.path == "config_entries" && value.is_object() => Value::Array(vec![value.clone()]),
             _ => value.clone(),
         };
         leaves.push(Leaf { path: key.path.into(), written, value });

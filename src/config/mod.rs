@@ -21,6 +21,7 @@ pub mod keys;
 mod listeners;
 mod meant;
 mod merge;
+mod mesh;
 pub mod raw;
 mod repeated;
 mod rules;
@@ -52,6 +53,7 @@ pub use meant::{
     Rates, Ui,
 };
 use merge::Merged;
+pub(crate) use mesh::Mesh;
 use raw::{Format, Layer};
 pub use rules::log_level;
 pub(crate) use {listeners::Sockets, telemetry::LogTargets, telemetry::Telemetry, wan::Replication};
@@ -83,7 +85,7 @@ pub struct FlagValue {
     pub value: Value,
 }
 
-/// The services in configuration files. Other keys are ignored.
+/// The services in configuration files, each followed by its sidecar if it has one. Other keys are ignored.
 ///
 /// # Errors
 /// Those of [`Config::load`].

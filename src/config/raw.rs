@@ -8,8 +8,9 @@ use serde_json::{Map, Value};
 
 use super::keys::{self, Kind};
 use super::{FlagValue, repeated};
-use crate::api::decode::{self, DecodeError, Unknown};
-use crate::api::definition::{CheckDefinition, ServiceDefinition, WatchDefinition};
+use crate::api::decode::{self, Unknown};
+use crate::api::definition::{CheckDefinition, WatchDefinition};
+use crate::api::sidecar::Registration;
 use crate::error::{Error, Result};
 use crate::hcl::{self, Node};
 
@@ -110,7 +111,7 @@ impl Layer {
                 return Err(Error::Operator(format!("{}: {path}: must be {wanted}, not {found}", self.source)));
             }
             let defined = |part: &Map<String, Value>| match key.kind {
-                Kind::Services => definition::<ServiceDefinition>(part),
+                Kind::Services => Registration::read(Value::Object(part.clone())).map(drop),
                 Kind::Checks => definition::<CheckDefinition>(part),
                 Kind::Watches => definition::<WatchDefinition>(part),
                 _ => Ok(()),
@@ -126,9 +127,9 @@ impl Layer {
     }
 }
 
-/// Checks the definition of a service, a check or a watch. This is done here because the source is known.
-fn definition<T: DeserializeOwned>(part: &Map<String, Value>) -> Result<(), DecodeError> {
-    decode::from_value::<T>(Value::Object(part.clone()), Unknown::Refused).map(drop)
+/// Checks the definition of a check or a watch. This is done here because the source is known.
+fn definition<T: DeserializeOwned>(part: &Map<String, Value>) -> Result<(), String> {
+    decode::from_value::<T>(Value::Object(part.clone()), Unknown::Refused).map(drop).map_err(|error| error.to_string())
 }
 
 /// The maps of a section: the section itself, or the maps in a list, which is how HCL represents a repeated block.

@@ -24,6 +24,7 @@ use super::{acl, address, audit, certificates, dns, listeners, telemetry, wan};
 use crate::api::decode::{self, Unknown};
 use crate::api::definition::ServiceDefinition;
 use crate::api::duration::GoDuration;
+use crate::api::sidecar::Registration;
 use crate::error::{Error, Result};
 use crate::gossip::{Encrypt, GossipLan, Secret};
 use crate::limits;
@@ -134,7 +135,8 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         skip_leave_on_interrupt: read.flag("skip_leave_on_interrupt", server),
         coordinates: !read.flag("disable_coordinates", false),
         remote_exec: !read.flag("disable_remote_exec", true),
-        services: definitions(&read, "services")?,
+        services: services(merged, net)?,
+        mesh: super::mesh::read(&read, &mut warnings),
         checks: definitions(&read, "checks")?,
         watches: definitions(&read, "watches")?,
         check_rules: check_rules(&read)?,
@@ -164,7 +166,10 @@ fn content_path(text: &str) -> Result<String, String> {
 
 /// The services in all layers.
 pub fn services(merged: &Merged, net: &dyn Network) -> Result<Vec<ServiceDefinition>> {
-    definitions(&Read { merged, net }, "services")
+    let read = Read { merged, net };
+    let all = definitions::<Value>(&read, "services")?.into_iter().map(Registration::read);
+    let all = all.collect::<Result<Vec<_>, _>>().map_err(|why| read.wrong("services", why))?;
+    Ok(all.into_iter().flat_map(Registration::definitions).collect())
 }
 
 /// The definitions of a key. Their types have already been checked for each layer.

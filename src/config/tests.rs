@@ -238,7 +238,7 @@ fn the_advertised_address_is_the_only_one_or_an_error_that_names_the_candidates(
 #[test]
 fn keys_without_effect_are_told_once_with_a_sentence() {
     let text = r#"{"ui_dir": "/opt", "raft_protocol": 3, "enable_syslog": true, "ports": {"rpc": 8400, "https": -1, "grpc": 8502},
-        "connect": {"enabled": true}, "peering": {"enabled": false}, "segments": null, "version": "1.2",
+        "xds": {"update_max_per_second": 5}, "connect": {"enabled": true}, "peering": {"enabled": false}, "segments": null, "version": "1.2",
         "acl": {"enabled": true, "default_policy": "allow", "tokens": {}}, "disable_update_check": true,
         "services": [{"name": "web"}], "check": {"name": "disk", "ttl": "10s"}, "watches": [{"type": "nodes"}]}"#;
     let again = ("/b.json", r#"{"version": "1.2"}"#);
@@ -246,7 +246,7 @@ fn keys_without_effect_are_told_once_with_a_sentence() {
     for (key, part) in [
         ("ui_dir", "\"ui_dir\" is called ui_config.dir now"),
         ("ports.rpc", "\"ports.rpc\" has no effect: old key, replaced by ports.http"),
-        ("connect", "\"connect\" has no effect: there is no service mesh"),
+        ("xds", "\"xds\" has no effect: the service mesh has no Envoy"),
         ("version", "/b.json: \"version\" has no effect"),
         ("ports.grpc", "/a.json: ports.grpc has no effect: gRPC is not served yet"),
     ] {
@@ -254,6 +254,7 @@ fn keys_without_effect_are_told_once_with_a_sentence() {
     }
     for silent in [
         "raft_protocol",
+        "connect",
         "enable_syslog",
         "services",
         "\"check\"",
@@ -266,6 +267,23 @@ fn keys_without_effect_are_told_once_with_a_sentence() {
         "tokens",
     ] {
         assert!(!warnings.contains(silent), "asks for what is so anyway: {warnings}");
+    }
+}
+
+#[test]
+fn a_mesh_setting_that_cannot_be_honoured_turns_the_mesh_off() {
+    let entry =
+        |name: &str| format!("config_entries {{ bootstrap {{ kind = \"service-defaults\" name = \"{name}\" }} }}");
+    let config = load_files(&[("/a.hcl", &entry("a")), ("/b.hcl", &entry("b"))]).unwrap();
+    assert_eq!((config.mesh.enabled, config.mesh.bootstrap.len(), config.warnings.len()), (true, 2, 0));
+    for text in [
+        r#"connect { ca_provider = "vault" }"#,
+        r#"connect { ca_config { leaf_cert_ttl = "1s" } }"#,
+        r#"default_intention_policy = "denied""#,
+        r#"config_entries { bootstrap { kind = "service-intentions" name = "*" sources { name = "*" action = "no" } } }"#,
+    ] {
+        let config = load_files(&[("/a.hcl", text)]).unwrap();
+        assert!(!config.mesh.enabled && config.warnings[0].contains("the service mesh is off"), "{text}");
     }
 }
 

@@ -112,9 +112,9 @@ pub(super) fn replication(read: &Read, datacenter: &str, is_excluded: bool) -> R
     if is_excluded && !copied.is_empty() {
         return Err(read.wrong(KEY, "needs the port for other datacenters: do not set ports.serf_wan to -1"));
     }
-    // Tokens are a replica, too.
-    if copied.len() >= limits::MAX_REPLICAS {
-        return Err(read.wrong(KEY, format!("has more than {} prefixes: use a common one", limits::MAX_REPLICAS - 1)));
+    // Tokens and config entries are replicas, too.
+    if copied.len() > limits::MAX_REPLICAS - 2 {
+        return Err(read.wrong(KEY, format!("has more than {} prefixes: use a common one", limits::MAX_REPLICAS - 2)));
     }
     Ok(Replication {
         tokens: read.flag("acl.enable_token_replication", read.flag("enable_acl_replication", false)),

@@ -189,7 +189,7 @@ impl<'a> Search<'a> {
             |row: &&ServiceRow| tag.is_none_or(|tag| row.service.tags.iter().any(|own| own.eq_ignore_ascii_case(tag)));
         let worst = if settings.dns.only_passing { Status::Passing } else { Status::Warning };
         let instances = rows.filter(tagged).filter_map(|row| instance(catalog, row, worst));
-        self.instances(name, zone, kind, settings.dns.service_ttl(service), instances)
+        self.instances(name, zone, kind, settings.dns.service_ttl(service.trim_start_matches('\0')), instances)
     }
 
     /// `QUERY.query.consul`

@@ -8,13 +8,14 @@ use domain::base::iana::Rtype;
 use super::question::Question;
 use super::settings::Settings;
 use super::wire::Name;
+use crate::state::catalog::in_mesh;
 
 /// The meaning of a name in one of our zones.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Asked {
     /// `NODE.node`
     Node(String),
-    /// `TAG.SERVICE.service`, `_SERVICE._TAG.service`
+    /// `TAG.SERVICE.service`, `_SERVICE._TAG.service`. For `SERVICE.connect`, the name is that in the mesh.
     Service {
         name: String,
         /// Selects the instances with this tag.
@@ -28,6 +29,8 @@ pub enum Asked {
     Nothing,
 }
 
+const KINDS: [&str; 5] = ["node", "service", "connect", "query", "addr"];
+
 /// Reads a name that ends with this zone.
 pub fn in_zone(name: &Name, zone: &Name, kind: Rtype, datacenter: &str) -> Option<Asked> {
     let labels: Vec<&str> = name.iter().map(|label| str::from_utf8(label.as_slice()).ok()).collect::<Option<_>>()?;
@@ -38,7 +41,7 @@ pub fn in_zone(name: &Name, zone: &Name, kind: Rtype, datacenter: &str) -> Optio
 pub fn has_children(name: &Name, zone: &Name, datacenter: &str) -> bool {
     let labels = name.iter().take(name.label_count().saturating_sub(zone.label_count()));
     let labels = Vec::from_iter(labels.map(|label| String::from_utf8_lossy(label.as_slice()).to_ascii_lowercase()));
-    let is_kind = |label: &str| ["node", "service", "query", "addr"].contains(&label);
+    let is_kind = |label: &str| KINDS.contains(&label);
     let is_here = |rest: &[&str]| matches!(rest, [] | ["dc"]) || rest == [datacenter] || rest == [datacenter, "dc"];
     match &*Vec::from_iter(labels.iter().map(String::as_str)) {
         [kind, rest @ ..] if is_kind(kind) => rest.len() <= 2,
@@ -58,7 +61,6 @@ pub fn datacenter(Question { name, kind, .. }: &Question, settings: &Settings) -
 
 /// Reads the labels before the zone. `None` if no name can have this form.
 pub fn read(labels: &[&str], kind: Rtype, datacenter: &str) -> Option<Asked> {
-    const KINDS: [&str; 4] = ["node", "service", "query", "addr"];
     let is = |label: &str, word: &str| label.eq_ignore_ascii_case(word);
     // In a question for `SRV` records, `_web._tcp` is a service even without `.service`.
     let short = |label: &str| kind == Rtype::SRV && label.starts_with('_');
@@ -88,6 +90,7 @@ pub fn read(labels: &[&str], kind: Rtype, datacenter: &str) -> Option<Asked> {
         _ if is(what, "query") => (before.join("."), None),
         _ => ((*last).to_owned(), Some(others.join(".")).filter(|tag| !tag.is_empty())),
     };
+    let name = if is(what, "connect") { in_mesh(&name) } else { name };
     Some(if is(what, "query") { Asked::Query(name) } else { Asked::Service { name, tag } })
 }
 

@@ -25,6 +25,7 @@ mod router;
 pub mod routes;
 mod server;
 mod server_call;
+mod subrequest;
 #[cfg(test)]
 mod testing;
 mod token_cache;
@@ -216,6 +217,7 @@ pub(crate) struct Options {
     /// `GET /v1/agent/self` shows this and the next.
     pub dns_addrs: Vec<SocketAddr>,
     pub enable_debug: bool,
+    pub mesh: crate::config::Mesh,
     /// Where long answers are made, and its number of threads.
     pub background: Option<(World, usize)>,
     /// No connection is accepted until its sender is dropped.
@@ -250,6 +252,7 @@ pub(crate) struct Edge {
     cache: AnswerCache,
     metrics: Registry,
     verifiers: crate::login::Verifiers,
+    leaves: v1::leaf::Leaves,
 }
 
 /// What answers the requests for the cluster's data.
@@ -322,6 +325,13 @@ impl Call {
         let caller = &self.caller;
         let (filtered, known) = (caller.filtered().clone(), !caller.token().is_empty() || caller.is_agent());
         move || known && filtered.get()
+    }
+
+    /// Refuses a request that needs the service mesh, if it is off.
+    fn require_mesh(&self) -> Result<(), Failure> {
+        let text =
+            "Connect must be enabled in order to use this endpoint: see connect.enabled, and the agent's warnings";
+        if self.edge.options.mesh.enabled { Ok(()) } else { Err(Failure::internal(text)) }
     }
 
     /// Whether the client has asked an agent of another datacenter.

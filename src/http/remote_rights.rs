@@ -106,7 +106,8 @@ async fn call(forwarder: &Forwarder, secret: Secret, stale: bool) -> Result<Reso
 pub(super) async fn answer(store: &AuthorizedStore, question: &[u8]) -> Result<Bytes> {
     let Question(Secret(secret)) = RightsCall::decode_request(question)?;
     store.wait_for_acl().await?;
-    let rights = |state: &State| store.access().rights(state, &secret).ok();
+    // Agents of earlier releases use this call.
+    let rights = |state: &State| store.access().rights(state, &secret).ok().map(|rights| rights.without_mesh());
     let rights = store.unchecked().glance(&ReadOptions::default(), rights).await?;
     RightsCall::encode_response(&Answer(rights.value.flatten()))
 }

@@ -29,6 +29,7 @@ use super::server::reply::{self, Response};
 use super::server::{Answers, Client};
 use super::ui;
 use super::{Call, Edge};
+use crate::api::intention;
 use crate::forward::{AGENT, ITSELF, ORIGIN};
 
 /// Answers the requests to one node.
@@ -118,6 +119,11 @@ impl Router {
         let (config, headers) = (&self.edge.config, response.headers_mut());
         headers.insert(reply::DEFAULT_ACL_POLICY, self.acl_policy.clone());
         headers.insert(DATE, self.date());
+        if self.edge.options.mesh.overrides_default()
+            && let Some(default) = headers.get_mut(intention::DEFAULT_HEADER)
+        {
+            *default = HeaderValue::from_static(intention::DENY);
+        }
         for (name, value) in &config.headers {
             headers.entry(name).or_insert_with(|| value.clone());
         }
@@ -263,7 +269,7 @@ impl Endpoint {
 }
 
 /// Answers a request in this datacenter. `place` is that of the route in the table.
-fn serve_here(
+pub(super) fn serve_here(
     edge: &Arc<Edge>,
     (place, route): (usize, &'static Route),
     head: Parts,

@@ -50,6 +50,29 @@ impl ServerCall {
         self.store.glance(&self.caller, options, evaluate)
     }
 
+    /// [`ServerCall::answer_subject`] for a read that can be refused.
+    pub(super) async fn answer_checked<T: serde::Serialize>(
+        &self,
+        scope: Scope,
+        find: impl Fn(&State, &Authorizer) -> Result<Option<T>, Failure> + Sync,
+        missing: impl FnOnce() -> Failure,
+    ) -> Outcome {
+        let subject = scope.subject();
+        let found = |state: &State, authorizer: &Authorizer| {
+            let value = find(state, authorizer)?.map(|value| json::to_vec(&value, self.style()));
+            Ok(Found { value, index: state.index_of(subject) })
+        };
+        let answer = self.read(&self.query.read_options()?, scope, found).await?;
+        let headers = if self.route.declares("cached") { reply::discovered(&answer) } else { reply::indexed(&answer) };
+        let Some(body) = answer.value else {
+            // A client can wait for it to appear.
+            let mut response = missing().into_response();
+            response.headers_mut().extend(headers);
+            return Ok(response);
+        };
+        Ok(reply::json(&self.head.headers, headers, body))
+    }
+
     /// See [`AuthorizedStore::write`].
     pub(super) async fn write(&self, command: Command) -> Result<Reply, Failure> {
         let request = self.request_id()?;
@@ -153,7 +176,13 @@ impl ServerCall {
         let mut options = self.query.read_options()?;
         let discovery = !matches!(
             subject,
-            Subject::Kv | Subject::Session | Subject::Root | Subject::Lock | Subject::Acl | Subject::Place
+            Subject::Kv
+                | Subject::Session
+                | Subject::Root
+                | Subject::Lock
+                | Subject::Acl
+                | Subject::Place
+                | Subject::Config
         );
         if discovery
             && subject != Subject::Query

@@ -4,19 +4,8 @@
 
 /// The name of each feature, and its paths after `/v1/`.
 const FEATURES: &[(&str, &[&str])] = &[
-    ("config entries", &["config"]),
-    ("intentions", &["connect/intentions", "agent/connect/authorize"]),
-    (
-        "the service mesh",
-        &[
-            "connect",
-            "agent/connect",
-            "catalog/connect",
-            "health/connect",
-            "discovery-chain",
-            "internal/service-virtual-ip",
-        ],
-    ),
+    ("Envoy's xDS and HTTP routing in the service mesh", &["discovery-chain"]),
+    ("transparent proxies", &["internal/service-virtual-ip"]),
     (
         "gateways",
         &["catalog/gateway-services", "health/ingress", "internal/federation-state", "internal/federation-states"],

@@ -15,9 +15,11 @@ use crate::agent::tokens::Tokens;
 use crate::config::AutoEncrypt;
 use crate::forward::{Content, Forwarder};
 use crate::gossip::Gossip;
+use crate::leader::authority;
 use crate::limits;
 use crate::rpc::{self, Guard};
 use crate::secret::Secret;
+use crate::state::State;
 use crate::storage::small;
 use crate::store::{ReadOptions, Store};
 use crate::tls::Credential;
@@ -43,26 +45,24 @@ type Response = Result<String, String>;
 pub(super) async fn answer(store: &Store, access: &AccessControl, guard: &Guard, request: &[u8]) -> Vec<u8> {
     let issued = async {
         let Request { node, token, public_key, names, addresses } = serde_json::from_slice(request)?;
-        let rights = store.glance(&ReadOptions::default(), |state| access.rights(state, &token.0)).await?;
-        rights.value.ok_or_else(|| anyhow::anyhow!("there is no state"))??.demand(
-            Resource::Node,
-            &node,
-            Access::Write,
-        )?;
+        let read = |state: &State| (access.rights(state, &token.0), state.authority().clone());
+        let found = store.glance(&ReadOptions::default(), read).await?.value;
+        let (rights, current) = found.ok_or_else(|| anyhow::anyhow!("there is no state"))?;
+        rights?.demand(Resource::Node, &node, Access::Write)?;
         if let Some(name) =
             names.iter().find(|name| name.to_ascii_lowercase().starts_with("server.") || name.contains('*'))
         {
             anyhow::bail!("{name:?} could stand for a server: remove it from auto_encrypt.dns_san");
         }
-        let ((root, key), world) = (store.signing_root().await?, store.world());
-        guard.admit_agents(world, issue::parse(&root.certificate)?)?;
+        let ((root, signer), world) = (authority::signer(&current)?, store.world());
+        admit_roots(store, guard)?;
         let id = percent_encoding::utf8_percent_encode(&node, percent_encoding::NON_ALPHANUMERIC)
             .to_string()
             .replace("%2D", "-");
         let uri =
             format!("spiffe://{}.consul/agent/client/dc/{}/id/{id}", root.trust_domain, store.identity().datacenter);
         let wanted = Wanted { name: node, names, addresses, uri: Some(uri), life: limits::AGENT_CERTIFICATE_LIFE };
-        Ok(issue::certify(world, (&root.certificate, &key.0), &wanted, public_key)? + &root.certificate)
+        Ok(signer.leaf(world, &wanted, public_key)? + &root.certificate)
     };
     let response: Response = issued.await.map_err(|error: anyhow::Error| error.to_string());
     serde_json::to_vec(&response).unwrap_or_default()
@@ -71,12 +71,18 @@ pub(super) async fn answer(store: &Store, access: &AccessControl, guard: &Guard,
 /// Lets a server accept the certificates that any server has issued.
 pub(super) async fn admit_agents(store: Store, guard: Guard) {
     loop {
-        let root = store.here(|state| state.authority().signer().map(|(root, _)| issue::parse(&root.certificate)));
-        if let Some(Err(error)) = root.map(|root| guard.admit_agents(store.world(), root?)) {
+        if let Err(error) = admit_roots(&store, &guard) {
             tracing::error!(%error, "cannot accept the certificates of agents");
         }
         store.world().sleep(limits::ENROLLMENT_RETRY).await;
     }
+}
+
+fn admit_roots(store: &Store, guard: &Guard) -> crate::error::Result<()> {
+    let current = store.here(|state| state.authority().clone());
+    let retired = current.row().retired.into_iter().map(|retired| retired.row.root);
+    let roots = current.signer().map(|(root, _)| root.clone()).into_iter().chain(retired);
+    guard.admit_agents(store.world(), roots.map(|root| issue::parse(&root.certificate)).collect::<Result<_, _>>()?)
 }
 
 /// What an agent stores.
@@ -139,7 +145,7 @@ impl Enrollment {
         }
     }
 
-    /// The root with which the servers sign. A restore can change it.
+    /// The root with which the servers sign. A rotation or a restore can change it.
     async fn active_root(&self) -> Option<String> {
         let (head, ()) = http::Request::get("/v1/agent/connect/ca/roots").body(()).ok()?.into_parts();
         let body = self.forwarder.send(head, Content::nothing()).await.ok()?.into_body();

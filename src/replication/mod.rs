@@ -1,4 +1,4 @@
-//! Copies data of other datacenters: the tokens, policies and roles of the primary one, and prefixes of keys (D3, D4).
+//! Copies data of other datacenters: tokens and config entries of the primary one, and prefixes of keys (D3, D4).
 //!
 //! The leader subscribes at a server of the source (`source.rs`), and writes what it gets to the log (`follow.rs`). The
 //! state has the position, so a new leader goes on from there. Every server finds out for itself how old its copy is
@@ -95,7 +95,9 @@ impl Replication {
         access.follow(tokens.clone(), config.acl.down_policy);
         // Only a configuration that names this datacenter as the primary one ends the copy of the tokens.
         let of_tokens = (of_tokens.is_some() || node.config.is_primary).then_some((Dataset::Acl, of_tokens));
-        let configured = of_keys.chain(of_tokens).collect();
+        let of_config = config.other_primary.clone().map(|datacenter| replica::Source { datacenter, hashed: false });
+        let of_config = (of_config.is_some() || node.config.is_primary).then_some((Dataset::Config, of_config));
+        let configured = of_keys.chain(of_tokens).chain(of_config).collect();
         let supervisor = Supervisor { node, configured, tokens, shown: replicas.clone(), running: BTreeMap::new() };
         Replication { replicas, _supervisor: Arc::new(Stopping(world.spawn(supervisor.run()))) }
     }
@@ -164,8 +166,8 @@ impl Replica {
     async fn begin(&self) -> Result<()> {
         let overwrite = match (self.monitor.health().response, &self.dataset) {
             (Response::Accepted { overwrite }, _) => overwrite,
-            // A datacenter works with its own tokens until the primary one can give it others.
-            (_, Dataset::Acl) => return Ok(()),
+            // A datacenter works with its own until the primary one can give it others.
+            (_, Dataset::Acl | Dataset::Config) => return Ok(()),
             (_, Dataset::Prefix(_)) => self.node.config.overwrite,
         };
         if self.node.store.here(|state| state.check_replica(&self.dataset, overwrite).is_ok()) {
@@ -232,7 +234,7 @@ impl Supervisor {
             }
             let monitor = match dataset {
                 Dataset::Acl => self.tokens.clone(),
-                Dataset::Prefix(_) => Arc::new(Monitor::new(&world, Duration::ZERO)),
+                Dataset::Prefix(_) | Dataset::Config => Arc::new(Monitor::new(&world, Duration::ZERO)),
             };
             let part_size = world.entropy.portion(limits::REPLICA_PART);
             let replica =

@@ -14,7 +14,7 @@ use crate::limits;
 use crate::rpc::{self, Call, Receiver, Sender};
 use crate::state::acl::ANONYMOUS;
 use crate::state::replica::{Dataset, Position, Update};
-use crate::state::{Acl, Key, State, Subject};
+use crate::state::{Key, State, Subject};
 use crate::store::{Event, Found, ReadOptions, Scope, Store};
 
 /// Serves the replicas of other datacenters.
@@ -24,6 +24,8 @@ pub(crate) struct Source {
     /// Has the id of this cluster.
     pub identity: rpc::Identity,
 }
+
+type Table<T> = (fn(&State) -> &T, fn(&State, &T) -> Vec<Update>);
 
 impl Source {
     /// Answers [`rpc::CallKind::SourcePosition`].
@@ -35,6 +37,7 @@ impl Source {
         };
         let index = match &subscription.dataset {
             Dataset::Acl => state.index_of(Subject::Acl),
+            Dataset::Config => state.index_of(Subject::Config),
             Dataset::Prefix(prefix) => state.kv().prefix_index(prefix.as_bytes()),
         };
         SourcePosition::encode_response(&Newest::At { position: self.at(index)?, origin: state.acl_origin() })
@@ -46,7 +49,18 @@ impl Source {
             let subscription: Subscription = receive(&mut incoming).await?;
             let sent = async {
                 match &subscription.dataset {
-                    Dataset::Acl => self.send_acl(&subscription, &outgoing).await,
+                    Dataset::Acl => {
+                        self.send_table(&subscription, &outgoing, Subject::Acl, (State::acl, State::acl_updates)).await
+                    }
+                    Dataset::Config => {
+                        self.send_table(
+                            &subscription,
+                            &outgoing,
+                            Subject::Config,
+                            (State::config, State::config_updates),
+                        )
+                        .await
+                    }
                     Dataset::Prefix(prefix) => self.send_keys(&subscription, prefix, &outgoing).await,
                 }
             };
@@ -87,10 +101,15 @@ impl Source {
                 return Err(Error::Retry(format!("{name} has no tokens of its own yet")));
             }
         }
+        if *dataset == Dataset::Config && state.replicas().get(dataset).is_some() {
+            return Err(Error::Retry(format!("{name} has no config entries of its own")));
+        }
         let refused = |why: String| Error::Operator(format!("{name} refuses acl.tokens.replication: {why}"));
         let rights = access.rights(state, &token.0).map_err(|unknown| refused(unknown.to_string()))?;
         let allowed = match dataset {
             Dataset::Acl => rights.demand(Resource::Acl, "", if *hashed { Access::Read } else { Access::Write }),
+            // Whoever may write tokens can give itself that right.
+            Dataset::Config => rights.demand(Resource::Acl, "", Access::Write).or_else(|_| rights.demand_config()),
             Dataset::Prefix(prefix) => {
                 let wanted = if access.key_lists { Access::List } else { Access::Read };
                 rights.demand_all(Resource::Key, prefix.as_bytes(), wanted)
@@ -99,23 +118,29 @@ impl Source {
         allowed.map_err(|denied| refused(denied.to_string()))
     }
 
-    async fn send_acl(&self, subscription: &Subscription, stream: &Sender) -> Result<()> {
-        let (mut sent, mut index): (Option<Acl>, u64) = (None, 0);
+    /// Follows the table that `of` selects, and sends what `updates` finds changed in it.
+    async fn send_table<T: Clone>(
+        &self,
+        subscription: &Subscription,
+        stream: &Sender,
+        subject: Subject,
+        (of, updates): Table<T>,
+    ) -> Result<()> {
+        let (mut sent, mut index): (Option<T>, u64) = (None, 0);
         loop {
             let options = ReadOptions { index, wait: Some(limits::REPLICA_CHECK), ..ReadOptions::default() };
-            let look =
-                |state: &State| Found { value: Some(Box::new(state.clone())), index: state.index_of(Subject::Acl) };
-            let answer = self.store.read(&options, Scope::Prefix(Subject::Acl, "".into()), look).await?;
+            let look = |state: &State| Found { value: Some(Box::new(state.clone())), index: state.index_of(subject) };
+            let answer = self.store.read(&options, Scope::Prefix(subject, "".into()), look).await?;
             let Some(state) = answer.value else { continue };
             self.authorize(subscription, &state)?;
             let position = self.at(answer.index)?;
             match &sent {
                 Some(_) if answer.index == index => {}
-                Some(older) => self.send_batch(subscription, stream, state.acl_updates(older), position, false).await?,
+                Some(older) => self.send_batch(subscription, stream, updates(&state, older), position, false).await?,
                 None if subscription.position == Some(position) => {}
                 None => self.send_copy(subscription, stream, &state, position).await?,
             }
-            (sent, index) = (Some(state.acl().clone()), answer.index);
+            (sent, index) = (Some(of(&state).clone()), answer.index);
         }
     }
 

@@ -61,6 +61,21 @@ fn a_server_whose_wan_port_is_taken_starts_and_is_joined_by_its_port_for_servers
 }
 
 #[test]
+fn a_secondary_copies_the_intentions_of_its_primary_and_forwards_their_changes() {
+    let bootstrap = r#"config_entries { bootstrap { kind = "service-intentions" name = "*" sources { name = "*" action = "deny" } } }"#;
+    let primary = server("dc1", &format!(r#"primary_datacenter = "dc1" {bootstrap}"#));
+    let secondary =
+        server("dc2", &format!(r#"primary_datacenter = "dc1" retry_join_wan = ["{}"]"#, wan_address(&primary)));
+    let check = |agent: &Agent| stdout(&agent.run(&["intention", "check", "web", "db"]));
+    wait_until("the copy", || check(&secondary) == "Denied\n");
+    for (change, decision) in [("create", "Allowed\n"), ("delete", "Denied\n")] {
+        assert!(secondary.run(&["intention", change, "web", "db"]).status.success());
+        assert_eq!(check(&primary), decision);
+        wait_until("the copy of the change", || check(&secondary) == decision);
+    }
+}
+
+#[test]
 fn a_secondary_gets_its_replication_token_from_an_operator_and_never_stores_a_secret() {
     let primary = server("dc1", &with_acl(&format!(r#"tokens {{ initial_management = "{ROOT}" }}"#)));
     let secondary = server("dc2", &format!(r#"retry_join_wan = ["{}"] {}"#, wan_address(&primary), with_acl("")));

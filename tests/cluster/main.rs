@@ -177,7 +177,7 @@ fn a_new_server_joins_by_snapshot_and_a_stopped_leader_hands_over() {
         let peers = request(cluster.http(3), "GET", "/v1/status/peers", &[], b"");
         peers.is_ok_and(|peers| peers.json().as_array().is_some_and(|peers| peers.len() == 4))
     });
-    assert_eq!(get(cluster.http(3), "big/0").as_deref(), Some(&*value));
+    wait_until("the data at the new server", || get(cluster.http(3), "big/0").as_deref() == Some(&*value));
     assert!(cluster.agents[&3].log().contains("receiving a snapshot"));
     cluster.wait_for_one_truth();
 

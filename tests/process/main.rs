@@ -24,6 +24,7 @@ mod http_settings;
 mod https;
 mod listeners;
 mod login;
+mod mesh;
 mod migration;
 mod policies;
 mod run;

@@ -9,4 +9,4 @@ pub mod limits;
 pub mod pattern;
 pub mod text;
 
-use quorate_base::{coordinate, error, meter};
+use quorate_base::{coordinate, error, meter, secret};

@@ -24,3 +24,21 @@ pub const MAX_TRAILING_LOGS: u64 = 250;
 /// How long a server must be healthy before it gets a vote, and dead before it is removed.
 /// `autopilot.server_stabilization_time` changes it. Consul's default.
 pub const STABILIZATION_TIME: Duration = Duration::from_secs(10);
+
+// --- The service mesh ------------------------------------------------------------------------------------------------
+
+/// How long the certificate of a service is valid. `LeafCertTTL` changes it. Consul's default.
+pub const LEAF_LIFE: Duration = Duration::from_secs(72 * 3600);
+/// The values of `LeafCertTTL`, as in Consul.
+pub const LEAF_LIVES: std::ops::RangeInclusive<Duration> =
+    Duration::from_secs(3600)..=Duration::from_secs(365 * 24 * 3600);
+/// How long a root certificate is valid. `RootCertTTL` changes it. Consul's default.
+pub const ROOT_LIFE: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
+/// The largest `RootCertTTL`.
+pub const MAX_ROOT_LIFE: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+/// Longest description of an intention, in bytes. Consul's limit.
+pub const MAX_INTENTION_DESCRIPTION: usize = 512;
+/// The ports that sidecars get. `ports.sidecar_min_port` and `sidecar_max_port` change them. Consul's default.
+pub const SIDECAR_PORTS: std::ops::RangeInclusive<u16> = 21000..=21255;
+/// The time between two checks of a sidecar's port. Consul's number.
+pub const SIDECAR_CHECK_INTERVAL: Duration = Duration::from_secs(10);

@@ -106,6 +106,7 @@ pub mod lock;
 pub mod log;
 
 mod members;
+pub mod mesh;
 pub mod operator;
 pub mod path;
 mod patience;

@@ -63,8 +63,8 @@ pub const RECONCILE: Duration = Duration::from_millis(250);
 pub(crate) const UPGRADE_POLL: Duration = Duration::from_secs(1);
 /// How often the leader asks the servers for their versions.
 pub const VERSION_POLL: Duration = Duration::from_secs(10);
-/// How long a root certificate is valid. Consul's number.
-pub const ROOT_LIFE: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
+/// The leader replaces a root certificate when one in so many parts of its life is left.
+pub const ROOT_RENEWAL_SHARE: u64 = 10;
 
 // --- Autopilot -------------------------------------------------------------------------------------------------------
 

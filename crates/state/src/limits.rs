@@ -11,6 +11,10 @@ pub const MAX_KEY: usize = 8 * KIB;
 
 // --- The catalog -----------------------------------------------------------------------------------------------------
 
+/// Largest config entry, in bytes of JSON. It is enough for 4,000 intentions of one destination.
+pub const MAX_CONFIG_ENTRY: usize = 512 * KIB;
+/// Earlier roots whose certificates can still be valid. Every proxy gets them all.
+pub const MAX_RETIRED_ROOTS: usize = 32;
 /// Longest root certificate, in bytes of PEM. Ours have about 700.
 pub const MAX_ROOT: usize = 16 * KIB;
 

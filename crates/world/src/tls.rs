@@ -6,6 +6,7 @@
 //! This module never opens connections. Certificates and the time come only from its [`World`].
 
 mod acceptor;
+pub mod ca;
 mod credential;
 mod curves;
 mod der;
@@ -13,6 +14,7 @@ pub mod expiry;
 mod explain;
 mod files;
 pub mod issue;
+pub mod mesh;
 pub mod mutual;
 #[doc(hidden)]
 pub mod normalize;

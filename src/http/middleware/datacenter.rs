@@ -1,7 +1,7 @@
 //! Sends a request to the datacenter that must answer it (D1).
 //!
-//! That is the one in the body's `Datacenter`, or else in `?dc=`. Changes of policies, roles and global tokens belong to
-//! the primary datacenter. A client agent leaves the way to its server. The other datacenter checks the rights, with
+//! That is the one in the body's `Datacenter`, or else in `?dc=`. Changes of policies, roles, global tokens and config
+//! entries belong to the primary datacenter. A client agent leaves the way to its server. The other datacenter checks the rights, with
 //! its own policies.
 //!
 //! Start with [`serve`].
@@ -29,6 +29,7 @@ use crate::http::server::reply::{Failure, Response};
 use crate::http::{Backend, Edge, Outcome};
 use crate::limits;
 use crate::state::State;
+use crate::state::replica::Dataset;
 use crate::store::AuthorizedStore;
 use crate::wan::{NO_PATH, Wan};
 
@@ -46,6 +47,7 @@ pub fn may_leave(edge: &Edge, route: &Route, head: &Parts) -> bool {
         || (matches!(route.body, Content::Json(_))
             && (!is_server || edge.federation.wan.as_ref().is_some_and(Wan::has_others)))
         || (is_server && edge.access.primary.is_some() && route.path.starts_with("/v1/acl/"))
+        || (is_server && edge.federation.primary.is_some() && writes_config(route))
         || (edge.federation.translate && route.path == translate::EXECUTE)
 }
 
@@ -86,6 +88,10 @@ pub async fn serve(
                 store.catch_up_with_primary().await;
             }
             response
+        }
+        (Backend::Server(store), None) if let Some(primary) = config_owner(edge, store, route, &head)? => {
+            retarget(&mut head, primary)?;
+            forward(edge, primary, route, (head, body), peer).await?
         }
         (_, None) => local(head, body).await,
     };
@@ -174,8 +180,34 @@ fn primary_for<'a>(
     if !store.unchecked().here(is_for_primary)? {
         return Ok(None);
     }
+    check_hops(head).map(|()| Some(primary))
+}
+
+fn writes_config(route: &Route) -> bool {
+    route.method != Method::GET
+        && ["/v1/config", "/v1/connect/intentions"].iter().any(|own| route.path.starts_with(own))
+}
+
+/// The primary datacenter, if the request changes a config entry and they are its. A datacenter that had entries before
+/// it became a secondary one keeps them until replication begins.
+fn config_owner<'a>(
+    edge: &'a Edge,
+    store: &AuthorizedStore,
+    route: &Route,
+    head: &Parts,
+) -> Result<Option<&'a str>, Failure> {
+    let is_copy = |state: &State| state.replicas().get(&Dataset::Config).is_some() || !state.has_own(&Dataset::Config);
+    match edge.federation.primary.as_deref() {
+        Some(primary) if writes_config(route) && store.unchecked().here(is_copy) => {
+            check_hops(head).map(|()| Some(primary))
+        }
+        _ => Ok(None),
+    }
+}
+
+fn check_hops(head: &Parts) -> Result<(), Failure> {
     match head.headers.get_all(ORIGIN).iter().count() {
-        0 | 1 => Ok(Some(primary)),
+        0 | 1 => Ok(()),
         _ => Err(Failure::internal("The datacenters do not agree on primary_datacenter")),
     }
 }

@@ -32,7 +32,7 @@ const SELECTORS: &[Selector] = &[
     Selector {
         name: "connect",
         defaults: FALSE,
-        reason: "only /v1/health/connect and /v1/catalog/connect list proxies",
+        reason: "only /v1/health/connect, /v1/catalog/connect and prepared queries list proxies",
     },
     Selector { name: "servicename", defaults: &[""], reason: "it selects only among tokens" },
     Selector { name: "authmethod", defaults: &[""], reason: "it selects only among tokens" },

@@ -151,6 +151,7 @@ pub(crate) async fn serve_federated(
         cache: AnswerCache::new(),
         metrics: Default::default(),
         verifiers: Default::default(),
+        leaves: Default::default(),
         offload,
     };
     let edge = Arc::new(edge);

@@ -97,6 +97,11 @@ impl Failure {
         Failure { oldest: Some(oldest), ..Failure::new(StatusCode::GONE, text) }
     }
 
+    /// Whether the client lacks a right, or its token is unknown.
+    pub fn is_forbidden(&self) -> bool {
+        self.status == StatusCode::FORBIDDEN
+    }
+
     /// Whether the body was too large. Then a part of it is still on its way.
     pub fn is_too_large(&self) -> bool {
         self.status == StatusCode::PAYLOAD_TOO_LARGE

@@ -93,7 +93,7 @@ fn fingerprint(edge: &Edge) -> [(&'static str, serde_json::Value); 6] {
     let dns = edge.options.dns_addrs.iter().flat_map(|addr| ["tcp", "udp"].map(|way| format!("{way}://{addr}")));
     [
         ("ACLsEnabled", edge.access.is_on().into()),
-        ("ConnectEnabled", false.into()),
+        ("ConnectEnabled", edge.options.mesh.enabled.into()),
         ("DNSAddrs", dns.collect()),
         ("EnableDebug", edge.options.enable_debug.into()),
         ("GRPCPort", (-1).into()),

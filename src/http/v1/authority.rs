@@ -1,74 +1,214 @@
-//! `/v1/agent/connect/ca/roots`: the one root certificate.
+//! `/v1/connect/ca`: the roots and the configuration of the certificate authority, and signing.
 
-use http::Method;
-use time::OffsetDateTime;
+use axum::body::Body;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::{HeaderMap, Method, StatusCode};
 
-use crate::acl::Authorizer;
-use crate::api::authority::{Root, Roots};
-use crate::http::parameters::{FRESH, WAIT};
-use crate::http::routes::{By, Content, Handler, Route, boxed};
+use super::local::read;
+use crate::acl::{Access, Authorizer, Resource};
+use crate::api::ca::{Configuration, Leaf, Root, Roots, SignRequest, SignResponse};
+use crate::api::json;
+use crate::api::time::date;
+use crate::error::Error;
+use crate::http::parameters::{CACHED, FRESH, WAIT, flag};
+use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::server::reply::{self, Failure};
 use crate::http::{Outcome, ServerCall};
-use crate::state::{RootRow, State, Subject};
-use crate::store::Scope;
+use crate::leader::authority;
+use crate::state::{Authority, Command, Reply, RootRow, State, Subject};
+use crate::store::{ReadOptions, Scope};
+use crate::tls::ca::{Description, colons};
+use crate::tls::issue::Wanted;
+use crate::tls::mesh::ServiceId;
 
-pub static ROUTES: &[Route] = &[Route {
-    method: Method::GET,
-    path: "/v1/agent/connect/ca/roots",
-    docs: "Shows the root certificate that was made when the cluster began (blocking).",
-    parameters: &[FRESH, WAIT],
-    body: Content::Nothing,
-    needs: &[],
-    by: By::Server,
-    handler: Handler::Server(|call, _| boxed(roots(call))),
-}];
+pub const ROOTS: &str = "/v1/agent/connect/ca/roots";
+pub const SIGN: &str = "/v1/connect/ca/sign";
 
-/// `GET /v1/agent/connect/ca/roots`
-pub async fn roots(call: ServerCall) -> Outcome {
-    let roots = |state: &State, _: &Authorizer| Some(state.authority().root().map(shown).unwrap_or_default());
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: ROOTS,
+        docs: "Lists the root certificates of the service mesh (blocking).",
+        parameters: &[FRESH, WAIT, &[CACHED]],
+        body: Content::Nothing,
+        needs: &[],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(roots(call))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/connect/ca/roots",
+        docs: "Lists the root certificates of the service mesh, if that is on (blocking).",
+        parameters: &[FRESH, WAIT, &[flag("pem", "Only the certificates, in PEM.")]],
+        body: Content::Nothing,
+        needs: &[],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(mesh_roots(call))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/connect/ca/configuration",
+        docs: "Shows the configuration of the certificate authority, without a private key.",
+        parameters: &[FRESH],
+        body: Content::Nothing,
+        needs: &[Right::Operator(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(configuration(call))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/connect/ca/configuration",
+        docs: "Sets the configuration of the certificate authority. Another key replaces the root.",
+        parameters: &[],
+        body: Content::Json("`Provider` and `Config`."),
+        needs: &[Right::Operator(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(configure(call, body))),
+    },
+    Route {
+        method: Method::POST,
+        path: "/v1/connect/ca/rotate",
+        docs: "Replaces the root by one with a new key.",
+        parameters: &[&[flag("revoke", "Certificates of earlier roots are not accepted any more.")]],
+        body: Content::Nothing,
+        needs: &[Right::Operator(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(rotate(call))),
+    },
+    Route {
+        method: Method::POST,
+        path: SIGN,
+        docs: "Signs the public key of a service. Agents use it for their leaf certificates.",
+        parameters: &[],
+        body: Content::Json("`Service` and `PublicKey`."),
+        needs: &[Right::Service(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(sign(call, body))),
+    },
+];
+
+/// `GET /v1/agent/connect/ca/roots`. Some clients wait for it also without a mesh.
+async fn roots(call: ServerCall) -> Outcome {
+    let roots = |state: &State, _: &Authorizer| Some(shown(state.authority()));
     call.answer_subject(Scope::Prefix(Subject::Root, "".into()), roots).await
 }
 
-fn shown(row: &RootRow) -> Roots {
-    let root = &row.root;
-    Roots {
-        active_root_id: root.id.clone(),
-        trust_domain: format!("{}.consul", root.trust_domain),
-        roots: vec![Root {
-            id: root.id.clone(),
-            name: root.name.clone(),
-            serial_number: root.serial,
-            signing_key_id: root.signing_key_id.clone(),
-            external_trust_domain: root.trust_domain.to_string(),
-            not_before: date(root.not_before),
-            not_after: date(root.not_after),
-            root_cert: root.certificate.clone(),
-            intermediate_certs: None,
-            active: true,
-            private_key_type: "ec",
-            private_key_bits: 256,
-            create_index: row.create_index,
-            modify_index: row.create_index,
-        }],
+/// `GET /v1/connect/ca/roots`
+async fn mesh_roots(call: ServerCall) -> Outcome {
+    call.require_mesh()?;
+    if !call.query.switch("pem")? {
+        return roots(call).await;
+    }
+    let roots = shown(&newest(&call, &call.query.freshness()?).await?).roots.into_iter();
+    let text: String = roots
+        .flat_map(|root| [root.root_cert].into_iter().chain(root.intermediate_certs.into_iter().flatten()))
+        .collect();
+    let mut response = reply::text(StatusCode::OK, text);
+    response
+        .headers_mut()
+        .insert(http::header::CONTENT_TYPE, http::HeaderValue::from_static("application/pem-certificate-chain"));
+    Ok(response)
+}
+
+fn shown(authority: &Authority) -> Roots {
+    let (mut roots, row, Some(active)) = (Roots::default(), authority.row(), authority.root()) else {
+        return Roots::default();
+    };
+    roots.active_root_id.clone_from(&active.root.id);
+    roots.trust_domain = format!("{}.consul", active.root.trust_domain);
+    let mut active = shown_root(active);
+    (active.active, active.intermediate_certs) = (true, (!row.cross_signed.is_empty()).then(|| vec![row.cross_signed]));
+    roots.roots = row.retired.iter().map(|retired| shown_root(&retired.row)).chain([active]).collect();
+    roots
+}
+
+fn shown_root(RootRow { root, create_index }: &RootRow) -> Root {
+    let (own, mut shown) = (root.clone(), Root::default());
+    (shown.id, shown.name, shown.serial_number, shown.signing_key_id) =
+        (own.id, own.name, own.serial, own.signing_key_id);
+    (shown.not_before, shown.not_after) = (date(own.not_before), date(own.not_after));
+    shown.private_key_bits = Description::of(&own.certificate).map_or(0, |description| description.key_bits);
+    (shown.external_trust_domain, shown.private_key_type) = (own.trust_domain.to_string(), "ec".into());
+    (shown.root_cert, shown.create_index, shown.modify_index) = (own.certificate, *create_index, *create_index);
+    shown
+}
+
+async fn newest(call: &ServerCall, options: &ReadOptions) -> Result<Authority, Failure> {
+    call.require_mesh()?;
+    Ok(call.glance(options, |state, _| Ok(state.authority().clone())).await?.value.unwrap_or_default())
+}
+
+/// `GET /v1/connect/ca/configuration`
+async fn configuration(call: ServerCall) -> Outcome {
+    let mut configuration = authority::configuration(&newest(&call, &call.query.freshness()?).await?);
+    configuration.config = configuration.public_fields();
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&configuration, call.style())))
+}
+
+/// `PUT /v1/connect/ca/configuration`
+async fn configure(call: ServerCall, body: Body) -> Outcome {
+    let wanted: Configuration = read(&call, body).await?;
+    let current = newest(&call, &ReadOptions::default()).await?;
+    write(&call, authority::configure(&call.edge.world, &current, &wanted)).await?;
+    Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
+}
+
+/// `POST /v1/connect/ca/rotate`
+async fn rotate(call: ServerCall) -> Outcome {
+    let (revoke, current) = (call.query.switch("revoke")?, newest(&call, &ReadOptions::default()).await?);
+    write(&call, authority::rotate(&call.edge.world, &current, revoke)).await?;
+    let roots = shown(&newest(&call, &ReadOptions::default()).await?);
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&roots, call.style())))
+}
+
+async fn write(call: &ServerCall, command: Result<Command, Error>) -> Result<(), Failure> {
+    // Consul answers 500 to an invalid configuration.
+    match call.write(command.map_err(|error| Failure::internal(error.to_string()))?).await? {
+        Reply::Done(true) => Ok(()),
+        Reply::Refused(why) => Err(Failure::internal(why)),
+        Reply::Done(false) => {
+            Err(Failure::new(StatusCode::CONFLICT, "Another change came in between; nothing was done"))
+        }
+        other => super::kv::done(other).map(drop),
     }
 }
 
-/// A date as RFC 3339 writes it. A time beyond the calendar gives 1970.
-pub(crate) fn date(seconds: u64) -> String {
-    let date = i64::try_from(seconds).ok().and_then(|seconds| OffsetDateTime::from_unix_timestamp(seconds).ok());
-    let date = date.unwrap_or(OffsetDateTime::UNIX_EPOCH);
-    let (year, month, day) = date.to_calendar_date();
-    let (hour, minute, second) = date.to_hms();
-    format!("{year:04}-{:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z", u8::from(month))
+/// Refuses a name that no certificate can have.
+pub fn check_service(name: &str) -> Result<(), Failure> {
+    match ServiceId::is_name(name) && name.len() <= crate::limits::MAX_NAME {
+        true => Ok(()),
+        false => {
+            Err(Failure::bad_request("The name of a service in the mesh has only letters, digits, '-', '_' and '.'"))
+        }
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// `POST /v1/connect/ca/sign`
+async fn sign(call: ServerCall, body: Body) -> Outcome {
+    call.require_mesh()?;
+    let SignRequest { service, public_key } = read(&call, body).await?;
+    let allowed = |state: &State, authorizer: &Authorizer| {
+        authorizer.demand(Resource::Service, &service, Access::Write)?;
+        Ok((state.authority().clone(), state.index_of(Subject::Root)))
+    };
+    let (current, roots_index) = call.glance(&ReadOptions::default(), allowed).await?.value.unwrap_or_default();
+    check_service(&service)?;
+    let public = STANDARD.decode(public_key).map_err(|_| Failure::bad_request("PublicKey must be in base64"))?;
+    let (world, (root, signer)) = (&call.edge.world, authority::signer(&current)?);
+    let (trust_domain, datacenter) = (format!("{}.consul", root.trust_domain), call.edge.identity.datacenter.clone());
+    let uri = ServiceId { trust_domain, datacenter, name: service.clone() }.to_string();
+    // A name has at most 64 characters here.
+    let (name, life) = (service.chars().take(64).collect(), authority::settings(&current).leaf_life);
+    let certificate =
+        signer.leaf(world, &Wanted { name, uri: Some(uri.clone()), life, ..Wanted::default() }, public)?;
 
-    #[test]
-    fn dates_are_those_of_the_calendar() {
-        assert_eq!(date(0), "1970-01-01T00:00:00Z");
-        assert_eq!(date(951_827_696), "2000-02-29T12:34:56Z");
-        assert_eq!(date(u64::MAX), date(0));
-    }
+    let (Description { serial, not_before, not_after, .. }, mut leaf) =
+        (Description::of(&certificate)?, Leaf::default());
+    leaf.serial_number = colons(&serial.to_be_bytes()[serial.leading_zeros() as usize / 8..]);
+    (leaf.cert_pem, leaf.service, leaf.service_uri) = (certificate + &current.row().cross_signed, service, uri);
+    (leaf.valid_after, leaf.valid_before) = (date(not_before), date(not_after));
+    let lifetime = not_after.saturating_sub(world.clock.wall().0 / 1000);
+    let response = SignResponse { leaf, root_id: root.id.clone(), roots_index, lifetime };
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&response, call.style())))
 }

@@ -3,13 +3,13 @@
 use axum::body::Body;
 use http::{HeaderMap, Method, StatusCode};
 
-use super::authority::date;
 use super::kv;
 use crate::acl::Authorizer;
 use crate::api::agent::compatible_version;
 use crate::api::autopilot::{Configuration, Health, ServerHealth, ServerState, State, time};
 use crate::api::decode::Unknown;
 use crate::api::json;
+use crate::api::time::date;
 use crate::http::parameters::{FRESH, number};
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};

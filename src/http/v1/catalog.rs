@@ -20,7 +20,7 @@ use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall};
-use crate::state::catalog::{NodeRow, ServiceRow, first_id, watch_key};
+use crate::state::catalog::{NodeRow, ServiceRow, first_id, in_mesh, watch_key};
 use crate::state::{Catalog, Command, Key, Reply, State, Subject};
 use crate::store::Scope;
 use crate::wan::Wan;
@@ -175,61 +175,36 @@ pub async fn services(call: ServerCall) -> Outcome {
 
 /// `GET /v1/catalog/service/:name`
 pub async fn service(call: ServerCall) -> Outcome {
-    let name = extract::rest(&call.head.uri, SERVICE)?;
-    listed(&call, Instances::Of(name)).await
+    listed(&call, listing(&call, SERVICE)?).await
 }
 
 /// `GET /v1/catalog/connect/:name`
 pub async fn connect(call: ServerCall) -> Outcome {
-    let name = extract::rest(&call.head.uri, CONNECT)?;
-    listed(&call, Instances::InMeshFor(name)).await
+    listed(&call, listing(&call, CONNECT)?).await
 }
 
-async fn listed(call: &ServerCall, which: Instances) -> Outcome {
+async fn listed(call: &ServerCall, name: String) -> Outcome {
     let query = &call.query;
-    let (scope, wanted, near) = (which.scope()?, Wanted::tagged(query), call.near());
+    let (scope, wanted, near) = (of_service(&name), Wanted::tagged(query), call.near());
     let filter = query.filter::<CatalogInstance>()?;
     let instances = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
-        let rows = which.rows(catalog).filter(|row| wanted.has(catalog, row) && sight.instance(row));
+        let rows = catalog.instances(&name).filter(|row| wanted.has(catalog, row) && sight.instance(row));
         let rows = near.sorted(catalog, rows.filter(selector(&filter, catalog)), |row| &row.node_name);
         Vec::from_iter(rows.filter_map(|row| to_api::catalog_service(catalog, row)))
     };
     call.answer_list((scope, Subject::Service), instances).await
 }
 
-/// Which instances the client asks for.
-pub enum Instances {
-    /// The instances of this service.
-    Of(String),
-    /// The proxies of this service in a service mesh, and its instances that need no proxy. Proxies have service names
-    /// of their own, so this looks at all instances.
-    InMeshFor(String),
-}
-
-impl Instances {
-    /// What a blocking query waits for.
-    ///
-    /// # Errors
-    /// If the service has no name.
-    pub fn scope(&self) -> Result<Scope, Failure> {
-        match self {
-            Instances::Of(name) | Instances::InMeshFor(name) if name.is_empty() => {
-                Err(Failure::bad_request("Missing service name"))
-            }
-            Instances::Of(name) => Ok(of_service(name)),
-            Instances::InMeshFor(_) => Ok(Scope::Prefix(Subject::Service, "".into())),
-        }
-    }
-
-    /// The rows of the instances.
-    pub fn rows<'a>(&'a self, catalog: &'a Catalog) -> Box<dyn Iterator<Item = &'a Arc<ServiceRow>> + 'a> {
-        match self {
-            Instances::Of(name) => Box::new(catalog.instances(name)),
-            Instances::InMeshFor(name) => {
-                Box::new(catalog.all_services().filter(|row| to_api::answers_for(&row.service, name)))
-            }
-        }
+/// The name under which the catalog lists the instances that the client asks for.
+///
+/// # Errors
+/// If the service has no name.
+pub fn listing(call: &Call, route: &str) -> Result<String, Failure> {
+    match extract::rest(&call.head.uri, route)? {
+        name if name.is_empty() => Err(Failure::bad_request("Missing service name")),
+        name if route.ends_with("/connect/") => Ok(in_mesh(&name)),
+        name => Ok(name),
     }
 }
 

@@ -55,6 +55,7 @@ fn replicas(edge: &Edge) -> Vec<ReplicaStatus> {
 fn describe(replica: &ReplicaStatus) -> (String, String) {
     match &replica.dataset {
         Dataset::Acl => (if replica.source.hashed { "policies" } else { "tokens" }.into(), String::new()),
+        Dataset::Config => ("config".into(), String::new()),
         Dataset::Prefix(prefix) => ("keys".into(), String::from_utf8_lossy(prefix.as_bytes()).into_owned()),
     }
 }

@@ -2,7 +2,7 @@
 
 use http::Method;
 
-use super::catalog::{Instances, Wanted, of_service};
+use super::catalog::{Wanted, listing, of_service};
 use crate::acl::Authorizer;
 use crate::convert::filter::{HealthInstance, selector};
 use crate::convert::to_api;
@@ -112,19 +112,17 @@ pub async fn checks(call: ServerCall) -> Outcome {
 
 /// `GET /v1/health/service/:service`
 pub async fn service(call: ServerCall) -> Outcome {
-    let name = extract::rest(&call.head.uri, SERVICE)?;
-    instances(&call, Instances::Of(name)).await
+    instances(&call, listing(&call, SERVICE)?).await
 }
 
 /// `GET /v1/health/connect/:service`
 pub async fn connect(call: ServerCall) -> Outcome {
-    let name = extract::rest(&call.head.uri, CONNECT)?;
-    instances(&call, Instances::InMeshFor(name)).await
+    instances(&call, listing(&call, CONNECT)?).await
 }
 
-async fn instances(call: &ServerCall, which: Instances) -> Outcome {
+async fn instances(call: &ServerCall, name: String) -> Outcome {
     let query = &call.query;
-    let (scope, wanted, near) = (which.scope()?, Wanted::tagged(query), call.near());
+    let (scope, wanted, near) = (of_service(&name), Wanted::tagged(query), call.near());
     let filter = query.filter::<HealthInstance>()?;
     // Without a value, or with a Boolean, as in Consul.
     let passing = match query.text("passing").as_deref() {
@@ -138,7 +136,7 @@ async fn instances(call: &ServerCall, which: Instances) -> Outcome {
             !passing
                 || catalog.checks_of(&row.node_name, &row.service.id).all(|row| row.check.status == Status::Passing)
         };
-        let rows = which.rows(catalog).filter(|row| wanted.has(catalog, row) && well(row) && sight.instance(row));
+        let rows = catalog.instances(&name).filter(|row| wanted.has(catalog, row) && well(row) && sight.instance(row));
         let rows = near.sorted(catalog, rows.filter(selector(&filter, catalog)), |row| &row.node_name);
         Vec::from_iter(rows.filter_map(|row| to_api::service_entry(catalog, row)))
     };

@@ -16,8 +16,9 @@ use crate::agent::local::{Local, NODE_MAINTENANCE, OwnCheck, OwnService, Refused
 use crate::api::agent::{AgentCheck, AgentService, CheckUpdate, ServiceHealth};
 use crate::api::catalog as api;
 use crate::api::decode::Unknown;
-use crate::api::definition::{CheckDefinition, ServiceDefinition};
+use crate::api::definition::CheckDefinition;
 use crate::api::json;
+use crate::api::sidecar::Registration;
 use crate::convert::to_api;
 use crate::http::parameters::{FILTER, FORMAT, FRESH, MAINTENANCE, NOTE, WAIT, flag, text};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
@@ -59,7 +60,7 @@ pub static ROUTES: &[Route] = &[
             "replace-existing-checks",
             "Removes the old checks of the service that the body does not contain.",
         )]],
-        body: Content::Json("A service, with its `Check` or `Checks`."),
+        body: Content::Json("A service, with its `Check` or `Checks`, and its `Connect.SidecarService`."),
         needs: &[Right::Service(Access::Write)],
         by: By::Node,
         handler: Handler::Node(|call, body| boxed(register(call, body))),
@@ -253,13 +254,17 @@ pub async fn service(call: Call) -> Outcome {
 /// `PUT /v1/agent/service/register`
 pub async fn register(call: Call, body: Body) -> Outcome {
     let replace = call.query.switch("replace-existing-checks")?;
-    let mut definition: ServiceDefinition = read(&call, body).await?;
-    let asked = definition.clone();
-    let agent = authorize(&call, move |authorizer| authorizer.service(&asked)).await?;
-    definition.token = call.caller.token().into();
-    // The checks get the token of their service.
-    definition.check.iter_mut().chain(&mut definition.checks).for_each(|check| check.token.clear());
-    done(agent.register(definition, replace).await)
+    let all = Registration::read(read(&call, body).await?);
+    let mut all = all.map_err(|why| Failure::bad_request(format!("Request decode failed: {why}")))?;
+    all.service.check_proxy().map_err(|why| Failure::bad_request(format!("Validation failed: {why}")))?;
+    let asked = Vec::from_iter(all.clone().definitions());
+    let agent = authorize(&call, move |authorizer| asked.iter().try_for_each(|one| authorizer.service(one))).await?;
+    for definition in [&mut all.service].into_iter().chain(&mut all.sidecar) {
+        definition.token = call.caller.token().into();
+        // The checks get the token of their service.
+        definition.check.iter_mut().chain(&mut definition.checks).for_each(|check| check.token.clear());
+    }
+    done(agent.register_all(all, replace).await)
 }
 
 /// `PUT /v1/agent/service/deregister/:id`
@@ -439,7 +444,7 @@ fn service_of(call: &Call, own: &OwnService) -> AgentService {
         weights,
         enable_tag_override: own.service.enable_tag_override,
         proxy: own.definition.proxy.clone(),
-        connect: own.definition.connect,
+        connect: own.definition.connect.shown(),
         locality: own.definition.locality.clone(),
         datacenter: call.edge.identity.datacenter.clone(),
         content_hash: None,
@@ -475,7 +480,7 @@ async fn look<T>(call: &Call, id: &str, show: impl Fn(&Local, &OwnService) -> T)
     Ok((found, changes))
 }
 
-async fn read<T: DeserializeOwned>(call: &Call, body: Body) -> Result<T, Failure> {
+pub(super) async fn read<T: DeserializeOwned>(call: &Call, body: Body) -> Result<T, Failure> {
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
     let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
     body::json(call, &body, Unknown::Refused)

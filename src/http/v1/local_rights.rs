@@ -6,6 +6,7 @@ use crate::acl::{self, PROXY};
 use crate::acl::{Denied, Resource, Rights};
 use crate::agent::local::{self, Local};
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
+use crate::api::sidecar::SUFFIX;
 use crate::identity::Identity;
 
 /// The id and the name of the service that the leader registers on each server.
@@ -69,6 +70,10 @@ impl LocalAuthorizer<'_> {
                 self.rights.demand(Resource::Node, node, Read)
             }
             (_, "") => self.owner(None, Read),
+            // The same request registers that service.
+            (_, id) if beside.is_some_and(|own| own.connect.is_sidecar() && own.id == format!("{id}{SUFFIX}")) => {
+                self.owner(self.name_of(id, None).or(beside.map(|own| &*own.proxy.destination_service_name)), Read)
+            }
             // The service can be registered later, and then its id is its name by default.
             (_, id) => self.owner(self.name_of(id, beside).or(Some(id)), Read),
         }

@@ -9,7 +9,7 @@ use crate::acl::{Access, Authorizer, Resource};
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::api::query::{Created, Execution, Explanation, Origin, Query};
-use crate::http::parameters::{CACHED, FRESH, NEAR, WAIT, number};
+use crate::http::parameters::{CACHED, FRESH, NEAR, WAIT, flag, number};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
@@ -74,7 +74,15 @@ pub static ROUTES: &[Route] = &[
         method: Method::GET,
         path: "/v1/query/{name}/execute",
         docs: "Lists the instances that a prepared query finds, in the order in which clients should try them.",
-        parameters: &[FRESH, &[CACHED, NEAR, number("limit", "At most so many.")]],
+        parameters: &[
+            FRESH,
+            &[
+                CACHED,
+                NEAR,
+                number("limit", "At most so many."),
+                flag("connect", "Finds the instances in the service mesh."),
+            ],
+        ],
         body: Content::Nothing,
         needs: &[Right::Query(Access::Read), Right::Node(Access::Read), Right::Service(Access::Read)],
         by: By::Server,
@@ -153,7 +161,9 @@ pub async fn execute(call: ServerCall) -> Outcome {
     let limit = limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
     let asked_near = call.query.text("near").filter(|near| !near.is_empty()).map(|near| near.into_owned());
     let (identity, seed) = (&call.edge.identity, call.edge.world.entropy.u64());
+    let in_mesh = call.query.switch("connect")?;
     let found = resolved(&call, "/execute", |state, sight, mut query| {
+        query.service.connect |= in_mesh;
         query.service.near = asked_near.clone().unwrap_or(query.service.near);
         let order = (call.asking(), seed, limit);
         Ok((failover::instances((state, &call.edge.access), (&call.caller, sight), &query, order)?, query))

@@ -293,11 +293,11 @@ async fn look<T: Send + 'static>(
         if let Scope::Prefix(Subject::Kv, prefix) = &scope {
             call.edge.access.authorize_listing(sight, prefix.as_bytes())?;
         }
-        Ok(Found { value: Some((state.clone(), sight.clone())), index: index(state) })
+        Ok(Found { value: Some(Box::new((state.clone(), sight.clone()))), index: index(state) })
     };
     let answer = call.read(&options, scope.clone(), found).await?;
     let headers = reply::indexed(&answer);
-    let (state, sight) = answer.value.ok_or_else(|| Failure::internal("bug: a state is always there"))?;
+    let (state, sight) = *answer.value.ok_or_else(|| Failure::internal("bug: a state is always there"))?;
     Ok((headers, call.edge.offload.run(move || look(&state, &sight)).await?))
 }
 

@@ -169,7 +169,7 @@ pub struct AgentService {
     /// Whether other clients may change the tags in the catalog.
     pub enable_tag_override: bool,
     /// For a service mesh, like the next two fields.
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default", serialize_with = "without_empty_mode")]
     pub proxy: Proxy,
     #[serde(skip_serializing_if = "is_default")]
     pub connect: Connect,
@@ -179,6 +179,15 @@ pub struct AgentService {
     /// Changes with any other field. Only in the answer for a single service.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub content_hash: Option<String>,
+}
+
+/// Consul's catalog shows an empty `Mode`, and its agents do not.
+fn without_empty_mode<S: serde::Serializer>(proxy: &Proxy, serializer: S) -> Result<S::Ok, S::Error> {
+    let mut fields = serde_json::json!(proxy);
+    if let Some(fields) = fields.as_object_mut().filter(|_| proxy.mode.is_empty()) {
+        fields.shift_remove("Mode");
+    }
+    fields.serialize(serializer)
 }
 
 /// An element of `GET /v1/agent/checks`: a check of this node.

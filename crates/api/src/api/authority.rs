@@ -1,4 +1,4 @@
-//! The body of `/v1/agent/connect/ca/roots`.
+//! The roots of a cluster that has no intermediate certificates. [`ca`](super::ca) has the bodies of every cluster.
 
 use serde::Serialize;
 
@@ -25,7 +25,7 @@ pub struct Root {
     pub not_before: String,
     pub not_after: String,
     pub root_cert: String,
-    /// Always null, because quorate signs nothing.
+    /// Always null.
     pub intermediate_certs: Option<()>,
     pub active: bool,
     pub private_key_type: &'static str,

@@ -57,7 +57,7 @@ impl Default for Weights {
     }
 }
 
-/// The settings for a proxy of a service mesh. quorate stores and shows them, but runs no proxy.
+/// The settings for a proxy of the service mesh.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Proxy {
@@ -95,16 +95,34 @@ pub struct Connect {
     pub native: bool,
     #[serde(skip_serializing)]
     sidecar_service: NoSidecar,
+    /// Only its agent stores this.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_sidecar: bool,
+    /// Whether it is a sidecar that has not got its usual checks yet.
+    #[serde(skip)]
+    pub(super) wants_checks: bool,
 }
 
-/// For this field, Consul registers a second service: a proxy. quorate refuses it, because nothing would run the proxy.
+impl Connect {
+    /// Whether the instance was registered as the sidecar of a service. Then it ends with that service.
+    pub fn is_sidecar(self) -> bool {
+        self.is_sidecar
+    }
+
+    /// Without what only its agent knows.
+    pub fn shown(self) -> Connect {
+        Connect { native: self.native, ..Connect::default() }
+    }
+}
+
+/// [`Registration`](super::sidecar::Registration) takes this field out where it has a meaning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 struct NoSidecar;
 
 impl<'de> Deserialize<'de> for NoSidecar {
     fn deserialize<D: Deserializer<'de>>(_: D) -> Result<Self, D::Error> {
         Err(D::Error::custom(
-            "asks for a proxy of a service mesh, and there is none here: register the service without it",
+            "is possible only in the definition of a service on an agent: register the proxy as a service of its own",
         ))
     }
 }
@@ -235,7 +253,7 @@ pub struct Check {
     pub interval: String,
     /// The longest time for one run.
     pub timeout: String,
-    /// Always 0, because there is no proxy.
+    /// Always 0, because proxies expose no checks.
     pub exposed_port: u16,
     pub definition: Value,
     /// The revision that registered the check.

@@ -69,7 +69,7 @@ pub struct Service {
     pub node_meta: Option<Pairs>,
     /// Required metadata of the instance.
     pub service_meta: Option<Pairs>,
-    /// Must be false, because there is no service mesh.
+    /// Whether to find the proxies of the service, and its instances that need none.
     pub connect: bool,
     /// Must be empty, because there are no peers.
     pub peer: String,

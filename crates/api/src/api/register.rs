@@ -113,7 +113,7 @@ impl NewService {
     pub fn take_mesh(&mut self) -> Mesh {
         Mesh {
             proxy: std::mem::take(&mut self.proxy),
-            connect: self.connect,
+            connect: self.connect.shown(),
             locality: self.locality.take(),
             socket_path: std::mem::take(&mut self.socket_path),
         }
@@ -240,8 +240,8 @@ mod tests {
             (r#"{"Service": {"Proxy": {"Mode": 1}}}"#, "Service.Proxy.Mode must be a text, found 1"),
             (
                 r#"{"Service": {"Connect": {"SidecarService": {}}}}"#,
-                "Service.Connect.SidecarService: asks for a proxy of a service mesh, and there is none here: register the \
-                 service without it",
+                "Service.Connect.SidecarService: is possible only in the definition of a service on an agent: \
+                 register the proxy as a service of its own",
             ),
             (
                 r#"{"Checks": [{"Status": "green"}]}"#,

@@ -1,4 +1,4 @@
-//! Reads times in RFC 3339, such as `2030-01-31T12:00:00Z`.
+//! Reads and writes times in RFC 3339, such as `2030-01-31T12:00:00Z`.
 
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -9,9 +9,25 @@ pub fn unix_millis(text: &str) -> Option<u64> {
     u64::try_from(moment.unix_timestamp_nanos().div_euclid(1_000_000)).ok()
 }
 
+/// Writes seconds since 1970. A time beyond the calendar gives 1970.
+pub fn date(seconds: u64) -> String {
+    let date = i64::try_from(seconds).ok().and_then(|seconds| OffsetDateTime::from_unix_timestamp(seconds).ok());
+    let date = date.unwrap_or(OffsetDateTime::UNIX_EPOCH);
+    let (year, month, day) = date.to_calendar_date();
+    let (hour, minute, second) = date.to_hms();
+    format!("{year:04}-{:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z", u8::from(month))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn dates_are_those_of_the_calendar() {
+        assert_eq!(date(0), "1970-01-01T00:00:00Z");
+        assert_eq!(date(951_827_696), "2000-02-29T12:34:56Z");
+        assert_eq!(date(u64::MAX), date(0));
+    }
 
     #[test]
     fn moments_are_read_in_every_zone() {

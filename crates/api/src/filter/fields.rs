@@ -8,6 +8,7 @@ use crate::api::agent::{AgentService, Member};
 use crate::api::catalog::{
     CatalogService, Check, Connect, Node, Proxy, Service, ServiceAddress, ServiceEntry, Weights,
 };
+use crate::api::intention::Intention;
 use crate::api::login::Claims;
 
 macro_rules! fields {
@@ -68,3 +69,8 @@ fields!(CatalogService:
 fields!(Member: Name name Addr addr Port port Tags tags Status status);
 
 fields!(Claims: value value list list serviceaccount serviceaccount);
+
+fields!(Intention:
+    ID id Description description SourceNS source_ns SourceName source_name DestinationNS destination_ns
+    DestinationName destination_name SourceType source_type Action action Meta meta Precedence precedence
+);

@@ -1,116 +1,161 @@
-//! Creates the root certificate. The first leader of a cluster does this once.
+//! Keeps a root certificate that can sign: creates the first one, replaces it before it expires, and forgets earlier
+//! ones. An operator's changes take the same way ([`configure`], [`rotate`]).
 //!
 //! Randomness and time come from the [`World`], so a simulated cluster has the same certificate for the same seed.
 
-use p256::ecdsa::signature::Signer;
-use p256::ecdsa::{Signature, SigningKey};
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyIdMethod, KeyUsagePurpose, SanType, SerialNumber};
-use sha2::{Digest, Sha256};
-use time::OffsetDateTime;
+use uuid::Uuid;
 
+use crate::api::ca::{Configuration, Settings};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::Raft;
 use crate::secret::Secret;
-use crate::state::{Command, Root};
+use crate::state::{Authority, AuthorityChange, Command, Root, Rotation, SETTINGS_VERSION};
+use crate::tls::ca::{Description, RootKey, Signer};
 use crate::tls::issue;
 use crate::world::World;
 
-/// A key whose signatures need no randomness.
-struct Key {
-    signing: SigningKey,
-    public: Vec<u8>,
-}
-
-impl Key {
-    fn new(world: &World) -> Self {
-        loop {
-            let mut secret = [0; 32];
-            world.entropy.fill(&mut secret);
-            // Almost every number is a valid key. Only one in 2^32 is not.
-            if let Ok(signing) = SigningKey::from_slice(&secret) {
-                let public = signing.verifying_key().to_sec1_point(false).as_bytes().to_vec();
-                return Key { signing, public };
-            }
-        }
-    }
-}
-
-impl rcgen::PublicKeyData for Key {
-    fn der_bytes(&self) -> &[u8] {
-        &self.public
-    }
-
-    fn algorithm(&self) -> &'static rcgen::SignatureAlgorithm {
-        &rcgen::PKCS_ECDSA_P256_SHA256
-    }
-}
-
-impl rcgen::SigningKey for Key {
-    fn sign(&self, message: &[u8]) -> Result<Vec<u8>, rcgen::Error> {
-        let signature: Signature = self.signing.sign(message);
-        Ok(signature.to_der().as_bytes().to_vec())
-    }
-}
-
-/// Creates and stores a root certificate, if the cluster has none. After an error, the next attempt tries again.
-///
-/// # Errors
-/// Those of [`make_root`] and `Raft::propose_in`.
+/// Does what is due. After an error, the next attempt tries again.
 pub(super) async fn keep_root(world: &World, raft: &Raft, term: u64) -> Result<()> {
-    if raft.view().state.authority().root().is_none() {
-        raft.propose_in(term, Command::KeepRoot(make_root(world)?.0.into())).await?;
-    }
-    Ok(())
+    let view = raft.view();
+    let (authority, now) = (view.state.authority(), now(world));
+    let can_sign = view.state.cluster_version() >= SETTINGS_VERSION;
+    let command = match (authority.root(), authority.signer()) {
+        (None, _) if !can_sign => Command::KeepRoot(first_root(world, authority)?.0.into()),
+        (_, None) if can_sign => {
+            let (root, key) = first_root(world, authority)?;
+            Command::InstallRoot { root: root.into(), key }
+        }
+        (_, Some((root, _))) if is_ending(root, now) && !names_root(&settings(authority)) => {
+            tracing::info!("the root certificate ends soon, so a new one replaces it");
+            rotate(world, authority, false)?
+        }
+        _ if authority.row().retired.iter().any(|retired| retired.until <= now) => {
+            Command::Authority(AuthorityChange::Prune { now }.into())
+        }
+        _ => return Ok(()),
+    };
+    drop(view);
+    raft.propose_in(term, command).await.map(drop)
 }
 
-/// Creates a root certificate, and returns it with its private key.
+fn now(world: &World) -> u64 {
+    world.clock.wall().0 / 1000
+}
+
+fn is_ending(root: &Root, now: u64) -> bool {
+    root.not_after.saturating_sub(now) < root.not_after.saturating_sub(root.not_before) / limits::ROOT_RENEWAL_SHARE
+}
+
+fn names_root(settings: &Settings) -> bool {
+    settings.root_cert.is_some() || settings.private_key.is_some()
+}
+
+/// The configuration as its operator has set it.
+pub fn configuration(authority: &Authority) -> Configuration {
+    let row = authority.row();
+    let mut configuration =
+        serde_json::from_str(&row.configuration.0).map_or_else(|_| Configuration::defaults(), Configuration::of);
+    (configuration.create_index, configuration.modify_index) = row.indexes;
+    configuration
+}
+
+pub fn settings(authority: &Authority) -> Settings {
+    // It was checked when it was set.
+    configuration(authority).settings().unwrap_or_default()
+}
+
+/// The root, and what signs with it.
 ///
 /// # Errors
-/// [`Error::Bug`] if it cannot be encoded.
-pub(crate) fn make_root(world: &World) -> Result<(Root, Secret)> {
-    let failed = |error: &dyn std::fmt::Display| Error::Bug(format!("cannot make a root certificate: {error}"));
-    let key = Key::new(world);
-    let key_id = &Sha256::digest(&key.public)[..20];
-    let trust_domain = world.entropy.uuid();
-    // Positive, as X.509 requires, and small enough to be exact in every JSON parser.
-    let serial = (world.entropy.u64() >> 12) + 1;
-    // If this clock is slightly fast, the certificate must still be valid for others.
-    let not_before = (world.clock.wall().0 / 1000).saturating_sub(limits::ROOT_LEEWAY.as_secs());
-    let not_after = not_before + limits::ROOT_LIFE.as_secs();
-    let date = |seconds: u64| {
-        OffsetDateTime::from_unix_timestamp(i64::try_from(seconds).unwrap_or(i64::MAX)).map_err(|error| failed(&error))
-    };
-
-    let mut params = CertificateParams::default();
-    params.not_before = date(not_before)?;
-    params.not_after = date(not_after)?;
-    params.serial_number = Some(SerialNumber::from(serial));
-    params.distinguished_name = rcgen::DistinguishedName::new();
-    params
-        .distinguished_name
-        .push(DnType::CommonName, format!("pri-{}.consul.ca", &trust_domain.simple().to_string()[..8]));
-    let uri = format!("spiffe://{trust_domain}.consul").try_into().map_err(|error| failed(&error))?;
-    params.subject_alt_names = vec![SanType::URI(uri)];
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign, KeyUsagePurpose::DigitalSignature];
-    params.key_identifier_method = KeyIdMethod::PreSpecified(key_id.to_vec());
-    let certificate = params.self_signed(&key).map_err(|error| failed(&error))?;
-    let root = Root {
-        id: colons(&Sha256::digest(certificate.der())[..20]),
-        name: "Consul CA Primary Cert".into(),
-        serial,
-        signing_key_id: colons(key_id),
-        trust_domain,
-        not_before,
-        not_after,
-        certificate: certificate.pem(),
-    };
-    Ok((root, Secret(issue::key_text(&key.signing))))
+/// [`Error::Retry`] until there is a root with a key.
+pub fn signer(authority: &Authority) -> Result<(&Root, Signer)> {
+    let (root, key) = authority.signer().ok_or_else(no_signer)?;
+    Ok((root, Signer::new(&root.certificate, RootKey::from_pem(&key.0)?)?))
 }
 
-fn colons(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(":")
+fn no_signer() -> Error {
+    Error::Retry("The root certificate cannot sign yet: wait for a leader, or finish the upgrade of the servers".into())
+}
+
+/// The command that sets a configuration. One that asks for another key or certificate also replaces the root.
+///
+/// # Errors
+/// [`Error::Request`] if the configuration is invalid. As [`signer`].
+pub fn configure(world: &World, authority: &Authority, wanted: &Configuration) -> Result<Command> {
+    let (settings, (root, _)) = (wanted.settings().map_err(Error::Request)?, signer(authority)?);
+    let (certificate, bits) = (issue::parse(&root.certificate)?, Description::of(&root.certificate)?.key_bits);
+    let is_other = |text: &String| issue::parse(text).map_or(true, |own| own != certificate);
+    let key = match settings.private_key.as_ref().map(|key| RootKey::from_pem(&key.0)).transpose()? {
+        Some(key) => (!key.fits(&certificate) || settings.root_cert.as_ref().is_some_and(is_other)).then_some(key),
+        // The configuration that a client has read has no key.
+        None if settings.root_cert.as_ref().is_some_and(is_other) => {
+            return Err(Error::Request("a new RootCert needs its PrivateKey".into()));
+        }
+        None => settings.key_bits.filter(|wanted| *wanted != bits).map(|bits| RootKey::generate(world, bits)),
+    };
+    let mut rotation = key.map(|key| rotation(world, authority, &key, &settings)).transpose()?;
+    if let Some(rotation) = rotation.as_mut().filter(|_| wanted.force_without_cross_signing) {
+        rotation.cross_signed.clear();
+    }
+    let text = Secret(serde_json::Value::Object(wanted.config.clone()).to_string());
+    Ok(set(authority, Some((text, settings.leaf_life.as_secs())), rotation))
+}
+
+/// The command that replaces the root by one with a new key. With `revoke`, no earlier certificate is accepted any more.
+///
+/// # Errors
+/// [`Error::Request`] if the key is the operator's. As [`signer`].
+pub fn rotate(world: &World, authority: &Authority, revoke: bool) -> Result<Command> {
+    let settings = settings(authority);
+    if names_root(&settings) {
+        let text = "the configuration names the root: set one with another PrivateKey, or one without it and RootCert";
+        return Err(Error::Request(text.into()));
+    }
+    let bits = Description::of(&signer(authority)?.0.certificate)?.key_bits;
+    let mut rotation = rotation(world, authority, &RootKey::generate(world, bits), &settings)?;
+    if revoke {
+        (rotation.cross_signed, rotation.retire_until) = (String::new(), None);
+    }
+    Ok(set(authority, None, Some(rotation)))
+}
+
+fn set(authority: &Authority, configuration: Option<(Secret, u64)>, rotation: Option<Rotation>) -> Command {
+    let seen = (authority.root().map(|row| row.root.id.clone()).unwrap_or_default(), authority.row().indexes.1);
+    Command::Authority(AuthorityChange::Set { seen, configuration, rotation: rotation.map(Box::new) }.into())
+}
+
+fn rotation(world: &World, authority: &Authority, key: &RootKey, settings: &Settings) -> Result<Rotation> {
+    let (old, signer) = signer(authority)?;
+    let root = make_root(world, old.trust_domain, key, settings)?;
+    // Agents get their certificates from the same root, and theirs have the default life.
+    let longest = authority.row().longest_life.max(limits::LEAF_LIFE.as_secs()) + limits::ROOT_LEEWAY.as_secs();
+    let cross_signed = signer.cross_sign(world, &root.certificate, key)?;
+    Ok(Rotation { root, key: Secret(key.pem()?), cross_signed, retire_until: Some(now(world) + longest) })
+}
+
+/// Creates a root with its private key. It keeps the trust domain of a root that has no key.
+pub(crate) fn first_root(world: &World, authority: &Authority) -> Result<(Root, Secret)> {
+    let key = RootKey::generate(world, 256);
+    let trust_domain = authority.root().map_or_else(|| world.entropy.uuid(), |row| row.root.trust_domain);
+    Ok((make_root(world, trust_domain, &key, &Settings::default())?, Secret(key.pem()?)))
+}
+
+fn make_root(world: &World, trust_domain: Uuid, key: &RootKey, settings: &Settings) -> Result<Root> {
+    let certificate = match &settings.root_cert {
+        Some(own) if own.matches("-----BEGIN").count() != 1 => {
+            return Err(Error::Request("RootCert must be one certificate in PEM, and nothing else".into()));
+        }
+        Some(own) => format!("{}\n", own.trim()),
+        None => key.self_signed(world, &format!("{trust_domain}.consul"), settings.root_life)?,
+    };
+    Signer::new(&certificate, key.clone())?;
+    let Description { fingerprint, key_id, serial, not_before, not_after, .. } = Description::of(&certificate)?;
+    if !(not_before..not_after).contains(&now(world)) {
+        return Err(Error::Request("RootCert has expired, or is not valid yet".into()));
+    }
+    let name = "Consul CA Primary Cert".into();
+    Ok(Root { id: fingerprint, name, serial, signing_key_id: key_id, trust_domain, not_before, not_after, certificate })
 }
 
 #[cfg(test)]
@@ -118,6 +163,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
+    use crate::state::{Entry, LogTime, Reply, State};
     use crate::world::{Entropy, MemoryDisk, real};
 
     /// A source of randomness that always returns the same byte.
@@ -140,14 +186,43 @@ mod tests {
     }
 
     #[test]
+    fn a_root_is_replaced_once_and_stays_until_its_certificates_have_expired() {
+        let (mut state, first) = (State::default(), first_root(&world(1), &Authority::default()).unwrap());
+        let apply = |state: &mut State, command| {
+            state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new()).reply
+        };
+        let retired = |state: &State| Vec::from_iter(state.authority().row().retired.into_iter().map(|own| own.until));
+        apply(&mut state, Command::InstallRoot { root: first.0.clone().into(), key: first.1 });
+        let month = Configuration::of([("LeafCertTTL".into(), "720h".into())].into_iter().collect());
+        for wanted in [month, Configuration::defaults()] {
+            let command = configure(&world(2), state.authority(), &wanted).unwrap();
+            assert_eq!((apply(&mut state, command), retired(&state)), (Reply::Done(true), vec![]));
+        }
+
+        let [one, other] = [2, 3].map(|seed| rotate(&world(seed), state.authority(), false).unwrap());
+        assert_eq!([one, other].map(|command| apply(&mut state, command)), [Reply::Done(true), Reply::Done(false)]);
+        assert_eq!(state.authority().root().unwrap().root.trust_domain, first.0.trust_domain);
+        let until = retired(&state)[0];
+        assert!(until > first.0.not_before + 720 * 3600, "a certificate of the longer life can still be valid");
+        let mut revoked = state.clone();
+        apply(&mut revoked, rotate(&world(4), state.authority(), true).unwrap());
+        assert_eq!((retired(&revoked), &*revoked.authority().row().cross_signed), (vec![], ""));
+        for (now, left) in [(until - 1, 1), (until, 0)] {
+            apply(&mut state, Command::Authority(AuthorityChange::Prune { now }.into()));
+            assert_eq!(retired(&state).len(), left);
+        }
+    }
+
+    #[test]
     fn a_root_follows_from_randomness_and_time_alone_and_holds_for_ten_years() {
-        let [root, again, other] = [7, 7, 8].map(|seed| make_root(&world(seed)).unwrap().0);
+        let [root, again, other] = [7, 7, 8].map(|seed| first_root(&world(seed), &Authority::default()).unwrap().0);
         assert_eq!(
             (&root.signing_key_id, root.trust_domain, root.serial),
             (&again.signing_key_id, again.trust_domain, again.serial)
         );
         assert_ne!((&root.signing_key_id, root.trust_domain), (&other.signing_key_id, other.trust_domain));
-        assert_eq!(root.not_after - root.not_before, limits::ROOT_LIFE.as_secs());
+        assert_eq!(root.not_after - root.not_before, (limits::ROOT_LIFE + limits::ROOT_LEEWAY).as_secs());
+        assert!(!is_ending(&root, root.not_before) && is_ending(&root, root.not_after - 300 * 86400));
         assert!(
             root.certificate.starts_with("-----BEGIN CERTIFICATE-----")
                 && root.certificate.len() < limits::MAX_ROOT / 8

@@ -1,5 +1,5 @@
 //! The duties of the leader, one file for each. The leader keeps the leases of sessions, lets time pass in the queues
-//! of locks, registers nodes in the catalog, writes their coordinates, decides which servers vote, creates the root
+//! of locks, registers nodes in the catalog, writes their coordinates, decides which servers vote, keeps the root
 //! certificate, and answers questions of the other servers.
 //!
 //! Every server runs these tasks. They wait until the server is the leader. Every decision is a proposal in the
@@ -7,7 +7,7 @@
 //!
 //! Start with [`Leader`]. `questions.rs` has the questions of other servers.
 
-pub(crate) mod authority;
+pub mod authority;
 mod autopilot;
 mod contact;
 mod hosts;
@@ -192,7 +192,7 @@ async fn reconcile(inner: &Inner, term: u64, contact: &Contact) {
             tracing::debug!(%error, "cannot write the settings of the cluster; trying again");
         }
         if let Err(error) = authority::keep_root(world, raft, term).await {
-            tracing::debug!(%error, "cannot create the root certificate; trying again");
+            tracing::debug!(%error, "cannot write the root certificate; trying again");
         }
         tokio::select! {
             () = world.sleep(limits::RECONCILE) => {}

@@ -26,6 +26,7 @@ use super::error::Lost;
 use super::hold;
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::tls::mesh::Holder;
 use crate::tls::mutual::{self, Name, Side};
 use crate::tls::{Certificates, Credential, explain};
 use crate::world::{BoxStream, World};
@@ -79,7 +80,7 @@ pub(super) struct Followed {
 struct Inner {
     rules: Mutex<Rules>,
     /// See [`Guard::admit_agents`].
-    agents: Mutex<Option<CertificateDer<'static>>>,
+    agents: Mutex<Vec<CertificateDer<'static>>>,
     /// `None` if connections are not encrypted.
     made: watch::Sender<Option<Arc<Made>>>,
 }
@@ -93,7 +94,8 @@ struct Made {
     client: Arc<ClientConfig>,
     /// The client's side for an agent that asks for a certificate.
     enrolling: Arc<ClientConfig>,
-    agents: Option<CertificateDer<'static>>,
+    /// The authorities that only the certificates of client agents are accepted from.
+    agents: Vec<CertificateDer<'static>>,
     server_name: Option<Name>,
     /// The first certificate that this node shows.
     certificate: Option<CertificateDer<'static>>,
@@ -137,12 +139,12 @@ impl Guard {
         Ok(())
     }
 
-    /// Also accepts connections with a certificate of this authority, as those of client agents.
+    /// Also accepts connections with a certificate of these authorities, as those of client agents.
     ///
     /// # Errors
     /// As [`Guard::change`].
-    pub fn admit_agents(&self, world: &World, authority: CertificateDer<'static>) -> Result<()> {
-        let is_new = hold(&self.0.agents).replace(authority.clone()) != Some(authority);
+    pub fn admit_agents(&self, world: &World, authorities: Vec<CertificateDer<'static>>) -> Result<()> {
+        let is_new = std::mem::replace(&mut *hold(&self.0.agents), authorities.clone()) != authorities;
         if is_new { self.change(world, |_| {}) } else { Ok(()) }
     }
 
@@ -182,9 +184,15 @@ impl Guard {
         let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
         let (enrolls, welcome) =
             (stream.get_ref().1.alpn_protocol() == Some(ENROLLMENT), shown.is_some() || made.accepts_plain);
+        let mut chain = stream.get_ref().1.peer_certificates().into_iter().flatten();
+        let is_of_agents = chain.any(|one| made.agents.iter().any(|root| mutual::is_issued_by(one, root)));
+        let holder = shown.as_ref().map(Holder::of);
         let server = match (&made.server_name, &shown) {
+            _ if matches!(holder, Some(Holder::Service(_))) => {
+                return Err(Lost::Protocol("it shows the certificate of a service, and not that of an agent"));
+            }
             // An agent chooses the names in its certificate.
-            (_, Some(shown)) if made.agents.as_ref().is_some_and(|root| mutual::is_issued_by(shown, root)) => false,
+            _ if holder == Some(Holder::Agent) || is_of_agents => false,
             (None, _) => true,
             (Some(name), Some(shown)) => name.verify(shown).is_ok(),
             (Some(_), None) => false,
@@ -233,7 +241,7 @@ impl fmt::Debug for Guard {
 }
 
 impl Made {
-    fn new(world: &World, rules: &Rules, agents: Option<CertificateDer<'static>>) -> Result<Made> {
+    fn new(world: &World, rules: &Rules, agents: Vec<CertificateDer<'static>>) -> Result<Made> {
         let failed =
             |error: &dyn fmt::Display| Error::Operator(format!("cannot encrypt connections between nodes: {error}"));
         let Rules { keys, accepts_plain, connects_plain, own } = rules;
@@ -251,8 +259,10 @@ impl Made {
         let keyed_clients = own.as_ref().is_some_and(|own| own.keyed_clients);
         let name = own.as_ref().and_then(|own| own.server_name.clone());
         let name = name.as_deref().map(Name::parse).transpose().map_err(|error| failed(&error))?;
-        let (agents, mut clients) =
-            (agents.filter(|_| keyed_clients), Arc::unwrap_or_clone(believes(only_in && !keyed_clients)?));
+        let mut clients = Arc::unwrap_or_clone(believes(only_in && !keyed_clients)?);
+        // An operator can give the mesh the same root that the servers have.
+        let is_own = |root: &CertificateDer<'_>| mutual::is_among(root, &clients);
+        let agents = Vec::from_iter(agents.into_iter().filter(|root| keyed_clients && !is_own(root)));
         clients.add_parsable_certificates(agents.clone());
         // A certificate is optional if unencrypted connections are allowed, and for an enrollment.
         let server = mutual::server(

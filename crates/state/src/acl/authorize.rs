@@ -8,13 +8,21 @@ use uuid::Uuid;
 use crate::acl::Access::{Read, Write};
 use crate::acl::{Denied, Resource, Rights};
 use crate::api::catalog::Mesh;
+use crate::api::config_entry;
+pub use crate::api::sidecar::PROXY;
 use crate::state::catalog::{Catalog, Check, Node, Service};
 use crate::state::session::SERF_HEALTH;
 use crate::state::txn::{CatalogVerb, Failure, KvVerb, Operation};
 use crate::state::{Command, Registration, State};
 
-/// The kind of a service that gets the traffic of another one.
-pub const PROXY: &str = "connect-proxy";
+/// The resource whose rules apply to config entries of a kind. Everybody may read those of the whole mesh.
+pub fn guarding(kind: &str) -> Resource {
+    match kind {
+        config_entry::SERVICE_INTENTIONS => Resource::Intention,
+        config_entry::PROXY_DEFAULTS | config_entry::MESH => Resource::Mesh,
+        _ => Resource::Service,
+    }
+}
 
 /// Checks the rights for a command.
 ///
@@ -58,7 +66,10 @@ pub fn permit(state: &State, rights: &Rights, command: &Command) -> Result<(), D
         Command::Cluster(crate::state::ClusterChange::Configure { enforce_agent_tokens: Some(_), .. }) => {
             rights.demand(Resource::Acl, "", Write)
         }
-        Command::AutopilotSet { .. } | Command::Cluster(_) => rights.demand(Resource::Operator, "", Write),
+        Command::AutopilotSet { .. } | Command::Cluster(_) | Command::Authority(_) => {
+            rights.demand(Resource::Operator, "", Write)
+        }
+        Command::Config(change) => rights.demand(guarding(change.target().0), change.target().1, Write),
         // A backup contains tokens. Only the leader proposes the others.
         Command::Acl(_)
         | Command::Places(_)

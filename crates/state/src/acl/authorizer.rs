@@ -26,6 +26,7 @@ pub enum Right {
     EachOperation,
     /// Everything, secrets included.
     Everything,
+    Intention(Access),
 }
 
 impl Right {
@@ -44,6 +45,7 @@ impl Right {
             | Right::Service(_)
             | Right::Query(_)
             | Right::Event(_)
+            | Right::Intention(_)
             | Right::EachOperation => None,
         }
     }
@@ -120,6 +122,19 @@ impl Authorizer {
     /// Whether the client may see this service.
     pub fn service(&self, name: &str) -> bool {
         self.shows(Resource::Service, name)
+    }
+
+    /// Whether the client may see this intention: that needs the right for its destination, or for its source.
+    pub fn intention(&self, own: &crate::api::intention::Intention) -> bool {
+        let by_source =
+            own.source_name != "*" && self.rights.allows(Resource::Intention, &own.source_name, Access::Read);
+        by_source || self.shows(Resource::Intention, &own.destination_name)
+    }
+
+    /// Whether the client may see this config entry.
+    pub fn config_entry(&self, kind: &str, name: &str) -> bool {
+        let resource = super::guarding(kind);
+        resource == Resource::Mesh || self.shows(resource, name)
     }
 
     /// Whether the client may see this event.

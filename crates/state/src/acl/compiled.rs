@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::{Access, Resource, Rules};
 use crate::limits;
 use crate::state::Acl;
-use crate::state::acl::{Grants, Owner, TemplatedPolicy};
+use crate::state::acl::{Grants, MANAGEMENT, Owner, TemplatedPolicy};
 use crate::sync::{Mutex, MutexGuard, PoisonError};
 
 /// One thing that gives rules.
@@ -109,7 +109,12 @@ fn compile(acl: &Acl, source: &Source) -> (Arc<Rules>, usize) {
     match source {
         Source::Policy { id, .. } => {
             let text = acl.policy(*id).map_or("", |row| &row.policy.rules);
-            return (Rules::of_stored(text).into(), text.len());
+            rules = Rules::of_stored(text);
+            // Its text is from before there were intentions.
+            if *id == MANAGEMENT {
+                rules.join(&Rules::beginning(Resource::Intention, "", Access::Write));
+            }
+            return (rules.into(), text.len());
         }
         Source::Service(name) => {
             rules.join(&Rules::one(Resource::Service, name, Access::Write));

@@ -19,7 +19,7 @@ pub mod templates;
 #[cfg(test)]
 mod tests;
 
-pub use authorize::{PROXY, permit, permit_on_node, refused_parts, reserved_for};
+pub use authorize::{PROXY, guarding, permit, permit_on_node, refused_parts, reserved_for};
 pub use authorizer::{Authorizer, Filtered, Right};
 pub use control::{AccessControl, DownPolicy, UnknownToken, founded, manager};
 pub use purpose::{Named, Purpose};

@@ -8,9 +8,9 @@ use super::{Access, Resource, Rules};
 use crate::error::nearest_of;
 use crate::hcl::{Entry, Node};
 
-/// Resources of Consul's service mesh, and whether they have names. No request needs a right to them, so their rules
-/// are checked and have nothing to allow or deny.
-const MESH: [(&str, bool); 3] = [("identity", true), ("mesh", false), ("peering", false)];
+/// Resources of features that quorate lacks, and whether they have names. No request needs a right to them, so their
+/// rules are checked and have nothing to allow or deny.
+const UNUSED: [(&str, bool); 2] = [("identity", true), ("peering", false)];
 
 /// What the text of a policy says.
 #[derive(Default)]
@@ -23,7 +23,7 @@ pub(super) struct Policy {
 
 /// What the first word of a rule means.
 struct Kind {
-    /// `None` for one of [`MESH`].
+    /// `None` for one of [`UNUSED`].
     resource: Option<Resource>,
     has_names: bool,
     prefix: bool,
@@ -60,7 +60,12 @@ impl Policy {
                 // Templates write an empty text for the default.
                 ("intentions", Some(Resource::Service) | None) if node.scalar().is_some_and(|level| level == "") => {}
                 ("intentions", Some(Resource::Service) | None) => {
-                    self.rule(context, &Kind { resource: None, ..*kind }, name, node);
+                    self.rule(
+                        context,
+                        &Kind { resource: kind.resource.and(Some(Resource::Intention)), ..*kind },
+                        name,
+                        node,
+                    );
                 }
                 _ => self
                     .refuse(context, &format!("{field:?} has no meaning inside this rule: move it out or remove it")),
@@ -94,8 +99,9 @@ impl Kind {
     fn parse(word: &str) -> Result<Kind, String> {
         let word = word.to_ascii_lowercase();
         let (stem, prefix) = word.strip_suffix("_prefix").map_or((&*word, false), |stem| (stem, true));
-        let own = Resource::ALL.map(|resource| (resource.name(), resource.has_names(), Some(resource)));
-        let mut known = own.into_iter().chain(MESH.map(|(name, has_names)| (name, has_names, None)));
+        let own = Resource::ALL.into_iter().chain([Resource::Mesh]);
+        let own = own.map(|resource| (resource.name(), resource.has_names(), Some(resource)));
+        let mut known = own.chain(UNUSED.map(|(name, has_names)| (name, has_names, None)));
         match known.find(|(name, has_names, _)| *name == stem && (*has_names || !prefix)) {
             Some((_, has_names, resource)) => Ok(Kind { resource, has_names, prefix }),
             None if matches!(stem, "namespace" | "partition") => {

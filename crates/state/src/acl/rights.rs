@@ -25,9 +25,14 @@ pub enum Resource {
     Query,
     Service,
     Session,
+    /// The intentions of a destination. Without `intentions` in its rule, whoever sees a service can read them.
+    Intention,
+    /// The settings of the whole mesh. Without a rule, that of `operator` counts.
+    Mesh,
 }
 
 impl Resource {
+    /// The resources that all releases know.
     pub const ALL: [Resource; 10] = [
         Resource::Acl,
         Resource::Agent,
@@ -54,12 +59,14 @@ impl Resource {
             Resource::Query => "query",
             Resource::Service => "service",
             Resource::Session => "session",
+            Resource::Intention => "intention",
+            Resource::Mesh => "mesh",
         }
     }
 
     /// Whether rules apply to single names. Sessions and agents have the names of their nodes.
     pub fn has_names(self) -> bool {
-        !matches!(self, Resource::Acl | Resource::Keyring | Resource::Operator)
+        !matches!(self, Resource::Acl | Resource::Keyring | Resource::Operator | Resource::Mesh)
     }
 }
 
@@ -149,7 +156,16 @@ impl Rights {
 
     /// The access to a name. For resources without names it is empty.
     pub fn access(&self, resource: Resource, name: impl AsRef<[u8]>) -> Access {
-        self.0.rules.about(resource, name.as_ref()).unwrap_or(self.otherwise(resource))
+        let (rules, otherwise) = (&self.0.rules, self.otherwise(resource));
+        match (resource, name.as_ref()) {
+            (Resource::Intention, b"*") => rules.about_all_intentions(otherwise),
+            (_, name) => rules.about(resource, name).unwrap_or(otherwise),
+        }
+    }
+
+    /// The same rights for agents of an earlier release, which cannot read rules about the mesh.
+    pub fn without_mesh(&self) -> Rights {
+        Rights::new(self.0.bearer.clone(), Rules::clone(&self.0.rules).split_mesh().0, self.0.otherwise)
     }
 
     /// Whether this access is allowed.
@@ -160,6 +176,16 @@ impl Rights {
     /// Whether this access is allowed for all possible names with a prefix.
     pub fn allows_all(&self, resource: Resource, beginning: impl AsRef<[u8]>, wanted: Access) -> bool {
         self.0.rules.least_below(resource, beginning.as_ref(), self.otherwise(resource)) >= wanted
+    }
+
+    /// Checks the right to read all config entries.
+    ///
+    /// # Errors
+    /// The right is missing for one service.
+    pub fn demand_config(&self) -> Result<(), Denied> {
+        self.demand_all(Resource::Service, "", Access::Read)?;
+        let allowed = self.0.rules.least_below(Resource::Intention, b"", Access::Read) >= Access::Read;
+        if allowed { Ok(()) } else { Err(self.denied(Resource::Intention, "", Access::Read)) }
     }
 
     /// Checks a right.

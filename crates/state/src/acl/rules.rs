@@ -77,8 +77,37 @@ impl Rules {
 
     /// The access to a name. `None` if no rule matches.
     pub fn about(&self, resource: Resource, name: &[u8]) -> Option<Access> {
-        let section = self.0.get(&resource)?;
-        section.whole.or_else(|| section.names.get(name).copied()).or_else(|| section.longest(name))
+        let best = |resource| self.0.get(&resource)?.best(name);
+        match resource {
+            Resource::Intention => intention(best(Resource::Intention), best(Resource::Service)),
+            Resource::Mesh => best(Resource::Mesh).or_else(|| best(Resource::Operator)).map(|(_, access)| access),
+            _ => best(resource).map(|(_, access)| access),
+        }
+    }
+
+    /// The access to the intentions of the destination `*`. They apply to every service, so the right to one service is
+    /// enough to read them, and writing them needs the right to all.
+    pub(super) fn about_all_intentions(&self, otherwise: Access) -> Access {
+        let sections = [Resource::Intention, Resource::Service].map(|resource| self.0.get(&resource));
+        let below = |prefix: &[u8]| {
+            let [explicit, service] = sections.map(|section| section?.longest(prefix));
+            intention(explicit, service)
+        };
+        let mut all = vec![below(b"").unwrap_or(otherwise)];
+        for section in sections.into_iter().flatten() {
+            all.extend(section.names.keys().filter_map(|name| self.about(Resource::Intention, name)));
+            all.extend(section.beginnings.keys().filter_map(|prefix| below(prefix)));
+        }
+        match all.iter().all(|access| *access == Access::Write) {
+            true => Access::Write,
+            false => all.into_iter().max().unwrap_or(otherwise).min(Access::Read),
+        }
+    }
+
+    /// The rules that all releases know, and those about the mesh.
+    pub(super) fn split_mesh(self) -> (Rules, Rules) {
+        let (old, mesh) = self.0.into_iter().partition(|(resource, _)| Resource::ALL.contains(resource));
+        (Rules(old), Rules(mesh))
     }
 
     /// The lowest access to any possible name with a prefix. `otherwise` counts where no rule matches.
@@ -88,7 +117,7 @@ impl Rules {
             let from = rules.range::<[u8], _>((Included(beginning), Unbounded));
             from.take_while(|(name, _)| name.starts_with(beginning)).map(|(_, access)| *access).min()
         };
-        let own = section.longest(beginning).unwrap_or(otherwise);
+        let own = section.longest(beginning).map_or(otherwise, |(_, access)| access);
         [below(&section.names), below(&section.beginnings)].into_iter().flatten().fold(own, Access::min)
     }
 
@@ -124,16 +153,30 @@ impl Rules {
     }
 }
 
+/// How exactly a rule matches a name, and its level.
+type Match = (usize, Access);
+
+/// The access to intentions, from the best rule with `intentions` and the best rule about the service.
+fn intention(explicit: Option<Match>, service: Option<Match>) -> Option<Access> {
+    let explicit = explicit.filter(|(own, _)| service.is_none_or(|(other, _)| *own >= other));
+    explicit.map(|(_, access)| access).or(service.map(|(_, access)| access.min(Access::Read)))
+}
+
 impl Section {
+    fn best(&self, name: &[u8]) -> Option<Match> {
+        let exact = self.whole.or_else(|| self.names.get(name).copied());
+        exact.map(|access| (usize::MAX, access)).or_else(|| self.longest(name))
+    }
+
     /// The rule with the longest prefix of a name. The last rule that sorts before the name shows how long its prefix
     /// can be at most. So only few rules are compared, even for a long name.
-    fn longest(&self, name: &[u8]) -> Option<Access> {
+    fn longest(&self, name: &[u8]) -> Option<Match> {
         let mut end = name.len();
         loop {
             let (found, access) = self.beginnings.range::<[u8], _>((Unbounded, Included(&name[..end]))).next_back()?;
             let common = found.iter().zip(name).take_while(|(one, other)| one == other).count();
             if common == found.len() {
-                return Some(*access);
+                return Some((common, *access));
             }
             end = common;
         }

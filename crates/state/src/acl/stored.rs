@@ -23,7 +23,12 @@ impl Rules {
     /// The rules that a stored policy has.
     pub fn of_stored(text: &str) -> Rules {
         let Ok((document, swallowed)) = hcl::lenient(text) else { return Rules::default() };
-        let mut rules = legacy(text, &document).unwrap_or_default();
+        // Earlier releases had nothing to apply the rules about the mesh to.
+        let with_mesh = |mut rules: Rules| {
+            rules.join(&Policy::read(&document).rules.split_mesh().1);
+            rules
+        };
+        let mut rules = legacy(text, &document).map(with_mesh).unwrap_or_default();
         for part in [document, swallowed] {
             rules.join(&Policy::read(&part).rules.denials());
         }
@@ -48,7 +53,7 @@ impl Rules {
     /// Why the operator should rewrite a stored policy, if there is a reason.
     pub(crate) fn warning(text: &str) -> Option<String> {
         Rules::check_storable(text).err().or_else(|| {
-            let rule = Rules::of_stored(text).first_not_in(&legacy_of(text)?)?;
+            let rule = Rules::of_stored(text).split_mesh().0.first_not_in(&legacy_of(text)?)?;
             Some(format!("{rule}: this deny rule applies, but servers of earlier releases skip it: {CURE}"))
         })
     }

@@ -64,11 +64,26 @@ fn a_wrong_rule_is_named_with_its_cause() {
 }
 
 #[test]
+fn the_right_to_intentions_follows_the_rule_of_the_service() {
+    let of = |text: &str| ["web", "webshop", "db", "*"].map(|name| rights(text).access(Resource::Intention, name));
+    let (deny, read, write) = (Access::Deny, Access::Read, Access::Write);
+    assert_eq!(of(r#"service "web" { policy = "write" }"#), [read, deny, deny, read]);
+    assert_eq!(of(r#"service "web" { policy = "write" intentions = "deny" }"#), [deny; 4]);
+    let all = r#"service_prefix "" { policy = "read" intentions = "write" }"#;
+    assert_eq!(of(all), [write; 4]);
+    assert_eq!(of(&format!(r#"{all} service_prefix "web" {{ policy = "write" }}"#)), [read, read, write, read]);
+    assert_eq!(of(&format!(r#"{all} service "db" {{ policy = "deny" }}"#)), [write, write, deny, read]);
+    assert_eq!(rights(r#"operator = "write""#).access(Resource::Mesh, ""), write);
+    assert_eq!(rights(r#"operator = "write" mesh = "read""#).access(Resource::Mesh, ""), read);
+}
+
+#[test]
 fn rules_for_a_service_mesh_are_accepted() {
     let text = r#"mesh = "write" peering = "read" identity_prefix "" { policy = "read" intentions = "" }
                   service "web" { policy = "write" intentions = "deny" }"#;
     assert_eq!((Rules::check_storable(text), Rules::warning(text)), (Ok(()), None));
-    assert_eq!(Rules::of_stored(text), Rules::one(Resource::Service, "web", Access::Write));
+    assert_eq!(Rules::of_stored(text).split_mesh().0, Rules::one(Resource::Service, "web", Access::Write));
+    assert_eq!(Rules::of_stored(text).about(Resource::Intention, b"web"), Some(Access::Deny));
 }
 
 #[test]

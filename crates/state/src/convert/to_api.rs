@@ -65,15 +65,9 @@ pub fn is_native(service: &Service) -> bool {
     service.kind.is_empty() && mesh(service).connect.native
 }
 
-/// Whether clients in a service mesh reach a service through this instance: it is the proxy of the service, or needs
-/// none.
+/// Whether clients in the service mesh reach a service through this instance.
 pub fn answers_for(service: &Service, name: &str) -> bool {
-    !service.mesh.is_empty()
-        && match service.kind.as_str() {
-            "" => service.name.eq_ignore_ascii_case(name) && is_native(service),
-            "connect-proxy" => mesh(service).proxy.destination_service_name.eq_ignore_ascii_case(name),
-            _ => false,
-        }
+    service.mesh_destination().is_some_and(|destination| destination.eq_ignore_ascii_case(name))
 }
 
 /// An instance, in the list of its own agent.

@@ -7,6 +7,7 @@
 //! This module reads no clock. Start with [`read`].
 
 mod acl;
+mod config;
 mod record;
 mod report;
 #[cfg(test)]
@@ -59,6 +60,7 @@ struct Import {
     index: u64,
     acl: acl::Records,
     queries: Vec<Record>,
+    config: config::Entries,
 }
 
 impl Import {
@@ -89,10 +91,12 @@ impl Import {
             27 => self.acl.auth_methods.push(record),
             16 => self.acl.bootstrapped |= record.text("Key") == "acl-token-bootstrap",
             4 => skip("tokens from before Consul 1.4", "start Consul 1.4 or later once, and save another snapshot"),
-            12 => skip("intentions", NO_MESH),
-            13..=15 | 21 => skip("records of the certificate authority", NO_MESH),
-            22 => skip("config entries", NO_MESH),
-            32 => skip("virtual addresses", NO_MESH),
+            12 => self.config.intention(&record, &mut self.report),
+            13..=15 | 21 => {
+                skip("records of the certificate authority", "proxies get certificates of this cluster's root")
+            }
+            22 => self.config.entry(&record, &mut self.report)?,
+            32 => skip("virtual addresses", "there is no transparent proxy"),
             35..=41 => skip("records of peerings", "there is no cluster peering"),
             // Tombstones, coordinates, unfinished writes and Consul's own bookkeeping.
             5 | 6 | 29..=31 | 33 => {}
@@ -184,6 +188,7 @@ impl Import {
         }
         std::mem::take(&mut self.acl).import(&mut self.builder, &mut self.report, now)?;
         std::mem::take(&mut self.queries).iter().for_each(|record| self.query(record));
+        std::mem::take(&mut self.config).import(&mut self.builder)?;
         let (state, mut report) = (self.builder.finish(index), self.report);
         for (id, key) in state.kv().holds() {
             let Some(session) = state.sessions().get(id).map(|row| &row.session) else { continue };
@@ -202,5 +207,3 @@ impl Import {
         Ok((Archive { meta, chunks, state }, report))
     }
 }
-
-const NO_MESH: &str = "there is no service mesh";

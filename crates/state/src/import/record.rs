@@ -21,6 +21,24 @@ impl Record {
         value.map(Record).map_err(|error| format!("a record cannot be read: {error}"))
     }
 
+    /// The value inside a text, if this is one. Consul encodes some values twice.
+    pub fn unwrapped(self) -> Result<Record, String> {
+        match self.0.as_slice() {
+            Some(mut bytes) => Record::read(&mut bytes),
+            None => Ok(self),
+        }
+    }
+
+    /// The content, if this is a text.
+    pub fn content(&self) -> &[u8] {
+        self.0.as_slice().unwrap_or_default()
+    }
+
+    /// The elements of a list.
+    pub fn list(&self, field: &str) -> impl Iterator<Item = Record> + use<'_> {
+        self.get(field).and_then(Value::as_array).into_iter().flatten().cloned().map(Record)
+    }
+
     pub fn get(&self, field: &str) -> Option<&Value> {
         let (_, value) = self.0.as_map()?.iter().find(|(name, _)| name.as_str() == Some(field))?;
         (!value.is_nil()).then_some(value)

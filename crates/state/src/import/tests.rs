@@ -134,10 +134,42 @@ fn tokens_keep_their_secrets_and_never_gain_rights() {
 }
 
 #[test]
+fn intentions_and_config_entries_are_taken_over_and_never_allow_more() {
+    let entry = |kind: &str, fields: serde_json::Value| {
+        let mut bytes = Vec::new();
+        for part in [json!(kind), json!({"Entry": fields})] {
+            rmpv::encode::write_value(&mut bytes, &value(&part)).unwrap();
+        }
+        (22, json!(bytes.into_iter().map(char::from).collect::<String>()))
+    };
+    let (web, jwt) = (json!({"Name": "web", "Action": "allow", "Later": ""}), json!({"Providers": [{"Name": "okta"}]}));
+    let (state, report) = restored(&[
+        (
+            12,
+            json!({"ID": id(1), "SourceName": "api", "DestinationName": "db", "Action": "allow", "CreatedAt": time(NOW)}),
+        ),
+        (12, json!({"SourceNS": "team", "SourceName": "web", "DestinationName": "mail", "Action": "allow"})),
+        (12, json!({"SourceName": "*", "DestinationName": "Queue", "Action": "deny"})),
+        entry(
+            "service-intentions",
+            json!({"Name": "db", "Sources": [web, {"Name": "far", "Peer": "p", "Action": "allow"}]}),
+        ),
+        entry("service-intentions", json!({"Name": "admin", "Sources": [web], "JWT": jwt})),
+        entry("service-defaults", json!({"Name": "web", "Protocol": "http", "Unknown": null, "ModifyIndex": 9})),
+        entry("ingress-gateway", json!({"Name": "in"})),
+    ]);
+    let all = Vec::from_iter(state.config().intentions().map(ToString::to_string));
+    assert_eq!(all, ["* => Queue (deny)", "web => admin (deny)", "api => db (allow)", "web => db (allow)"], "{report}");
+    assert_eq!(state.config().get("service-defaults", "web").unwrap().entry.protocol(), Some("http"));
+    assert_eq!((report.imported["intentions"], report.imported["config entries"], report.notes.len()), (4, 1, 4));
+    assert_eq!(state.config().intentions_to("queue").count(), 1, "a denial holds for every spelling");
+}
+
+#[test]
 fn what_is_left_out_is_counted() {
     let peer = json!({"Node": "far", "Address": "10.0.0.1", "PeerName": "other"});
-    let (state, report) = restored(&[(22, json!("a")), (22, json!("b")), (55, json!([])), (0, peer)]);
-    assert_eq!(Vec::from_iter(report.notes.values().map(|note| note.count)), [2, 1, 1], "{report}");
+    let (state, report) = restored(&[(32, json!("a")), (32, json!("b")), (55, json!([])), (0, peer)]);
+    assert_eq!(Vec::from_iter(report.notes.values().map(|note| note.count)), [1, 1, 2], "{report}");
     assert_eq!(state.catalog().counts().nodes, 0);
 }
 

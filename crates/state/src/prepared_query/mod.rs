@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use crate::api::duration::GoDuration;
 use crate::api::query::{Dns, Query, Service};
-use crate::state::catalog::{ServiceRow, Status};
+use crate::state::catalog::{ServiceRow, Status, in_mesh};
 use crate::state::{self, Catalog, QueryRow, State};
 
 /// Checks a query, and turns it into its stored form.
@@ -30,8 +30,8 @@ pub fn checked(query: Query) -> Result<state::Query, String> {
     if service.service.is_empty() {
         return Err("Service.Service is missing: which service is asked for?".into());
     }
-    if service.connect || !service.peer.is_empty() || !service.sameness_group.is_empty() {
-        return Err("Connect, Peer and SamenessGroup belong to a service mesh, and there is none".into());
+    if !service.peer.is_empty() || !service.sameness_group.is_empty() {
+        return Err("Peer and SamenessGroup belong to cluster peering, which quorate lacks".into());
     }
     if service.failover.nearest_n < 0 {
         return Err(format!("Failover.NearestN must not be below 0, found {}", service.failover.nearest_n));
@@ -106,7 +106,8 @@ pub fn find<'a>(
     asking: near::Asking<'_>,
     luck: &mut StdRng,
 ) -> Vec<&'a Arc<ServiceRow>> {
-    let mut found: Vec<_> = catalog.instances(&query.service).filter(|row| wanted(catalog, query, row)).collect();
+    let name = if query.connect { in_mesh(&query.service) } else { query.service.clone() };
+    let mut found: Vec<_> = catalog.instances(&name).filter(|row| wanted(catalog, query, row)).collect();
     found.shuffle(luck);
     near::sort(catalog, &query.near, asking, &mut found, |row| &row.node_name);
     found

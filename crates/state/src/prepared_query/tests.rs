@@ -33,8 +33,8 @@ fn a_query_that_can_never_answer_is_refused_with_the_place_of_the_mistake() {
         ),
         (query(json!({"Name": "q", "Service": service, "Session": "s"})), "invalid session \"s\": it is not an id"),
         (
-            query(json!({"Name": "q", "Service": {"Service": "db", "Connect": true}})),
-            "Connect, Peer and SamenessGroup belong to a service mesh, and there is none",
+            query(json!({"Name": "q", "Service": {"Service": "db", "Peer": "p"}})),
+            "Peer and SamenessGroup belong to cluster peering, which quorate lacks",
         ),
         (
             query(json!({"Name": "q", "Service": {"Service": "db", "Failover": {"NearestN": -1}}})),

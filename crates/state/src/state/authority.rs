@@ -1,8 +1,7 @@
-//! The root certificate of the cluster.
+//! The certificate authority of the cluster: the root that signs, its key, and the roots before it.
 //!
-//! Some clients wait for one when they start, so the first leader creates one and drops its private key. When the first
-//! agent asks for a certificate (`auto_encrypt`), a root with a key replaces it. So only a cluster that needs such a key
-//! has one in its backups.
+//! A cluster of version 7 has a root without a key, for clients that wait for one. The first leader of a later version
+//! replaces it. The state makes no keys and reads no certificates: both come with the command.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -11,7 +10,7 @@ use super::table::{self, Row, Table};
 use super::{Key, Step, Subject};
 use crate::codec::Stored;
 use crate::error::{Error, Result};
-use crate::limits::MAX_ROOT;
+use crate::limits::{MAX_RETIRED_ROOTS, MAX_ROOT};
 use crate::secret::Secret;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,12 +61,74 @@ impl Row for RootKey {
     const TABLE: u8 = table::id::ROOT_KEYS;
 }
 
+/// What the authority has besides its root.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct AuthorityRow {
+    /// The JSON of the operator's configuration, which can hold a key. Empty if there is none.
+    pub configuration: Secret,
+    /// The revisions that have set the configuration first and last.
+    pub indexes: (u64, u64),
+    /// The root, signed by the one before it, in PEM. Empty if there is none.
+    pub cross_signed: String,
+    /// The oldest first.
+    pub retired: Vec<RetiredRoot>,
+    /// The longest life of leaves that any configuration has had, in seconds.
+    pub longest_life: u64,
+}
+
+/// A root that signs no more.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RetiredRoot {
+    pub row: RootRow,
+    /// When its last certificate has expired, in seconds since 1970.
+    pub until: u64,
+}
+
+impl Stored for AuthorityRow {
+    const NAME: &'static str = "certificate authority";
+    const VERSION: u8 = 1;
+}
+
+impl Row for AuthorityRow {
+    const TABLE: u8 = table::id::AUTHORITY;
+}
+
+/// Add new changes at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum AuthorityChange {
+    /// The reply is `false` if the authority has changed since the proposer read it.
+    Set {
+        /// What the proposer has read: the id of the root, and the last index of the configuration.
+        seen: (String, u64),
+        /// A new configuration, and its life of leaves in seconds.
+        configuration: Option<(Secret, u64)>,
+        rotation: Option<Box<Rotation>>,
+    },
+    /// Forgets the retired roots whose time is over at this moment, in seconds since 1970.
+    Prune { now: u64 },
+}
+
+/// A new root.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rotation {
+    pub root: Root,
+    pub key: Secret,
+    /// See [`AuthorityRow::cross_signed`].
+    pub cross_signed: String,
+    /// [`RetiredRoot::until`] of the root before it. `None` revokes all earlier roots.
+    pub retire_until: Option<u64>,
+}
+
 #[derive(Debug, Clone, Default)]
 pub struct Authority {
     /// At most one row, with the empty key.
     pub(super) roots: Table<RootRow>,
     /// The same.
     pub(super) keys: Table<RootKey>,
+    /// The same.
+    pub(super) rows: Table<AuthorityRow>,
 }
 
 impl Authority {
@@ -80,11 +141,58 @@ impl Authority {
         Some((&self.root()?.root, &self.keys.get(b"")?.0))
     }
 
+    pub fn row(&self) -> AuthorityRow {
+        self.rows.get(b"").map(|row| AuthorityRow::clone(row)).unwrap_or_default()
+    }
+
+    pub(super) fn change(&mut self, change: &AuthorityChange, step: &mut Step<'_>) -> Result<bool> {
+        let (mut row, Some(current)) = (self.row(), self.root().cloned()) else { return Ok(false) };
+        match change {
+            AuthorityChange::Prune { now } => row.retired.retain(|retired| retired.until > *now),
+            AuthorityChange::Set { seen: (root, index), .. } if (root, *index) != (&current.root.id, row.indexes.1) => {
+                return Ok(false);
+            }
+            AuthorityChange::Set { configuration, rotation, .. } => {
+                if let Some((text, leaf_life)) = configuration {
+                    check_sizes(&[&text.0])?;
+                    let created = Some(row.indexes.0).filter(|index| *index > 0).unwrap_or(step.revision);
+                    (row.configuration, row.indexes) = (text.clone(), (created, step.revision));
+                    row.longest_life = row.longest_life.max(*leaf_life);
+                }
+                if let Some(rotation) = rotation {
+                    self.rotate(current, rotation, &mut row, step)?;
+                }
+            }
+        }
+        if matches!(change, AuthorityChange::Set { rotation: Some(_), .. }) || row != self.row() {
+            self.rows.insert(Key::from(""), row);
+            step.touch(Subject::Root, Key::from(""));
+        }
+        Ok(true)
+    }
+
+    fn rotate(&mut self, old: RootRow, new: &Rotation, row: &mut AuthorityRow, step: &Step<'_>) -> Result<()> {
+        check_sizes(&[&new.root.certificate, &new.key.0, &new.cross_signed])?;
+        match new.retire_until {
+            Some(until) => row.retired.push(RetiredRoot { row: old, until }),
+            None => row.retired.clear(),
+        }
+        row.retired.retain(|retired| retired.row.root.id != new.root.id);
+        if row.retired.len() > MAX_RETIRED_ROOTS {
+            return Err(Error::Request(format!(
+                "{MAX_RETIRED_ROOTS} earlier roots are still in use: wait until their certificates have expired, or \
+                 revoke them with quorate connect ca rotate -revoke"
+            )));
+        }
+        row.cross_signed.clone_from(&new.cross_signed);
+        self.roots.insert(Key::from(""), RootRow { root: new.root.clone(), create_index: step.revision });
+        self.keys.insert(Key::from(""), RootKey(new.key.clone()));
+        Ok(())
+    }
+
     /// Replaces a root that cannot sign. If two servers have each made one, the first one stays.
     pub(super) fn install(&mut self, root: &Root, key: &Secret, step: &mut Step<'_>) -> Result<bool> {
-        if key.0.len().max(root.certificate.len()) > MAX_ROOT {
-            return Err(Error::Request(format!("a root certificate and its key have at most {MAX_ROOT} bytes each")));
-        }
+        check_sizes(&[&root.certificate, &key.0])?;
         if self.signer().is_some() {
             return Ok(false);
         }
@@ -99,6 +207,10 @@ impl Authority {
         let mut restored = if keeps_own { self } else { backup }.clone();
         if let Some(row) = restored.root().cloned() {
             restored.load(Key::from(""), RootRow { create_index: revision, ..row });
+        }
+        if let mut row @ AuthorityRow { indexes: (1.., _), .. } = restored.row() {
+            row.indexes = (revision, revision);
+            restored.rows.insert(Key::from(""), row);
         }
         restored
     }
@@ -119,5 +231,14 @@ impl Authority {
 
     pub(super) fn load(&mut self, key: Key, row: RootRow) {
         self.roots.insert(key, row);
+    }
+}
+
+fn check_sizes(texts: &[&str]) -> Result<()> {
+    match texts.iter().all(|text| text.len() <= MAX_ROOT) {
+        true => Ok(()),
+        false => {
+            Err(Error::Request(format!("a root, its key and its configuration have at most {MAX_ROOT} bytes each")))
+        }
     }
 }

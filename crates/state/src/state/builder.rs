@@ -47,6 +47,13 @@ impl Builder {
         self.0.sessions.load(key_of(id), SessionRow { session, create_index: 1 });
     }
 
+    /// Adds a config entry. What it needs of other entries can come later.
+    pub fn config_entry(&mut self, entry: &crate::api::config_entry::ConfigEntry) -> Result<(), String> {
+        let mut touched = Vec::new();
+        let mut step = super::Step::new(1, 0, super::LogTime(0), &mut touched);
+        self.0.config.put(&entry.into(), &mut step).map_err(|error| error.to_string())
+    }
+
     /// Nobody may create a first token any more.
     pub fn mark_bootstrapped(&mut self) {
         self.0.indexes.raise(Subject::Bootstrap, self.0.revision.max(1));

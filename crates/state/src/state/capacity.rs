@@ -1,7 +1,7 @@
 //! The storage quota: once the data has reached it, commands that add more are refused.
 //!
 //! A full cluster must stay usable, and able to become smaller. So the quota never refuses deletions, sessions, locks,
-//! results of checks, tokens, the registration of members, a restore or a replica.
+//! results of checks, tokens, intentions, the registration of members, a restore or a replica.
 
 use super::session::SERF_HEALTH;
 use super::txn::{KvVerb, Operation};
@@ -35,6 +35,8 @@ impl State {
     fn counts_against_quota(&self, command: &Command) -> bool {
         match command {
             Command::KvSet { .. } | Command::KvFenced { .. } | Command::QuerySet { .. } => true,
+            // A full cluster can still deny a connection.
+            Command::Config(change) => change.target().0 != crate::api::config_entry::SERVICE_INTENTIONS,
             Command::Txn(operations) => operations.iter().any(|operation| match operation {
                 Operation::Kv { verb: KvVerb::Lock { value, .. } | KvVerb::Unlock { value, .. }, .. } => {
                     value.len() > LOCK_VALUE_ABOVE_QUOTA

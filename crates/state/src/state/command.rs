@@ -11,10 +11,11 @@ use uuid::Uuid;
 
 use super::Key;
 use super::acl::Change;
-use super::authority::Root;
+use super::authority::{AuthorityChange, Root};
 use super::autopilot::AutopilotConfig;
 use super::catalog::{Check, Node, Service};
 use super::cluster::{BASE_VERSION, ClusterChange, SETTINGS_VERSION};
+use super::config::ConfigChange;
 use super::history::Bounds;
 use super::query::Query;
 use super::quota::Quota;
@@ -225,6 +226,10 @@ pub enum Command {
     Replica { dataset: Dataset, change: Box<ReplicaChange> },
     /// Stores a root certificate with its private key, if there is none with a key yet.
     InstallRoot { root: Box<Root>, key: Secret },
+    /// Changes the configuration or the roots of the certificate authority.
+    Authority(Box<AuthorityChange>),
+    /// Changes a config entry or an intention.
+    Config(Box<ConfigChange>),
 }
 
 impl Command {
@@ -260,7 +265,9 @@ impl Command {
             Command::Cluster(ClusterChange::Upgrade { .. }) => BASE_VERSION,
             Command::Cluster(ClusterChange::Configure { .. })
             | Command::Replica { .. }
-            | Command::InstallRoot { .. } => SETTINGS_VERSION,
+            | Command::InstallRoot { .. }
+            | Command::Authority(_)
+            | Command::Config(_) => SETTINGS_VERSION,
         }
     }
 }

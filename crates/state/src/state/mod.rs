@@ -15,6 +15,7 @@ mod capacity;
 pub mod catalog;
 mod cluster;
 mod command;
+pub mod config;
 mod delays;
 mod digest;
 pub mod history;
@@ -40,7 +41,7 @@ pub mod txn;
 mod tests;
 
 pub use acl::Acl;
-pub use authority::{Authority, Root, RootRow};
+pub use authority::{Authority, AuthorityChange, AuthorityRow, RetiredRoot, Root, RootRow, Rotation};
 pub use autopilot::{Autopilot, AutopilotConfig, AutopilotRow};
 pub(crate) use builder::Builder;
 pub use capacity::QUOTA_EXCEEDED;
@@ -85,6 +86,7 @@ pub struct State {
     authority: Authority,
     queries: QueryTable,
     autopilot: Autopilot,
+    config: config::ConfigTable,
     replicas: replica::Replicas,
     indexes: Indexes,
     requests: Requests,
@@ -253,6 +255,10 @@ impl State {
             }
             Command::KeepRoot(root) => self.authority.keep(root, step)?,
             Command::InstallRoot { root, key } => self.authority.install(root, key, step)?,
+            Command::Authority(change) => self.authority.change(change, step)?,
+            Command::Config(change) => {
+                return self.all_or_nothing(step, |state, step| state.config.change(change, step).map(Reply::Done));
+            }
             Command::KvFenced { lock, fence, key, verb } => {
                 let current = self.kv.get(lock.as_bytes()).and_then(|row| row.holder).map(|holder| holder.fence);
                 if current != Some(*fence) {
@@ -335,6 +341,11 @@ impl State {
 
     pub fn queries(&self) -> &QueryTable {
         &self.queries
+    }
+
+    /// The config entries, with the intentions.
+    pub fn config(&self) -> &config::ConfigTable {
+        &self.config
     }
 
     /// The settings of autopilot.

@@ -280,9 +280,14 @@ impl State {
         let bootstrapped = self.bootstrapped() > 0 || backup.bootstrapped() > 0;
         self.acl = acl.0.renewed(revision, acl.1, step.time);
         self.autopilot = self.autopilot.restored(&backup.autopilot, revision);
+        self.config = backup.config.renewed(revision);
         self.replicas = self.replicas.restored(self.entries);
         self.restore_settings(backup);
         self.indexes = Indexes::all(revision);
+        // Servers of an earlier release do not know this subject, and must get the same digest.
+        if self.cluster_version() < super::SETTINGS_VERSION {
+            self.indexes.raise(Subject::Config, 0);
+        }
         if !bootstrapped {
             self.indexes.raise(Subject::Bootstrap, 0);
         }

@@ -174,6 +174,18 @@ static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| drop(state.authority.keys.insert(key, row)),
         leave_behind: None,
     },
+    &Rows {
+        kind: "ConnectCA",
+        of: |state| &state.authority.rows,
+        load: |state, key, row| drop(state.authority.rows.insert(key, row)),
+        leave_behind: None,
+    },
+    &Rows {
+        kind: "ConfigEntry",
+        of: |state| &state.config.rows,
+        load: |state, key, row| state.config.load(key, row),
+        leave_behind: None,
+    },
 ];
 
 trait Declared: Sync {

@@ -40,10 +40,12 @@ pub enum Subject {
     Place,
     /// Changes that can take rights away, by the id of the token, policy or role.
     Revoked,
+    /// Config entries, by [`key`](super::config::key).
+    Config,
 }
 
 /// All subjects. The position in this list is the number of the subject in stored data, so add new ones at the end.
-const ALL: [Subject; 14] = [
+const ALL: [Subject; 15] = [
     Subject::Kv,
     Subject::Session,
     Subject::Node,
@@ -58,10 +60,13 @@ const ALL: [Subject; 14] = [
     Subject::Autopilot,
     Subject::Place,
     Subject::Revoked,
+    Subject::Config,
 ];
 
 /// The number of subjects in the first version. Every digest contains them.
 const FIRST: usize = 8;
+/// The number of subjects in format 7. Every header contains them.
+const SEVENTH: u8 = 14;
 
 /// The newest change of each subject, or 0.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -114,7 +119,7 @@ impl From<BTreeMap<u8, u64>> for Indexes {
 
 impl From<Indexes> for BTreeMap<u8, u64> {
     fn from(indexes: Indexes) -> Self {
-        (0..).zip(indexes.0).collect()
+        (0..).zip(indexes.0).filter(|(number, index)| *number < SEVENTH || *index > 0).collect()
     }
 }
 

@@ -60,6 +60,9 @@ pub(super) mod id {
     pub const BINDING_RULES: u8 = 25;
     /// The private keys of root certificates.
     pub const ROOT_KEYS: u8 = 26;
+    /// The configuration of the certificate authority, and its earlier roots.
+    pub const AUTHORITY: u8 = 27;
+    pub const CONFIG_ENTRIES: u8 = 28;
 }
 
 pub(super) trait Row: Stored + Eq {

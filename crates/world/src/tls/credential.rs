@@ -63,6 +63,13 @@ impl Credential {
         Some(Credential { certified: certified.ok()?.into(), authorities: known.subjects() })
     }
 
+    /// From texts in PEM. `chain` has the certificate, and then the intermediate ones that it shows with it.
+    pub fn of_chain(chain: &str, key: &str) -> Option<Credential> {
+        let chain = CertificateDer::pem_slice_iter(chain.as_bytes()).collect::<Result<_, _>>().ok()?;
+        let certified = CertifiedKey::from_der(chain, PrivateKeyDer::from_pem_slice(key.as_bytes()).ok()?, &provider());
+        Some(Credential { certified: certified.ok()?.into(), authorities: Vec::new() })
+    }
+
     pub fn certificate(&self) -> &CertificateDer<'static> {
         &self.certified.cert[0]
     }

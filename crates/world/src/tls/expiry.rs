@@ -105,9 +105,16 @@ impl ExpiryMonitor {
 
 /// The end of a certificate's validity (RFC 5280, section 4.1.2.5).
 fn not_after(certificate: &[u8]) -> Option<WallTime> {
+    validity(certificate).map(|(_, end)| end)
+}
+
+/// When a certificate begins and ends.
+pub(super) fn validity(certificate: &[u8]) -> Option<(WallTime, WallTime)> {
     let mut validity = der::expect(&mut subject::from_validity(certificate)?, SEQUENCE)?;
-    der::next(&mut validity)?;
-    let (tag, text) = der::next(&mut validity)?;
+    Some((time(der::next(&mut validity)?)?, time(der::next(&mut validity)?)?))
+}
+
+fn time((tag, text): (u8, &[u8])) -> Option<WallTime> {
     let pairs = text.strip_suffix(b"Z")?.chunks(2).map(|pair| str::from_utf8(pair).ok()?.parse().ok());
     let pairs: Vec<u8> = pairs.collect::<Option<_>>()?;
     let (year, &[month, day, hour, minute, second]) = pairs.split_last_chunk()?;

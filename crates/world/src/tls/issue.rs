@@ -50,9 +50,7 @@ pub struct Issued {
 /// [`Error::Request`] if a name is invalid.
 pub fn authority(world: &World, wanted: Wanted) -> Result<Issued> {
     let domains = wanted.names.iter().cloned().map(GeneralSubtree::DnsName).collect::<Vec<_>>();
-    let (mut params, key) = (params(world, &Wanted { names: Vec::new(), ..wanted })?, new_key(world));
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign, KeyUsagePurpose::DigitalSignature];
+    let (mut params, key) = (authority_params(world, &Wanted { names: Vec::new(), ..wanted })?, new_key(world));
     if !domains.is_empty() {
         params.name_constraints = Some(NameConstraints { permitted_subtrees: domains, excluded_subtrees: Vec::new() });
     }
@@ -93,7 +91,7 @@ impl KeyPair {
 }
 
 /// [`KeyPair::public`]
-struct PublicKey(Vec<u8>);
+pub(super) struct PublicKey(pub Vec<u8>);
 
 impl rcgen::PublicKeyData for PublicKey {
     fn der_bytes(&self) -> &[u8] {
@@ -103,16 +101,6 @@ impl rcgen::PublicKeyData for PublicKey {
     fn algorithm(&self) -> &'static rcgen::SignatureAlgorithm {
         &rcgen::PKCS_ECDSA_P256_SHA256
     }
-}
-
-/// Creates a certificate for the [`KeyPair::public`] of somebody else. The authority and its key are in PEM.
-///
-/// # Errors
-/// As [`certificate`].
-pub fn certify(world: &World, (authority, key): (&str, &str), wanted: &Wanted, public: Vec<u8>) -> Result<String> {
-    p256::PublicKey::from_sec1_bytes(&public).map_err(|_| refused(&"the key is not on the curve P-256"))?;
-    let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|error| refused(&error))?;
-    sign(world, (&parse(authority)?, key), wanted, public)
 }
 
 /// The first certificate in a text.
@@ -129,20 +117,39 @@ fn sign(
     wanted: &Wanted,
     public: Vec<u8>,
 ) -> Result<String> {
-    let unread = || Error::Request("the certificate of the authority has an unsupported format".into());
-    let subject = subject::read(authority).ok_or_else(unread)?;
-    let mut of_authority = CertificateParams::default();
-    of_authority.distinguished_name = subject.name;
-    let mut params = params(world, wanted)?;
-    params.use_authority_key_identifier_extension = !subject.key_id.is_empty();
-    of_authority.key_identifier_method = KeyIdMethod::PreSpecified(subject.key_id);
-    params.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment];
-    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-    let issuer = Issuer::new(of_authority, signer(authority_key)?);
+    let (issuer, has_key_id) = issuer(authority, signer(authority_key)?)?;
+    let mut params = leaf_params(world, wanted)?;
+    params.use_authority_key_identifier_extension = has_key_id;
     Ok(params.signed_by(&PublicKey(public), &issuer).map_err(|error| refused(&error))?.pem())
 }
 
-fn refused(error: &dyn Display) -> Error {
+/// An authority as rcgen needs it, and whether its key has an id.
+pub(super) fn issuer<K: rcgen::SigningKey>(authority: &[u8], key: K) -> Result<(Issuer<'static, K>, bool)> {
+    let unread = || Error::Request("the certificate of the authority has an unsupported format".into());
+    let subject = subject::read(authority).ok_or_else(unread)?;
+    let (mut params, has_key_id) = (CertificateParams::default(), !subject.key_id.is_empty());
+    params.distinguished_name = subject.name;
+    params.key_identifier_method = KeyIdMethod::PreSpecified(subject.key_id);
+    Ok((Issuer::new(params, key), has_key_id))
+}
+
+/// A certificate for clients and servers.
+pub(super) fn leaf_params(world: &World, wanted: &Wanted) -> Result<CertificateParams> {
+    let mut params = params(world, wanted)?;
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment];
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+    Ok(params)
+}
+
+/// The certificate of an authority.
+pub(super) fn authority_params(world: &World, wanted: &Wanted) -> Result<CertificateParams> {
+    let mut params = params(world, wanted)?;
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign, KeyUsagePurpose::DigitalSignature];
+    Ok(params)
+}
+
+pub(super) fn refused(error: &dyn Display) -> Error {
     Error::Request(format!("cannot make this certificate: {error}"))
 }
 
@@ -191,21 +198,17 @@ fn sec1(key: &Secret) -> PrivateKeyDer<'static> {
     PrivateSec1KeyDer::from([&head[..], &curve, key.verifying_key().to_sec1_point(false).as_bytes()].concat()).into()
 }
 
-/// A private key in PEM.
-pub fn key_text(key: &Secret) -> String {
-    pem(&sec1(key))
-}
-
 fn signer(key: PrivateKeyDer<'static>) -> Result<Signer> {
     let key = provider().key_provider.load_private_key(key).map_err(|error| refused(&error))?;
     Signer::new(key).ok_or_else(|| refused(&"this kind of key cannot sign certificates"))
 }
 
 /// The format of RFC 7468.
-fn pem(key: &PrivateKeyDer<'_>) -> String {
+pub(super) fn pem(key: &PrivateKeyDer<'_>) -> String {
+    let label = if matches!(key, PrivateKeyDer::Sec1(_)) { "EC PRIVATE KEY" } else { "PRIVATE KEY" };
     let text = STANDARD.encode(key.secret_der());
     let lines = text.as_bytes().chunks(64).map(|line| String::from_utf8_lossy(line) + "\n");
-    format!("-----BEGIN EC PRIVATE KEY-----\n{}-----END EC PRIVATE KEY-----\n", lines.collect::<String>())
+    format!("-----BEGIN {label}-----\n{}-----END {label}-----\n", lines.collect::<String>())
 }
 
 /// Adapts a private key of rustls to rcgen.

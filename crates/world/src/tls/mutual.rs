@@ -74,6 +74,11 @@ pub fn is_issued_by(certificate: &CertificateDer<'_>, authority: &CertificateDer
     matches!((parsed, authority), (Ok(parsed), Ok(authority)) if parsed.issuer() == &*authority.subject)
 }
 
+/// Whether an authority is one of these.
+pub fn is_among(authority: &CertificateDer<'_>, all: &RootCertStore) -> bool {
+    webpki::anchor_from_trusted_cert(authority).is_ok_and(|anchor| all.roots.contains(&anchor))
+}
+
 /// The name that the certificate of a server must have.
 #[derive(Debug, Clone)]
 pub enum Name {

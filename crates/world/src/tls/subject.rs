@@ -1,5 +1,5 @@
-//! Reads the name of an authority from its certificate (RFC 5280). Certificates that it signs must repeat the name
-//! exactly.
+//! Reads who a certificate is for (RFC 5280): its names and its key. Certificates that an authority signs must repeat
+//! its name exactly.
 
 use rcgen::{DistinguishedName, DnType, DnValue};
 
@@ -11,6 +11,14 @@ pub const VERSION: u8 = 0xa0;
 pub const EXTENSIONS: u8 = 0xa3;
 /// The extension with the id of the authority's key: 2.5.29.14.
 const KEY_ID: [u8; 3] = [0x55, 0x1d, 0x0e];
+/// 2.5.29.15
+const KEY_USAGE: [u8; 3] = [0x55, 0x1d, 0x0f];
+/// 2.5.29.17
+const ALTERNATIVE_NAMES: [u8; 3] = [0x55, 0x1d, 0x11];
+/// The basic constraints: 2.5.29.19.
+const CONSTRAINTS: [u8; 3] = [0x55, 0x1d, 0x13];
+/// The tag of a URI among alternative names.
+const URI: u8 = 0x86;
 
 /// The name of an authority, and the id of its key.
 pub struct Subject {
@@ -38,13 +46,37 @@ pub fn read(certificate: &[u8]) -> Option<Subject> {
     let mut fields = from_validity(certificate)?;
     der::next(&mut fields)?;
     let name = name(der::expect(&mut fields, SEQUENCE)?)?;
-    let mut key_id = Vec::new();
-    while let Some((tag, mut value)) = der::next(&mut fields) {
-        if tag == EXTENSIONS {
-            key_id = mark(der::expect(&mut value, SEQUENCE)?).unwrap_or_default();
-        }
-    }
-    Some(Subject { name, key_id })
+    let key_id = extension(certificate, KEY_ID).and_then(|mut value| der::expect(&mut value, OCTETS));
+    Some(Subject { name, key_id: key_id.unwrap_or_default().to_vec() })
+}
+
+/// The URIs among the alternative names of a certificate.
+pub fn uris(certificate: &[u8]) -> Vec<&[u8]> {
+    let names = extension(certificate, ALTERNATIVE_NAMES).and_then(|mut value| der::expect(&mut value, SEQUENCE));
+    let mut names = names.unwrap_or_default();
+    std::iter::from_fn(|| der::next(&mut names)).filter(|(tag, _)| *tag == URI).map(|(_, uri)| uri).collect()
+}
+
+/// Whether a certificate says that it is that of an authority.
+pub fn is_authority(certificate: &[u8]) -> bool {
+    let fields = extension(certificate, CONSTRAINTS).and_then(|mut value| der::expect(&mut value, SEQUENCE));
+    fields.is_some_and(|fields| fields.starts_with(&[1, 1, 0xff]))
+}
+
+/// Whether the key of a certificate may sign certificates or lists of revoked ones.
+pub fn may_sign(certificate: &[u8]) -> bool {
+    let bits = extension(certificate, KEY_USAGE).and_then(|mut value| der::expect(&mut value, der::BITS));
+    matches!(bits, Some([_, usage, ..]) if usage & 0b110 != 0)
+}
+
+/// The public key of a certificate, without its algorithm.
+pub fn public_key(certificate: &[u8]) -> Option<&[u8]> {
+    let mut fields = from_validity(certificate)?;
+    der::next(&mut fields).and(der::next(&mut fields))?;
+    let mut parts = der::expect(&mut fields, SEQUENCE)?;
+    der::next(&mut parts)?;
+    // The first byte is the number of unused bits, which is 0.
+    der::expect(&mut parts, der::BITS)?.get(1..)
 }
 
 fn name(mut parts: &[u8]) -> Option<DistinguishedName> {
@@ -86,10 +118,16 @@ fn numbers(bytes: &[u8]) -> Option<Vec<u64>> {
     Some(numbers)
 }
 
-fn mark(mut extensions: &[u8]) -> Option<Vec<u8>> {
-    while let Some(mut extension) = der::expect(&mut extensions, SEQUENCE) {
-        if der::expect(&mut extension, OBJECT)? == KEY_ID {
-            return der::expect(&mut der::expect(&mut extension, OCTETS)?, OCTETS).map(<[u8]>::to_vec);
+/// The value of an extension.
+fn extension(certificate: &[u8], id: [u8; 3]) -> Option<&[u8]> {
+    let mut fields = from_validity(certificate)?;
+    let (_, mut all) = std::iter::from_fn(|| der::next(&mut fields)).find(|(tag, _)| *tag == EXTENSIONS)?;
+    let mut all = der::expect(&mut all, SEQUENCE)?;
+    while let Some(mut extension) = der::expect(&mut all, SEQUENCE) {
+        if der::expect(&mut extension, OBJECT)? == id {
+            // The mark for a critical one can come first.
+            let value = std::iter::from_fn(|| der::next(&mut extension)).find(|(tag, _)| *tag == OCTETS);
+            return value.map(|(_, value)| value);
         }
     }
     None

@@ -98,7 +98,7 @@ impl Acl {
             Item::Policy(id) => self.remove_policy(id).then_some(id),
             Item::Role(id) => self.drop_role(id).then_some(id),
             Item::Extension(owner) => return self.copy_extension(owner, &Extension::default(), step),
-            Item::Key(_) => None,
+            Item::Key(_) | Item::Config(..) => None,
         };
         if let Some(id) = removed {
             revoke(id, step);

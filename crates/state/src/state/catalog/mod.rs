@@ -20,6 +20,8 @@ use uuid::Uuid;
 
 use super::table::{self, Row, Table};
 use super::{GROWN, Key};
+use crate::api::catalog::Mesh;
+use crate::api::sidecar::PROXY;
 use crate::codec::{Grown, Stored};
 use crate::coordinate::Coordinate;
 
@@ -106,10 +108,33 @@ pub struct Service {
     /// The role in a service mesh, such as `connect-proxy`. Empty for an ordinary service.
     #[serde(default)]
     pub kind: String,
-    /// A JSON object with Consul's names for a service mesh and its tools, for example `Proxy`. quorate stores and
-    /// shows it, but does not use it.
+    /// A JSON object with Consul's names for a service mesh and its tools, for example `Proxy`. Empty if the
+    /// instance has none of them.
     #[serde(default)]
     pub mesh: String,
+}
+
+impl Service {
+    /// The service that clients in the mesh reach through this instance: it is its proxy, or needs none.
+    pub fn mesh_destination(&self) -> Option<String> {
+        let mesh: Mesh = serde_json::from_str(Some(&self.mesh).filter(|mesh| !mesh.is_empty())?).ok()?;
+        match self.kind.as_str() {
+            "" => mesh.connect.native.then(|| self.name.clone()),
+            PROXY => Some(mesh.proxy.destination_service_name),
+            _ => None,
+        }
+    }
+
+    /// The names under which the catalog lists this instance.
+    fn listings(&self) -> impl Iterator<Item = String> + use<> {
+        [self.name.clone()].into_iter().chain(self.mesh_destination().as_deref().map(in_mesh))
+    }
+}
+
+/// The name under which the catalog lists the proxies of a service, and its instances that need none. No service has
+/// such a name.
+pub fn in_mesh(service: &str) -> String {
+    format!("\0{service}")
 }
 
 /// A check of a node or of an instance.
@@ -251,7 +276,7 @@ impl Catalog {
         self.services.get(inner_key(node, id).as_bytes())
     }
 
-    pub fn instances(&self, name: &str) -> impl Iterator<Item = &Arc<ServiceRow>> {
+    pub fn instances(&self, name: &str) -> impl Iterator<Item = &Arc<ServiceRow>> + use<'_> {
         let name = node_key(name);
         let from = (name.clone(), Key::from(""));
         self.by_name.range(from..).take_while(move |((own, _), _)| *own == name).map(|(_, (_, row))| row)
@@ -349,10 +374,12 @@ impl Catalog {
 
     pub(super) fn load_service(&mut self, key: Key, row: ServiceRow) {
         self.forget_service(&key);
-        let (name, row) = (node_key(&row.service.name), Arc::new(row));
-        let number = self.count(&name);
-        self.numbered.insert((name.clone(), number), row.clone());
-        self.by_name.insert((name, key.clone()), (number, row.clone()));
+        let row = Arc::new(row);
+        for name in row.service.listings().map(|name| node_key(&name)) {
+            let number = self.count(&name);
+            self.numbered.insert((name.clone(), number), row.clone());
+            self.by_name.insert((name, key.clone()), (number, row.clone()));
+        }
         self.services_at.extend(at(&row.service.address, &key));
         offers(&row.service).for_each(|offer| *self.offered.entry(offer).or_default() += 1);
         self.services.insert(key, row);
@@ -378,13 +405,14 @@ impl Catalog {
 
     fn forget_service(&mut self, key: &Key) -> Option<Arc<ServiceRow>> {
         let old = self.services.remove(key.as_bytes())?;
-        let name = node_key(&old.service.name);
-        let (number, _) = self.by_name.remove(&(name.clone(), key.clone()))?;
-        // The last instance takes its number.
-        let last = self.count(&name) - 1;
-        if let Some(row) = self.numbered.remove(&(name.clone(), last)).filter(|_| last != number) {
-            self.by_name.insert((name.clone(), inner_key(&row.node_name, &row.service.id)), (number, row.clone()));
-            self.numbered.insert((name, number), row);
+        for name in old.service.listings().map(|name| node_key(&name)) {
+            let (number, _) = self.by_name.remove(&(name.clone(), key.clone()))?;
+            // The last instance takes its number.
+            let last = self.count(&name) - 1;
+            if let Some(row) = self.numbered.remove(&(name.clone(), last)).filter(|_| last != number) {
+                self.by_name.insert((name.clone(), inner_key(&row.node_name, &row.service.id)), (number, row.clone()));
+                self.numbered.insert((name, number), row);
+            }
         }
         at(&old.service.address, key).and_then(|place| self.services_at.remove(&place));
         for offer in offers(&old.service) {

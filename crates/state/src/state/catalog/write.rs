@@ -110,12 +110,11 @@ impl State {
             return Ok(());
         }
         let create_index = old.map_or(step.revision, |old| old.create_index);
-        let renamed = old.map(|old| old.service.name.clone()).filter(|name| *name != service.name);
+        let names = Vec::from_iter(service.listings());
+        let former =
+            Vec::from_iter(old.iter().flat_map(|old| old.service.listings()).filter(|name| !names.contains(name)));
         let (service, modify_index) = (service.clone(), step.revision);
-        step.touch(Subject::Service, watch_key(&service.name, &node, &service.id));
-        if let Some(name) = renamed {
-            step.touch(Subject::Service, watch_key(&name, &node, &service.id));
-        }
+        names.iter().chain(&former).for_each(|name| step.touch(Subject::Service, watch_key(name, &node, &service.id)));
         step.touch(Subject::NodeServices, node_key(&node));
         self.catalog.load_service(key, ServiceRow { service, node_name: node, create_index, modify_index });
         Ok(())
@@ -180,7 +179,7 @@ impl State {
     pub(in crate::state) fn remove_service(&mut self, node: &str, id: &str, step: &mut Step<'_>) {
         let key = inner_key(node, id);
         let Some(old) = self.catalog.forget_service(&key) else { return };
-        step.touch(Subject::Service, watch_key(&old.service.name, node, id));
+        touch_instance(&old, step);
         step.touch(Subject::NodeServices, node_key(node));
         let of_it = |row: &CheckRow| row.check.service_id.eq_ignore_ascii_case(id);
         let checks: Vec<String> =
@@ -209,7 +208,7 @@ impl State {
         let mut under = key.as_bytes().to_vec();
         under.push(0);
         for (_, row) in self.catalog.services.under(Key::from(&under[..])) {
-            step.touch(Subject::Service, watch_key(&row.service.name, &row.node_name, &row.service.id));
+            touch_instance(row, step);
         }
     }
 
@@ -219,8 +218,14 @@ impl State {
         // A node can have thousands of instances.
         let all = service_id.is_empty().then(|| self.catalog.services_on(node)).into_iter().flatten();
         for row in self.catalog.service(node, service_id).into_iter().chain(all) {
-            step.touch(Subject::Service, watch_key(&row.service.name, node, &row.service.id));
+            touch_instance(row, step);
         }
+    }
+}
+
+fn touch_instance(row: &ServiceRow, step: &mut Step<'_>) {
+    for name in row.service.listings() {
+        step.touch(Subject::Service, watch_key(&name, &row.node_name, &row.service.id));
     }
 }
 

@@ -16,6 +16,7 @@ use super::acl::{ANONYMOUS, Change, INITIAL_TOKEN};
 use super::table::{self, Row, Table};
 use super::txn::{KvVerb, Operation};
 use super::{Command, Key, State, Step, Subject};
+use crate::api::config_entry::SERVICE_INTENTIONS;
 use crate::codec::Stored;
 use crate::error::{Error, Result};
 use crate::limits::MAX_REPLICAS;
@@ -30,13 +31,15 @@ pub enum Dataset {
     Acl,
     /// The keys with a prefix.
     Prefix(Key),
+    /// Config entries, with the intentions.
+    Config,
 }
 
 impl Dataset {
     /// What an operator does to end its replication.
     pub fn how_to_end(&self) -> &'static str {
         match self {
-            Dataset::Acl => "name this datacenter in primary_datacenter",
+            Dataset::Acl | Dataset::Config => "name this datacenter in primary_datacenter",
             Dataset::Prefix(_) => "set their source in replication.prefixes to \"\"",
         }
     }
@@ -44,6 +47,7 @@ impl Dataset {
     fn key(&self) -> Key {
         match self {
             Dataset::Acl => Key::from("a"),
+            Dataset::Config => Key::from("c"),
             Dataset::Prefix(prefix) => Key::from(&[b"k", prefix.as_bytes()].concat()[..]),
         }
     }
@@ -59,6 +63,7 @@ impl std::fmt::Display for Dataset {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Dataset::Acl => f.write_str("tokens, policies and roles"),
+            Dataset::Config => f.write_str("config entries and intentions"),
             Dataset::Prefix(prefix) => write!(f, "the keys under \"{prefix}\""),
         }
     }
@@ -177,7 +182,7 @@ impl Replicas {
         let key = key.as_bytes();
         self.iter().find(|row| match &row.dataset {
             Dataset::Prefix(own) => key.starts_with(own.as_bytes()) || (tree && own.as_bytes().starts_with(key)),
-            Dataset::Acl => false,
+            Dataset::Acl | Dataset::Config => false,
         })
     }
 
@@ -241,6 +246,7 @@ impl State {
                 // Two policies are built in.
                 created || self.acl.policies.len() > 2 || self.acl.roles.len() > 0
             }
+            Dataset::Config => !self.config.is_empty(),
             Dataset::Prefix(prefix) => self.kv.prefix(prefix.as_bytes()).next().is_some(),
         }
     }
@@ -269,6 +275,7 @@ impl State {
                 }
                 _ => None,
             }),
+            Command::Config(_) => replicas.get(&Dataset::Config),
             Command::Acl(change) => replicas.acl().filter(|row| match &**change {
                 Change::SetToken { token, .. } | Change::SetExtendedToken { token, .. } => {
                     !token.local || row.source.hashed
@@ -333,6 +340,10 @@ impl State {
                 // Otherwise anybody could create a first token when this datacenter becomes the primary one.
                 if *dataset == Dataset::Acl && self.bootstrapped() == 0 {
                     step.touch(Subject::Bootstrap, Key::from(""));
+                }
+                // A proxy denies until the first copy is there, so it must hear of one that changes nothing.
+                if *dataset == Dataset::Config && after.position.is_none() {
+                    step.touch(Subject::Config, super::config::key(SERVICE_INTENTIONS, ""));
                 }
                 let cursor = Cursor { position: Some(*position), ..*after };
                 self.replicas.set(ReplicaRow { cursor, staged: None, ..row });

@@ -12,6 +12,7 @@ use uuid::Uuid;
 use super::Dataset;
 use crate::error::{Error, Result};
 use crate::state::acl::{Acl, Extension, Grants, Owner, Policy, Role, Token, TokenRow, hashed_secret, id_of};
+use crate::state::config::{ConfigTable, StoredEntry};
 use crate::state::{Key, KvRow, State, Step};
 
 /// The name of a record.
@@ -22,6 +23,8 @@ pub enum Item {
     Policy(Uuid),
     Role(Uuid),
     Extension(Owner),
+    /// By kind and name.
+    Config(String, String),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +43,7 @@ pub enum Record {
     Policy(Uuid, Box<Policy>),
     Role(Uuid, Box<Role>),
     Extension(Owner, Box<Extension>),
+    Config(Box<StoredEntry>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,6 +64,7 @@ impl Record {
             Record::Policy(id, _) => Item::Policy(*id),
             Record::Role(id, _) => Item::Role(*id),
             Record::Extension(owner, _) => Item::Extension(*owner),
+            Record::Config(entry) => Item::Config(entry.kind.clone(), entry.name.clone()),
         }
     }
 
@@ -102,6 +107,8 @@ impl Update {
         match self {
             Update::Put(Record::Key { key, value, .. }) => key.as_bytes().len() + value.len() + 24,
             Update::Delete(Item::Key(key)) => key.as_bytes().len() + 8,
+            Update::Put(Record::Config(entry)) => FIELDS + entry.name.len() + entry.fields.len(),
+            Update::Delete(Item::Config(_, name)) => FIELDS + name.len(),
             Update::Delete(_) => FIELDS,
             Update::Put(Record::Token { token, .. }) => {
                 FIELDS + token.secret.0.len() + token.description.len() + links(&token.grants)
@@ -129,6 +136,9 @@ impl State {
         match dataset {
             Dataset::Prefix(prefix) => {
                 Box::new(self.kv.prefix(prefix.as_bytes()).map(|(key, row)| Record::of_key(key, row)))
+            }
+            Dataset::Config => {
+                Box::new(self.config.rows.prefix(b"", None).map(|(_, row)| Record::Config(row.entry.clone().into())))
             }
             Dataset::Acl => {
                 let acl = &self.acl;
@@ -166,6 +176,17 @@ impl State {
         });
         acl.extensions.changes(&older.extensions, &mut |key, row| {
             push(Item::Extension(Owner::of(key)), row.and_then(|row| self.extension_record(Owner::of(key), row)));
+        });
+        updates
+    }
+
+    /// The same for config entries.
+    pub fn config_updates(&self, older: &ConfigTable) -> Vec<Update> {
+        let mut updates = Vec::new();
+        self.config.rows.changes(&older.rows, &mut |key, row| {
+            let record = |entry: &StoredEntry| Record::Config(entry.clone().into());
+            let deleted = || older.rows.get(key.as_bytes()).map(|old| Update::Delete(record(&old.entry).item()));
+            updates.extend(row.map(|row| Update::Put(record(&row.entry))).or_else(deleted));
         });
         updates
     }
@@ -212,6 +233,10 @@ impl State {
                     if *dataset == Dataset::Acl =>
                 {
                     self.acl.delete_copy(item, step);
+                }
+                Update::Put(Record::Config(entry)) if *dataset == Dataset::Config => self.config.put(entry, step)?,
+                Update::Delete(Item::Config(kind, name)) if *dataset == Dataset::Config => {
+                    self.config.remove(kind, name, step);
                 }
                 _ => return Err(Error::Request(format!("a batch for {dataset} has other data"))),
             }

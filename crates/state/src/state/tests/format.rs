@@ -353,3 +353,30 @@ fn login_keeps_its_format() {
          74016e01016400 c17bda9a63834d13cb25d3a578a3ced9"
     );
 }
+
+#[test]
+fn the_mesh_keeps_its_format() {
+    use crate::secret::Secret;
+    use crate::state::config::{ConfigChange, Selector, StoredEntry};
+    use crate::state::{AuthorityChange, Rotation};
+    let defaults = StoredEntry { kind: "service-defaults".into(), name: "w".into(), fields: "{}".into() };
+    let (old, new) = (Some(Selector::Source("w".into())), Some(r#"{"Name":"w","Action":"deny"}"#.into()));
+    let key = Secret("k".into());
+    let root2 = crate::state::Root { id: "2".into(), ..root() };
+    let rotation =
+        Some(Rotation { root: root2, key: key.clone(), cross_signed: "c".into(), retire_until: Some(9) }.into());
+    let set = AuthorityChange::Set { seen: (root().id, 0), configuration: Some((Secret("{}".into()), 7)), rotation };
+    let mut state = State::default();
+    let entries = [
+        Command::Config(ConfigChange::Set { entry: defaults, cas: Some(0) }.into()),
+        Command::Config(ConfigChange::Intention { destination: "d".into(), old, new }.into()),
+        Command::InstallRoot { root: root().into(), key },
+        Command::Authority(set.into()),
+    ]
+    .map(|command| {
+        assert_eq!(state.apply(1, &entry(command.clone()), &mut Vec::new()).reply, Reply::Done(true));
+        codec::hex(&codec::seal(&entry(command)).unwrap())
+    });
+    assert_eq!(load(rows(&state)).unwrap().config().intentions().count(), 1);
+    assert_eq!(format!("{} {}", entries.join(" "), state.digest()), "MESHFORMAT");
+}

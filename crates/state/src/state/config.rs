@@ -1,0 +1,306 @@
+//! Config entries, by kind and name. The intentions of a destination are one of them.
+//!
+//! The proposer has checked an entry alone. The state checks what entries need of each other, so that two writes at the
+//! same time cannot break it. Names are compared exactly, as in certificates and in the rules of policies.
+//!
+//! Start at [`ConfigChange`].
+
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use serde::{Deserialize, Serialize};
+
+use super::table::{self, Row, Table};
+use super::{Key, Step, Subject};
+use crate::api::config_entry::{
+    ConfigEntry, GLOBAL, PROXY_DEFAULTS, Requirement, SERVICE_DEFAULTS, SERVICE_INTENTIONS, SERVICE_RESOLVER, is_http,
+};
+use crate::api::intention::{ALLOW, ANY, Intention, Source};
+use crate::codec::Stored;
+use crate::error::{Error, Result};
+use crate::limits::{MAX_CONFIG_ENTRY, MAX_NAME};
+
+/// An entry as it is stored.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredEntry {
+    pub kind: String,
+    pub name: String,
+    /// [`ConfigEntry::fields`] in JSON.
+    pub fields: String,
+}
+
+impl From<&ConfigEntry> for StoredEntry {
+    fn from(ConfigEntry { kind, name, fields }: &ConfigEntry) -> Self {
+        let fields = serde_json::to_string(fields).expect("JSON can be written as JSON");
+        StoredEntry { kind: kind.clone(), name: name.clone(), fields }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct ConfigRow {
+    pub entry: StoredEntry,
+    create_index: u64,
+    modify_index: u64,
+}
+
+impl Stored for ConfigRow {
+    const NAME: &'static str = "config entry";
+    const VERSION: u8 = 1;
+}
+
+impl Row for ConfigRow {
+    const TABLE: u8 = table::id::CONFIG_ENTRIES;
+}
+
+/// Add new changes at the end. The reply is `false` if `cas` does not hold, or if the intention with the id is gone.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ConfigChange {
+    Set {
+        entry: StoredEntry,
+        /// 0 writes only a new entry. N writes only if its ModifyIndex is N.
+        cas: Option<u64>,
+    },
+    Delete {
+        kind: String,
+        name: String,
+        cas: Option<u64>,
+    },
+    /// Changes one intention of a destination. The entry comes with its first intention, and goes with its last.
+    Intention {
+        destination: String,
+        /// The intention to remove. `None` only adds one.
+        old: Option<Selector>,
+        /// The [`Source`] to add, in JSON.
+        new: Option<String>,
+    },
+}
+
+/// Selects one of the intentions of a destination.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Selector {
+    /// It need not exist.
+    Source(String),
+    Id(String),
+}
+
+impl ConfigChange {
+    /// The kind and the name of the entry.
+    pub fn target(&self) -> (&str, &str) {
+        match self {
+            ConfigChange::Set { entry: StoredEntry { kind, name, .. }, .. }
+            | ConfigChange::Delete { kind, name, .. } => (kind, name),
+            ConfigChange::Intention { destination, .. } => (SERVICE_INTENTIONS, destination),
+        }
+    }
+}
+
+/// An entry as reads need it.
+#[derive(Debug)]
+pub struct Parsed {
+    pub entry: ConfigEntry,
+    /// The revisions that have created it and changed it last.
+    pub indexes: (u64, u64),
+    /// By precedence.
+    pub intentions: Vec<Intention>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct ConfigTable {
+    pub(super) rows: Table<ConfigRow>,
+    /// Derived from the rows like the next, not stored.
+    parsed: OrdMap<Key, Arc<Parsed>>,
+    /// Only of the entries that have any.
+    requirements: OrdMap<Key, Vec<Requirement>>,
+    /// The destinations that have intentions, after their names in lower case.
+    spellings: OrdSet<(String, String)>,
+}
+
+/// The key of an entry. With an empty name it is the prefix of all entries of the kind.
+pub fn key(kind: &str, name: &str) -> Key {
+    Key::from(&*format!("{kind}\0{name}"))
+}
+
+impl ConfigTable {
+    pub fn is_empty(&self) -> bool {
+        self.parsed.is_empty()
+    }
+
+    pub fn get(&self, kind: &str, name: &str) -> Option<&Parsed> {
+        self.parsed.get(&key(kind, name)).map(|parsed| &**parsed)
+    }
+
+    /// By name.
+    pub fn of_kind<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a Parsed> {
+        self.parsed.range(key(kind, "")..).map(|(_, parsed)| &**parsed).take_while(move |own| own.entry.kind == kind)
+    }
+
+    /// All intentions, by destination.
+    pub fn intentions(&self) -> impl Iterator<Item = &Intention> {
+        self.of_kind(SERVICE_INTENTIONS).flat_map(|parsed| &parsed.intentions)
+    }
+
+    /// The intentions that apply to connections to a service. Consul ignores the case of a destination, so the denials
+    /// for other spellings are among them.
+    pub fn intentions_to<'a>(&'a self, service: &'a str) -> impl Iterator<Item = &'a Intention> {
+        let names = [service].into_iter().chain((service != ANY).then_some(ANY));
+        let of = |name: &str| self.get(SERVICE_INTENTIONS, name).into_iter().flat_map(|parsed| &parsed.intentions);
+        let lower = service.to_ascii_lowercase();
+        let alike = self.spellings.range((lower.clone(), String::new())..).take_while(move |(own, _)| *own == lower);
+        let others = alike.filter(move |(_, name)| name != service).flat_map(move |(_, name)| of(name));
+        names.flat_map(of).chain(others.filter(|intention| intention.action != ALLOW))
+    }
+
+    pub(super) fn load(&mut self, key: Key, row: ConfigRow) {
+        let StoredEntry { kind, name, fields } = row.entry.clone();
+        // `put` has checked the text.
+        let entry = ConfigEntry { kind, name, fields: serde_json::from_str(&fields).unwrap_or_default() };
+        let indexes = (row.create_index, row.modify_index);
+        let intentions = entry.sources().iter().map(|source| source.towards(&entry.name, indexes)).collect();
+        match entry.requirements() {
+            none if none.is_empty() => self.requirements.remove(&key),
+            requirements => self.requirements.insert(key.clone(), requirements),
+        };
+        self.spellings
+            .extend((entry.kind == SERVICE_INTENTIONS).then(|| (entry.name.to_ascii_lowercase(), entry.name.clone())));
+        self.parsed.insert(key.clone(), Arc::new(Parsed { entry, indexes, intentions }));
+        self.rows.insert(key, row);
+    }
+
+    /// The entries of a backup, restored at a revision.
+    pub(super) fn renewed(&self, revision: u64) -> ConfigTable {
+        let mut renewed = ConfigTable::default();
+        for (key, row) in self.rows.prefix(b"", None) {
+            let row = ConfigRow { entry: row.entry.clone(), create_index: revision, modify_index: revision };
+            renewed.load(key.clone(), row);
+        }
+        renewed
+    }
+
+    /// The caller undoes a change that is refused.
+    pub(super) fn change(&mut self, change: &ConfigChange, step: &mut Step<'_>) -> Result<bool> {
+        let (kind, name) = change.target();
+        let index = self.get(kind, name).map_or(0, |parsed| parsed.indexes.1);
+        match change {
+            ConfigChange::Set { cas: Some(cas), .. } | ConfigChange::Delete { cas: Some(cas), .. } if *cas != index => {
+                return Ok(false);
+            }
+            ConfigChange::Set { entry, .. } => self.put(entry, step)?,
+            ConfigChange::Delete { .. } => self.remove(kind, name, step),
+            ConfigChange::Intention { old, new, .. } => {
+                if !self.replace_intention(name, old.as_ref(), new.as_deref(), step)? {
+                    return Ok(false);
+                }
+            }
+        }
+        self.check_ids(kind, name)?;
+        self.check_requirements(kind, name).map(|()| true)
+    }
+
+    /// Otherwise the owner of one destination could catch the requests for an intention of another.
+    fn check_ids(&self, kind: &str, name: &str) -> Result<()> {
+        let own = self.get(kind, name).into_iter().flat_map(|parsed| &parsed.intentions);
+        let own = Vec::from_iter(own.map(|intention| &intention.id).filter(|id| !id.is_empty()));
+        let ids = std::collections::BTreeSet::from_iter(&own);
+        match own.is_empty()
+            || (ids.len() == own.len()
+                && self.intentions().filter(|other| ids.contains(&&other.id)).count() == own.len())
+        {
+            true => Ok(()),
+            false => Err(Error::Request("a LegacyID belongs to another intention: leave it out".into())),
+        }
+    }
+
+    /// Stores an entry, whatever it needs of others.
+    pub(super) fn put(&mut self, entry: &StoredEntry, step: &mut Step<'_>) -> Result<()> {
+        if entry.name.len().max(entry.kind.len()) > MAX_NAME || entry.fields.len() > MAX_CONFIG_ENTRY {
+            let text = format!("a config entry has at most {MAX_CONFIG_ENTRY} bytes, and its name {MAX_NAME}");
+            return Err(Error::Request(text));
+        }
+        if serde_json::from_str::<serde_json::Map<_, _>>(&entry.fields).is_err() {
+            return Err(Error::Request("a config entry must be a JSON object".into()));
+        }
+        let key = key(&entry.kind, &entry.name);
+        let old = self.rows.get(key.as_bytes());
+        if old.is_none_or(|old| old.entry != *entry) {
+            let create_index = old.map_or(step.revision, |old| old.create_index);
+            self.load(key.clone(), ConfigRow { entry: entry.clone(), create_index, modify_index: step.revision });
+            step.touch(Subject::Config, key);
+        }
+        Ok(())
+    }
+
+    pub(super) fn remove(&mut self, kind: &str, name: &str, step: &mut Step<'_>) {
+        let key = key(kind, name);
+        if self.rows.remove(key.as_bytes()).is_some() {
+            self.parsed.remove(&key);
+            self.requirements.remove(&key);
+            if kind == SERVICE_INTENTIONS {
+                self.spellings.remove(&(name.to_ascii_lowercase(), name.into()));
+            }
+            step.touch(Subject::Config, key);
+        }
+    }
+
+    fn replace_intention(
+        &mut self,
+        destination: &str,
+        old: Option<&Selector>,
+        new: Option<&str>,
+        step: &mut Step<'_>,
+    ) -> Result<bool> {
+        let fields = self.get(SERVICE_INTENTIONS, destination).map(|own| own.entry.fields.clone()).unwrap_or_default();
+        let mut entry = ConfigEntry { kind: SERVICE_INTENTIONS.into(), name: destination.into(), fields };
+        let mut sources = entry.sources();
+        let place = sources.iter().position(|source| match old {
+            Some(Selector::Source(name)) => source.name == *name,
+            Some(Selector::Id(id)) => source.legacy_id == *id,
+            None => false,
+        });
+        if place.is_none() && matches!(old, Some(Selector::Id(_))) {
+            return Ok(false);
+        }
+        let new = new.map(serde_json::from_str::<Source>).transpose();
+        let new = new.map_err(|_| Error::Request("an intention must be a JSON object".into()))?;
+        sources.splice(place.map_or(sources.len()..sources.len(), |place| place..place + 1), new);
+        if sources.is_empty() {
+            self.remove(SERVICE_INTENTIONS, destination, step);
+        } else {
+            entry.set_sources(sources).map_err(Error::Request)?;
+            self.put(&(&entry).into(), step)?;
+        }
+        Ok(true)
+    }
+
+    /// Checks what a change of this entry can have broken.
+    fn check_requirements(&self, kind: &str, name: &str) -> Result<()> {
+        let changed = key(kind, name);
+        for (own, requirements) in &self.requirements {
+            let broken = requirements.iter().find_map(|requirement| match requirement {
+                Requirement::Http { service }
+                    if *own == changed || kind == PROXY_DEFAULTS || (kind, name) == (SERVICE_DEFAULTS, service) =>
+                {
+                    let protocol = self.protocol(service);
+                    let cure = "set an HTTP Protocol in its service-defaults";
+                    (!is_http(protocol)).then(|| format!("service {service:?} has the protocol {protocol:?}: {cure}"))
+                }
+                Requirement::Subset { service, subset }
+                    if *own == changed || (kind, name) == (SERVICE_RESOLVER, service) =>
+                {
+                    let has = self.get(SERVICE_RESOLVER, service).is_some_and(|own| own.entry.has_subset(subset));
+                    (!has).then(|| format!("service {service:?} does not have a subset named {subset:?}"))
+                }
+                _ => None,
+            });
+            if let Some(why) = broken {
+                return Err(Error::Request(format!("{} would be invalid: {why}", own.to_string().replace('\0', "/"))));
+            }
+        }
+        Ok(())
+    }
+
+    fn protocol(&self, service: &str) -> &str {
+        let of = |kind, name| self.get(kind, name).and_then(|parsed| parsed.entry.protocol());
+        of(SERVICE_DEFAULTS, service).or_else(|| of(PROXY_DEFAULTS, GLOBAL)).unwrap_or("tcp")
+    }
+}

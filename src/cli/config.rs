@@ -1,0 +1,153 @@
+//! `quorate config …`: the config entries of the service mesh.
+
+use std::process::ExitCode;
+
+use anyhow::{Context as _, anyhow, bail};
+use clap::{Args, Subcommand};
+use serde_json::Value;
+
+use super::context::Context;
+use super::http_flags::HttpFlags;
+use crate::api::config_entry::ConfigEntry;
+use crate::api::json::{Style, to_vec};
+use crate::hcl;
+
+/// Reads and writes the config entries of the service mesh
+#[derive(Subcommand)]
+#[command(after_help = "Examples:\n  \
+    quorate config write web.hcl\n  \
+    quorate config list -kind=service-intentions\n  \
+    quorate config read -kind=service-defaults -name=web")]
+pub enum Config {
+    /// Creates or replaces an entry
+    Write(Write),
+    /// Prints an entry as JSON
+    Read(Read),
+    /// Lists the names of the entries of a kind
+    List(List),
+    /// Deletes an entry
+    Delete(Delete),
+}
+
+#[derive(Args)]
+struct Cas {
+    /// Only if the entry has not changed since -modify-index
+    #[arg(long)]
+    cas: bool,
+    /// The ModifyIndex for -cas; 0 if the entry must not exist
+    #[arg(long, value_name = "INDEX", requires = "cas")]
+    modify_index: Option<u64>,
+}
+
+impl Cas {
+    fn index(&self) -> Option<u64> {
+        self.cas.then(|| self.modify_index.unwrap_or(0))
+    }
+}
+
+/// Creates or replaces an entry
+#[derive(Args)]
+#[command(after_help = "Examples:\n  \
+    quorate config write web.hcl\n  \
+    echo '{\"Kind\": \"service-defaults\", \"Name\": \"web\", \"Protocol\": \"http\"}' | quorate config write -")]
+pub struct Write {
+    #[command(flatten)]
+    cas: Cas,
+    /// A file in HCL or JSON, or - for standard input
+    file: String,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+/// Prints an entry as JSON
+#[derive(Args)]
+#[command(after_help = "Examples:\n  quorate config read -kind=proxy-defaults -name=global")]
+pub struct Read {
+    /// The kind of the entry
+    #[arg(long)]
+    kind: String,
+    /// Its name
+    #[arg(long)]
+    name: String,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+/// Lists the names of the entries of a kind
+#[derive(Args)]
+#[command(after_help = "Examples:\n  quorate config list -kind=service-defaults")]
+pub struct List {
+    /// The kind of the entries
+    #[arg(long)]
+    kind: String,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+/// Deletes an entry
+#[derive(Args)]
+#[command(after_help = "Examples:\n  \
+    quorate config delete -kind=service-defaults -name=web\n  \
+    quorate config delete -filename=web.hcl")]
+pub struct Delete {
+    /// The kind of the entry
+    #[arg(long, requires = "name", required_unless_present = "filename")]
+    kind: Option<String>,
+    /// Its name
+    #[arg(long)]
+    name: Option<String>,
+    /// A file with the entry, in place of -kind and -name
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["kind", "name"])]
+    filename: Option<String>,
+    #[command(flatten)]
+    cas: Cas,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+/// The document in a file, or in standard input for `-`.
+pub(super) async fn document(cx: &mut Context, file: &str) -> anyhow::Result<Value> {
+    let text = cx.document(&if file == "-" { file.into() } else { format!("@{file}") }).await?;
+    hcl::parse(&text).map_err(|why| anyhow!("{file}: {why}"))
+}
+
+async fn entry_in(cx: &mut Context, file: &str) -> anyhow::Result<ConfigEntry> {
+    ConfigEntry::read(document(cx, file).await?).with_context(|| file.to_owned())
+}
+
+pub(super) fn print(cx: &mut Context, value: &impl serde::Serialize) -> anyhow::Result<()> {
+    Ok(writeln!(cx.out, "{}", String::from_utf8_lossy(&to_vec(value, Style::Pretty)).trim_end())?)
+}
+
+pub async fn run(cx: &mut Context, config: Config) -> anyhow::Result<ExitCode> {
+    match config {
+        Config::Write(write) => {
+            let (entry, client) = (entry_in(cx, &write.file).await?, write.http.client(cx).await?);
+            if !client.set_config_entry(&entry.shown((0, 0)), write.cas.index()).await? {
+                bail!("Config entry not updated: {}/{} has another ModifyIndex", entry.kind, entry.name);
+            }
+            writeln!(cx.out, "Config entry written: {}/{}", entry.kind, entry.name)?;
+        }
+        Config::Read(read) => {
+            let entry = read.http.client(cx).await?.config_entry(&read.kind, &read.name).await?;
+            print(cx, &entry)?;
+        }
+        Config::List(list) => {
+            for entry in list.http.client(cx).await?.config_entries(&list.kind).await? {
+                // The one entry of the kind `mesh` shows no name.
+                writeln!(cx.out, "{}", entry["Name"].as_str().unwrap_or(&list.kind))?;
+            }
+        }
+        Config::Delete(delete) => {
+            let (kind, name) = match &delete.filename {
+                Some(file) => entry_in(cx, file).await.map(|entry| (entry.kind, entry.name))?,
+                None => (delete.kind.unwrap_or_default(), delete.name.unwrap_or_default()),
+            };
+            if !delete.http.client(cx).await?.delete_config_entry(&kind, &name, delete.cas.index()).await? {
+                bail!("Config entry not deleted: {kind}/{name} has another ModifyIndex");
+            }
+            writeln!(cx.out, "Config entry deleted: {kind}/{name}")?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,107 @@
+//! `quorate connect …`: the proxy and the certificate authority of the service mesh.
+
+mod proxy;
+
+use std::process::ExitCode;
+
+use anyhow::{Context as _, bail};
+use clap::{Args, Subcommand};
+
+use super::config::{document, print};
+use super::context::Context;
+use super::http_flags::HttpFlags;
+use crate::api::ca::Configuration;
+use crate::api::decode::{self, Unknown};
+
+/// Runs a proxy of the service mesh, and manages its certificate authority
+#[derive(Subcommand)]
+#[command(after_help = "Examples:\n  quorate connect proxy -sidecar-for=web\n  quorate connect ca rotate")]
+pub enum Connect {
+    /// Runs a TCP proxy with mutual TLS
+    Proxy(Box<proxy::Proxy>),
+    /// Manages the certificate authority
+    #[command(subcommand)]
+    Ca(Box<Authority>),
+    /// Consul's commands for Envoy
+    #[command(hide = true, aliases = ["expose", "redirect-traffic"])]
+    Envoy {
+        /// Any
+        #[arg(allow_hyphen_values = true, trailing_var_arg = true)]
+        arguments: Vec<String>,
+    },
+}
+
+/// Manages the certificate authority
+#[derive(Subcommand)]
+#[command(after_help = "Examples:\n  quorate connect ca get-config\n  quorate connect ca rotate")]
+pub enum Authority {
+    /// Prints its configuration
+    #[command(after_help = "Examples:\n  quorate connect ca get-config")]
+    GetConfig {
+        #[command(flatten)]
+        http: HttpFlags,
+    },
+    /// Sets its configuration
+    SetConfig(SetConfig),
+    /// Replaces the root by one with a new key
+    Rotate(Rotate),
+}
+
+/// Sets the configuration of the certificate authority
+///
+/// Other PrivateKeyBits or another PrivateKey replace the root.
+#[derive(Args)]
+#[command(after_help = "Examples:\n  \
+    echo '{\"Provider\": \"consul\", \"Config\": {\"LeafCertTTL\": \"24h\"}}' > ca.json\n  \
+    quorate connect ca set-config -config-file=ca.json")]
+pub struct SetConfig {
+    /// A file with Provider and Config
+    #[arg(long, value_name = "FILE")]
+    config_file: String,
+    /// The old root does not sign a new one, so connections can fail until all proxies know it
+    #[arg(long)]
+    force_without_cross_signing: bool,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+/// Replaces the root by one with a new key
+///
+/// Proxies get new certificates at once. The old ones stay valid until they expire, so no connection fails.
+#[derive(Args)]
+#[command(after_help = "Examples:\n  quorate connect ca rotate\n  quorate connect ca rotate -revoke")]
+pub struct Rotate {
+    /// Accept no certificate of an earlier root any more, as after a stolen key; connections can fail for a moment
+    #[arg(long)]
+    revoke: bool,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+pub async fn run(cx: &mut Context, connect: Connect) -> anyhow::Result<ExitCode> {
+    let authority = match connect {
+        Connect::Proxy(proxy) => return proxy::run(cx, *proxy).await,
+        Connect::Envoy { .. } => {
+            bail!("Not implemented: quorate lacks Envoy, xDS and gateways. Use quorate connect proxy")
+        }
+        Connect::Ca(authority) => *authority,
+    };
+    match authority {
+        Authority::GetConfig { http } => {
+            let configuration = http.client(cx).await?.ca_configuration().await?;
+            print(cx, &configuration)?;
+        }
+        Authority::SetConfig(set) => {
+            let read = decode::from_value(document(cx, &set.config_file).await?, Unknown::Refused);
+            let mut configuration: Configuration = read.with_context(|| set.config_file.clone())?;
+            configuration.force_without_cross_signing |= set.force_without_cross_signing;
+            set.http.client(cx).await?.set_ca_configuration(&configuration).await?;
+            writeln!(cx.out, "Configuration updated!")?;
+        }
+        Authority::Rotate(rotate) => {
+            let id = rotate.http.client(cx).await?.rotate_root(rotate.revoke).await?;
+            writeln!(cx.out, "The active root is now {id}")?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}

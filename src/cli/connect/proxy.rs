@@ -1,0 +1,171 @@
+//! `quorate connect proxy`: reads the flags, and runs the proxy until a signal.
+
+use std::process::ExitCode;
+
+use anyhow::{Context as _, anyhow, bail};
+use clap::Args;
+use serde_json::{Map, Value};
+
+use crate::api::catalog::Service;
+use crate::api::definition::{CheckDefinition, ServiceDefinition};
+use crate::api::sidecar::{LOOPBACK, PROXY, host_and_port};
+use crate::cli::context::Context;
+use crate::cli::http_flags::HttpFlags;
+use crate::limits;
+use crate::proxy::{self, Source};
+use crate::telemetry::log;
+use crate::world::Pool;
+use crate::world::real::process::raise_open_files;
+
+/// Runs a TCP proxy with mutual TLS
+///
+/// It accepts connections of other services as far as the intentions allow them, and ends those that a new intention
+/// denies. It also offers upstreams on local ports. Its token needs service:write on its service.
+#[derive(Args)]
+#[command(after_help = "Examples:\n  \
+    quorate connect proxy -sidecar-for=web\n  \
+    quorate connect proxy -service=operator -upstream=db:5432\n  \
+    quorate connect proxy -service=db -service-addr=127.0.0.1:5432 -listen=:8443 -register")]
+pub struct Proxy {
+    /// Be the sidecar of the service with this id [env: CONNECT_SIDECAR_FOR]
+    #[arg(long, value_name = "ID", conflicts_with_all = ["proxy_id", "service"])]
+    sidecar_for: Option<String>,
+    /// Be the proxy that is registered with this id [env: CONNECT_PROXY_ID]
+    #[arg(long, value_name = "ID", conflicts_with = "service")]
+    proxy_id: Option<String>,
+    /// Act for this service, without a registration
+    #[arg(long, value_name = "NAME")]
+    service: Option<String>,
+    /// Offer a service on a local port; NAME.query is a prepared query; can be repeated
+    #[arg(long, value_name = "NAME:[ADDRESS:]PORT", requires = "service")]
+    upstream: Vec<String>,
+    /// The address for other services
+    #[arg(long, value_name = "ADDRESS", requires_all = ["service", "service_addr"])]
+    listen: Option<String>,
+    /// The address at which the service listens
+    #[arg(long, value_name = "ADDRESS", requires = "listen")]
+    service_addr: Option<String>,
+    /// Register the proxy with the agent while it runs
+    #[arg(long, requires = "listen")]
+    register: bool,
+    /// Goes into the id of that registration, for several proxies on one host
+    #[arg(long, value_name = "SUFFIX", requires = "register")]
+    register_id: Option<String>,
+    /// trace, debug, info, warn or error
+    #[arg(long, value_name = "LEVEL", default_value = "info")]
+    log_level: String,
+    /// Log lines of JSON
+    #[arg(long)]
+    log_json: bool,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+pub async fn run(cx: &mut Context, flags: Proxy) -> anyhow::Result<ExitCode> {
+    let level = log::level_named(&flags.log_level).map_err(|why| anyhow!("-log-level: {why}"))?;
+    let (subscriber, _logs) = log::logger(level, flags.log_json, cx.world.clock.clone(), std::io::stdout);
+    tracing::subscriber::set_global_default(subscriber).context("a logger is running already")?;
+    if let Err(error) = raise_open_files() {
+        tracing::warn!(%error, "cannot raise the limit of open files");
+    }
+    // With two processors, a second thread costs more than it gives.
+    let threads = Some(cx.world.spawn.processors()).filter(|processors| *processors > 2).unwrap_or(0);
+    cx.world = cx.world.pool(Pool::Workers, threads.min(limits::PROXY_THREADS)).context("cannot start threads")?;
+    let (client, given) = (flags.http.agent_client(cx).await?, flags.service.as_deref().map(|name| flags.given(name)));
+    let given = given.transpose()?;
+    let by_flag = flags.sidecar_for.is_some() || flags.proxy_id.is_some();
+    let variable = |flag: &Option<String>, name| if by_flag { flag.clone() } else { (cx.var)(name) };
+    let source = match (
+        &given,
+        variable(&flags.proxy_id, "CONNECT_PROXY_ID"),
+        variable(&flags.sidecar_for, "CONNECT_SIDECAR_FOR"),
+    ) {
+        (Some(given), ..) => Source::Given(given.clone().into()),
+        (_, Some(id), _) => Source::Registered(id),
+        (_, _, Some(service)) => Source::Registered(proxy::find_sidecar(&client, &service).await?),
+        _ => bail!("say which proxy this is: -sidecar-for, -proxy-id or -service"),
+    };
+    let registration = given.filter(|_| flags.register).map(registration);
+    if let Some(registration) = &registration {
+        client.register_service(registration).await?;
+    }
+    let ended = tokio::select! {
+        () = (cx.ended)() => Ok(ExitCode::SUCCESS),
+        failed = cx.world.run(Box::pin(proxy::run(client.another(), source))) => match failed {
+            Ok(Err(error)) => Err(error.into()),
+            Err(lost) => Err(lost.into()),
+        },
+    };
+    if let Some(registration) = &registration {
+        client.deregister_service(&registration.id).await?;
+    }
+    ended
+}
+
+impl Proxy {
+    /// The registration that the flags stand for.
+    fn given(&self, service: &str) -> anyhow::Result<Service> {
+        let suffix = self.register_id.as_ref().map(|id| format!("-{id}")).unwrap_or_default();
+        let (id, name) = (format!("{service}-proxy{suffix}"), format!("{service}-proxy"));
+        let mut own = Service { kind: PROXY.into(), id, service: name, ..Service::default() };
+        own.proxy.destination_service_name = service.into();
+        own.proxy.upstreams = self.upstream.iter().map(|text| upstream(text)).collect::<Result<_, _>>()?;
+        if let Some((listen, application)) = self.listen.as_ref().zip(self.service_addr.as_ref()) {
+            (own.address, own.port) = address(listen).context("-listen")?;
+            (own.proxy.local_service_address, own.proxy.local_service_port) =
+                address(application).context("-service-addr")?;
+            own.proxy
+                .config
+                .extend((!own.address.is_empty()).then(|| ("bind_address".into(), own.address.clone().into())));
+        } else if self.upstream.is_empty() {
+            bail!("the proxy has nothing to do: give -upstream or -listen");
+        }
+        Ok(own)
+    }
+}
+
+/// Reads `HOST:PORT`, `:PORT` or `PORT`.
+fn address(text: &str) -> anyhow::Result<(String, u16)> {
+    let (host, port) = text.rsplit_once(':').unwrap_or(("", text));
+    let port = port.parse().ok().filter(|port| *port > 0);
+    Ok((host.trim_matches(['[', ']']).into(), port.with_context(|| format!("{text:?} has no port from 1 to 65535"))?))
+}
+
+fn upstream(text: &str) -> anyhow::Result<Map<String, Value>> {
+    let (name, local) = text.split_once(':').with_context(|| format!("-upstream {text:?}: use NAME:PORT"))?;
+    let (host, port) = address(local).context("-upstream")?;
+    let (name, kind) = match name.rsplit_once('.') {
+        Some((name, "query")) => (name, "prepared_query"),
+        Some((name, "service")) => (name, "service"),
+        _ => (name, "service"),
+    };
+    let texts = [("DestinationName", name), ("DestinationType", kind), ("LocalBindAddress", &host)];
+    Ok(texts
+        .map(|(field, text)| (field.into(), text.into()))
+        .into_iter()
+        .chain([("LocalBindPort".into(), port.into())])
+        .collect())
+}
+
+/// For `-register`. The check removes a proxy that was killed.
+fn registration(Service { kind, id, service, address, port, proxy, .. }: Service) -> ServiceDefinition {
+    let address = Some(address).filter(|address| !["0.0.0.0", "::"].contains(&address.as_str())).unwrap_or_default();
+    let check = CheckDefinition {
+        name: "Connect Proxy Listening".into(),
+        tcp: host_and_port(if address.is_empty() { LOOPBACK } else { &address }, port),
+        interval: limits::SIDECAR_CHECK_INTERVAL.into(),
+        status: "passing".into(),
+        deregister_critical_service_after: limits::DEREGISTER_MIN.into(),
+        ..CheckDefinition::default()
+    };
+    ServiceDefinition {
+        kind,
+        id,
+        name: service,
+        address,
+        port,
+        proxy,
+        check: Some(check),
+        ..ServiceDefinition::default()
+    }
+}

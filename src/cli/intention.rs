@@ -1,0 +1,211 @@
+//! `quorate intention …`: which services may connect to which.
+
+use std::process::ExitCode;
+
+use anyhow::{Context as _, anyhow, bail};
+use clap::{Args, Subcommand};
+
+use super::config::document;
+use super::context::Context;
+use super::http_flags::HttpFlags;
+use super::services::pair;
+use super::table::columns;
+use crate::api::decode::{self, Unknown};
+use crate::api::intention::{ALLOW, DENY, Intention, service_in};
+use crate::client::http::Http;
+
+/// Says which services may connect to which
+#[derive(Subcommand)]
+#[command(after_help = "Examples:\n  \
+    quorate intention create -deny '*' '*'\n  \
+    quorate intention create web db\n  \
+    quorate intention check web db")]
+pub enum Intentions {
+    /// Allows or denies connections from one service to another
+    Create(Create),
+    /// Says whether a connection is allowed
+    Check(Check),
+    /// Shows an intention
+    #[command(after_help = "Examples:\n  quorate intention get web db")]
+    Get(One),
+    /// Deletes an intention
+    #[command(after_help = "Examples:\n  quorate intention delete web db")]
+    Delete(One),
+    /// Lists the intentions that apply to a service, by precedence
+    Match(Match),
+    /// Lists all intentions, by precedence
+    List(List),
+}
+
+/// Allows or denies connections from one service to another
+///
+/// `*` stands for every service. A denial also ends open connections.
+#[derive(Args)]
+#[command(after_help = "Examples:\n  \
+    quorate intention create web db\n  \
+    quorate intention create -deny -replace web db")]
+pub struct Create {
+    /// Allow the connections; this is the default
+    #[arg(long, conflicts_with = "deny")]
+    allow: bool,
+    /// Deny the connections
+    #[arg(long)]
+    deny: bool,
+    /// Replace an intention with the same names
+    #[arg(long)]
+    replace: bool,
+    /// The arguments are files, each with an intention in JSON
+    #[arg(long, conflicts_with_all = ["allow", "deny", "meta"])]
+    file: bool,
+    /// A pair of metadata; can be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
+    meta: Vec<(String, String)>,
+    /// The source and the destination
+    #[arg(value_name = "SERVICE", required = true)]
+    names: Vec<String>,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+/// Says whether a connection is allowed
+///
+/// The exit code is 0 if it is, 1 if it is denied, and 2 after an error.
+#[derive(Args)]
+#[command(after_help = "Examples:\n  quorate intention check web db")]
+pub struct Check {
+    /// The service that connects
+    source: String,
+    /// The service that it connects to
+    destination: String,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+#[derive(Args)]
+pub struct One {
+    /// The service that connects, or the id of the intention
+    source: String,
+    /// The service that it connects to
+    destination: Option<String>,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+/// Lists the intentions that apply to a service, by precedence
+#[derive(Args)]
+#[command(after_help = "Examples:\n  quorate intention match db\n  quorate intention match -source web")]
+pub struct Match {
+    /// Those for connections from the service
+    #[arg(long, conflicts_with = "destination")]
+    source: bool,
+    /// Those for connections to the service; this is the default
+    #[arg(long)]
+    destination: bool,
+    /// The name of the service
+    service: String,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+/// Lists all intentions, by precedence
+#[derive(Args)]
+#[command(after_help = "Examples:\n  quorate intention list")]
+pub struct List {
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+pub async fn run(cx: &mut Context, intentions: Intentions) -> anyhow::Result<ExitCode> {
+    match intentions {
+        Intentions::Create(create) => {
+            let client = create.http.client(cx).await?;
+            for new in create.intentions(cx).await? {
+                let old = || client.intention(&new.source_name, &new.destination_name);
+                if create.replace && !old().await.is_err_and(|error| error.http_status() == Some(404)) {
+                    client.set_intention(&new).await?;
+                    continue;
+                }
+                client
+                    .create_intention(&new)
+                    .await
+                    .with_context(|| format!("cannot create {new} (-replace changes one)"))?;
+                writeln!(cx.out, "Created: {new}")?;
+            }
+        }
+        Intentions::Check(check) => {
+            let asked =
+                async { anyhow::Ok(check.http.client(cx).await?.is_allowed(&check.source, &check.destination).await?) };
+            return match asked.await {
+                Ok(true) => Ok(writeln!(cx.out, "Allowed").map(|()| ExitCode::SUCCESS)?),
+                Ok(false) => Ok(writeln!(cx.out, "Denied").map(|()| ExitCode::FAILURE)?),
+                Err(error) => Ok(writeln!(cx.err, "Error! {error:#}").map(|()| ExitCode::from(2))?),
+            };
+        }
+        Intentions::Get(one) => {
+            let own = one.find(&one.http.client(cx).await?).await?;
+            let known = [("Source", own.source_name), ("Destination", own.destination_name), ("Action", own.action)];
+            let more = [("ID", own.id), ("Description", own.description), ("Created At", own.created_at)];
+            let fields = known.into_iter().chain(more).filter(|(_, value)| !value.is_empty());
+            let meta = own.meta.into_iter().map(|(key, value)| vec![format!("Meta[{key}]:"), value]);
+            let rows = fields.map(|(name, value)| vec![format!("{name}:"), value]).chain(meta);
+            write!(cx.out, "{}", columns(&Vec::from_iter(rows)))?;
+        }
+        Intentions::Delete(one) => {
+            let client = one.http.client(cx).await?;
+            let (source, destination) = match &one.destination {
+                Some(destination) => (one.source.clone(), destination.clone()),
+                None => one.find(&client).await.map(|own| (own.source_name, own.destination_name))?,
+            };
+            client.delete_intention(&source, &destination).await?;
+            writeln!(cx.out, "Intention deleted.")?;
+        }
+        Intentions::Match(matching) => {
+            let by = if matching.source { "source" } else { "destination" };
+            for own in matching.http.client(cx).await?.matching_intentions(by, &matching.service).await? {
+                writeln!(cx.out, "{own}")?;
+            }
+        }
+        Intentions::List(list) => {
+            let row = |own: Intention| {
+                vec![own.id, own.source_name, own.action, own.destination_name, own.precedence.to_string()]
+            };
+            let head = ["ID", "Source", "Action", "Destination", "Precedence"].map(String::from).to_vec();
+            let rows = list.http.client(cx).await?.intentions().await?.into_iter().map(row);
+            write!(cx.out, "{}", columns(&Vec::from_iter([head].into_iter().chain(rows))))?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+impl Create {
+    async fn intentions(&self, cx: &mut Context) -> anyhow::Result<Vec<Intention>> {
+        let mut all = Vec::new();
+        match &self.names[..] {
+            files if self.file => {
+                for file in files {
+                    all.push(
+                        decode::from_value(document(cx, file).await?, Unknown::Refused)
+                            .with_context(|| file.clone())?,
+                    );
+                }
+            }
+            [source, destination] => {
+                let name = |text| service_in(text).map_err(|why| anyhow!(why));
+                let mut new = Intention::new(name(source)?, name(destination)?, if self.deny { DENY } else { ALLOW });
+                new.meta = self.meta.iter().cloned().collect();
+                all.push(new);
+            }
+            _ => bail!("name two services: the source and the destination"),
+        }
+        Ok(all)
+    }
+}
+
+impl One {
+    async fn find(&self, client: &Http) -> anyhow::Result<Intention> {
+        Ok(match &self.destination {
+            Some(destination) => client.intention(&self.source, destination).await?,
+            None => client.intention_by_id(&self.source).await?,
+        })
+    }
+}

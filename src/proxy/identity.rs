@@ -1,0 +1,66 @@
+//! The certificate of the proxy's service, and the roots that it trusts. New connections use the newest of both.
+
+use tokio::sync::watch::{Receiver, Sender};
+
+use super::watch::{self, changed, newest};
+use crate::api::ca::{Leaf, Roots};
+use crate::client::http::Http;
+use crate::client::path::Path;
+use crate::error::{Error, Result};
+use crate::tls::mesh::{MeshTls, ServiceId};
+use crate::world::World;
+
+#[derive(Clone)]
+pub(super) struct Identity {
+    pub tls: MeshTls,
+    pub datacenter: String,
+}
+
+impl Identity {
+    fn new(world: &World, roots: &Roots, leaf: &Leaf) -> Result<Identity> {
+        let id = ServiceId::parse(&leaf.service_uri);
+        let id = id.ok_or_else(|| Error::Operator(format!("{:?} is not the name of a service", leaf.service_uri)))?;
+        let trusted = Vec::from_iter(roots.roots.iter().map(|root| &*root.root_cert));
+        let tls = MeshTls::new(world, &roots.trust_domain, &trusted, (&leaf.cert_pem, &leaf.private_key_pem.0))?;
+        Ok(Identity { tls, datacenter: id.datacenter })
+    }
+}
+
+/// Returns as soon as the agent has given a certificate.
+///
+/// # Errors
+/// The agent refuses the request, so that waiting is of no use.
+pub(super) async fn follow(client: &Http, service: &str) -> Result<Receiver<Identity>> {
+    let (world, path) = (client.world().clone(), Path::named("/v1/agent/connect/ca/leaf/", service));
+    if let Err(error @ Error::Request(_)) = watch::get::<Leaf>(client, path.clone()).await {
+        return Err(error);
+    }
+    let mut leaf = watch::follow(client, path, watch::json::<Leaf>);
+    let first_leaf = newest(&mut leaf).await;
+    // After the certificate, so that the roots have the one that has signed it.
+    let mut roots = watch::follow(client, Path::new("/v1/agent/connect/ca/roots".into()), watch::json::<Roots>);
+    let sender = Sender::new(Identity::new(&world, &newest(&mut roots).await, &first_leaf)?);
+    let receiver = sender.subscribe();
+    world.clone().spawn(async move {
+        loop {
+            tokio::select! {
+                () = sender.closed() => return,
+                () = changed(&mut roots) => {}
+                () = changed(&mut leaf) => {}
+            }
+            let (roots, leaf) = (newest(&mut roots).await, newest(&mut leaf).await);
+            match Identity::new(&world, &roots, &leaf) {
+                Ok(identity) => {
+                    tracing::info!(
+                        serial = leaf.serial_number,
+                        root = roots.active_root_id,
+                        "the certificates have changed"
+                    );
+                    sender.send_replace(identity);
+                }
+                Err(error) => tracing::error!(%error, "the proxy keeps its old certificates"),
+            }
+        }
+    });
+    Ok(receiver)
+}

@@ -1,0 +1,108 @@
+//! Connections from other services. One lasts only as long as the intentions allow it.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::io;
+use std::sync::Arc;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use http::StatusCode;
+
+use super::settings::{Application, Public};
+use super::watch::{self, Followed, changed, newest};
+use super::{Proxy, buffered, relay};
+use crate::api::intention::{ALLOW, DEFAULT_HEADER, Decision, Intention, decide};
+use crate::client::http::{Http, Reply};
+use crate::client::path::Path;
+use crate::error::Result;
+use crate::world::BoxStream;
+
+/// Who may connect. The default denies everybody.
+#[derive(Default, PartialEq)]
+pub(super) struct Policy {
+    intentions: Vec<Intention>,
+    allows_by_default: bool,
+}
+
+impl Policy {
+    fn read(client: &Http, reply: &Reply) -> Result<Arc<Policy>> {
+        // The token was revoked, so the proxy would never hear of a new denial.
+        if reply.status == StatusCode::FORBIDDEN {
+            return Ok(Arc::default());
+        }
+        let found: BTreeMap<String, Option<Vec<Intention>>> = watch::json(client, reply)?;
+        // Consul has only the second header.
+        let default = reply.headers.get(DEFAULT_HEADER).or_else(|| reply.headers.get("x-consul-default-acl-policy"));
+        let intentions = found.into_values().flatten().flatten().collect();
+        Ok(Arc::new(Policy { intentions, allows_by_default: default.is_some_and(|default| default == ALLOW) }))
+    }
+
+    fn decide(&self, client: &str) -> Decision {
+        decide(&self.intentions, client, self.allows_by_default)
+    }
+}
+
+pub(super) fn follow(client: &Http, service: &str) -> Followed<Arc<Policy>> {
+    let path = Path::new("/v1/connect/intentions/match".into()).with("by", Some("destination"));
+    watch::follow(client, path.with("name", Some(service)), Policy::read)
+}
+
+/// Opens the port, once the intentions are known. The result serves it.
+pub(super) async fn listen<'a>(
+    proxy: &'a Arc<Proxy>,
+    public: &Public,
+    mut policy: Followed<Arc<Policy>>,
+) -> Result<BoxFuture<'a, Infallible>> {
+    newest(&mut policy).await;
+    let (listener, public) = (proxy.listen(&public.host, public.port).await?, Arc::new(public.clone()));
+    tracing::info!(host = public.host, port = public.port, "listening for the mesh");
+    Ok(proxy.accept(listener, move |stream| serve(proxy.clone(), public.clone(), policy.clone(), stream)).boxed())
+}
+
+async fn serve(
+    proxy: Arc<Proxy>,
+    public: Arc<Public>,
+    mut policy: Followed<Arc<Policy>>,
+    stream: BoxStream,
+) -> io::Result<()> {
+    let tls = proxy.identity.borrow().tls.clone();
+    // Boxed, because an open connection would keep the room of its handshake.
+    let (stream, client) = match Box::pin(proxy.within(public.handshake_timeout, tls.accept(buffered(stream)))).await {
+        // A health check connects and leaves.
+        Err(error) if error.kind() == io::ErrorKind::InvalidData || error.kind() == io::ErrorKind::Other => {
+            tracing::warn!(%error, "a client is refused");
+            return Ok(());
+        }
+        accepted => accepted?,
+    };
+    drop(tls);
+    let denied = async {
+        loop {
+            match newest(&mut policy).await.decide(&client.name) {
+                Decision { authorized: true, .. } => {}
+                Decision { reason, .. } => {
+                    return tracing::warn!(client = client.name, reason, "a connection is denied");
+                }
+            }
+            changed(&mut policy).await;
+        }
+    };
+    let relayed = async {
+        let connect = async {
+            match &public.application {
+                Application::Port(host, port) => proxy.dial(host, *port).await,
+                Application::Socket(path) => proxy.world.net.connect_path(path).await,
+            }
+        };
+        let application = Box::pin(proxy.within(public.connect_timeout, connect)).await;
+        let application = application.inspect_err(|error| tracing::warn!(%error, "cannot connect to the service"))?;
+        relay(stream, application).await
+    };
+    // The decision comes first, so the service never sees a client that is denied.
+    tokio::select! {
+        biased;
+        () = denied => Ok(()),
+        done = relayed => done,
+    }
+}

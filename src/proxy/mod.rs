@@ -1,0 +1,163 @@
+//! The TCP proxy of the service mesh. It accepts mutual TLS for its service, and offers other services on local ports.
+//!
+//! It is a client of an agent's HTTP API, and follows what it needs with blocking queries (`watch.rs`). So a connection
+//! asks nobody, and the proxy goes on with what it knows while the agent is away. It never reads what it relays.
+//!
+//! Start with [`run`]. `inbound.rs` decides who may connect, and `outbound.rs` finds an instance of an upstream.
+
+mod identity;
+mod inbound;
+mod outbound;
+mod settings;
+mod watch;
+
+use std::convert::Infallible;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, join_all};
+use futures_util::{FutureExt, TryFutureExt};
+use tokio::io::BufReader;
+use tokio::sync::Semaphore;
+
+use self::identity::Identity;
+use self::settings::{Public, Settings};
+pub(crate) use self::settings::{Source, find_sidecar};
+use crate::api::sidecar::Upstream;
+use crate::client::http::Http;
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::seats::affordable;
+use crate::world::{BoxListener, BoxStream, World};
+
+/// What all connections share.
+struct Proxy {
+    world: World,
+    client: Http,
+    service: String,
+    identity: tokio::sync::watch::Receiver<Identity>,
+    /// One permit for each connection.
+    connections: Arc<Semaphore>,
+}
+
+/// One port of the proxy.
+#[derive(Clone, PartialEq)]
+enum Port {
+    Public(Public),
+    Upstream(Upstream),
+}
+
+/// Runs a proxy. If its registration changes, it opens the ports that differ anew, and open connections go on.
+///
+/// # Errors
+/// The first settings cannot be read or used.
+pub(crate) async fn run(client: Http, source: Source) -> Result<Infallible> {
+    let (world, mut settings) = (client.world().clone(), source.follow(&client).await?);
+    let service = settings.borrow().service.clone();
+    let (identity, policy) = (identity::follow(&client, &service).await?, inbound::follow(&client, &service));
+    // Each connection has two sockets.
+    let connections = Arc::new(Semaphore::new(affordable(world.disk.open_files(), limits::PROXY_CONNECTIONS, 4)));
+    let proxy = Arc::new(Proxy { world, client, service, identity, connections });
+    let (mut open, mut is_ready): (Vec<(Port, BoxFuture<'_, Infallible>)>, _) = (Vec::new(), false);
+    loop {
+        let Settings { service, public, upstreams } = settings.borrow_and_update().clone();
+        if service != proxy.service {
+            return Err(Error::Operator(format!("this is now the proxy of {service:?}: start it again")));
+        }
+        let wanted =
+            Vec::from_iter(public.map(Port::Public).into_iter().chain(upstreams.into_iter().map(Port::Upstream)));
+        open.retain(|(port, _)| wanted.contains(port));
+        for port in &wanted {
+            let listening = match port {
+                _ if open.iter().any(|(own, _)| own == port) => continue,
+                Port::Public(public) => inbound::listen(&proxy, public, policy.clone()).await,
+                Port::Upstream(upstream) => outbound::listen(&proxy, upstream).await,
+            };
+            match listening {
+                Ok(serving) => open.push((port.clone(), serving)),
+                Err(error) if is_ready => tracing::error!(%error, "a port of the proxy stays closed; trying again"),
+                Err(error) => return Err(error),
+            }
+        }
+        if !std::mem::replace(&mut is_ready, true) {
+            tracing::info!(service, "the proxy is ready");
+        }
+        let (has_any, has_all) = (!open.is_empty(), open.len() == wanted.len());
+        tokio::select! {
+            _ = join_all(open.iter_mut().map(|(_, serving)| serving)), if has_any => {}
+            () = proxy.world.sleep(limits::PROXY_HANDSHAKE), if !has_all => {}
+            () = watch::changed(&mut settings) => tracing::info!("the registration of the proxy has changed"),
+        }
+    }
+}
+
+impl Proxy {
+    async fn listen(&self, host: &str, port: u16) -> Result<BoxListener> {
+        let listen = async {
+            let address = self.resolve(host, port).await?.into_iter().next().ok_or(io::ErrorKind::NotFound)?;
+            self.world.net.listen(address).await
+        };
+        listen.await.map_err(|error| Error::io(format!("cannot listen on {host}:{port}"), &error))
+    }
+
+    async fn resolve(&self, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+        let ips = match host.trim_matches(['[', ']']).parse() {
+            Ok(ip) => vec![ip],
+            Err(_) => self.world.net.resolve(host).await?,
+        };
+        Ok(ips.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
+    }
+
+    /// Connects to the first address of a host that answers.
+    async fn dial(&self, host: &str, port: u16) -> io::Result<BoxStream> {
+        let mut outcome = Err(io::Error::new(io::ErrorKind::NotFound, "the name has no address"));
+        for address in self.resolve(host, port).await? {
+            outcome = self.world.net.connect(address).await;
+            if outcome.is_ok() {
+                break;
+            }
+        }
+        outcome
+    }
+
+    fn within<T>(
+        &self,
+        time: Duration,
+        work: impl Future<Output = io::Result<T>>,
+    ) -> impl Future<Output = io::Result<T>> {
+        self.world.timeout(time, work).map(|done| done.unwrap_or_else(|| Err(io::ErrorKind::TimedOut.into())))
+    }
+
+    /// Serves each connection in a task of its own. At the bound, new ones wait in the queue of the port.
+    async fn accept<F>(&self, listener: BoxListener, serve: impl Fn(BoxStream) -> F) -> Infallible
+    where
+        F: Future<Output = io::Result<()>> + Send + 'static,
+    {
+        loop {
+            match listener.accept().await {
+                Ok((stream, client)) => {
+                    let permit = self.connections.clone().acquire_owned().await;
+                    let ended = move |error| tracing::debug!(%client, %error, "a connection has failed");
+                    self.world.spawn(serve(stream).unwrap_or_else(ended).map(|()| drop(permit)));
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "cannot accept a connection");
+                    self.world.sleep(limits::PROXY_RETRY).await;
+                }
+            }
+        }
+    }
+}
+
+/// TLS alone would read 4 KiB with each system call.
+fn buffered(stream: BoxStream) -> BoxStream {
+    Box::new(BufReader::with_capacity(limits::PROXY_BUFFER, stream))
+}
+
+/// Copies in both directions until both have ended. The end of one direction is passed on.
+async fn relay(mut one: BoxStream, mut other: BoxStream) -> io::Result<()> {
+    let size = limits::PROXY_BUFFER;
+    tokio::io::copy_bidirectional_with_sizes(&mut one, &mut other, size, size).await.map(drop)
+}

@@ -1,0 +1,107 @@
+//! Follows an answer of the agent with blocking queries.
+
+use http::{Method, StatusCode};
+use tokio::sync::watch::{Receiver, Sender};
+
+use crate::client::http::{Http, Reply, Request};
+use crate::client::path::Path;
+use crate::error::{Error, Result};
+use crate::limits;
+
+/// `None` until the first answer.
+pub(super) type Followed<T> = Receiver<Option<T>>;
+
+/// Reads an answer with the status 200.
+pub(super) fn json<T: serde::de::DeserializeOwned>(client: &Http, reply: &Reply) -> Result<T> {
+    if reply.status != StatusCode::OK {
+        return Err(reply.error(client.address()));
+    }
+    serde_json::from_slice(&reply.body)
+        .map_err(|error| Error::Retry(format!("cannot read the agent's answer: {error}")))
+}
+
+pub(super) async fn get<T: serde::de::DeserializeOwned>(client: &Http, path: Path) -> Result<T> {
+    json(client, &client.send(Request::new(Method::GET, path.into())).await?)
+}
+
+/// Follows a path until all receivers are dropped. While `read` or the agent fails, the last value stays.
+pub(super) fn follow<T>(
+    client: &Http,
+    path: Path,
+    read: impl Fn(&Http, &Reply) -> Result<T> + Send + Sync + 'static,
+) -> Followed<T>
+where
+    T: PartialEq + Send + Sync + 'static,
+{
+    let (sender, client) = (Sender::new(None), client.another());
+    let receiver = sender.subscribe();
+    client.world().clone().spawn(async move {
+        tokio::select! {
+            () = sender.closed() => {}
+            () = poll(&client, &path, &read, &sender) => {}
+        }
+    });
+    receiver
+}
+
+async fn poll<T: PartialEq>(
+    client: &Http,
+    path: &Path,
+    read: &impl Fn(&Http, &Reply) -> Result<T>,
+    sender: &Sender<Option<T>>,
+) {
+    let (mut seen, mut failure): (Option<(&str, String)>, _) = (None, None);
+    loop {
+        let mut asked = path.clone().with("wait", Some(&format!("{}s", limits::PROXY_WAIT.as_secs())));
+        if let Some((parameter, value)) = &seen {
+            asked = asked.with(parameter, Some(value));
+        }
+        let mut request = Request::new(Method::GET, asked.into());
+        request.patience += limits::PROXY_WAIT;
+        let answer = client.send(request).await.and_then(|reply| Ok((read(client, &reply)?, version(&reply))));
+        let before = seen.take();
+        match answer {
+            Ok((value, version)) => {
+                if sender.borrow().as_ref() != Some(&value) {
+                    sender.send_replace(Some(value));
+                }
+                if failure.take().is_some() {
+                    tracing::info!(path = String::from(path.clone()), "the agent answers again");
+                }
+                seen = version;
+            }
+            Err(error) if failure.as_ref() == Some(&error) => {}
+            Err(error) => {
+                tracing::warn!(path = String::from(path.clone()), %error, "cannot follow the agent; trying again");
+                failure = Some(error);
+            }
+        }
+        if seen.is_none() || seen == before {
+            client.world().sleep(limits::PROXY_RETRY).await;
+        }
+    }
+}
+
+/// The parameter that waits for the answer after this one.
+fn version(reply: &Reply) -> Option<(&'static str, String)> {
+    let header = |name| Some(reply.headers.get(name)?.to_str().ok()?.to_owned());
+    let index = || header("x-consul-index").map(|index| ("index", index));
+    header("x-consul-contenthash").map(|hash| ("hash", hash)).or_else(index)
+}
+
+/// The newest value, as soon as there is one.
+pub(super) async fn newest<T: Clone>(followed: &mut Followed<T>) -> T {
+    loop {
+        if let Some(value) = followed.borrow_and_update().clone() {
+            return value;
+        }
+        changed(followed).await;
+    }
+}
+
+/// Waits for the next value. Without a sender there is none.
+pub(super) async fn changed<T>(receiver: &mut Receiver<T>) {
+    if receiver.changed().await.is_err() {
+        std::future::pending().await
+    }
+}

@@ -1,0 +1,175 @@
+//! The service mesh: real proxies at a client agent whose server denies by default.
+
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::support::{Agent, free_port, program, stderr, wait_until};
+
+struct Mesh {
+    server: Agent,
+    host: Agent,
+    port: u16,
+    proxies: Vec<Child>,
+    _data: TempDir,
+}
+
+impl Drop for Mesh {
+    fn drop(&mut self) {
+        for proxy in &mut self.proxies {
+            let _ = proxy.kill().and_then(|()| proxy.wait());
+        }
+    }
+}
+
+impl Mesh {
+    fn start() -> Mesh {
+        let (gossip, port, data) = (free_port(), free_port(), TempDir::new().unwrap());
+        let acl = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" agent = "root" } }"#;
+        let server = Agent::start(&["-dev", acl, &format!("-serf-lan-port={gossip}")]);
+        let settings = json!({"data_dir": data.path(), "node_name": "host", "bind_addr": "127.0.0.1",
+            "retry_join": [format!("127.0.0.1:{gossip}")], "ports": {"serf_lan": 0, "dns": -1}});
+        let host = Agent::spawn_on(&[acl.into(), format!("-hcl={settings}")], port);
+        host.wait_for_leader();
+        Mesh { server, host, port, proxies: Vec::new(), _data: data }
+    }
+
+    fn run(&self, command: &str, rest: &[&str]) {
+        let output =
+            self.host.run(&Vec::from_iter(command.split(' ').chain(["-token=root"]).chain(rest.iter().copied())));
+        assert!(output.status.success(), "{command}: {}", stderr(&output));
+    }
+
+    /// A token with the identity of a service.
+    fn token(&self, service: &str) -> Value {
+        self.host
+            .put("/v1/acl/token?token=root", json!({"ServiceIdentities": [{"ServiceName": service}]}).to_string())
+            .json()
+    }
+
+    /// Registers a service with its sidecar, and starts that. Returns its token.
+    fn sidecar(&mut self, name: &str, port: u16, upstreams: Value) -> Value {
+        let (token, check) = (self.token(name), json!({"TTL": "1h", "Status": "passing"}));
+        let sidecar = json!({"Port": free_port(), "Check": check, "Proxy": {"Upstreams": upstreams, "Config": {"bind_address": "127.0.0.1"}}});
+        let (secret, body) = (
+            token["SecretID"].as_str().unwrap(),
+            json!({"Name": name, "Port": port, "Connect": {"SidecarService": sidecar}}),
+        );
+        assert_eq!(self.host.put(&format!("/v1/agent/service/register?token={secret}"), body.to_string()).status, 200);
+        let mut proxy = Command::new(program());
+        proxy.args([
+            "connect",
+            "proxy",
+            "-sidecar-for",
+            name,
+            "-token",
+            secret,
+            "-http-addr",
+            &format!("127.0.0.1:{}", self.port),
+        ]);
+        self.proxies.push(proxy.stdout(Stdio::null()).spawn().unwrap());
+        token
+    }
+
+    fn leaf(&self, token: &str) -> (u16, Value) {
+        let response = self.host.get(&format!("/v1/agent/connect/ca/leaf/web?token={token}"));
+        (response.status, serde_json::from_slice(&response.body).unwrap_or_default())
+    }
+}
+
+fn echo_server() -> u16 {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    std::thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            std::thread::spawn(move || std::io::copy(&mut &stream, &mut &stream));
+        }
+    });
+    port
+}
+
+/// A connection on which a byte has come back.
+fn connect(port: u16) -> Option<TcpStream> {
+    let stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
+    stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+    echoes(&stream).then_some(stream)
+}
+
+fn echoes(mut stream: &TcpStream) -> bool {
+    stream.write_all(b"x").is_ok() && stream.read_exact(&mut [0]).is_ok()
+}
+
+#[test]
+fn a_connection_lasts_while_an_intention_allows_it_and_outlives_roots_and_servers() {
+    let (mut mesh, local) = (Mesh::start(), free_port());
+    let db = mesh.sidecar("db", echo_server(), json!([]));
+    mesh.sidecar("web", 1, json!([{"DestinationName": "db", "LocalBindPort": local}]));
+    mesh.run("intention create", &["web", "db"]);
+    wait_until("a connection", || connect(local).is_some());
+
+    // The end of one direction is passed on, and the other one still delivers.
+    let (stream, mut all) = (connect(local).unwrap(), Vec::new());
+    std::thread::scope(|scope| {
+        scope.spawn(|| (&stream).write_all(&vec![7; 1 << 20]).and_then(|()| stream.shutdown(Shutdown::Write)).unwrap());
+        (&stream).read_to_end(&mut all).unwrap();
+    });
+    assert_eq!(all, vec![7; 1 << 20]);
+
+    let (open, before) = (connect(local).unwrap(), mesh.leaf("root").1);
+    mesh.run("connect ca rotate", &[]);
+    wait_until("a new certificate", || {
+        assert!(connect(local).is_some(), "no connection fails during a rotation");
+        mesh.leaf("root").1["CertPEM"] != before["CertPEM"]
+    });
+    assert!(echoes(&open));
+    mesh.run("connect ca rotate", &["-revoke"]);
+    wait_until("certificates of the only root", || connect(local).is_some());
+
+    mesh.run("intention delete", &["web", "db"]);
+    wait_until("the end of the open connection", || !echoes(&open));
+    assert!(connect(local).is_none(), "the default denies");
+    mesh.run("intention create", &["*", "db"]);
+    wait_until("a connection", || connect(local).is_some());
+
+    let open = connect(local).unwrap();
+    let path = format!("/v1/acl/token/{}?token=root", db["AccessorID"].as_str().unwrap());
+    assert_eq!(mesh.server.request("DELETE", &path, b"").status, 200);
+    wait_until("a proxy without a token denies", || !echoes(&open));
+    assert_eq!(
+        mesh.server
+            .put(
+                "/v1/acl/token?token=root",
+                json!({"SecretID": db["SecretID"], "ServiceIdentities": db["ServiceIdentities"]}).to_string()
+            )
+            .status,
+        200
+    );
+    wait_until("a connection", || connect(local).is_some());
+    mesh.server.kill();
+    assert!(connect(local).is_some(), "proxies go on without servers");
+}
+
+#[test]
+fn every_request_for_a_certificate_needs_the_right_and_its_key_stays_on_the_agent() {
+    let mesh = Mesh::start();
+    let secret = |service| mesh.token(service)["SecretID"].as_str().unwrap().to_owned();
+    let (status, leaf) = mesh.leaf(&secret("web"));
+    assert_eq!((status, &mesh.leaf("root").1), (200, &leaf));
+    assert_eq!(["", "unknown", &secret("db")].map(|token| mesh.leaf(token).0), [403; 3]);
+    let sign = |token: &str| {
+        let body = json!({"Service": "web", "PublicKey": "AAAA"}).to_string();
+        mesh.server.request("POST", &format!("/v1/connect/ca/sign?token={token}"), body.as_bytes()).status
+    };
+    assert_eq!([sign(&secret("db")), sign("root")], [403, 400]);
+    assert_eq!(mesh.host.get("/v1/agent/connect/ca/leaf/web%2Fx?token=root").status, 400);
+
+    let backup = mesh.server.get("/v1/snapshot?token=root").body;
+    let mut content = Vec::new();
+    flate2::read::GzDecoder::new(&backup[..]).read_to_end(&mut content).unwrap();
+    let has = |text: &str| content.windows(text.len()).any(|part| part == text.as_bytes());
+    assert!(has("BEGIN PRIVATE KEY") && !has(leaf["PrivateKeyPEM"].as_str().unwrap().lines().nth(1).unwrap()));
+}
