@@ -16,7 +16,7 @@ use hyper::Method;
 use quorate::archive;
 use serde_json::Value;
 
-use self::tables::{LEFT_OUT, OF_LOGIN, TABLES, Table};
+use self::tables::{LEFT_OUT, OF_VERSION_8, TABLES, Table};
 use super::http::{Http, Reply};
 use super::{About, Calm, Client, Workload};
 use crate::record::restores::Attempt;
@@ -81,7 +81,7 @@ impl Workload for Backups {
         let (mut client, retry) = (calm.client(), calm.retry(PATIENCE * 2));
         while retry.again(client.put("/v1/kv/backups/ready", Value::Null).await).await? {}
         if client.get::<Value>("/v1/operator/cluster").await?["Version"].as_u64() < Some(8) {
-            tables.retain(|table| !OF_LOGIN.contains(&table.kind));
+            tables.retain(|table| !OF_VERSION_8.contains(&table.kind));
         }
         let mut saved = Vec::new();
         for table in &tables {

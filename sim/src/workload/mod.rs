@@ -23,6 +23,7 @@ pub mod locks;
 pub mod logins;
 pub mod machines;
 pub mod members;
+pub mod mesh;
 pub mod minority;
 pub mod operator;
 pub mod outsiders;
@@ -79,6 +80,7 @@ pub const WORKLOADS: &[Drawn] = &[
     draw::<backups::Backups>,
     draw::<datacenters::Datacenters>,
     draw::<logins::Logins>,
+    draw::<mesh::Mesh>,
 ];
 
 fn draw<W: Workload>(seed: u64) -> Arc<dyn Workload> {

@@ -11,7 +11,7 @@ use crate::workload::{Calm, Client};
 pub const LEFT_OUT: [&str; 3] = ["Index", "Session", "LockDelay"];
 
 /// Kinds that need cluster version 8.
-pub const OF_LOGIN: [&str; 3] = ["ACLExtension", "ACLAuthMethod", "ACLBindingRule"];
+pub const OF_VERSION_8: [&str; 4] = ["ACLExtension", "ACLAuthMethod", "ACLBindingRule", "ConfigEntry"];
 
 /// A method, a path and a body. `{id}` in the path stands for the id of the row.
 type Write = (Method, &'static str, &'static str);
@@ -32,7 +32,7 @@ const DEREGISTER: &str = "/v1/catalog/deregister";
 const AUTOPILOT: &str = "/v1/operator/autopilot/configuration";
 
 /// Each row may need those before it, and shows nothing of those after it.
-pub static TABLES: [Table; 14] = [
+pub static TABLES: [Table; 15] = [
     Table {
         kind: "KVS",
         path: "/v1/kv/backups/?recurse",
@@ -118,6 +118,15 @@ pub static TABLES: [Table; 14] = [
         ]),
     },
     Table { kind: "ConnectCA", path: "/v1/agent/connect/ca/roots?consistent", blocks: true, writes: None },
+    Table {
+        kind: "ConfigEntry",
+        path: "/v1/config/service-defaults/backups?consistent",
+        blocks: true,
+        writes: Some([
+            (Method::PUT, "/v1/config", r#"{"Kind": "service-defaults", "Name": "backups", "Protocol": "http"}"#),
+            (Method::DELETE, "/v1/config/service-defaults/backups", ""),
+        ]),
+    },
     Table {
         kind: "ACLPolicy",
         path: "/v1/acl/policy/name/backups?consistent",

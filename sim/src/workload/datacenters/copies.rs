@@ -74,7 +74,10 @@ async fn advance(client: &mut Client, source: &str) -> Option<u64> {
 /// The moment up to which a server says that its copy is complete.
 async fn complete_until(client: &mut Client, is_of_keys: bool) -> Option<Duration> {
     let (asked, status) = (trace::now(), client.get::<Value>("/v1/operator/datacenters").await.ok()?);
-    let replica = status["Replicas"].as_array()?.iter().find(|replica| (replica["Kind"] == "keys") == is_of_keys)?;
+    let replica = status["Replicas"]
+        .as_array()?
+        .iter()
+        .find(|replica| replica["Kind"] != "config" && (replica["Kind"] == "keys") == is_of_keys)?;
     // Its clock may be slow, and each host's time moves in steps.
     let lag = Duration::from_secs_f64(replica["LagSeconds"].as_f64()? * 1.02 + 0.02);
     if lag > OLD {

@@ -1,0 +1,131 @@
+//! The service mesh: intentions that change, and a root that rotates (M1 to M3).
+//!
+//! Once the change of an intention is acknowledged, every node checks by it. A node gives no certificate to an unknown
+//! token, also from its cache. In calm, a rotation reaches the certificates and the cached decisions of every node.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use hyper::Method;
+use serde_json::{Value, json};
+
+use super::{About, Calm, Client, Workload};
+use crate::node::Setup;
+use crate::rng::Rng;
+use crate::trace;
+
+const LEAF: &str = "/v1/agent/connect/ca/leaf/shop";
+/// The time in which a change reaches every node in calm.
+const SOON: Duration = Duration::from_secs(20);
+
+/// What the seed drew, and what came of it.
+#[derive(Debug, Default)]
+pub struct Mesh {
+    clients: u32,
+    decisions: AtomicU64,
+}
+
+#[async_trait]
+impl Workload for Mesh {
+    fn draw(seed: u64) -> Self {
+        Mesh { clients: Rng::named(seed, "mesh").chance(300).into(), ..Mesh::default() }
+    }
+
+    fn about(&self) -> About {
+        let what = "change an intention, rotate the root, and ask for certificates";
+        About { name: "mesh", letter: "n", what, verdict: "", checkers: &[] }
+    }
+
+    fn clients(&self) -> u32 {
+        self.clients
+    }
+
+    fn drawn(&self) -> String {
+        "which uses the service mesh".into()
+    }
+
+    fn fits(&self, setup: &Setup) -> bool {
+        setup.old_servers == 0
+    }
+
+    async fn play(&self, mut client: Client) {
+        for round in 0.. {
+            if !client.goes_on() {
+                return;
+            }
+            self.decisions.fetch_add(decide(&mut client, round).await.is_ok().into(), Ordering::Relaxed);
+            if round == 3 {
+                let _ = client.call(Method::POST, "/v1/connect/ca/rotate", Value::Null).await;
+            }
+            let _ = client.get::<Value>(LEAF).await;
+            if client.shared.setup.access && client.get::<Value>(&format!("{LEAF}?token=unknown")).await.is_ok() {
+                client
+                    .shared
+                    .contradict("M2", format!("{} gives a certificate to an unknown token", client.http.server()));
+            }
+            client.pause(300, 1_500).await;
+        }
+    }
+
+    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+        if self.clients == 0 || !self.fits(&calm.shared.setup) {
+            return Ok(());
+        }
+        for is_allowed in [true, false] {
+            let (mut client, retry) = (calm.client(), calm.retry(SOON));
+            let entry = json!({"Kind": "service-intentions", "Name": "vault", "Sources": [{"Name": "shop", "Action": action(is_allowed)}]});
+            while retry.again(client.put("/v1/config", entry.clone()).await).await? {}
+            while retry.again(client.call(Method::POST, "/v1/connect/ca/rotate", Value::Null).await).await? {}
+            for node in &calm.nodes {
+                let (mut client, retry) = (calm.client_of(*node), calm.retry(SOON));
+                while retry
+                    .again(follows(&mut client, is_allowed).await.map_err(|why| format!("{why} at {node}")))
+                    .await?
+                {}
+            }
+        }
+        Ok(())
+    }
+
+    fn counts(&self) -> Vec<(&'static str, u64)> {
+        vec![("intentions", self.decisions.load(Ordering::Relaxed))]
+    }
+}
+
+fn action(is_allowed: bool) -> &'static str {
+    if is_allowed { "allow" } else { "deny" }
+}
+
+/// Each round has its own source, because a write without an answer can come late.
+async fn decide(client: &mut Client, round: u32) -> Result<(), String> {
+    let (pair, began) = (format!("source=shop-{round}&destination=till"), trace::now());
+    for is_allowed in [true, false] {
+        client.put(&format!("/v1/connect/intentions/exact?{pair}"), json!({"Action": action(is_allowed)})).await?;
+        client.turn();
+        let found: Value = client.get(&format!("/v1/connect/intentions/check?{pair}")).await?;
+        if found["Allowed"] != is_allowed {
+            let sentence =
+                format!("{} answers {found} after an intention to {}", client.http.server(), action(is_allowed));
+            client.shared.contradict_since(began, "M1", sentence);
+        }
+    }
+    Ok(())
+}
+
+/// Whether a node has a certificate of the active root, and decides by the newest intention.
+async fn follows(client: &mut Client, is_allowed: bool) -> Result<(), String> {
+    let roots: Value = client.get("/v1/connect/ca/roots?consistent").await?;
+    let active = roots["Roots"].as_array().into_iter().flatten().find(|root| root["Active"] == true);
+    let cross_signed =
+        active.and_then(|root| root["IntermediateCerts"][0].as_str()).ok_or("M3: no root is cross-signed")?;
+    let leaf: Value = client.get(LEAF).await?;
+    if !leaf["CertPEM"].as_str().is_some_and(|chain| chain.ends_with(cross_signed)) {
+        return Err("M3: the certificate is of an earlier root".into());
+    }
+    let asked = json!({"Target": "vault", "ClientCertURI": leaf["ServiceURI"]});
+    match client.call(Method::POST, "/v1/agent/connect/authorize", asked).await? {
+        decision if decision["Authorized"] == is_allowed => Ok(()),
+        decision => Err(format!("M1: an intention to {} gives {decision}", action(is_allowed))),
+    }
+}
