@@ -31,6 +31,7 @@ mod kv;
 mod lock;
 mod login;
 mod maint;
+mod man;
 mod members;
 mod monitor;
 mod operator;
@@ -122,6 +123,8 @@ enum Command {
     Logout(login::Logout),
     /// Takes a node or a service out of service for maintenance, and back
     Maint(maint::Maint),
+    /// Writes the manual pages of all commands to a directory
+    Man(man::Man),
     /// Lists the members of the cluster
     Members(members::Members),
     /// Shows an agent's log as it is written
@@ -251,6 +254,7 @@ async fn dispatch(cx: &mut Context, command: Command) -> anyhow::Result<ExitCode
         Command::Leave(leave) => join::leave(cx, leave).await,
         Command::Lock(lock) => Box::pin(lock::run(cx, *lock)).await,
         Command::Maint(maint) => maint::run(cx, maint).await,
+        Command::Man(man) => man::run(cx, &man).await,
         Command::Members(members) => members::run(cx, members).await,
         Command::Monitor(monitor) => monitor::run(cx, monitor).await,
         Command::Operator(operator) => operator::run(cx, operator).await,
