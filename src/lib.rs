@@ -5,6 +5,7 @@
 
 #[doc(hidden)]
 pub mod agent;
+mod backup;
 pub mod cli;
 mod compat;
 pub mod config;

@@ -120,6 +120,17 @@ pub const MAX_SNAPSHOT_UPLOAD: usize = 1024 * MIB;
 pub const UPLOAD_RATE: u64 = 150_000;
 /// How long a backup or a restore waits until this node has finished another one.
 pub const SNAPSHOT_TURN: Duration = Duration::from_secs(60);
+/// The default of `backup.interval`, as in Consul's snapshot agent, and its least value.
+pub(crate) const BACKUP_INTERVAL: Duration = Duration::from_secs(3600);
+pub(crate) const MIN_BACKUP_INTERVAL: Duration = Duration::from_secs(1);
+/// The default of `backup.retain`, as in Consul's snapshot agent, and its largest value.
+pub(crate) const BACKUPS_RETAINED: i64 = 30;
+pub(crate) const MAX_BACKUPS_RETAINED: i64 = 100_000;
+/// The pause after a failed scheduled backup doubles from the first value to the second.
+pub(crate) const BACKUP_RETRY: Duration = Duration::from_secs(1);
+pub(crate) const MAX_BACKUP_RETRY: Duration = Duration::from_secs(10 * 60);
+/// A scheduled backup that takes longer has failed, for example on a network disk that hangs.
+pub(crate) const BACKUP_TIME: Duration = Duration::from_secs(3600);
 
 // --- Configuration ---------------------------------------------------------------------------------------------------
 

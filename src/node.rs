@@ -85,6 +85,8 @@ pub struct Node {
     /// The task of `auto_encrypt`.
     enrollment: Option<Stopping>,
     _mesh: Option<Stopping>,
+    /// The task of scheduled backups.
+    backups: Option<Stopping>,
     /// Requests of clients for the program around the node.
     asks: mpsc::Receiver<Ask>,
     /// Held until the node has stopped, so that no other process uses the directory.
@@ -312,6 +314,12 @@ async fn edges(
     let (http, carried) =
         http::serve_federated(served, HttpConfig { ui, secure, ..http_config(config) }, federation, options).await?;
     http.report_expiry(protection.expiry());
+    let backups = server.as_ref().zip(config.backup.clone());
+    let backups = backups.map(|(server, schedule)| crate::backup::start(world, server.store.clone(), schedule));
+    let backups = backups.transpose()?.map(|(backups, task)| {
+        http.report_backups(backups);
+        Stopping(world.spawn(task))
+    });
     if let Some(server) = &server {
         let sync = Arc::new(SyncService::new(carried.store()?, audit, config));
         sync_started.send_replace(Some(sync.clone()));
@@ -335,6 +343,7 @@ async fn edges(
         exec,
         enrollment,
         _mesh: mesh,
+        backups,
         asks,
         _lock: lock,
     })
@@ -567,7 +576,7 @@ impl Node {
 
     /// Hands over the leadership, stops accepting requests, finishes the open ones, and stops.
     pub async fn shutdown(self) {
-        drop((self.watches, self.exec, self.enrollment));
+        drop((self.watches, self.exec, self.enrollment, self.backups));
         // This comes first, while clients are still served. Their requests go to the next leader.
         self.agent.shutdown().await;
         if let Some(server) = &self.server {

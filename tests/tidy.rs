@@ -23,6 +23,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "limits",
             "config",
             "telemetry",
+            "backup",
             "forward",
             "wan",
             "agent",

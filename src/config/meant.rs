@@ -71,6 +71,8 @@ pub struct Config {
     pub acl: Acl,
     /// The audit log, if it is on.
     pub audit: Option<AuditLog>,
+    /// The scheduled backups of a server, if they are on.
+    pub(crate) backup: Option<super::BackupSchedule>,
     pub tls: Tls,
     /// The settings of DNS.
     pub dns: Dns,

@@ -13,6 +13,7 @@
 mod acl;
 mod address;
 mod audit;
+mod backup;
 mod certificates;
 mod dns;
 mod files;
@@ -44,6 +45,7 @@ pub use crate::gossip::{Encrypt, Secret};
 use crate::world::World;
 pub use acl::Acl;
 pub use audit::AuditLog;
+pub(crate) use backup::BackupSchedule;
 pub(crate) use certificates::AutoEncrypt;
 pub use certificates::{Certificates, Tls};
 pub(crate) use dns::DnsCache;

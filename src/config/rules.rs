@@ -74,6 +74,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         wan: wan::read(&read, server && ports.serf_wan.is_some(), &mut warnings)?,
         replication: wan::replication(&read, &datacenter(&read)?, server && ports.serf_wan.is_none())?,
         audit: audit::read(&read, data_dir.as_deref())?,
+        backup: super::backup::read(&read, server, data_dir.as_deref())?,
         data_dir,
         server,
         bootstrap,

@@ -573,6 +573,26 @@ fn access_control_is_read_also_by_its_old_names() {
 }
 
 #[test]
+fn a_schedule_of_backups_is_honoured_or_refused() {
+    let read = |text: &str| load_files(&[("/c.hcl", text)]);
+    assert_eq!(read("server = true").unwrap().backup, None);
+    let schedule = read("server = true\nbackup { dir = \"/b\" }").unwrap().backup.unwrap();
+    assert_eq!((schedule.dir, schedule.interval.as_secs(), schedule.retain), ("/b".into(), 3600, 30));
+    for (server, keys, refusal) in [
+        (false, r#"dir = "/b""#, "backup.dir: only servers write backups"),
+        (true, "retain = 3", "backup.retain: needs backup.dir"),
+        (true, r#"dir = "/d/backups""#, "backup.dir: is inside data_dir"),
+        (true, r#"dir = "/b", retain = 0"#, "backup.retain: 0 is not between 1 and"),
+        (true, r#"dir = "/b", interval = "10ms""#, "backup.interval: must be at least 1s"),
+    ] {
+        let told = message(read(&format!("server = {server}\nbackup {{ {keys} }}")));
+        assert!(told.contains(refusal), "{told}");
+    }
+    let dev = Flags { dev: true, hcl: vec![r#"backup { dir = "/b" }"#.into()], ..Flags::default() };
+    assert!(message(load(&[], &dev)).contains("-dev stores nothing"));
+}
+
+#[test]
 fn an_audit_log_says_where_it_is_written() {
     let audit = |text: &str| load_files(&[("/a.hcl", text)]).map(|config| config.audit);
     let kept = "rotate_bytes = 1000 rotate_duration = \"1h\" rotate_max_files = 3";

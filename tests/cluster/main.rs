@@ -4,6 +4,7 @@
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "tests drive real processes from outside")]
 
 mod autopilot;
+mod backups;
 mod closed;
 #[path = "../support/cluster.rs"]
 mod cluster;

@@ -199,6 +199,13 @@ impl Server {
         }
     }
 
+    /// Adds the scheduled backups of this node to the metrics.
+    pub(crate) fn report_backups(&self, backups: Arc<crate::backup::Backups>) {
+        if let Some(router) = &self.router {
+            router.edge.metrics.register(move || backups.metrics());
+        }
+    }
+
     /// Changes the DNS domain.
     pub fn rename(&self, domain: &str) {
         self.domain.store(Arc::new(domain.into()));

@@ -3,7 +3,6 @@
 //! A backup is compressed in memory, so that a failure is an error and not half a file. Therefore a node saves only one
 //! backup at a time, and restores only one at a time. A client that reads slowly never delays the saving.
 
-use std::io::{self, Write};
 use std::sync::Arc;
 
 use axum::body::Body;
@@ -12,7 +11,7 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
-use crate::archive;
+use crate::backup;
 use crate::error::{Error, Result};
 use crate::http::parameters::FRESH;
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
@@ -21,7 +20,6 @@ use crate::http::server::reply;
 use crate::http::{Outcome, ServerCall};
 use crate::import;
 use crate::limits;
-use crate::store::Backup;
 use crate::world::World;
 
 pub static ROUTES: &[Route] = &[
@@ -71,15 +69,9 @@ pub async fn save(call: ServerCall) -> Outcome {
     // Rights can have been removed during the wait.
     call.store.authorizer_here(&call.caller)?;
     let mut headers = reply::indexed(&answer);
-    let Backup { state, origin } = answer.value.ok_or_else(|| Error::Bug("a backup without a state".into()))?;
+    let backup = answer.value.ok_or_else(|| Error::Bug("a backup without a state".into()))?;
     // The work continues if the client leaves, so it holds the turn.
-    let packing = move || {
-        let mut packed = Packed { bytes: Vec::new(), most: limits::MAX_SNAPSHOT_UPLOAD, full: false };
-        match archive::write(&state, &origin, &mut packed) {
-            Err(_) if packed.full => Err(too_large()),
-            outcome => outcome.map(|()| (Bytes::from(packed.bytes), turn)),
-        }
-    };
+    let packing = move || backup::pack(&backup).map(|packed| (Bytes::from(packed), turn));
     // The turn lasts until there is room for this backup, so that no second one waits in memory.
     let (packed, _turn) = store.world().blocking(packing).await.map_err(|error| Error::Retry(error.to_string()))??;
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-gzip"));
@@ -110,35 +102,6 @@ pub async fn restore(call: ServerCall, body: Body) -> Outcome {
     Ok(reply::empty(StatusCode::OK, headers))
 }
 
-/// A backup in memory. It may not be larger than one that can be restored.
-struct Packed {
-    bytes: Vec<u8>,
-    most: usize,
-    full: bool,
-}
-
-impl Write for Packed {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.bytes.len() + bytes.len() > self.most {
-            self.full = true;
-            return Err(io::ErrorKind::FileTooLarge.into());
-        }
-        self.bytes.extend_from_slice(bytes);
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-fn too_large() -> Error {
-    let most = limits::MAX_SNAPSHOT_UPLOAD / limits::MIB;
-    Error::Operator(format!(
-        "The backup is larger than {most} MiB, and could not be restored: delete what is not needed"
-    ))
-}
-
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt;
@@ -160,12 +123,5 @@ mod tests {
         clock.advance(limits::SNAPSHOT_TURN);
         let refused = third.now_or_never().expect("it has waited long enough").unwrap_err();
         assert!(matches!(refused, Error::Busy(_)), "{refused}");
-    }
-
-    #[test]
-    fn what_could_not_be_given_back_is_not_given() {
-        let mut packed = Packed { bytes: Vec::new(), full: false, most: 10 };
-        assert!(packed.write_all(&[0; 10]).is_ok() && !packed.full);
-        assert!(packed.write_all(&[0]).is_err() && packed.full);
     }
 }

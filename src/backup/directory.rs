@@ -1,0 +1,147 @@
+//! The backups of one server in a directory: their names, and how they are written and removed.
+//!
+//! A name is `DATACENTER-NODE-CLUSTER-TIME-REVISION.snap`. Only files with exactly such a name, of this node and this
+//! cluster, are ever removed. So servers can share a directory, and a cluster that was founded anew after a loss keeps
+//! the backups of the old one.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use time::OffsetDateTime;
+use time::format_description::well_known::Iso8601;
+use uuid::Uuid;
+
+use crate::archive;
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::store::Backup;
+use crate::telemetry::log;
+use crate::world::{OpenMode, TaskLost, WallTime, World};
+
+/// The name of a node can have any printable character, such as `/`.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+
+pub(super) struct Directory {
+    world: World,
+    dir: PathBuf,
+    /// `DATACENTER-NODE-CLUSTER`
+    owner: String,
+}
+
+/// One backup. The revision orders them, because the clock can go back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Entry {
+    pub revision: u64,
+    /// In whole seconds.
+    pub time: WallTime,
+}
+
+pub(super) struct Listing {
+    /// The oldest first.
+    pub entries: Vec<Entry>,
+    /// Whether a backup was begun and not finished.
+    pub interrupted: bool,
+}
+
+impl Directory {
+    pub fn new(world: &World, dir: &Path, datacenter: &str, node: &str, cluster: Uuid) -> Directory {
+        let owner = format!("{datacenter}-{}-{:08x}", utf8_percent_encode(node, ESCAPED), cluster.as_fields().0);
+        Directory { world: world.clone(), dir: dir.into(), owner }
+    }
+
+    pub fn path(&self, entry: Entry) -> PathBuf {
+        self.dir.join(self.name(entry))
+    }
+
+    fn name(&self, entry: Entry) -> String {
+        let time = log::timestamp(entry.time).replace(['-', ':'], "").replace(".000", "");
+        format!("{}-{time}-{}.snap", self.owner, entry.revision)
+    }
+
+    fn unverified(&self) -> String {
+        format!("{}.unverified", self.owner)
+    }
+
+    fn parse(&self, name: &str) -> Option<Entry> {
+        let rest = name.strip_prefix(&self.owner)?.strip_prefix('-')?.strip_suffix(".snap")?;
+        let (time, revision) = rest.split_once('-')?;
+        let seconds = u64::try_from(OffsetDateTime::parse(time, &Iso8601::PARSING).ok()?.unix_timestamp()).ok()?;
+        let entry = Entry { revision: revision.parse().ok()?, time: WallTime(seconds * 1000) };
+        (self.name(entry) == name).then_some(entry)
+    }
+
+    pub async fn list(&self) -> Result<Listing> {
+        let names = self.world.disk.list(&self.dir).await.map_err(|error| self.failed("list", &self.dir, &error))?;
+        let mut entries: Vec<Entry> = names.iter().filter_map(|name| self.parse(name)).collect();
+        entries.sort();
+        Ok(Listing { entries, interrupted: names.contains(&self.unverified()) })
+    }
+
+    /// Writes a backup under another name, reads it back, loads it, and then renames it. Returns it with its size.
+    ///
+    /// The directory is never created: if it is missing, its disk may not be mounted.
+    pub async fn write(&self, backup: Backup, time: WallTime) -> Result<(Entry, usize)> {
+        let entry = Entry { revision: backup.state.revision(), time: WallTime(time.0 / 1000 * 1000) };
+        let (disk, unverified, path) = (&self.world.disk, self.dir.join(self.unverified()), self.path(entry));
+        self.remove(&unverified).await?;
+        let writing = async {
+            let bytes = self.write_verified(&unverified, backup).await?;
+            disk.rename(&unverified, &path).await.map_err(|error| self.failed("rename", &unverified, &error))?;
+            disk.sync_dir(&self.dir).await.map_err(|error| self.failed("sync", &self.dir, &error))?;
+            Ok((entry, bytes))
+        };
+        let written = writing.await;
+        if written.is_err() {
+            // The first error is the one to report.
+            let _ = self.remove(&unverified).await;
+        }
+        written
+    }
+
+    async fn write_verified(&self, path: &Path, backup: Backup) -> Result<usize> {
+        let (world, lost) = (&self.world, |lost: TaskLost| Error::Retry(lost.to_string()));
+        let unwritten = |error: io::Error| self.failed("write", path, &error);
+        // The file comes first, so that the next process finds it if the work ends this one.
+        let file = world.disk.open(path, OpenMode::Create).await.map_err(unwritten)?;
+        let packed = world.blocking(move || super::pack(&backup)).await.map_err(lost)??;
+        let size = packed.len();
+        file.write_at(0, packed).await.map_err(unwritten)?;
+        file.sync().await.map_err(unwritten)?;
+        drop(file);
+        let read = world.disk.read_all(path, limits::MAX_SNAPSHOT_UPLOAD).await;
+        let read = read.map_err(|error| self.failed("read", path, &error))?;
+        let loaded = world.blocking(move || archive::read(&mut &read[..]).map(drop)).await.map_err(lost)?;
+        let damaged =
+            |why| Error::Operator(format!("{} was damaged when read back; check the disk: {why}", path.display()));
+        loaded.map(|()| size).map_err(damaged)
+    }
+
+    /// Removes the oldest backups until `retain` are left, but never `newest`. It goes on after a file that it cannot
+    /// remove.
+    pub async fn prune(&self, retain: usize, newest: Option<Entry>) -> Result<()> {
+        let entries = self.list().await?.entries;
+        let mut outcome = Ok(());
+        for entry in entries.iter().filter(|entry| Some(**entry) != newest).take(entries.len().saturating_sub(retain)) {
+            outcome = outcome.and(self.remove(&self.path(*entry)).await);
+        }
+        outcome
+    }
+
+    async fn remove(&self, path: &Path) -> Result<()> {
+        match self.world.disk.remove(path).await {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(self.failed("remove", path, &error)),
+            _ => Ok(()),
+        }
+    }
+
+    fn failed(&self, verb: &str, path: &Path, error: &io::Error) -> Error {
+        let dir = self.dir.display();
+        let cure = match error.kind() {
+            io::ErrorKind::NotFound => format!("create or mount {dir} (backup.dir)"),
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "make room, or lower backup.retain".into(),
+            _ => format!("the agent's user must be able to write in {dir} (backup.dir)"),
+        };
+        Error::Operator(format!("cannot {verb} {}: {error}; {cure}", path.display()))
+    }
+}

@@ -1,0 +1,193 @@
+//! The directory of backups on disks that fail, and the schedule after a restart.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use uuid::Uuid;
+
+use super::directory::{Directory, Entry, Listing};
+use super::first_pause;
+use crate::archive::{self, Origin};
+use crate::state::{self, Command, Key, LogTime, State};
+use crate::store::Backup;
+use crate::world::{Disk, File, Lock, MemoryDisk, OpenMode, WallTime, World, real};
+
+const CLUSTER: Uuid = Uuid::from_u128(0xc1 << 120);
+/// 2027-01-15T08:00:00Z
+const MORNING: u64 = 1_800_000_000_000;
+
+/// A backup of a state after this many writes.
+fn backup(writes: u64) -> Backup {
+    let mut state = State::default();
+    for number in 0..writes {
+        let (key, value) = (Key::from(&b"k"[..]), Bytes::from(number.to_string()));
+        let command = Command::KvSet { key, value, flags: 0, cas: None };
+        state.apply(1, &state::Entry { time: LogTime(number), request: None, command, rights: None }, &mut Vec::new());
+    }
+    Backup { state: state.backup(), origin: Origin { cluster: CLUSTER, index: writes, term: 1, servers: Vec::new() } }
+}
+
+fn directory(world: &World, disk: impl Disk + 'static) -> Directory {
+    Directory::new(&World { disk: Arc::new(disk), ..world.clone() }, Path::new("/b"), "dc1", "s1", CLUSTER)
+}
+
+async fn names(disk: &MemoryDisk) -> Vec<String> {
+    disk.list(Path::new("/b")).await.unwrap()
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Fault {
+    Full,
+    FailedSync,
+    FlippedBit,
+}
+
+/// A disk or a file that fails when it is written.
+struct Faulty<T>(T, Fault);
+
+#[async_trait]
+impl File for Faulty<Arc<dyn File>> {
+    async fn size(&self) -> io::Result<u64> {
+        self.0.size().await
+    }
+    async fn read_at(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        self.0.read_at(offset, len).await
+    }
+    async fn write_at(&self, offset: u64, mut bytes: Vec<u8>) -> io::Result<()> {
+        let half = bytes.len() / 2;
+        match self.1 {
+            Fault::Full => bytes.truncate(half),
+            Fault::FlippedBit => bytes[half] ^= 1,
+            Fault::FailedSync => {}
+        }
+        self.0.write_at(offset, bytes).await?;
+        if self.1 == Fault::Full { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+    }
+    async fn sync(&self) -> io::Result<()> {
+        if self.1 == Fault::FailedSync { Err(io::Error::other("the sync failed")) } else { Ok(()) }
+    }
+    async fn write_and_sync(&self, _: u64, _: Vec<u8>) -> io::Result<Vec<u8>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+}
+
+#[async_trait]
+impl Disk for Faulty<MemoryDisk> {
+    async fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
+        Ok(Arc::new(Faulty(self.0.open(path, mode).await?, self.1)))
+    }
+    async fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
+        self.0.list(dir).await
+    }
+    async fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
+        self.0.create_dir_all(dir).await
+    }
+    async fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.0.rename(from, to).await
+    }
+    async fn remove(&self, path: &Path) -> io::Result<()> {
+        self.0.remove(path).await
+    }
+    async fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.0.sync_dir(dir).await
+    }
+    async fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
+        self.0.lock(path).await
+    }
+}
+
+#[test]
+fn a_backup_that_fails_leaves_the_old_ones_and_no_other_file() {
+    let run = real::block_on(async |world| {
+        let disk = MemoryDisk::default();
+        directory(&world, disk.clone()).write(backup(1), WallTime(MORNING)).await.unwrap();
+        let before = names(&disk).await;
+        for (fault, told) in [
+            (Fault::Full, "make room, or lower backup.retain"),
+            (Fault::FailedSync, "the sync failed"),
+            (Fault::FlippedBit, "was damaged when read back"),
+        ] {
+            let failed = directory(&world, Faulty(disk.clone(), fault)).write(backup(2), WallTime(MORNING)).await;
+            assert!(failed.as_ref().is_err_and(|error| error.to_string().contains(told)), "{told}: {failed:?}");
+            assert_eq!(names(&disk).await, before, "{told}");
+        }
+    });
+    run.unwrap();
+}
+
+#[test]
+fn the_file_of_an_interrupted_backup_is_noticed_and_replaced() {
+    let run = real::block_on(async |world| {
+        let disk = MemoryDisk::default();
+        let half = disk.open(Path::new("/b/dc1-s1-c1000000.unverified"), OpenMode::Create).await.unwrap();
+        half.write_at(0, vec![1; 10_000]).await.unwrap();
+        let directory = directory(&world, disk.clone());
+        let listing = directory.list().await.unwrap();
+        assert!(listing.interrupted && listing.entries.is_empty());
+
+        let (entry, size) = directory.write(backup(3), WallTime(MORNING + 999)).await.unwrap();
+        assert_eq!(names(&disk).await, [format!("dc1-s1-c1000000-20270115T080000Z-{}.snap", entry.revision)]);
+        let listing = directory.list().await.unwrap();
+        assert_eq!((listing.entries, listing.interrupted), (vec![entry], false));
+        let bytes = disk.read_all(&directory.path(entry), size).await.unwrap();
+        assert_eq!(archive::read(&mut &bytes[..]).unwrap().meta.own.revision, backup(3).state.revision());
+    });
+    run.unwrap();
+}
+
+#[test]
+fn retention_removes_only_the_oldest_backups_of_this_server_and_cluster() {
+    let run = real::block_on(async |world| {
+        let disk = MemoryDisk::default();
+        let foreign = [
+            "backup.snap",
+            "dc1-s1-c1000000-20200101T000000Z-01.snap",
+            "dc1-s1-c1000000-20200101T000000Z-1.snap.keep",
+            "dc1-s1-c1000000-before-1.snap",
+            "dc1-s1-c2000000-20200101T000000Z-1.snap",
+            "dc1-s10-c1000000-20200101T000000Z-1.snap",
+            "dc1-s2-c1000000.unverified",
+        ];
+        for name in foreign {
+            disk.open(&Path::new("/b").join(name), OpenMode::Create).await.unwrap();
+        }
+        let (directory, mut written) = (directory(&world, disk.clone()), Vec::new());
+        // The clock goes back all the time.
+        for writes in 6..=12 {
+            let (entry, _) = directory.write(backup(writes), WallTime(MORNING - writes * 1000)).await.unwrap();
+            directory.prune(3, Some(entry)).await.unwrap();
+            written.push(entry);
+        }
+        assert_eq!(directory.list().await.unwrap().entries, written[4..]);
+
+        // The disk of the only server was reset to an older state.
+        let (entry, _) = directory.write(backup(1), WallTime(MORNING)).await.unwrap();
+        directory.prune(1, Some(entry)).await.unwrap();
+        assert_eq!(directory.list().await.unwrap().entries, [entry]);
+        let mut left = names(&disk).await;
+        left.retain(|name| !directory.path(entry).ends_with(name));
+        assert_eq!(left, foreign);
+
+        let odd = Directory::new(&world, Path::new("/b"), "dc1", "../x", CLUSTER);
+        assert_eq!(odd.path(entry).parent(), Some(Path::new("/b")));
+    });
+    run.unwrap();
+}
+
+#[test]
+fn a_restart_continues_the_schedule() {
+    let minutes = |count: u64| Duration::from_secs(60 * count);
+    let after = |last: Option<u64>, interrupted| {
+        let entries = Vec::from_iter(last.map(|time| Entry { revision: 1, time: WallTime(time) }));
+        first_pause(&Listing { entries, interrupted }, WallTime(MORNING), minutes(60))
+    };
+    assert_eq!(after(None, false), (None, minutes(0)));
+    assert_eq!(after(Some(MORNING - 20 * 60_000), false), (Some(minutes(20)), minutes(40)));
+    assert_eq!(after(Some(MORNING - 90 * 60_000), false), (Some(minutes(90)), minutes(0)));
+    assert_eq!(after(Some(MORNING + 60_000), false), (None, minutes(0)), "the clock went back");
+    assert_eq!(after(Some(MORNING - 90 * 60_000), true), (Some(minutes(90)), minutes(10)), "no crash loop");
+}
