@@ -1,0 +1,127 @@
+# Alerts for quorate. Each cluster is one job of Prometheus, and its name begins with "quorate".
+groups:
+  - name: quorate
+    rules:
+      - alert: QuorateAgentDown
+        expr: up{job=~"quorate.*"} == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Prometheus cannot scrape {{ $labels.instance }}. Start the agent, or check the token."
+
+      - alert: QuorateClusterDown
+        expr: max by (job) (up{job=~"quorate.*"}) == 0 or (max by (job) (quorate_known_servers) == 0 unless on (job) quorate_raft_leads)
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "No server of {{ $labels.job }} answers. See docs/recovery.md."
+
+      - alert: QuorateNoLeader
+        expr: max by (job) (quorate_raft_knows_leader) == 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }} has no leader, and accepts no writes. Bring back a majority of its servers."
+
+      - alert: QuorateServerCutOff
+        expr: quorate_raft_knows_leader == 0 and on (job) max by (job) (quorate_raft_knows_leader) == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} does not hear the leader. Check its network."
+
+      - alert: QuorateNoFailureTolerance
+        expr: max by (job) (quorate_autopilot_failure_tolerance) == 0 and max by (job) (quorate_raft_voters) > 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }} stops if one more server fails. See quorate operator autopilot state."
+
+      - alert: QuorateFrequentElections
+        expr: sum by (job) (increase(quorate_raft_elections_won_total[15m])) > 4
+        labels: { severity: warning }
+        annotations:
+          summary: "The leader of {{ $labels.job }} changes often. Check the disks and the network."
+
+      - alert: QuorateServerBehind
+        expr: max by (job) (quorate_raft_committed_index) - on (job) group_right quorate_raft_applied_index > 10000
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} does not keep up with the log. Check its disk and its CPU."
+
+      - alert: QuorateSlowDisk
+        expr: rate(quorate_log_sync_seconds_sum[5m]) / rate(quorate_log_sync_seconds_count[5m]) > 0.05
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "A sync takes more than 50 ms on {{ $labels.instance }}. Writes wait for it."
+
+      - alert: QuorateSlowKeys
+        expr: histogram_quantile(0.99, sum by (job, le) (rate(quorate_http_request_seconds_bucket{path="/v1/kv/:key"}[5m]))) > 0.5
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "One in a hundred requests for keys takes more than half a second in {{ $labels.job }}."
+
+      - alert: QuorateRequestsFail
+        expr: sum by (job) (rate(quorate_http_requests_total{status="5xx"}[5m])) / sum by (job) (rate(quorate_http_requests_total[5m])) > 0.05
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "More than 5 % of the requests to {{ $labels.job }} fail. The logs say why."
+
+      - alert: QuorateNearStorageQuota
+        expr: max by (job) (quorate_stored_bytes / quorate_storage_quota_bytes) > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} will soon refuse writes. Delete data, or raise the quota."
+
+      - alert: QuorateCheckpointsFail
+        expr: quorate_log_bytes > 1e8
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "No checkpoint shortens the log of {{ $labels.instance }}. The agent logs why."
+
+      - alert: QuorateFewOpenFilesLeft
+        expr: process_open_fds{job=~"quorate.*"} / process_max_fds > 0.6
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} will soon refuse connections. Raise its limit of open files."
+
+      - alert: QuorateBackupOld
+        expr: quorate_backup_age_seconds > 2 * quorate_backup_interval_seconds or (quorate_backup_interval_seconds unless quorate_backup_age_seconds)
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has no recent backup. The agent logs why."
+
+      - alert: QuorateBackupFails
+        expr: increase(quorate_backup_failures_total[15m]) > 0
+        for: 20m
+        labels: { severity: warning }
+        annotations:
+          summary: "Backups keep failing on {{ $labels.instance }}. The agent logs why."
+
+      - alert: QuorateCertificateExpires
+        expr: quorate_agent_tls_cert_expiry_seconds < 14 * 86400 or quorate_agent_tls_ca_expiry_seconds < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.file }} on {{ $labels.instance }} expires within 14 days. Replace it, and reload."
+
+      - alert: QuorateDatacenterUnreachable
+        expr: max by (job, datacenter) (quorate_wan_reachable) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} reaches no server of {{ $labels.datacenter }}."
+
+      - alert: QuorateReplicationStopped
+        expr: max by (job, kind, prefix, source) (quorate_replication_up) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} gets no changes of {{ $labels.kind }} from {{ $labels.source }}."
