@@ -1,0 +1,102 @@
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: quorate
+spec:
+  serviceName: quorate-servers
+  replicas: 3
+  # No server is ready without a majority, so they must start together. Updates still go one by one.
+  podManagementPolicy: Parallel
+  minReadySeconds: 10
+  selector:
+    matchLabels: &labels
+      app.kubernetes.io/name: quorate
+      app.kubernetes.io/component: server
+  template:
+    metadata:
+      labels: *labels
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 30
+      # The loss of one node must not cost the majority. So the cluster needs three nodes.
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: *labels
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        # Otherwise each start would open the private files to the group.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: quorate
+          image: quorate
+          args: [agent, -config-dir=/etc/quorate.d, -bind=$(POD_IP)]
+          env:
+            - name: POD_IP
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.podIP
+          ports:
+            - { name: server, containerPort: 8300 }
+            - { name: gossip-tcp, containerPort: 8301 }
+            - { name: gossip-udp, containerPort: 8301, protocol: UDP }
+            - { name: http, containerPort: 8500 }
+            - { name: dns-tcp, containerPort: 8600 }
+            - { name: dns-udp, containerPort: 8600, protocol: UDP }
+          # This read succeeds only if a majority answers and this server has all committed writes. It needs no token.
+          # There is no liveness probe: an agent that fails exits, and a restart does not bring back a majority.
+          readinessProbe:
+            httpGet:
+              path: /v1/catalog/service/consul?consistent
+              port: http
+            periodSeconds: 5
+            timeoutSeconds: 3
+            failureThreshold: 2
+          resources:
+            requests:
+              cpu: 250m
+              memory: 512Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          volumeMounts:
+            - { name: config, mountPath: /etc/quorate.d, readOnly: true }
+            - { name: data, mountPath: /var/lib/quorate }
+            - { name: backups, mountPath: /var/backups/quorate }
+      volumes:
+        - name: config
+          projected:
+            defaultMode: 0440
+            sources:
+              - configMap: { name: quorate }
+              - secret: { name: quorate }
+  volumeClaimTemplates:
+    - metadata: { name: data }
+      spec: &claim
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests:
+            storage: 10Gi
+    - metadata: { name: backups }
+      spec: *claim
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: quorate
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: quorate
+      app.kubernetes.io/component: server
