@@ -152,7 +152,21 @@ fn only_the_real_world_touches_the_operating_system() {
 
 #[test]
 fn only_one_folder_knows_the_platform() {
-    let forbidden = ["rustix", "libc::", "std::os", "::unix::", "UnixStream", "UnixListener", "\"/proc", "\"/dev/"];
+    let forbidden = [
+        "rustix",
+        "libc::",
+        "std::os",
+        "::unix::",
+        "UnixStream",
+        "UnixListener",
+        "\"/proc",
+        "\"/dev/",
+        "::windows::",
+        "windows_sys",
+        "cfg(windows",
+        "cfg(unix",
+        "target_os",
+    ];
     let (mut inside, mut wrong) = (0, Vec::new());
     for (file, text) in product_files().iter().filter(|(file, _)| !file.contains("/tests")) {
         // The tests at the end of a file may use the platform. `#[cfg(test)] mod tests;` at its top ends nothing.
@@ -160,7 +174,7 @@ fn only_one_folder_knows_the_platform() {
         for (number, line) in product.lines().enumerate() {
             let code = line.split("//").next().unwrap_or("");
             for name in forbidden.iter().filter(|name| code.contains(**name)) {
-                match file.starts_with("crates/world/src/world/real/linux/") {
+                match file.starts_with("crates/world/src/world/real/platform/") {
                     true => inside += 1,
                     false => wrong.push(format!("{file}:{}: {name}", number + 1)),
                 }
@@ -168,7 +182,7 @@ fn only_one_folder_knows_the_platform() {
         }
     }
     assert!(inside > 0, "the folder has moved");
-    assert!(wrong.is_empty(), "move this to world/real/linux:\n{}", wrong.join("\n"));
+    assert!(wrong.is_empty(), "move this to world/real/platform:\n{}", wrong.join("\n"));
 }
 
 #[test]

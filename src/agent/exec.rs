@@ -119,7 +119,7 @@ fn words(job: &Job, shell: impl Fn(&str) -> Vec<String>) -> Result<(Vec<String>,
         let first = script.strip_prefix(b"#!").and_then(|rest| rest.split(|byte| *byte == b'\n').next());
         let program = String::from_utf8_lossy(first.unwrap_or(SHELL.as_bytes())).trim().to_owned();
         let mut words: Vec<String> = program.splitn(2, char::is_whitespace).map(|word| word.trim().into()).collect();
-        words.push(STDIN_PATH.into());
+        words.push(STDIN_PATH.ok_or("an agent on Windows runs no script from standard input: give a command")?.into());
         return Ok((words, script.into()));
     }
     match &job.args {

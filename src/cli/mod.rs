@@ -165,6 +165,11 @@ pub fn main() -> ExitCode {
     if let Some(code) = real::supervise::hidden(&args) {
         return code;
     }
+    real::process::run_main(args.get(1).is_some_and(|command| command == "agent"), run_arguments)
+}
+
+fn run_arguments() -> ExitCode {
+    let args = std::env::args_os().collect();
     match real::block_on(|world: World| async move { run(&mut Context::real(world), args).await }) {
         Ok(code) => code,
         Err(error) => {
@@ -202,6 +207,7 @@ async fn run(cx: &mut Context, args: Vec<OsString>) -> ExitCode {
         Err(error) => {
             // If standard error is closed, only the exit code is left.
             let _ = writeln!(cx.err, "Error! {error:#}");
+            real::process::report_failure(&format!("{error:#}"));
             ExitCode::FAILURE
         }
     }

@@ -110,7 +110,11 @@ pub(crate) struct LogTargets {
 
 pub(super) fn log_targets(read: &Read) -> Result<LogTargets> {
     let file = |path: &str| -> Result<AuditLog> {
-        let mut path = PathBuf::from(if path.ends_with('/') { format!("{path}consul.log") } else { path.into() });
+        let mut path = PathBuf::from(if path.ends_with(std::path::is_separator) {
+            format!("{path}consul.log")
+        } else {
+            path.into()
+        });
         if path.extension().is_none() {
             path.set_extension("log");
         }

@@ -22,7 +22,7 @@ use crate::limits;
 use crate::node::{self, Ask, Event, Node};
 use crate::telemetry::log::{self, Logs};
 use crate::world::World;
-use crate::world::real::process::{discard_unused_signals, notify_ready, own_pid, raise_open_files};
+use crate::world::real::process::{discard_unused_signals, notify_ready, own_pid, raise_open_files, reap_orphans};
 use crate::world::real::{Signal, Signals};
 
 /// Runs a server, or the agent of a host
@@ -49,6 +49,7 @@ pub async fn run(cx: &mut Context, agent: Agent) -> anyhow::Result<ExitCode> {
     let flags = agent.flags.0;
     let mut signals = Signals::new().context("cannot listen for signals")?;
     discard_unused_signals().context("cannot listen for signals")?;
+    reap_orphans().context("cannot listen for signals")?;
     let config = tokio::select! {
         config = Config::load(&world, &flags) => config?,
         _ = signals.next_stop() => return Ok(ExitCode::FAILURE),

@@ -24,7 +24,7 @@ impl Outputs {
         let (mut outputs, mut warnings) = (Outputs { file: None, syslog: None }, Vec::new());
         match targets.syslog.map(Syslog::open).transpose() {
             Ok(syslog) => outputs.syslog = syslog.map(Arc::new),
-            Err(error) => warnings.push(format!("enable_syslog has no effect: no daemon listens at /dev/log: {error}")),
+            Err(error) => warnings.push(format!("enable_syslog has no effect: {error}")),
         }
         if let Some(settings) = targets.file.clone() {
             match LogFile::start(world, settings, Kind::Log).await {

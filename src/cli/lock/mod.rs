@@ -34,7 +34,8 @@ use held::{Held, Wanted};
     quorate lock -timeout=10s -child-exit-code job './backup.sh && ./upload.sh'\n  \
     quorate lock -shell=false job rsync -a /data/ backup:/data/\n\n\
     The key of the lock is PREFIX/.lock. All commands with the same PREFIX need the same -n. Before the lease of the lock can end, CHILD \
-    gets SIGTERM, and then SIGKILL. This works even if this command hangs or is killed.\n\n\
+    gets SIGTERM, and then SIGKILL. This works even if this command hangs or is killed. On Windows CHILD gets Ctrl-Break in \
+    place of SIGTERM, which reaches only programs with a console, and what CHILD has started ends with it.\n\n\
     CHILD finds in its environment: CONSUL_LOCK_HELD=true, QUORATE_LOCK_KEY, QUORATE_LOCK_FENCE and QUORATE_LOCK_SESSION. It \
     inherits CONSUL_HTTP_TOKEN, but not the value of -token. Inside it, \
     `quorate kv put` and `quorate kv delete` are refused as soon as another session holds the lock.\n\n\
@@ -56,7 +57,7 @@ pub struct Lock {
     /// Pass this command's standard input to CHILD
     #[arg(long)]
     pass_stdin: bool,
-    /// Run CHILD as a command line with $SHELL or /bin/sh
+    /// Run CHILD as a command line with $SHELL or /bin/sh, on Windows with cmd.exe
     #[arg(long, default_value = "true", value_name = "true|false", num_args = 0..=1, require_equals = true,
         default_missing_value = "true", hide_possible_values = true, action = clap::ArgAction::Set,
         value_parser = |text: &str| go_bool(text).ok_or("use true or false"))]
@@ -114,6 +115,9 @@ pub async fn run(cx: &mut Context, lock: Lock) -> anyhow::Result<ExitCode> {
             "Warning: this agent promises no leases and gives no fences, as Consul: the session can be ended before its time, and \
              writes of a holder that was paused are not refused"
         )?;
+    }
+    if let Some(caveat) = supervise::CAVEAT {
+        writeln!(cx.err, "Warning: {caveat}")?;
     }
     let job = job(cx, &lock, &held, ttl)?;
     let (exit, reason) = {

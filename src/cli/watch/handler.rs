@@ -17,6 +17,7 @@ use crate::client::http::{Http, Request};
 use crate::limits;
 use crate::world::World;
 use crate::world::real::child;
+use crate::world::real::shell::SHELL_FLAGS;
 
 pub enum Handler {
     /// The program gets the JSON on its standard input, and the index in `CONSUL_INDEX`.
@@ -53,7 +54,7 @@ impl Script {
 
     /// A command line for a shell.
     pub fn line(shell: String, line: String) -> Script {
-        Script { program: shell, args: vec!["-c".into(), line] }
+        Script { program: shell, args: SHELL_FLAGS.iter().map(ToString::to_string).chain([line]).collect() }
     }
 }
 

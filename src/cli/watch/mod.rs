@@ -19,7 +19,7 @@ use super::argv::go_bool;
 use super::context::Context;
 use super::http_flags::HttpFlags;
 use crate::agent::watches::plan::{FLAG, Kind, Plan, Target};
-use crate::world::real::shell::SHELL;
+use crate::world::real::shell::{SHELL, SHELL_VARIABLE};
 use handler::{Handler, Post, Script};
 
 /// Prints data, or runs a command each time the data changes
@@ -48,7 +48,7 @@ pub struct Watch {
     /// Send each result to this URL with a POST, instead of running a command
     #[arg(long, value_name = "URL", help_heading = "Handler")]
     http_handler: Option<String>,
-    /// Run the command with $SHELL or /bin/sh [default: true]
+    /// Run the command with $SHELL or /bin/sh, on Windows with cmd.exe [default: true]
     #[arg(long, value_name = "true|false", help_heading = "Handler", num_args = 0..=1, require_equals = true)]
     #[arg(action = ArgAction::Set, default_value = "true", default_missing_value = "true", value_parser = truth)]
     #[arg(hide_possible_values = true, hide_default_value = true)]
@@ -100,7 +100,7 @@ impl Watch {
         let script = match (self.shell, &self.command[..]) {
             (_, []) => None,
             (true, words) => {
-                let shell = (cx.var)("SHELL").unwrap_or_else(|| SHELL.into());
+                let shell = (cx.var)(SHELL_VARIABLE).unwrap_or_else(|| SHELL.into());
                 Some(Script::line(shell, words.join(" ")))
             }
             (false, words) => Script::words(words.to_vec()),

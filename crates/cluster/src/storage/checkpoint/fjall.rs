@@ -40,6 +40,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::storage::CURE;
 use crate::world::World;
+use crate::world::real::sync_dir;
 
 /// The only keyspace of a generation.
 const ROWS: &str = "rows";
@@ -299,11 +300,6 @@ fn put_row(put: &mut Put<'_>, last: &mut Vec<u8>, row: CheckpointRow) -> Result<
     put(&key, row)?;
     *last = key;
     Ok(())
-}
-
-/// Writes the names in a directory to the disk.
-fn sync_dir(dir: &Path) -> io::Result<()> {
-    std::fs::OpenOptions::new().read(true).open(dir)?.sync_all()
 }
 
 enum Failure {

@@ -19,8 +19,8 @@ pub async fn run(
     variables: &[(&str, String)],
     input: &[u8],
 ) -> io::Result<ExitStatus> {
-    let mut command = Command::new(program);
-    command.args(args).envs(variables.iter().map(|(name, value)| (name, value))).stdin(Stdio::piped());
+    let mut command = Command::from(super::platform::command(program, args));
+    command.envs(variables.iter().map(|(name, value)| (name, value))).stdin(Stdio::piped());
     let mut child = command.spawn()?;
     let stdin = child.stdin.take();
     let feed = async {

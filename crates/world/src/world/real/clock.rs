@@ -5,25 +5,18 @@
 
 use std::time::{Duration, SystemTime};
 
-use super::linux;
+use super::platform;
 use crate::world::{Clock, Instant, Sleep, WallTime};
 
 /// Counts from the start of the machine, so all its processes have the same clock.
 pub struct RealClock;
 
 /// The clock starts above zero, so that a time-out can be subtracted from `now`.
-const HEAD_START: Duration = Duration::from_secs(60);
-
-impl RealClock {
-    /// The moment as a time since boot, for the kernel's timers.
-    pub(super) fn boot_time(at: Instant) -> Duration {
-        at.since(Instant::default() + HEAD_START)
-    }
-}
+pub(super) const HEAD_START: Duration = Duration::from_secs(60);
 
 impl Clock for RealClock {
     fn now(&self) -> Instant {
-        Instant::default() + HEAD_START + linux::since_boot()
+        Instant::default() + HEAD_START + platform::since_boot()
     }
 
     fn wall(&self) -> WallTime {

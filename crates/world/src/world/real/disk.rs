@@ -12,7 +12,7 @@ use std::time::UNIX_EPOCH;
 use async_trait::async_trait;
 use tokio::sync::oneshot;
 
-use super::linux;
+use super::platform;
 use crate::world::disk::too_large;
 use crate::world::{Disk, File, Lock, OpenMode, WallTime};
 
@@ -53,7 +53,7 @@ impl Syncer {
 
 impl Synced {
     fn run(self) {
-        let written = linux::write_all_at(&self.file, &self.bytes, self.offset).and_then(|()| self.file.sync_data());
+        let written = platform::write_all_at(&self.file, &self.bytes, self.offset).and_then(|()| self.file.sync_data());
         // The caller may be gone, but the write is done.
         let _ = self.done.send(written.map(|()| self.bytes));
     }
@@ -70,9 +70,10 @@ impl Disk for RealDisk {
         let (path, syncer) = (path.to_path_buf(), self.syncer.clone());
         off_thread(move || {
             // Logs and backups contain all values, so only their owner may read them.
-            let mut options = linux::private_options();
-            options.read(true).write(mode != OpenMode::Read).create_new(mode == OpenMode::Create);
-            let file = Arc::new(options.open(path)?);
+            let file = Arc::new(match mode {
+                OpenMode::Create => platform::create_private(&path)?,
+                _ => fs::File::options().read(true).write(mode == OpenMode::Write).open(path)?,
+            });
             Ok(Arc::new(RealFile { file, syncer }) as Arc<dyn File>)
         })
         .await
@@ -112,7 +113,7 @@ impl Disk for RealDisk {
 
     async fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
         let dir = dir.to_path_buf();
-        off_thread(move || linux::create_private_dirs(&dir)).await
+        off_thread(move || platform::create_private_dirs(&dir)).await
     }
 
     async fn create_shared_dir_all(&self, dir: &Path) -> io::Result<()> {
@@ -133,17 +134,17 @@ impl Disk for RealDisk {
     async fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         // The parent of a bare name is empty.
         let dir = Path::new(".").join(dir);
-        off_thread(move || linux::sync_dir(&dir)).await
+        off_thread(move || platform::sync_dir(&dir)).await
     }
 
     fn open_files(&self) -> usize {
-        linux::open_files()
+        platform::open_files()
     }
 
     async fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
         let path = path.to_path_buf();
         off_thread(move || {
-            let file = linux::private_options().create(true).truncate(false).write(true).open(path)?;
+            let file = platform::open_lock(&path)?;
             file.try_lock().map_err(io::Error::from)?;
             Ok(Box::new(RealLock(file)) as Box<dyn Lock>)
         })
@@ -153,8 +154,7 @@ impl Disk for RealDisk {
     async fn created(&self, path: &Path) -> io::Result<Option<WallTime>> {
         let path = path.to_path_buf();
         off_thread(move || {
-            // Fails only if the file system does not know this time.
-            let time = fs::metadata(path)?.created().ok();
+            let time = platform::created(&fs::metadata(path)?);
             let since = time.map(|time| time.duration_since(UNIX_EPOCH).unwrap_or_default());
             Ok(since.map(|since| WallTime(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))))
         })
@@ -163,7 +163,7 @@ impl Disk for RealDisk {
 
     async fn make_private(&self, path: &Path) -> io::Result<bool> {
         let path = path.to_path_buf();
-        off_thread(move || linux::make_private(&path)).await
+        off_thread(move || platform::make_private(&path)).await
     }
 }
 
@@ -189,7 +189,7 @@ impl File for RealFile {
             let mut bytes = vec![0; len];
             let mut filled = 0;
             while filled < len {
-                match linux::read_at(&file, &mut bytes[filled..], offset + filled as u64) {
+                match platform::read_at(&file, &mut bytes[filled..], offset + filled as u64) {
                     Ok(0) => break,
                     Ok(n) => filled += n,
                     Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
@@ -204,7 +204,7 @@ impl File for RealFile {
 
     async fn write_at(&self, offset: u64, bytes: Vec<u8>) -> io::Result<()> {
         let file = self.file.clone();
-        off_thread(move || linux::write_all_at(&file, &bytes, offset)).await
+        off_thread(move || platform::write_all_at(&file, &bytes, offset)).await
     }
 
     async fn sync(&self) -> io::Result<()> {

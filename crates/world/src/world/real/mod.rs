@@ -1,7 +1,7 @@
 //! The real world: this machine. Only this module uses the operating system.
 //!
 //! Each file implements one trait of [`crate::world`] with system calls, and decides nothing. What differs between
-//! platforms is in the folder `linux`.
+//! platforms is in the folder `platform`.
 
 // Clippy denies these calls in all other modules.
 #![allow(clippy::disallowed_methods)]
@@ -9,9 +9,9 @@
 pub mod child;
 mod clock;
 mod disk;
-mod linux;
 mod net;
 pub mod owner;
+mod platform;
 pub mod process;
 pub mod shell;
 mod stream;
@@ -29,8 +29,8 @@ use super::{Abort, BoxTask, Entropy, Given, Machine, Program, Spawn, Usage, Worl
 
 pub use clock::RealClock;
 pub use disk::RealDisk;
-pub use linux::Signals;
 pub use net::RealNetwork;
+pub use platform::{Signals, sync_dir};
 
 pub fn world() -> World {
     World {
@@ -59,7 +59,7 @@ pub struct RealEntropy;
 
 impl Entropy for RealEntropy {
     fn fill(&self, buffer: &mut [u8]) {
-        // Without random bytes nothing is safe. On Linux this cannot fail after the boot.
+        // Without random bytes nothing is safe. This cannot fail after the boot.
         getrandom::fill(buffer).expect("the operating system has randomness");
     }
 }
@@ -79,12 +79,12 @@ impl Spawn for RealSpawn {
     async fn program(&self, words: &[String], given: &Given) -> io::Result<Box<dyn Program>> {
         // Starting a program can block the thread for a millisecond.
         let (words, given) = (words.to_vec(), given.clone());
-        Ok(Box::new(tokio::task::spawn_blocking(move || linux::Running::start(&words, &given)).await??))
+        Ok(Box::new(tokio::task::spawn_blocking(move || platform::Running::start(&words, &given)).await??))
     }
 
     async fn machine(&self, dir: &Path) -> io::Result<Machine> {
         let dir = dir.to_owned();
-        tokio::task::spawn_blocking(move || linux::describe(&dir)).await?
+        tokio::task::spawn_blocking(move || platform::describe(&dir)).await?
     }
 
     fn processors(&self) -> usize {
@@ -93,7 +93,7 @@ impl Spawn for RealSpawn {
     }
 
     fn usage(&self) -> Option<Usage> {
-        linux::usage()
+        platform::usage()
     }
 
     fn variable(&self, name: &str) -> Option<String> {
@@ -111,10 +111,10 @@ impl Abort for TokioTask {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Signal {
-    /// Ctrl-C.
+    /// Ctrl-C, and Ctrl-Break on Windows.
     Interrupt,
-    /// From `kill` and systemd.
+    /// From `kill` and systemd. On Windows: the service is stopped, or the console is closed.
     Terminate,
-    /// `kill -HUP`: reload the configuration.
+    /// `kill -HUP`, or `paramchange` for a Windows service: reload the configuration.
     Hangup,
 }

@@ -11,7 +11,7 @@ use rustls::RootCertStore;
 use tokio::io::{Interest, ReadBuf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket, lookup_host};
 
-use super::linux;
+use super::platform;
 use super::stream::MovableStream;
 use crate::world::{BoxListener, BoxStream, Interface, Link, Listener, Network, Requester, Socket, SocketOwner};
 
@@ -24,8 +24,7 @@ pub struct RealNetwork;
 impl Network for RealNetwork {
     async fn listen(&self, addr: SocketAddr) -> io::Result<BoxListener> {
         let socket = if addr.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-        // A restarted node can use its port again at once.
-        socket.set_reuseaddr(true)?;
+        platform::prepare_listener(&socket, addr)?;
         socket.bind(addr)?;
         Ok(Box::new(RealListener(socket.listen(BACKLOG)?)))
     }
@@ -35,23 +34,19 @@ impl Network for RealNetwork {
     }
 
     async fn bind(&self, addr: SocketAddr) -> io::Result<Arc<dyn Socket>> {
-        let socket = UdpSocket::bind(addr).await?;
-        if addr.ip().is_unspecified() {
-            linux::report_asked_address(&socket)?;
-        }
-        Ok(Arc::new(RealSocket(socket)))
+        Ok(Arc::new(RealSocket(platform::bind_datagrams(addr).await?)))
     }
 
     async fn connect_path(&self, path: &Path) -> io::Result<BoxStream> {
-        linux::connect_path(path).await
+        platform::connect_path(path).await
     }
 
     async fn listen_path(&self, path: &Path, owner: &SocketOwner) -> io::Result<BoxListener> {
-        linux::listen_path(path, owner).await
+        platform::listen_path(path, owner).await
     }
 
     fn links(&self) -> io::Result<Vec<Link>> {
-        let (mut all, default) = (if_addrs::get_if_addrs()?, linux::default_interface());
+        let (mut all, default) = (if_addrs::get_if_addrs()?, platform::default_interface());
         all.sort_by_key(|one| one.index);
         let link = |one: if_addrs::Interface| Link {
             addr: one.ip(),
@@ -94,7 +89,7 @@ impl Network for RealNetwork {
     }
 
     fn host_name(&self) -> String {
-        linux::host_name()
+        platform::host_name()
     }
 }
 
@@ -123,15 +118,19 @@ impl Socket for RealSocket {
 
     fn poll_recv_from(&self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<(usize, SocketAddr)>> {
         let mut buffer = ReadBuf::new(buffer);
-        let from = ready!(self.0.poll_recv_from(cx, &mut buffer))?;
-        Poll::Ready(Ok((buffer.filled().len(), from)))
+        loop {
+            match ready!(self.0.poll_recv_from(cx, &mut buffer)) {
+                Err(error) if platform::is_about_one_datagram(&error) => {}
+                from => return Poll::Ready(from.map(|from| (buffer.filled().len(), from))),
+            }
+        }
     }
 
     fn poll_request(&self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<(usize, Requester)>> {
         loop {
             ready!(self.0.poll_recv_ready(cx))?;
-            match self.0.try_io(Interest::READABLE, || linux::receive_request(&self.0, buffer)) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            match self.0.try_io(Interest::READABLE, || platform::receive_request(&self.0, buffer)) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock || platform::is_about_one_datagram(&error) => {}
                 received => return Poll::Ready(received),
             }
         }
@@ -139,7 +138,7 @@ impl Socket for RealSocket {
 
     async fn reply(&self, datagram: &[u8], to: Requester) -> io::Result<()> {
         let Some(from) = to.asked else { return self.send_to(datagram, to.address).await };
-        self.0.async_io(Interest::WRITABLE, || linux::send_from(&self.0, datagram, from, to.address)).await
+        self.0.async_io(Interest::WRITABLE, || platform::send_from(&self.0, datagram, from, to.address)).await
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -152,7 +151,7 @@ impl Socket for RealSocket {
         self.0.send(datagram).await?;
         // Waiting only for a datagram would miss this report.
         self.0.ready(Interest::READABLE | Interest::ERROR).await?;
-        self.0.take_error()?.map_or(Ok(()), Err)
+        platform::refusal(&self.0)
     }
 }
 

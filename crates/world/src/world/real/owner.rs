@@ -1,3 +1,3 @@
 //! The owners of files.
 
-pub use super::linux::other_owner;
+pub use super::platform::other_owner;

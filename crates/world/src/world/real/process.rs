@@ -1,7 +1,9 @@
-//! CPU time, open files, unused signals, the service manager, syslog, and the permissions of new files.
+//! The start of the program, CPU time, open files, unused signals, orphans, the service manager, syslog, and the
+//! permissions of new files.
 
-pub use super::linux::{
+pub use super::platform::{
     Syslog, cpu_of, create_private_files, discard_unused_signals, notify_ready, own_cpu, raise_open_files,
+    reap_orphans, report_failure, run_main,
 };
 
 pub fn own_pid() -> u32 {

@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
-use super::{RealSpawn, TokioTask, linux};
+use super::{RealSpawn, TokioTask, platform};
 use crate::world::{Abort, BoxTask, Given, Machine, Pool, Program, Spawn, Usage};
 
 /// How long the end of a pool waits for its threads to drop their tasks.
@@ -57,7 +57,7 @@ impl Spawn for Threads {
         let mut builder = if is_alone { Builder::new_current_thread() } else { Builder::new_multi_thread() };
         match pool {
             Pool::Workers => builder.thread_name("worker").on_thread_start(move || POOL.set(number)),
-            Pool::Background => builder.thread_name("background").on_thread_start(linux::lower_thread_priority),
+            Pool::Background => builder.thread_name("background").on_thread_start(platform::lower_thread_priority),
         };
         let runtime = builder.worker_threads(threads).enable_all().build()?;
         let (handle, (stop, stopped), (alive, dropped)) =

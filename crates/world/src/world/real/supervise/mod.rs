@@ -1,16 +1,17 @@
 //! Runs a program that must not live longer than a deadline. Its owner can extend the deadline.
 //!
 //! A supervisor in another process stops the program, also if the owner hangs or is killed. Each platform has its own
-//! supervisor. This module has what they share: the job, its events, and the rule for when to stop it.
+//! supervisor. This module has what they share: the job, its events, the messages, and the rule for when to stop it.
 //!
 //! Start with [`start`].
 
+pub(super) mod protocol;
 pub(super) mod watchdog;
 
 use std::ffi::OsString;
 use std::time::Duration;
 
-pub use super::linux::{Supervised, hidden, start};
+pub use super::platform::{CAVEAT, Supervised, hidden, start};
 
 /// The exit code if a job cannot be started, as in a shell.
 pub const CANNOT_RUN: i32 = 127;
@@ -19,7 +20,7 @@ pub const CANNOT_RUN: i32 = 127;
 pub struct Job {
     /// The program and its arguments. With a shell, the words of a command line.
     pub words: Vec<OsString>,
-    /// Whether to run it with `$SHELL` or `/bin/sh`.
+    /// Whether to run it with the user's shell.
     pub shell: bool,
     /// Whether the job gets the standard input of this process.
     pub pass_stdin: bool,

@@ -1,4 +1,4 @@
-//! Unix sockets, the address that a datagram was sent to, the default route, and the name of this machine.
+//! Unix sockets, the address that a datagram was sent to, and the name of this machine.
 
 use std::fs;
 use std::io::{self, IoSlice, IoSliceMut};
@@ -13,7 +13,7 @@ use nix::sys::socket::{
     ControlMessage, ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, sendmsg, setsockopt, sockopt,
 };
 use nix::unistd::{Group, User};
-use tokio::net::{UdpSocket, UnixListener, UnixStream};
+use tokio::net::{TcpSocket, UdpSocket, UnixListener, UnixStream};
 
 use crate::world::{BoxListener, BoxStream, Listener, Requester, SocketOwner};
 
@@ -72,8 +72,32 @@ impl Listener for PathListener {
     }
 }
 
+/// A restarted node can use its port again at once.
+pub fn prepare_listener(socket: &TcpSocket, _addr: SocketAddr) -> io::Result<()> {
+    socket.set_reuseaddr(true)
+}
+
+pub async fn bind_datagrams(addr: SocketAddr) -> io::Result<UdpSocket> {
+    let socket = UdpSocket::bind(addr).await?;
+    if addr.ip().is_unspecified() {
+        report_asked_address(&socket)?;
+    }
+    super::os::prepare_datagrams(&socket)?;
+    Ok(socket)
+}
+
+/// Whether an error of a receive says nothing about the socket. There are no such errors here.
+pub fn is_about_one_datagram(_error: &io::Error) -> bool {
+    false
+}
+
+/// Fails if the peer of a connected socket has refused a datagram.
+pub fn refusal(socket: &UdpSocket) -> io::Result<()> {
+    socket.take_error()?.map_or(Ok(()), Err)
+}
+
 /// Makes [`receive_request`] learn the asked address.
-pub fn report_asked_address(socket: &UdpSocket) -> io::Result<()> {
+fn report_asked_address(socket: &UdpSocket) -> io::Result<()> {
     match socket.local_addr()? {
         SocketAddr::V4(_) => Ok(setsockopt(socket, sockopt::Ipv4PacketInfo, &true)?),
         SocketAddr::V6(_) => Ok(setsockopt(socket, sockopt::Ipv6RecvPacketInfo, &true)?),
@@ -85,7 +109,11 @@ pub fn receive_request(socket: &UdpSocket, buffer: &mut [u8]) -> io::Result<(usi
     let (mut parts, mut control) = ([IoSliceMut::new(buffer)], nix::cmsg_space!(in6_pktinfo));
     let message = recvmsg::<SockaddrStorage>(socket.as_raw_fd(), &mut parts, Some(&mut control), MsgFlags::empty())?;
     let asked = message.cmsgs()?.find_map(|control| match control {
-        ControlMessageOwned::Ipv4PacketInfo(info) => Some(IpAddr::from(info.ipi_spec_dst.s_addr.to_ne_bytes())),
+        ControlMessageOwned::Ipv4PacketInfo(info) => {
+            // macOS fills in only the address of the header.
+            let asked = if info.ipi_spec_dst.s_addr == 0 { info.ipi_addr } else { info.ipi_spec_dst };
+            Some(IpAddr::from(asked.s_addr.to_ne_bytes()))
+        }
         ControlMessageOwned::Ipv6PacketInfo(info) => Some(IpAddr::from(info.ipi6_addr.s6_addr)),
         _ => None,
     });
@@ -113,16 +141,6 @@ pub fn send_from(socket: &UdpSocket, datagram: &[u8], from: IpAddr, to: SocketAd
             ControlMessage::Ipv6PacketInfo(&v6)
         }
     })?)
-}
-
-/// The network card of the default route for IPv4.
-pub fn default_interface() -> Option<String> {
-    let table = fs::read_to_string("/proc/net/route").ok()?;
-    let defaults = table.lines().filter_map(|line| match *Vec::from_iter(line.split_whitespace()) {
-        [name, "00000000", _, _, _, _, metric, "00000000", ..] => Some((metric.parse::<u32>().ok()?, name)),
-        _ => None,
-    });
-    defaults.min().map(|(_, name)| name.into())
 }
 
 pub fn host_name() -> String {

@@ -1,11 +1,16 @@
 //! The modes and owners of files, access at an offset, and the sync of a directory.
+//!
+//! On macOS `fsync` leaves data in the cache of the drive. The standard library therefore syncs with `F_FULLFSYNC`.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
+use std::time::SystemTime;
 
-use rustix::fs::Mode;
+use rustix::fs::{Mode, statvfs};
+
+use crate::world::Space;
 
 /// The rights of all users but the owner.
 const OTHERS: u32 = 0o077;
@@ -13,10 +18,25 @@ const OTHERS: u32 = 0o077;
 const SHARED: u32 = 0o1000;
 
 /// Options that create a file which only its owner can read.
-pub fn private_options() -> OpenOptions {
+fn private_options() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.mode(0o600);
     options
+}
+
+/// Creates a file that only its owner can read. It must not exist.
+pub fn create_private(path: &Path) -> io::Result<File> {
+    private_options().read(true).write(true).create_new(true).open(path)
+}
+
+/// Opens a file that is only there to be locked, and creates it if necessary.
+pub fn open_lock(path: &Path) -> io::Result<File> {
+    private_options().create(true).truncate(false).write(true).open(path)
+}
+
+/// `None` if the file system does not know this time.
+pub fn created(file: &fs::Metadata) -> Option<SystemTime> {
+    file.created().ok()
 }
 
 /// Creates a directory and its parents. Only their owner can enter them.
@@ -53,7 +73,22 @@ pub fn write_all_at(file: &File, bytes: &[u8], offset: u64) -> io::Result<()> {
     file.write_all_at(bytes, offset)
 }
 
-/// Makes the names in a directory durable.
+/// Makes the names in a directory durable. Blocks.
+///
+/// # Errors
+/// Those of the disk.
 pub fn sync_dir(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
+}
+
+/// The disk that contains a directory.
+pub fn space(dir: &Path) -> io::Result<Space> {
+    let disk = statvfs(dir)?;
+    Ok(Space {
+        total: disk.f_blocks * disk.f_frsize,
+        free: disk.f_bfree * disk.f_frsize,
+        available: disk.f_bavail * disk.f_frsize,
+        files: disk.f_files,
+        files_free: disk.f_ffree,
+    })
 }

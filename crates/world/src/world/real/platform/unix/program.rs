@@ -1,6 +1,6 @@
 //! Runs programs for their result. They can be killed with everything that they have started.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Seek, Write};
 use std::os::fd::OwnedFd;
 use std::pin::Pin;
@@ -8,12 +8,12 @@ use std::process::Stdio;
 use std::task::{Context, Poll};
 
 use async_trait::async_trait;
-use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::net::unix::pipe::Receiver;
 use tokio::process::{Child, Command};
 
+use super::os;
 use crate::world::{Given, Program};
 
 /// A program in its own process group.
@@ -21,27 +21,30 @@ pub struct Running {
     child: Child,
     /// One pipe for both outputs, so that the order stays.
     output: Receiver,
+    _claim: os::Claim,
 }
 
 impl Running {
     /// The program inherits no open files, because the standard library marks all of them.
     pub fn start(words: &[String], given: &Given) -> io::Result<Running> {
         let [name, args @ ..] = words else { return Err(io::ErrorKind::InvalidInput.into()) };
+        let starting = os::Starting::begin();
         let (output, prints) = io::pipe()?;
         let stdin = if given.input.is_empty() { Stdio::null() } else { file_of(&given.input)?.into() };
         let mut command = Command::new(name);
         command.args(args).envs(given.variables.iter().map(|(name, value)| (name, value)));
         command.stdin(stdin).stdout(prints.try_clone()?).stderr(prints).process_group(0);
         let child = command.spawn()?;
+        let _claim = starting.claim(child.id());
         // The command keeps our end of the pipe open, so it must be dropped.
         drop(command);
-        Ok(Running { child, output: Receiver::from_owned_fd(OwnedFd::from(output))? })
+        Ok(Running { child, output: Receiver::from_owned_fd(OwnedFd::from(output))?, _claim })
     }
 }
 
-/// A file in memory with the input. With a pipe, a task would have to wait until the program reads it.
+/// A file without a name, with the input. With a pipe, a task would have to wait until the program reads it.
 fn file_of(bytes: &[u8]) -> io::Result<File> {
-    let mut file = File::from(memfd_create("input", MemfdFlags::CLOEXEC)?);
+    let mut file = os::nameless_file()?;
     file.write_all(bytes)?;
     file.rewind()?;
     Ok(file)
@@ -86,20 +89,11 @@ fn kill_tree(leader: Pid) {
     let mut next = 0;
     while let Some(&process) = found.get(next) {
         let _ = kill_process(process, Signal::STOP);
-        found.extend(children(process));
+        found.extend(os::children(process));
         next += 1;
     }
     let _ = kill_process_group(leader, Signal::KILL);
     for process in found {
         let _ = kill_process(process, Signal::KILL);
     }
-}
-
-/// The processes that the threads of a process have started. If the kernel does not tell, only the group is killed.
-fn children(process: Pid) -> Vec<Pid> {
-    let threads = fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten();
-    let lists = threads.filter_map(|thread| fs::read_to_string(thread.path().join("children")).ok());
-    lists
-        .flat_map(|list| list.split_whitespace().filter_map(|id| Pid::from_raw(id.parse().ok()?)).collect::<Vec<_>>())
-        .collect()
 }

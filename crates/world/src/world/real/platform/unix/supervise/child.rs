@@ -1,22 +1,22 @@
-//! The process that becomes the job. First it ties its life to that of the supervisor.
+//! The process that becomes the job. First it ties its life to that of the supervisor, if the platform can.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 
-use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
+use rustix::process::{Pid, getppid};
 
-use super::Program;
+use super::os;
 use crate::world::real::shell::SHELL;
 use crate::world::real::supervise::CANNOT_RUN;
+use crate::world::real::supervise::protocol::{Program, not_for_users};
 
 /// Becomes the job. Returns only if this fails.
 pub fn main(args: &[OsString]) -> ExitCode {
     let supervisor = args.first().and_then(|pid| pid.to_str()?.parse().ok()).and_then(Pid::from_raw);
     let Some((supervisor, program)) = supervisor.zip(Program::parse(args.get(1..).unwrap_or_default())) else {
-        eprintln!("quorate lock starts this by itself; type: quorate lock PREFIX CHILD...");
-        return ExitCode::FAILURE;
+        return not_for_users();
     };
     let error = exec(supervisor, &program);
     let name = program.words.first().map(OsString::as_os_str).unwrap_or_default();
@@ -25,8 +25,8 @@ pub fn main(args: &[OsString]) -> ExitCode {
 }
 
 fn exec(supervisor: Pid, program: &Program) -> io::Error {
-    if let Err(error) = set_parent_process_death_signal(Some(Signal::KILL)) {
-        return error.into();
+    if let Err(error) = os::die_with_parent() {
+        return error;
     }
     // The supervisor may have been killed before the line above.
     if getppid() != Some(supervisor) {

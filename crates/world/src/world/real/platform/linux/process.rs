@@ -1,18 +1,11 @@
-//! The CPU time of processes, and the limit of open files.
+//! The CPU time of other processes, and the limits, signals and priorities of this one.
 
 use std::fs;
 use std::io;
 use std::time::Duration;
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use rustix::time::ClockId;
-
-use super::clock;
-
-/// The CPU time that this process has used, with all its threads.
-pub fn own_cpu() -> Duration {
-    clock::read(ClockId::ProcessCPUTime)
-}
+use rustix::fs::{MemfdFlags, memfd_create};
+use rustix::process::{Rlimit, Signal};
 
 /// The CPU time that another process has used, to a hundredth of a second.
 ///
@@ -34,22 +27,6 @@ pub fn cpu_of(pid: u32) -> io::Result<Duration> {
 /// Linux always reports a hundred ticks per second.
 const TICK_MILLIS: u64 = 10;
 
-/// How many files this process may have open.
-pub fn open_files() -> usize {
-    let most = getrlimit(Resource::Nofile).current;
-    most.and_then(|most| usize::try_from(most).ok()).unwrap_or(usize::MAX)
-}
-
-/// Lets this process open as many files as the system allows. The usual limit is 1024, but a server has one connection
-/// for each client.
-///
-/// # Errors
-/// Those of the operating system. The limit does not change then.
-pub fn raise_open_files() -> io::Result<()> {
-    let limit = getrlimit(Resource::Nofile);
-    Ok(setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })?)
-}
-
 /// Tells the service manager that the agent is ready, if `NOTIFY_SOCKET` names one.
 ///
 /// # Errors
@@ -62,4 +39,18 @@ pub fn notify_ready() -> io::Result<()> {
 pub fn lower_thread_priority() {
     // Without it, they only wait longer.
     let _ = rustix::process::nice(10);
+}
+
+pub fn most_open_files(limit: Rlimit) -> Option<u64> {
+    limit.maximum
+}
+
+/// The signals without a use that not every Unix has: SIGPWR, and the real-time signals.
+pub fn unused_signals() -> impl Iterator<Item = i32> {
+    std::iter::once(Signal::POWER.as_raw()).chain(34..=64)
+}
+
+/// A file in memory.
+pub fn nameless_file() -> io::Result<fs::File> {
+    Ok(memfd_create("input", MemfdFlags::CLOEXEC)?.into())
 }

@@ -6,6 +6,8 @@ use std::path::PathBuf;
 
 use tracing::Level;
 
+const PATH: &str = if cfg!(target_os = "macos") { "/var/run/syslog" } else { "/dev/log" };
+
 pub struct Syslog {
     socket: UnixDatagram,
     path: PathBuf,
@@ -16,7 +18,8 @@ impl Syslog {
     /// # Errors
     /// No daemon listens.
     pub fn open(facility: u8) -> io::Result<Syslog> {
-        Syslog::at("/dev/log".into(), facility)
+        let named = |error: io::Error| io::Error::new(error.kind(), format!("no daemon listens at {PATH}: {error}"));
+        Syslog::at(PATH.into(), facility).map_err(named)
     }
 
     fn at(path: PathBuf, facility: u8) -> io::Result<Syslog> {

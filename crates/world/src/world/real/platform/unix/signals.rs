@@ -51,7 +51,6 @@ impl Signals {
 /// Those of the operating system.
 pub fn discard_unused_signals() -> io::Result<()> {
     use rustix::process::Signal;
-    const REAL_TIME: std::ops::RangeInclusive<i32> = 34..=64;
     for unused in [
         Signal::USR1,
         Signal::USR2,
@@ -59,13 +58,12 @@ pub fn discard_unused_signals() -> io::Result<()> {
         Signal::VTALARM,
         Signal::PROF,
         Signal::IO,
-        Signal::POWER,
         Signal::XCPU,
         Signal::XFSZ,
     ] {
         drop(signal(SignalKind::from_raw(unused.as_raw()))?);
     }
     // The C library can reserve some of these, and then refuses a handler.
-    REAL_TIME.for_each(|number| drop(signal(SignalKind::from_raw(number))));
+    super::os::unused_signals().for_each(|number| drop(signal(SignalKind::from_raw(number))));
     Ok(())
 }

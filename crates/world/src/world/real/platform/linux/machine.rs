@@ -1,4 +1,4 @@
-//! Reads the information about this machine from `/proc`.
+//! The clock and the default route of this machine, and what `/proc` says about it.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -6,10 +6,32 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use rustix::fs::statvfs;
 use rustix::system::uname;
+use rustix::time::ClockId;
 
-use crate::world::{Machine, Space, Usage};
+use crate::world::real::platform::unix::files::space;
+use crate::world::real::platform::unix::process::{own_cpu, read_clock};
+use crate::world::{Machine, Usage};
+
+/// The time since the start of the machine, including the time in which it was suspended.
+pub fn since_boot() -> Duration {
+    read_clock(ClockId::Boottime)
+}
+
+/// The network card of the default route for IPv4.
+pub fn default_interface() -> Option<String> {
+    let table = fs::read_to_string("/proc/net/route").ok()?;
+    let defaults = table.lines().filter_map(|line| match *Vec::from_iter(line.split_whitespace()) {
+        [name, "00000000", _, _, _, _, metric, "00000000", ..] => Some((metric.parse::<u32>().ok()?, name)),
+        _ => None,
+    });
+    defaults.min().map(|(_, name)| name.into())
+}
+
+/// The defaults allow the largest datagram.
+pub fn prepare_datagrams(_socket: &tokio::net::UdpSocket) -> io::Result<()> {
+    Ok(())
+}
 
 /// The information includes the disk that contains `dir`.
 pub fn describe(dir: &Path) -> io::Result<Machine> {
@@ -25,7 +47,6 @@ pub fn describe(dir: &Path) -> io::Result<Machine> {
         Some((name, number.parse::<u64>().ok()? * if unit == "kB" { 1024 } else { 1 }))
     };
     let processors = fs::read_to_string("/proc/cpuinfo")?;
-    let disk = statvfs(dir)?;
     Ok(Machine {
         name: text(own.nodename()),
         kernel: text(own.release()),
@@ -39,13 +60,7 @@ pub fn describe(dir: &Path) -> io::Result<Machine> {
             .map(|one| BTreeMap::from_iter(pairs(one, ':')))
             .filter(|one| !one.is_empty())
             .collect(),
-        disk: Space {
-            total: disk.f_blocks * disk.f_frsize,
-            free: disk.f_bfree * disk.f_frsize,
-            available: disk.f_bavail * disk.f_frsize,
-            files: disk.f_files,
-            files_free: disk.f_ffree,
-        },
+        disk: space(dir)?,
     })
 }
 
@@ -53,7 +68,7 @@ pub fn usage() -> Option<Usage> {
     let status = BTreeMap::from_iter(pairs(&fs::read_to_string("/proc/self/status").ok()?, ':'));
     let number = |name: &str| status.get(name)?.trim_end_matches(" kB").parse::<u64>().ok();
     Some(Usage {
-        cpu: super::own_cpu(),
+        cpu: own_cpu(),
         resident: number("VmRSS")? * 1024,
         anonymous: number("RssAnon")? * 1024,
         threads: number("Threads")?,

@@ -1,0 +1,11 @@
+//! What only Linux has: `/proc`, timers that count during sleep, the death signal, systemd, and the duty of process 1.
+
+mod children;
+mod machine;
+mod process;
+mod supervise;
+
+pub use children::{Claim, Starting, children, reap_orphans};
+pub use machine::{default_interface, describe, prepare_datagrams, since_boot, usage};
+pub use process::{cpu_of, lower_thread_priority, most_open_files, nameless_file, notify_ready, unused_signals};
+pub use supervise::{CAVEAT, SEND_QUIETLY, Waiter, die_with_parent, own_program};

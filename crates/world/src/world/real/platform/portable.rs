@@ -1,0 +1,125 @@
+//! What macOS and Windows share. sysinfo tells about the machine and its processes.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{Ipv4Addr, UdpSocket};
+use std::time::Duration;
+
+use sysinfo::{
+    CpuRefreshKind, MemoryRefreshKind, Pid, Process, ProcessRefreshKind, ProcessesToUpdate, RefreshKind, System,
+};
+
+use crate::limits;
+use crate::world::real::RealClock;
+use crate::world::{Clock, Instant, Machine, Space, Usage};
+
+/// The fields have the names that they have on Linux.
+pub fn describe(disk: Space) -> io::Result<Machine> {
+    let wanted = RefreshKind::nothing()
+        .with_memory(MemoryRefreshKind::everything())
+        .with_cpu(CpuRefreshKind::nothing().with_frequency())
+        .with_processes(ProcessRefreshKind::nothing().without_tasks());
+    let system = System::new_with_specifics(wanted).map_err(io::Error::other)?;
+    let processor = |cpu: &sysinfo::Cpu| {
+        let speed = cpu.frequency().to_string();
+        named([("vendor_id", cpu.vendor_id().into()), ("model name", cpu.brand().into()), ("cpu MHz", speed)])
+    };
+    Ok(Machine {
+        name: super::host_name(),
+        kernel: System::kernel_version().unwrap_or_default(),
+        architecture: System::cpu_arch(),
+        system: named([("ID", System::distribution_id()), ("VERSION_ID", System::os_version().unwrap_or_default())]),
+        uptime: super::since_boot(),
+        processes: system.processes().len() as u64,
+        memory: named([
+            ("MemTotal", system.total_memory()),
+            ("MemAvailable", system.available_memory()),
+            ("MemFree", system.free_memory()),
+            ("SwapTotal", system.total_swap()),
+            ("SwapFree", system.free_swap()),
+        ]),
+        processors: system.cpus().iter().map(processor).collect(),
+        disk,
+    })
+}
+
+fn named<T, const N: usize>(pairs: [(&str, T); N]) -> BTreeMap<String, T> {
+    pairs.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+}
+
+/// Reads something from one process.
+pub fn ask<T>(pid: u32, wanted: ProcessRefreshKind, read: impl FnOnce(&Process) -> T) -> io::Result<T> {
+    let (mut system, id) = (System::new().map_err(io::Error::other)?, Pid::from_u32(pid));
+    system.refresh_processes_specifics(ProcessesToUpdate::Some(&[id]), true, wanted.without_tasks());
+    system.process(id).map(read).ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("no process {pid}")))
+}
+
+/// sysinfo knows neither the threads nor the anonymous memory, so they are 0.
+pub fn usage() -> Option<Usage> {
+    let read = |own: &Process| Usage {
+        cpu: Duration::from_millis(own.accumulated_cpu_time()),
+        resident: own.memory(),
+        open_files: own.open_files().unwrap_or_default() as u64,
+        ..Usage::default()
+    };
+    ask(std::process::id(), ProcessRefreshKind::nothing().with_cpu().with_memory(), read).ok()
+}
+
+/// The CPU time that a process has used.
+///
+/// # Errors
+/// If there is no such process.
+pub fn cpu_of(pid: u32) -> io::Result<Duration> {
+    ask(pid, ProcessRefreshKind::nothing().with_cpu(), |process| Duration::from_millis(process.accumulated_cpu_time()))
+}
+
+/// The network card of the default route for IPv4.
+pub fn default_interface() -> Option<String> {
+    /// Reserved for documentation (RFC 5737), so only the default route leads there.
+    const ELSEWHERE: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 1);
+    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
+    // This chooses a route, and sends nothing.
+    socket.connect((ELSEWHERE, 9)).ok()?;
+    let own = socket.local_addr().ok()?.ip();
+    if_addrs::get_if_addrs().ok()?.into_iter().find(|card| card.ip() == own).map(|card| card.name)
+}
+
+/// How long a supervisor may wait before it looks at the clock again.
+pub fn tick(next: Option<Instant>) -> Duration {
+    next.map_or(limits::LOCK_TICK, |next| next.since(RealClock.now()).min(limits::LOCK_TICK))
+}
+
+/// All threads keep the priority of the process.
+pub fn lower_thread_priority() {}
+
+/// Does nothing: only systemd waits for this.
+///
+/// # Errors
+/// None on this platform.
+pub fn notify_ready() -> io::Result<()> {
+    Ok(())
+}
+
+/// Does nothing: the agent inherits no orphans on this platform.
+///
+/// # Errors
+/// None on this platform.
+pub fn reap_orphans() -> io::Result<()> {
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_machine_and_this_process_are_described() {
+        let machine = describe(Space::default()).unwrap();
+        assert!(machine.memory["MemTotal"] > machine.memory["MemFree"] && machine.processes > 0, "{machine:?}");
+        assert!(!machine.processors.is_empty() && !machine.kernel.is_empty(), "{machine:?}");
+        let usage = usage().unwrap();
+        assert!(usage.resident > 1 << 20 && usage.open_files >= 3, "{usage:?}");
+        assert!(cpu_of(std::process::id()).unwrap() >= usage.cpu);
+        assert_eq!(cpu_of(i32::MAX.cast_unsigned()).unwrap_err().kind(), io::ErrorKind::NotFound);
+    }
+}

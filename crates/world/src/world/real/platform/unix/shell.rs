@@ -1,0 +1,19 @@
+//! The shell that every machine has.
+
+use std::ffi::OsStr;
+use std::process::Command;
+
+/// The shell, if the user names none.
+pub const SHELL: &str = "/bin/sh";
+/// The variable in which the user names one.
+pub const SHELL_VARIABLE: &str = "SHELL";
+/// The arguments of a shell before a command line.
+pub const SHELL_FLAGS: &[&str] = &["-c"];
+/// The path under which a program opens its standard input as a file, if there is one.
+pub const STDIN_PATH: Option<&str> = Some("/dev/stdin");
+
+pub fn command(program: &OsStr, args: &[impl AsRef<OsStr>]) -> Command {
+    let mut command = Command::new(program);
+    command.args(args);
+    command
+}
