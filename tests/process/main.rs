@@ -26,6 +26,7 @@ mod listeners;
 mod login;
 mod mesh;
 mod migration;
+mod orphans;
 mod policies;
 mod run;
 mod services;
