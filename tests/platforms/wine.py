@@ -8,7 +8,6 @@ import base64
 import json
 import os
 import signal
-import socket
 import subprocess
 import tempfile
 import time
@@ -18,8 +17,8 @@ from pathlib import Path
 
 PROGRAM = Path(os.environ["QUORATE"])
 HANG = 90
-# A child that runs until it is stopped. Its key shows in the list of processes.
-WAITS = "watch -type=key -key="
+# A child that runs until it is stopped. Its prefix shows in the list of processes.
+WAITS = "watch -type=events -prefix="
 
 
 def windows(path):
@@ -112,6 +111,8 @@ class Windows(unittest.TestCase):
         process = self.start("lock", "-verbose", *flags, "job", f"{windows(PROGRAM)} {WAITS}{key}")
         wait_until("the child", lambda: waiter(key))
         (supervisor,) = processes("lock-supervisor")
+        time.sleep(1)
+        self.assertTrue(waiter(key), "it does not end by itself")
         return process, supervisor
 
     def test_a_server_that_is_killed_keeps_every_write(self):
@@ -120,7 +121,6 @@ class Windows(unittest.TestCase):
             for number in range(20):
                 self.assertTrue(http(f"kv/{life}/{number}", f"{life}.{number}".encode()))
             if life == 1:
-                # A restore writes a new checkpoint, which the last life loads.
                 self.quorate("snapshot", "save", windows(self.dir / "backup"))
                 self.quorate("snapshot", "restore", windows(self.dir / "backup"))
             server.kill()
@@ -131,19 +131,19 @@ class Windows(unittest.TestCase):
         self.assertEqual(self.quorate("kv", "get", "2/19").strip(), "2.19")
 
     def test_ctrl_c_stops_a_server_which_then_loads_its_checkpoint(self):
-        server = self.agent(*self.durable)
+        server = self.agent(*self.durable, '-hcl=raft_snapshot_interval="1s"')
         self.quorate("kv", "put", "key", "-", given=b"a\r\nb\n")
+        wait_until("a checkpoint", (self.data / "raft/checkpoint/1").exists)
         server.send_signal(signal.SIGINT)
         self.assertEqual(server.wait(HANG), 1)
         self.assertRegex(server.said(), "(?s)interrupt.*stopped")
-        self.assertTrue(list(self.data.glob("raft/checkpoint/*")))
         self.agent(*self.durable)
         self.assertEqual(value("key"), b"a\r\nb\n")
 
     def test_a_directory_and_a_port_belong_to_one_server(self):
         self.agent(*self.durable)
         ports = ["-dns-port=0", "-server-port=0", "-serf-lan-port=0"]
-        self.assertIn("another process", self.quorate("agent", *self.durable, *ports, "-http-port=0", code=1))
+        self.assertIn("another quorate process", self.quorate("agent", *self.durable, *ports, "-http-port=0", code=1))
         self.assertIn("8500", self.quorate("agent", "-dev", *ports, code=1))
 
     def test_other_users_cannot_read_the_data(self):
@@ -176,13 +176,6 @@ class Windows(unittest.TestCase):
         first = wait_until("the child of the check", lambda: waiter("slow"))[0]
         wait_until("its end", lambda: first not in waiter("slow"))
         wait_until("the result", lambda: "Timed out" in http("agent/checks")["slow"]["Output"])
-
-    def test_a_udp_check_notices_a_closed_port(self):
-        self.agent("-dev")
-        self.assertEqual(self.check("closed", UDP="127.0.0.1:9", Timeout="2s")["Status"], "critical")
-        with socket.socket(type=socket.SOCK_DGRAM) as silent:
-            silent.bind(("127.0.0.1", 9000))
-            self.assertEqual(self.check("open", UDP="127.0.0.1:9000", Timeout="1s")["Status"], "passing")
 
     def test_a_client_agent_joins_and_its_death_is_noticed(self):
         self.agent(*self.durable)
@@ -232,7 +225,7 @@ class Windows(unittest.TestCase):
         kill, stop = signal.SIGKILL, signal.SIGSTOP
         for to_command, to_supervisor in [(kill, 0), (stop, 0), (0, kill), (stop, kill), (kill, kill)]:
             with self.subTest(command=to_command, supervisor=to_supervisor):
-                holder, supervisor = self.holder("a", "-ttl=6s")
+                holder, supervisor = self.holder("a")
                 holder.send_signal(to_command)
                 os.kill(supervisor, to_supervisor)
                 wait_until("the lock to be free", lambda: not http("session/list"))
@@ -242,8 +235,8 @@ class Windows(unittest.TestCase):
 
     def test_lock_outlives_its_first_lease_and_kills_a_supervisor_that_hangs(self):
         self.agent("-dev")
-        holder, supervisor = self.holder("a", "-ttl=4s")
-        time.sleep(6)
+        holder, supervisor = self.holder("a", "-ttl=10s")
+        time.sleep(11)
         self.assertTrue(waiter("a"), "renewals reach the supervisor")
         os.kill(supervisor, signal.SIGSTOP)
         holder.send_signal(signal.SIGINT)

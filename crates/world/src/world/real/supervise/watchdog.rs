@@ -40,6 +40,7 @@ impl Watchdog {
         self.asked.get_or_insert(now);
     }
 
+    #[cfg_attr(windows, allow(dead_code, reason = "there, what a job leaves behind always ends with it"))]
     pub fn stops(&self) -> bool {
         self.termed.is_some()
     }
