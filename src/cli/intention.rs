@@ -125,10 +125,7 @@ pub async fn run(cx: &mut Context, intentions: Intentions) -> anyhow::Result<Exi
                     client.set_intention(&new).await?;
                     continue;
                 }
-                client
-                    .create_intention(&new)
-                    .await
-                    .with_context(|| format!("cannot create {new} (-replace changes one)"))?;
+                client.create_intention(&new).await.with_context(|| format!("cannot create {new}"))?;
                 writeln!(cx.out, "Created: {new}")?;
             }
         }

@@ -5,7 +5,7 @@
 
 use super::server::reply::Failure;
 use super::{Backend, Call, Edge, remote_rights};
-use crate::acl::{Access, Authorizer, Bearer, Denied, Purpose, Resource, Rights};
+use crate::acl::{Access, Authorizer, Bearer, Denied, Purpose, Resource, Rights, UnknownToken};
 use crate::forward::Forwarder;
 use crate::secret::Secret;
 
@@ -52,6 +52,20 @@ impl Call {
         let authorizer = Authorizer::new(rights, caller.filtered().clone());
         may(&authorizer)?;
         Ok(authorizer)
+    }
+
+    /// [`Call::demand`] for a secret. A client agent relies on its cache only if no server answers soon.
+    pub(super) async fn demand_fresh(&self, resource: Resource, name: &str, wanted: Access) -> Result<(), Failure> {
+        let authorizer = self.demand(&|authorizer| authorizer.demand(resource, name, wanted)).await?;
+        if let Backend::Client(forwarder) = &self.edge.backend
+            && !authorizer.is_open()
+        {
+            let asked = Box::pin(remote_rights::resolve(forwarder.clone(), Secret(self.caller.token().into())));
+            if let Some(Ok(rights)) = self.edge.world.timeout(crate::limits::LEAF_RETRY, asked).await {
+                rights.ok_or(UnknownToken)?.demand(resource, name, wanted)?;
+            }
+        }
+        Ok(())
     }
 
     /// Whether the primary datacenter gives the client `acl:write`. With that, an operator sets the replication token of

@@ -66,6 +66,8 @@ pub const WAIT: &[Parameter] = &[
 
 /// Selects nodes.
 pub const NODE_META: Parameter = texts("node-meta", "Only nodes with this metadata, as `key:value`.");
+/// Consul's clients add it to the paths that mean it anyway.
+pub const IN_MESH: Parameter = flag("connect", "Has no effect, because the path asks for the instances in the mesh.");
 /// Selects instances.
 pub const TAG: Parameter = texts("tag", "Only instances with this tag.");
 /// Sorts by distance.

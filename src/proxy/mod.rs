@@ -20,7 +20,7 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, join_all};
 use futures_util::{FutureExt, TryFutureExt};
 use tokio::io::BufReader;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, oneshot};
 
 use self::identity::Identity;
 use self::settings::{Public, Settings};
@@ -49,18 +49,19 @@ enum Port {
     Upstream(Upstream),
 }
 
-/// Runs a proxy. If its registration changes, it opens the ports that differ anew, and open connections go on.
+/// Runs a proxy, and tells `ready` when its ports are open. If its registration changes, it opens the ports that differ
+/// anew, and open connections go on.
 ///
 /// # Errors
 /// The first settings cannot be read or used.
-pub(crate) async fn run(client: Http, source: Source) -> Result<Infallible> {
+pub(crate) async fn run(client: Http, source: Source, ready: oneshot::Sender<()>) -> Result<Infallible> {
     let (world, mut settings) = (client.world().clone(), source.follow(&client).await?);
     let service = settings.borrow().service.clone();
     let (identity, policy) = (identity::follow(&client, &service).await?, inbound::follow(&client, &service));
     // Each connection has two sockets.
     let connections = Arc::new(Semaphore::new(affordable(world.disk.open_files(), limits::PROXY_CONNECTIONS, 4)));
     let proxy = Arc::new(Proxy { world, client, service, identity, connections });
-    let (mut open, mut is_ready): (Vec<(Port, BoxFuture<'_, Infallible>)>, _) = (Vec::new(), false);
+    let (mut open, mut ready): (Vec<(Port, BoxFuture<'_, Infallible>)>, _) = (Vec::new(), Some(ready));
     loop {
         let Settings { service, public, upstreams } = settings.borrow_and_update().clone();
         if service != proxy.service {
@@ -77,11 +78,14 @@ pub(crate) async fn run(client: Http, source: Source) -> Result<Infallible> {
             };
             match listening {
                 Ok(serving) => open.push((port.clone(), serving)),
-                Err(error) if is_ready => tracing::error!(%error, "a port of the proxy stays closed; trying again"),
+                Err(error) if ready.is_none() => {
+                    tracing::error!(%error, "a port of the proxy stays closed; trying again")
+                }
                 Err(error) => return Err(error),
             }
         }
-        if !std::mem::replace(&mut is_ready, true) {
+        if let Some(ready) = ready.take() {
+            let _ = ready.send(());
             tracing::info!(service, "the proxy is ready");
         }
         let (has_any, has_all) = (!open.is_empty(), open.len() == wanted.len());

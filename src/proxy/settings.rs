@@ -10,7 +10,7 @@ use tokio::sync::watch::{Receiver, Sender};
 use super::watch::{self, changed, newest};
 use crate::api::catalog::Service;
 use crate::api::config_entry::{GLOBAL, PROXY_DEFAULTS};
-use crate::api::sidecar::{LOOPBACK, PROXY, Upstream};
+use crate::api::sidecar::{LOOPBACK, PROXY, Upstream, whole};
 use crate::client::http::Http;
 use crate::client::path::Path;
 use crate::error::{Error, Result};
@@ -50,7 +50,7 @@ pub(crate) enum Application {
 type Fields = Map<String, Value>;
 
 fn number(config: &Fields, key: &str) -> Result<Option<u64>> {
-    let parse = |value: &Value| value.as_u64().or_else(|| value.as_str()?.parse().ok());
+    let parse = |value: &Value| value.as_str().map_or_else(|| whole(value), |text| text.parse().ok());
     let wrong = || Error::Operator(format!("{key} in the Config of the proxy must be a whole number"));
     config.get(key).map(|value| parse(value).ok_or_else(wrong)).transpose()
 }
@@ -62,7 +62,7 @@ pub(super) fn timeout(config: &Fields, key: &str, default: Duration) -> Result<D
 
 impl Settings {
     /// `defaults` is the `Config` of `proxy-defaults`.
-    fn of(Service { kind, id, port, proxy, .. }: &Service, defaults: &Fields) -> Result<Settings> {
+    fn of(Service { kind, id, address, port, proxy, .. }: &Service, defaults: &Fields) -> Result<Settings> {
         if kind != PROXY {
             return Err(Error::Operator(format!("the service {id:?} is no proxy: use -sidecar-for for its sidecar")));
         }
@@ -71,7 +71,11 @@ impl Settings {
         config.extend(proxy.config.clone());
         let port = number(&config, "bind_port")?.map_or(Ok(*port), u16::try_from);
         let public = Public {
-            host: config.get("bind_address").and_then(Value::as_str).unwrap_or("0.0.0.0").into(),
+            host: config
+                .get("bind_address")
+                .and_then(Value::as_str)
+                .unwrap_or(if address.is_empty() { "0.0.0.0" } else { address })
+                .into(),
             port: port.map_err(|_| Error::Operator("bind_port must be at most 65535".into()))?,
             application: match proxy.local_service_socket_path.as_str() {
                 "" => Application::Port(or_loopback(&proxy.local_service_address), proxy.local_service_port),

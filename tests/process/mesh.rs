@@ -160,6 +160,11 @@ fn every_request_for_a_certificate_needs_the_right_and_its_key_stays_on_the_agen
     let (status, leaf) = mesh.leaf(&secret("web"));
     assert_eq!((status, &mesh.leaf("root").1), (200, &leaf));
     assert_eq!(["", "unknown", &secret("db")].map(|token| mesh.leaf(token).0), [403; 3]);
+    let stolen = mesh.token("web");
+    let leaf_for = || mesh.leaf(stolen["SecretID"].as_str().unwrap()).0;
+    assert_eq!(leaf_for(), 200);
+    mesh.run("acl token delete", &["-id", stolen["AccessorID"].as_str().unwrap()]);
+    assert_eq!(leaf_for(), 403, "the agent does not rely on the rights that it has cached");
     let sign = |token: &str| {
         let body = json!({"Service": "web", "PublicKey": "AAAA"}).to_string();
         mesh.server.request("POST", &format!("/v1/connect/ca/sign?token={token}"), body.as_bytes()).status

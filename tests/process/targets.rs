@@ -25,7 +25,7 @@ fn example(route: &Route) -> String {
 
 #[test]
 fn every_route_refuses_a_target_that_it_cannot_honour() {
-    const HONOURED: [(&str, &str); 8] = [
+    const HONOURED: [(&str, &str); 11] = [
         ("/v1/acl/binding-rules", "authmethod"),
         ("/v1/acl/tokens", "authmethod"),
         ("/v1/acl/tokens", "servicename"),
@@ -34,6 +34,9 @@ fn every_route_refuses_a_target_that_it_cannot_honour() {
         ("/v1/agent/members", "wan"),
         ("/v1/coordinate/node/{*node}", "segment"),
         ("/v1/coordinate/nodes", "segment"),
+        ("/v1/catalog/connect/{*name}", "connect"),
+        ("/v1/health/connect/{*service}", "connect"),
+        ("/v1/query/{name}/execute", "connect"),
     ];
     let agent = start();
     for route in routes::all() {

@@ -15,6 +15,9 @@ pub(crate) const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(60 *
 
 // --- The catalog -----------------------------------------------------------------------------------------------------
 
+/// A silent connection is probed after this time, and again after each such time. So it ends if its peer's host has died.
+/// Go's number.
+pub const TCP_KEEPALIVE: Duration = Duration::from_secs(15);
 /// A root certificate is valid from this long before its creation, because clocks differ.
 pub const ROOT_LEEWAY: Duration = Duration::from_secs(60);
 

@@ -86,18 +86,25 @@ pub async fn run(cx: &mut Context, flags: Proxy) -> anyhow::Result<ExitCode> {
         _ => bail!("say which proxy this is: -sidecar-for, -proxy-id or -service"),
     };
     let registration = given.filter(|_| flags.register).map(registration);
-    if let Some(registration) = &registration {
-        client.register_service(registration).await?;
-    }
+    let ((ready, listening), mut registered) = (tokio::sync::oneshot::channel(), None);
+    // Its check would fail before its port is open.
+    let register = async {
+        if let (Some(registration), Ok(())) = (&registration, listening.await) {
+            client.register_service(registration).await?;
+            registered = Some(&registration.id);
+        }
+        std::future::pending::<anyhow::Result<ExitCode>>().await
+    };
     let ended = tokio::select! {
         () = (cx.ended)() => Ok(ExitCode::SUCCESS),
-        failed = cx.world.run(Box::pin(proxy::run(client.another(), source))) => match failed {
+        failed = register => failed,
+        failed = cx.world.run(Box::pin(proxy::run(client.another(), source, ready))) => match failed {
             Ok(Err(error)) => Err(error.into()),
             Err(lost) => Err(lost.into()),
         },
     };
-    if let Some(registration) = &registration {
-        client.deregister_service(&registration.id).await?;
+    if let Some(id) = registered {
+        client.deregister_service(id).await?;
     }
     ended
 }
@@ -114,9 +121,6 @@ impl Proxy {
             (own.address, own.port) = address(listen).context("-listen")?;
             (own.proxy.local_service_address, own.proxy.local_service_port) =
                 address(application).context("-service-addr")?;
-            own.proxy
-                .config
-                .extend((!own.address.is_empty()).then(|| ("bind_address".into(), own.address.clone().into())));
         } else if self.upstream.is_empty() {
             bail!("the proxy has nothing to do: give -upstream or -listen");
         }

@@ -15,7 +15,7 @@ use crate::convert::filter::{CatalogInstance, selector};
 use crate::convert::to_api;
 use crate::convert::to_state;
 use crate::http::extract::{self, Query};
-use crate::http::parameters::{CACHED, FILTER, FRESH, NEAR, NODE_META, TAG, WAIT};
+use crate::http::parameters::{CACHED, FILTER, FRESH, IN_MESH, NEAR, NODE_META, TAG, WAIT};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
@@ -70,7 +70,7 @@ pub static ROUTES: &[Route] = &[
         method: Method::GET,
         path: "/v1/catalog/connect/{*name}",
         docs: "Lists the proxies of a service in a service mesh, and the instances that need no proxy (blocking).",
-        parameters: &[FRESH, WAIT, &[CACHED, TAG, NODE_META, NEAR, FILTER]],
+        parameters: &[FRESH, WAIT, &[CACHED, TAG, NODE_META, NEAR, FILTER, IN_MESH]],
         body: Content::Nothing,
         needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
         by: By::Server,

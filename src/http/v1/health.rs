@@ -7,7 +7,7 @@ use crate::acl::Authorizer;
 use crate::convert::filter::{HealthInstance, selector};
 use crate::convert::to_api;
 use crate::http::extract;
-use crate::http::parameters::{CACHED, FILTER, FRESH, NEAR, NODE_META, TAG, WAIT, flag};
+use crate::http::parameters::{CACHED, FILTER, FRESH, IN_MESH, NEAR, NODE_META, TAG, WAIT, flag};
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply::Failure;
 use crate::http::{Call, Outcome, ServerCall};
@@ -57,7 +57,7 @@ pub static ROUTES: &[Route] = &[
         parameters: &[
             FRESH,
             WAIT,
-            &[CACHED, flag("passing", "Only instances whose checks all pass."), TAG, NODE_META, NEAR, FILTER],
+            &[CACHED, flag("passing", "Only instances whose checks all pass."), TAG, NODE_META, NEAR, FILTER, IN_MESH],
         ],
         body: Content::Nothing,
         needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],

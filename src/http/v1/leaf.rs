@@ -77,7 +77,7 @@ async fn leaf(call: Call) -> Outcome {
     let until = world.clock.now() + wait;
     let mut roots = world.timeout(limits::LEAF_RETRY, active_root(&call, 0, Duration::ZERO)).await.flatten();
     loop {
-        call.demand(&|authorizer| authorizer.demand(Resource::Service, &service, Access::Write)).await?;
+        call.demand_fresh(Resource::Service, &service, Access::Write).await?;
         check_service(&service)?;
         let cached = Box::pin(current(&call, &service, roots.as_ref())).await?;
         let now = world.clock.now();

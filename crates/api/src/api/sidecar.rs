@@ -124,6 +124,13 @@ fn sidecar_of(service: &ServiceDefinition, written: Value) -> Result<ServiceDefi
     Ok(own)
 }
 
+/// A whole number in the `Config` of a proxy. Consul stores 1000 there as 1000.0.
+pub fn whole(value: &Value) -> Option<u64> {
+    value
+        .as_u64()
+        .or_else(|| value.as_f64().filter(|number| *number >= 0.0 && number.fract() == 0.0).map(|number| number as u64))
+}
+
 /// An address for `connect`, also of IPv6.
 pub fn host_and_port(host: &str, port: u16) -> String {
     if host.contains(':') && !host.starts_with('[') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
@@ -157,7 +164,7 @@ impl ServiceDefinition {
         let bound =
             proxy.config.get("bind_address").and_then(Value::as_str).filter(|at| !["0.0.0.0", "::"].contains(at));
         let host = bound.into_iter().chain([&*self.address]).find(|host| !host.is_empty()).unwrap_or(LOOPBACK);
-        let port = proxy.config.get("bind_port").and_then(Value::as_u64).and_then(|port| port.try_into().ok());
+        let port = proxy.config.get("bind_port").and_then(whole).and_then(|port| port.try_into().ok());
         let check = |name: String| CheckDefinition { name, ..CheckDefinition::default() };
         self.checks = vec![
             CheckDefinition {
@@ -239,6 +246,14 @@ mod tests {
         own.add_sidecar_checks();
         assert_eq!((&*own.checks[0].tcp, &*own.checks[1].alias_service), ("[fd00::1]:21000", "w1"));
         assert_eq!(read(r#"{"Name": "web", "Connect": {"SidecarService": null}}"#).unwrap().sidecar, None);
+    }
+
+    #[test]
+    fn a_whole_number_can_have_a_point() {
+        assert_eq!(
+            [Value::from(7), 7.0.into(), 7.5.into(), (-7.0).into()].each_ref().map(whole),
+            [Some(7), Some(7), None, None]
+        );
     }
 
     #[test]

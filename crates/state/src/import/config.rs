@@ -66,6 +66,8 @@ impl Entries {
         }
         let is_default = |field: &&str| ["", "default", ANY].contains(&&*record.text(field));
         if !["SourceNS", "DestinationNS", "Namespace", "Partition"].iter().all(is_default) {
+            let label =
+                || format!("{}/{}", ["SourceNS", "Namespace"].map(|field| record.text(field)).concat(), label());
             return report.count("intentions", &label, Err("they are for another namespace".into()));
         }
         let time = |field| record.time(field).ok().flatten().map_or(String::new(), |millis| date(millis / 1000));

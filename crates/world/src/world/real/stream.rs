@@ -21,6 +21,10 @@ pub(super) struct MovableStream {
 impl MovableStream {
     pub fn boxed(stream: TcpStream) -> io::Result<BoxStream> {
         stream.set_nodelay(true)?;
+        // A connection works without it, and some systems refuse it for one that has just ended.
+        let keepalive = socket2::TcpKeepalive::new().with_time(crate::limits::TCP_KEEPALIVE);
+        let _ =
+            socket2::SockRef::from(&stream).set_tcp_keepalive(&keepalive.with_interval(crate::limits::TCP_KEEPALIVE));
         Ok(Box::new(MovableStream { stream: Some(stream), pool: POOL.get() }))
     }
 
