@@ -19,6 +19,7 @@ from tour import NOBODY, dig, hide_repository, tour, tour_with_new_server, wait_
 CONFIG = Path("/etc/quorate.d/quorate.hcl")
 DATA, BACKUPS = Path("/var/lib/quorate"), Path("/var/backups/quorate")
 RELEASE, UPGRADE, CALLS = FILES / "release", FILES / "upgrade", FILES / "calls"
+NOTIFY = FILES / "notify"
 
 
 def one(directory, pattern):
@@ -49,10 +50,12 @@ class Service:
         writable = [f"/var/lib/{unit['StateDirectory']}", unit["ReadWritePaths"].lstrip("-")]
         self.trace = FILES / "trace"
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notify:
-            notify.bind("\0notify")
+            NOTIFY.unlink(missing_ok=True)
+            notify.bind(str(NOTIFY))
+            NOTIFY.chmod(0o777)
             notify.settimeout(240)
             command = [*confined({place: place for place in writable}), *as_user(unit["User"]), *unit["ExecStart"].split()]
-            self.strace = start("service", "strace", "-f", "-o", self.trace, *command, env={**os.environ, "NOTIFY_SOCKET": "@notify"})
+            self.strace = start("service", "strace", "-f", "-o", self.trace, *command, env={**os.environ, "NOTIFY_SOCKET": str(NOTIFY)})
             assert b"READY=1" in notify.recv(100)
         self.pid = child_of(self.strace)
 
