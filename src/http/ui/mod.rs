@@ -55,6 +55,7 @@ static FILES: &[(&str, &[u8])] = files! {
     "html.js"
     "icon.svg"
     "index.html"
+    "intentions.js"
     "keys.js"
     "list.js"
     "live.js"

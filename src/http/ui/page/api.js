@@ -28,10 +28,10 @@ export class Refused extends Error {
   }
 }
 
-/** Reads an answer: its JSON, and the index for the next wait. A missing key has an index, too. */
+/** Reads an answer: its JSON, its headers, and the index for the next wait. A missing key has an index, too. */
 export async function read(response) {
   const index = Number(response.headers.get('X-Consul-Index'));
-  return { data: response.status === 404 ? null : await response.json(), index };
+  return { data: response.status === 404 ? null : await response.json(), headers: response.headers, index };
 }
 
 /** Sends a short request. */

@@ -8,6 +8,7 @@ import { leaderless, lost } from './api.js';
 import { Changes } from './changes.js';
 import { agent, cluster, datacenters, unreachable, useDatacenter, watchCluster } from './cluster.js';
 import { html, render, useEffect, useErrorBoundary, useRef } from './html.js';
+import { Intentions } from './intentions.js';
 import { Keys } from './keys.js';
 import { Locks } from './locks.js';
 import { Node, Nodes } from './nodes.js';
@@ -24,6 +25,7 @@ const VIEWS = {
   overview: Overview,
   services: (at) => (at.name ? html`<${Service} key=${at.name} ...${at} />` : html`<${Services} ...${at} />`),
   nodes: (at) => (at.name ? html`<${Node} key=${at.name} ...${at} />` : html`<${Nodes} ...${at} />`),
+  intentions: Intentions,
   keys: Keys,
   key: Keys,
   locks: Locks,
@@ -39,6 +41,7 @@ const MENU = {
   overview: ['overview'],
   services: ['services'],
   nodes: ['nodes'],
+  intentions: ['intentions'],
   keys: ['keys', 'key'],
   locks: ['locks', 'sessions'],
   changes: ['changes'],

@@ -139,7 +139,12 @@ function lags(replica) {
 
 /** What a replica has. */
 function copied({ Kind, Prefix }) {
-  return Kind === 'keys' ? Prefix : t(Kind === 'tokens' ? 'tokens' : 'policies');
+  return Kind === 'keys' ? Prefix : t(viewOf(Kind));
+}
+
+/** The view that shows a copy of this kind. */
+function viewOf(kind) {
+  return kind === 'config' ? 'intentions' : kind;
 }
 
 /** `0.6 ms`, `1.2 sec`, `3 min` */
@@ -175,7 +180,7 @@ function Copies({ replicas }) {
     <ul class="rows between">
       ${replicas.map(
         (one) => html`<li key=${`${one.Kind} ${one.Prefix}`}>
-          <a href=${link(one.Kind, one.Prefix)}>
+          <a href=${link(viewOf(one.Kind), one.Prefix)}>
             <${State} of=${lags(one) ? 'warning' : 'passing'} hidden />
             <strong class=${one.Prefix && 'mono'}>${copied(one)}</strong>
             <span class="faint">${t('replica.from', { name: one.SourceDatacenter })}</span>

@@ -7,11 +7,12 @@
 
 import { shared } from './shared.js';
 
-const VIEWS = ['', ...'overview services nodes keys key locks sessions changes tokens policies roles'.split(' ')];
+const VIEWS = ['', ...'overview services nodes intentions keys key locks sessions changes tokens policies roles'.split(' ')];
 /** Views of Consul's page, by their names in its addresses, where the datacenter comes first: links to those lead here too. */
 const CONSUL = {
   services: 'services',
   nodes: 'nodes',
+  intentions: 'intentions',
   kv: 'keys',
   'lock-sessions': 'sessions',
   tokens: 'tokens',
