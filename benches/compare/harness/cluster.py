@@ -82,15 +82,12 @@ class Cluster:
     def cpu(self) -> float:
         """The CPU time of all processes until now, in seconds."""
         self.check_running()
-        stats = (Path(f"/proc/{process.pid}/stat").read_text() for process in self.processes.values())
-        ticks = sum(int(field) for stat in stats for field in stat.rpartition(")")[2].split()[11:13])
-        return ticks / os.sysconf("SC_CLK_TCK")
+        return sum(cpu_time(process.pid) for process in self.processes.values())
 
     def memory(self) -> list[int]:
         """The resident memory of each process, in bytes."""
         self.check_running()
-        stats = (Path(f"/proc/{process.pid}/statm").read_text() for process in self.processes.values())
-        return [int(stat.split()[1]) * os.sysconf("SC_PAGE_SIZE") for stat in stats]
+        return [resident_memory(process.pid) for process in self.processes.values()]
 
     def rest(self) -> None:
         """Waits until the processes use at most a fifth of a core, but no longer than 20 s."""
@@ -99,6 +96,15 @@ class Cluster:
             time.sleep(0.25)
             if self.cpu() - before <= 0.05:
                 return
+
+
+def cpu_time(pid: int) -> float:
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return sum(int(ticks) for ticks in fields[11:13]) / os.sysconf("SC_CLK_TCK")
+
+
+def resident_memory(pid: int) -> int:
+    return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
 
 
 def first_line(*command: str) -> str:

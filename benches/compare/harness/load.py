@@ -26,7 +26,8 @@ class Load:
 
     addresses: Sequence[str]
     paths: Sequence[str]
-    # http, watch (blocking queries), dns, etcd or zookeeper.
+    # http, watch (blocking queries), dns, etcd or zookeeper. With tcp, a path is the number of bytes to fetch from the
+    # generator's own server. tcp-once is the same, with a new connection for each request.
     protocol: str = "http"
     # With DNS, the record type.
     method: str = "GET"

@@ -2,6 +2,8 @@
 //
 // It reads one Load as JSON from its standard input, connects, prints "ready", sends requests, and prints one Result as
 // JSON. It stops after Seconds, after Count requests, or at the end of its input, whichever comes first.
+//
+// With the arguments "serve ADDRESS", it is the server for the protocols tcp and tcp-once instead.
 package main
 
 import (
@@ -21,6 +23,8 @@ const timeout = 15 * time.Second
 var protocols = map[string]func(*Load) Dialer{
 	"http":      httpClients,
 	"dns":       dnsClients,
+	"tcp":       tcpClients,
+	"tcp-once":  tcpOnceClients,
 	"etcd":      etcdClients,
 	"zookeeper": zookeeperClients,
 }
@@ -28,6 +32,9 @@ var protocols = map[string]func(*Load) Dialer{
 func main() {
 	log.SetFlags(0)
 	debug.SetGCPercent(400)
+	if len(os.Args) == 3 && os.Args[1] == "serve" {
+		log.Fatalf("load: %v", serveTCP(os.Args[2]))
+	}
 	var load Load
 	input := json.NewDecoder(os.Stdin)
 	input.DisallowUnknownFields()

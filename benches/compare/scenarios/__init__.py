@@ -1,7 +1,7 @@
 """The scenarios, by their names on the command line."""
 
 from harness.cli import Scenario
-from scenarios import costs, disk, overload, production, routes, scale, stores, workers
+from scenarios import costs, disk, overload, production, proxy, routes, scale, stores, workers
 
 SCENARIOS = {
     "stores": Scenario(stores.run, "reads and writes beside Consul, etcd and ZooKeeper; draws stores.svg", 1.5, 5),
@@ -9,6 +9,7 @@ SCENARIOS = {
     "costs": Scenario(costs.run, "work that must not grow with tokens, history or other services", 1, 3),
     "routes": Scenario(routes.run, "each read route and DNS question, at a usual size and at ten times that", 0.3, 3),
     "workers": Scenario(workers.run, "expensive reads with one and two worker threads", 3, 5),
+    "proxy": Scenario(proxy.run, "the CPU time and memory of `connect proxy`, beside Consul's", 3, 5),
     "scale": Scenario(scale.run, "100,000 instances, 10,000 watchers and 500 check changes a second", 300),
     "overload": Scenario(overload.run, "twice the writes that a cluster can serve, while sessions are renewed", 30),
     "disk": Scenario(disk.run, "the size of the checkpoint while 10 MB of keys are overwritten", 40),
