@@ -277,6 +277,127 @@ test('quick: nothing that is shown runs as a script', async () => {
   await agent.request('DELETE', '/v1/kv/evil?recurse');
 });
 
+test('quick: intentions are listed by precedence, checked, made, changed and deleted', async () => {
+  const own = await Agent.dev();
+  const exact = (source, destination) => `/v1/connect/intentions/exact?${new URLSearchParams({ source, destination })}`;
+  const evil = '<img src=x onerror="window.hacked=1">';
+  const enter = async (page, fields) => {
+    for (const [name, text] of Object.entries(fields)) {
+      await page.focus(`input[name=${name}]`);
+      await page.type(text);
+    }
+  };
+  const check = async (page, source, destination) => {
+    await enter(page, { source, destination });
+    await page.press('Enter');
+  };
+  try {
+    const look = async (page) => {
+      await page.sees('No intentions yet.', 'Allow The default, where no intention matches');
+      await check(page, evil, 'db');
+      await page.sees(`${evil} may connect to db. No intention matches`);
+
+      await own.put(exact('*', '*'), { Action: 'deny' });
+      await own.put(exact('web', '*'), { Action: 'allow', Description: evil });
+      await own.put('/v1/config', { Kind: 'service-defaults', Name: 'admin', Protocol: 'http' });
+      const Permissions = [{ Action: 'allow', HTTP: { PathPrefix: '/<b>status' } }];
+      await own.put('/v1/config', { Kind: 'service-intentions', Name: 'admin', Sources: [{ Name: 'web', Permissions }] });
+      await page.sees(
+        `Deny web → admin has HTTP permissions precedence 9 Allow web → * ${evil} precedence 6 Deny * → * precedence 5`,
+        `${evil} may not connect to db. Decided by * → *`,
+      );
+      await check(page, 'web', 'admin');
+      await page.sees('web may not connect to admin.');
+      await fitsAPhone(page, 'intentions');
+      await page.call('Emulation.clearDeviceMetricsOverride');
+
+      // A new description keeps the permissions, and an action replaces them.
+      await page.click('Decided by web → admin');
+      await page.sees('it denies every connection', '/<b>status');
+      await enter(page, { Description: 'status only' });
+      await page.click('Save');
+      await until('the description', async () => (await own.get(exact('web', 'admin'))).Description === 'status only');
+      assert.deepEqual((await own.get(exact('web', 'admin'))).Permissions, Permissions);
+      await page.seesNo('Discard');
+      await page.click('Allow');
+      await page.click('Save');
+      await page.sees('web may connect to admin.');
+      await page.seesNo('HTTP permissions');
+
+      await page.click('New intention');
+      await enter(page, { SourceName: 'web', DestinationName: 'admin' });
+      await page.click('Create');
+      await page.sees('There is an intention for this pair already.');
+      assert.equal((await own.get(exact('web', 'admin'))).Action, 'allow');
+      await enter(page, { SourceName: 'web-*', DestinationName: 'db' });
+      await page.click('Create');
+      await page.sees('The agent refuses:', 'wildcard');
+      await enter(page, { SourceName: 'api', Description: 'orders' });
+      await page.click('Allow');
+      await page.click('Create');
+      await page.sees('Allow api → db orders precedence 9');
+      assert.equal((await own.get(exact('api', 'db'))).Action, 'allow');
+
+      await page.click('Source, destination or description');
+      await page.type('ORDERS');
+      await page.sees('1 here');
+      await page.click('api → db');
+      await enter(page, { Description: 'mine' });
+      await own.put(exact('api', 'db'), { Action: 'deny', Description: 'orders leak' });
+      await page.sees('Somebody else has changed this since', 'orders leak');
+      await fitsAPhone(page, 'an intention');
+      await page.call('Emulation.clearDeviceMetricsOverride');
+      assert.equal(await page.run('document.querySelector("form .first").disabled'), true);
+      await page.click('Drop mine');
+      await page.click('Delete');
+      await page.sees('Delete api → db?', 'That can allow these connections.');
+      await page.run('document.querySelector("dialog[open] .danger").click()');
+      await page.sees('api → db is deleted.', 'Nothing found.');
+      await assert.rejects(own.get(exact('api', 'db')), /404/);
+
+      // An intention of the older API keeps its ID and its metadata.
+      const old = { SourceName: 'api', DestinationName: 'mail', Action: 'allow', Meta: { ticket: '7' } };
+      const { ID } = await own.request('POST', '/v1/connect/intentions', old);
+      await page.go(`${own.url}/ui/dc1/intentions`);
+      await page.click('api → mail');
+      await page.click('Deny');
+      await page.click('Save');
+      await page.sees('Deny api → mail');
+      const { Action, Meta } = await own.get(`/v1/connect/intentions/${ID}`);
+      assert.deepEqual({ Action, Meta }, { Action: 'deny', Meta: old.Meta });
+      assert.equal(await page.run('window.hacked ?? document.querySelector("main :is(img, b)")'), null);
+    };
+    await at('intentions', look, { agent: own });
+  } finally {
+    await own.stop();
+  }
+});
+
+test('intentions with a token that may only read those of one service', async () => {
+  const closed = await Agent.closed('10000000-0000-4000-8000-000000000001');
+  try {
+    for (const destination of ['db', 'vault']) {
+      await closed.put(`/v1/connect/intentions/exact?source=web&destination=${destination}`, { Action: 'allow' });
+    }
+    await closed.put('/v1/acl/policy', { Name: 'db', Rules: 'service "db" { policy = "read" }' });
+    const { SecretID } = await closed.put('/v1/acl/token', { Policies: [{ Name: 'db' }] });
+    const look = async (page) => {
+      await page.click('Sign in');
+      await page.type(SecretID);
+      await page.press('Enter');
+      await page.sees('1 here Allow web → db precedence 9 Deny The default');
+      await page.click('web → db');
+      await page.click('Deny');
+      await page.click('Save');
+      await page.sees('You may not do or see this');
+      assert.equal((await closed.get('/v1/connect/intentions/exact?source=web&destination=db')).Action, 'allow');
+    };
+    await at('intentions', look, { agent: closed });
+  } finally {
+    await closed.stop();
+  }
+});
+
 test('quick: another datacenter is chosen, changed, and lost', async () => {
   const east = await Agent.datacenter('east');
   let west;
