@@ -59,7 +59,7 @@ pub static ROUTES: &[Route] = &[
     Route {
         method: Method::PUT,
         path: "/v1/connect/ca/configuration",
-        docs: "Sets the configuration of the certificate authority. Another key replaces the root.",
+        docs: "Sets the configuration of the certificate authority, and replaces the root if it names another key.",
         parameters: &[],
         body: Content::Json("`Provider` and `Config`."),
         needs: &[Right::Operator(Access::Write)],
@@ -79,7 +79,7 @@ pub static ROUTES: &[Route] = &[
     Route {
         method: Method::POST,
         path: SIGN,
-        docs: "Signs the public key of a service. Agents use it for their leaf certificates.",
+        docs: "Signs the public key of a service, for an agent that makes a leaf certificate.",
         parameters: &[],
         body: Content::Json("`Service` and `PublicKey`."),
         needs: &[Right::Service(Access::Write)],

@@ -123,7 +123,7 @@ pub static ROUTES: &[Route] = &[
     Route {
         method: Method::POST,
         path: "/v1/agent/connect/authorize",
-        docs: "Says whether the holder of a certificate may connect to a service. The caller verifies the certificate.",
+        docs: "Says whether the holder of a certificate that the caller has verified may connect to a service.",
         parameters: &[],
         body: Content::Json("`Target` and `ClientCertURI`."),
         needs: &[Right::Service(Access::Write)],
