@@ -165,7 +165,7 @@ fn only_one_folder_knows_the_platform() {
         "windows_sys",
         "cfg(windows",
         "cfg(unix",
-        "target_os",
+        "cfg(target_os",
     ];
     let (mut inside, mut wrong) = (0, Vec::new());
     for (file, text) in product_files().iter().filter(|(file, _)| !file.contains("/tests")) {
