@@ -81,7 +81,7 @@ impl Directory {
     /// Writes a backup under another name, reads it back, loads it, and then renames it. Returns it with its size.
     ///
     /// The directory is never created: if it is missing, its disk may not be mounted.
-    pub async fn write(&self, backup: Backup, time: WallTime) -> Result<(Entry, usize)> {
+    pub async fn write(&self, backup: Box<Backup>, time: WallTime) -> Result<(Entry, usize)> {
         let entry = Entry { revision: backup.state.revision(), time: WallTime(time.0 / 1000 * 1000) };
         let (disk, unverified, path) = (&self.world.disk, self.dir.join(self.unverified()), self.path(entry));
         self.remove(&unverified).await?;
@@ -99,7 +99,7 @@ impl Directory {
         written
     }
 
-    async fn write_verified(&self, path: &Path, backup: Backup) -> Result<usize> {
+    async fn write_verified(&self, path: &Path, backup: Box<Backup>) -> Result<usize> {
         let (world, lost) = (&self.world, |lost: TaskLost| Error::Retry(lost.to_string()));
         let unwritten = |error: io::Error| self.failed("write", path, &error);
         // The file comes first, so that the next process finds it if the work ends this one.

@@ -141,9 +141,9 @@ impl Backups {
         Ok(())
     }
 
-    async fn read(&self, consistency: Consistency) -> Result<Backup> {
+    async fn read(&self, consistency: Consistency) -> Result<Box<Backup>> {
         let answer = self.store.backup(&ReadOptions { consistency, ..ReadOptions::default() }).await?;
-        answer.value.ok_or_else(|| Error::Bug("a backup without a state".into()))
+        answer.value.map(Box::new).ok_or_else(|| Error::Bug("a backup without a state".into()))
     }
 
     fn directory(&self, cluster: Uuid) -> Directory {

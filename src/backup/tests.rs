@@ -21,14 +21,15 @@ const CLUSTER: Uuid = Uuid::from_u128(0xc1 << 120);
 const MORNING: u64 = 1_800_000_000_000;
 
 /// A backup of a state after this many writes.
-fn backup(writes: u64) -> Backup {
+fn backup(writes: u64) -> Box<Backup> {
     let mut state = State::default();
     for number in 0..writes {
         let (key, value) = (Key::from(&b"k"[..]), Bytes::from(number.to_string()));
         let command = Command::KvSet { key, value, flags: 0, cas: None };
         state.apply(1, &state::Entry { time: LogTime(number), request: None, command, rights: None }, &mut Vec::new());
     }
-    Backup { state: state.backup(), origin: Origin { cluster: CLUSTER, index: writes, term: 1, servers: Vec::new() } }
+    let origin = Origin { cluster: CLUSTER, index: writes, term: 1, servers: Vec::new() };
+    Box::new(Backup { state: state.backup(), origin })
 }
 
 fn directory(world: &World, disk: impl Disk + 'static) -> Directory {
