@@ -43,6 +43,9 @@ fn fill(agent: &Agent) -> Value {
     put(&format!("/v1/event/fire/{MARK}"), json!(MARK));
     put("/v1/acl/policy", json!({"Name": MARK, "Rules": ""}));
     put("/v1/acl/role", json!({"Name": MARK}));
+    put("/v1/config", json!({"Kind": "service-defaults", "Name": MARK}));
+    let source = json!({"Name": "web", "Action": "deny", "LegacyID": MARK});
+    put("/v1/config", json!({"Kind": "service-intentions", "Name": MARK, "Sources": [source]}));
     let query = json!({"Name": MARK, "Service": {"Service": "plain"}}).to_string();
     let query: Value = serde_json::from_str(&ask(agent, ROOT, "POST", "/v1/query", &query).text()).unwrap();
     let session = put("/v1/session/create", json!({"Name": MARK, "TTL": "1h"}));
@@ -70,6 +73,7 @@ fn example(path: &str, ids: &Value, column: usize) -> (String, String) {
         "/v1/session/node/{node}" => MARK.into(),
         _ if path.contains("/session/") => id("session"),
         "/v1/query/{id}" => id("query"),
+        "/v1/config/{entry}" => format!("service-defaults/{MARK}"),
         "/v1/health/state/{state}" => "any".into(),
         "/v1/acl/policy/{id}" | "/v1/acl/role/{id}" => format!("name/{MARK}"),
         "/v1/acl/token/{accessor}" => "00000000-0000-0000-0000-000000000002".into(),
@@ -91,6 +95,14 @@ fn example(path: &str, ids: &Value, column: usize) -> (String, String) {
         "/v1/query" => (r#"{"Name": "other", "Service": {"Service": "other"}}"#, ""),
         "/v1/coordinate/update" => (r#"{"Node": "nowhere", "Coord": {"Vec": [0, 0, 0, 0, 0, 0, 0, 0]}}"#, ""),
         "/v1/session/create" => ("{}", ""),
+        "/v1/config" => (r#"{"Kind": "service-defaults", "Name": "other"}"#, ""),
+        "/v1/agent/connect/authorize" => {
+            (r#"{"Target": "db", "ClientCertURI": "spiffe://a/ns/default/dc/a/svc/a"}"#, "")
+        }
+        path if path.starts_with("/v1/connect/intentions") => (
+            r#"{"SourceName": "web", "DestinationName": "quokka", "Action": "allow"}"#,
+            "?source=web&destination=quokka&by=destination&name=quokka",
+        ),
         // This stream has no end. An invalid level is refused at once, but only after the rights were checked.
         "/v1/agent/monitor" => ("", "?loglevel=x"),
         "/v1/agent/maintenance" => ("", "?enable=false"),

@@ -396,7 +396,9 @@ fn stale_reads_and_the_agent_work_without_a_leader() {
         let saved = agent.run(&["snapshot", "save", "-stale", "-token", ROOT, file.to_str().unwrap()]);
         assert!(saved.status.success(), "{}", stderr(&saved));
         for path in &paths {
-            assert_eq!(get(agent, ROOT, &format!("{path}?stale")).status, 200, "{path}");
+            let names = if path.contains("intentions") { "&by=source&name=a&source=a&destination=b" } else { "" };
+            let status = if path.ends_with("/exact") { 404 } else { 200 };
+            assert_eq!(get(agent, ROOT, &format!("{path}?stale{names}")).status, status, "{path}");
         }
         for path in ["/v1/snapshot?stale", "/v1/acl/tokens?stale", "/v1/kv/a?stale&index=1", "/v1/agent/self"] {
             assert_eq!([ROOT, "", UNKNOWN].map(|token| get(agent, token, path).status), [200, 403, 403], "{path}");

@@ -13,7 +13,6 @@ use crate::support::{Agent, free_port, program, stderr, wait_until};
 struct Mesh {
     server: Agent,
     host: Agent,
-    port: u16,
     proxies: Vec<Child>,
     _data: TempDir,
 }
@@ -28,14 +27,14 @@ impl Drop for Mesh {
 
 impl Mesh {
     fn start() -> Mesh {
-        let (gossip, port, data) = (free_port(), free_port(), TempDir::new().unwrap());
+        let (gossip, data) = (free_port(), TempDir::new().unwrap());
         let acl = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" agent = "root" } }"#;
         let server = Agent::start(&["-dev", acl, &format!("-serf-lan-port={gossip}")]);
         let settings = json!({"data_dir": data.path(), "node_name": "host", "bind_addr": "127.0.0.1",
-            "retry_join": [format!("127.0.0.1:{gossip}")], "ports": {"serf_lan": 0, "dns": -1}});
-        let host = Agent::spawn_on(&[acl.into(), format!("-hcl={settings}")], port);
+            "retry_join": [format!("127.0.0.1:{gossip}")]});
+        let host = Agent::spawn(&[acl, &format!("-hcl={settings}")]);
         host.wait_for_leader();
-        Mesh { server, host, port, proxies: Vec::new(), _data: data }
+        Mesh { server, host, proxies: Vec::new(), _data: data }
     }
 
     fn run(&self, command: &str, rest: &[&str]) {
@@ -69,7 +68,7 @@ impl Mesh {
             "-token",
             secret,
             "-http-addr",
-            &format!("127.0.0.1:{}", self.port),
+            &self.host.http.to_string(),
         ]);
         self.proxies.push(proxy.stdout(Stdio::null()).spawn().unwrap());
         token

@@ -171,20 +171,22 @@ fn a_backup_that_is_not_whole_changes_nothing() {
     let mut damaged = whole.clone();
     damaged[whole.len() / 2] ^= 1;
     for (content, says) in [
-        (&damaged[..], "the backup is damaged"),
+        // The bit can also be in the name of a part.
+        (&damaged[..], "the backup is damaged|not a whole backup"),
         (&whole[..whole.len() / 2], "the backup is damaged: it ends early"),
         (b"[]", "it does not begin as gzip does"),
         (b"", "it is empty"),
     ] {
+        let says = |text: String| says.split('|').any(|words| text.contains(words));
         fs::write(&file, content).unwrap();
         let refused = agent.run(&["snapshot", "restore", text(&file)]);
         assert_eq!(refused.status.code(), Some(1));
-        assert!(stderr(&refused).contains(says) && stderr(&refused).contains(text(&file)), "{}", stderr(&refused));
+        assert!(says(stderr(&refused)) && stderr(&refused).contains(text(&file)), "{}", stderr(&refused));
         let inspect = quorate(&["snapshot", "inspect", text(&file)]);
-        assert_eq!((inspect.status.code(), stderr(&inspect).contains(says)), (Some(1), true));
+        assert_eq!((inspect.status.code(), says(stderr(&inspect))), (Some(1), true));
         // The server checks the file itself.
         let answer = agent.put("/v1/snapshot", content);
-        assert_eq!((answer.status, answer.text().contains(says)), (400, true), "{}", answer.text());
+        assert_eq!((answer.status, says(answer.text())), (400, true), "{}", answer.text());
     }
 
     let mut upload = TcpStream::connect(agent.http).unwrap();

@@ -53,7 +53,9 @@ fn every_route_refuses_a_target_that_it_cannot_honour() {
                 assert_refused(&format!("{name}=1"), "", &format!("Invalid query parameter: {name:?}"));
             }
         }
-        let registers = ["/v1/agent/service/", "/v1/agent/check/"].iter().any(|path| route.path.starts_with(path));
+        let registers = ["/v1/agent/service/", "/v1/agent/check/", "/v1/agent/connect/"]
+            .iter()
+            .any(|path| route.path.starts_with(path));
         if route.by != By::Node || !(route.method.is_safe() || registers) {
             assert_refused("dc=dc2", "", "No path to datacenter");
             assert_refused("datacenter=dc2", "", "No path to datacenter");
@@ -97,8 +99,11 @@ fn every_command_refuses_another_datacenter() {
     let (agent, dir) = (start(), tempfile::tempdir().unwrap());
     let backup = dir.path().join("backup").display().to_string();
     assert!(agent.run(&["snapshot", "save", "-datacenter=dc1", &backup]).status.success());
-    let [bearer, sink] = ["bearer", "sink"].map(|name| dir.path().join(name).display().to_string());
+    let [bearer, sink, entry, authority] =
+        ["bearer", "sink", "entry", "authority"].map(|name| dir.path().join(name).display().to_string());
     std::fs::write(&bearer, "jwt").unwrap();
+    std::fs::write(&entry, "kind = \"mesh\"").unwrap();
+    std::fs::write(&authority, "provider = \"consul\"").unwrap();
     let all = commands(&[]);
     assert!(all.contains(&"operator raft remove-peer".into()), "{all:?}");
     for command in all {
@@ -114,6 +119,13 @@ fn every_command_refuses_another_datacenter() {
             ["acl", _, "read" | "update" | "delete" | "clone"] | [.., "remove-peer" | "deregister"] => &["-id", ID],
             ["acl", "set-agent-token"] => &["dns", ID],
             ["event"] | ["services", "register"] => &["-name=a"],
+            ["config", "write"] => &[&entry],
+            ["config", "list"] => &["-kind=mesh"],
+            ["config", _] => &["-kind=mesh", "-name=mesh"],
+            ["connect", "ca", "set-config"] => &["-config-file", &authority],
+            ["connect", "proxy"] => &["-service=a", "-upstream=b:1"],
+            ["intention", "match"] => &["a"],
+            ["intention", "create" | "check" | "get" | "delete"] => &["a", "b"],
             ["exec"] => &["true"],
             ["force-leave" | "rtt"] | ["kv", "get" | "put" | "delete"] => &["a"],
             ["join"] => &["127.0.0.1:1"],

@@ -378,5 +378,12 @@ fn the_mesh_keeps_its_format() {
         codec::hex(&codec::seal(&entry(command)).unwrap())
     });
     assert_eq!(load(rows(&state)).unwrap().config().intentions().count(), 1);
-    assert_eq!(format!("{} {}", entries.join(" "), state.digest()), "MESHFORMAT");
+    assert_eq!(
+        format!("{} {}", entries.join(" "), state.digest()),
+        "040efaaf0c00001d0010736572766963652d64656661756c74730177027b7d010000 04069dd1a300001d020164010001770\
+         11c7b224e616d65223a2277222c22416374696f6e223a2264656e79227d00 04fb76bf7900001b0530613a3062016e070230\
+         63100102030405060708090a0b0c0d0e0f1008090370656d016b00 049540d73300001c000530613a30620001027b7d07010\
+         132016e07023063100102030405060708090a0b0c0d0e0f1008090370656d016b0163010900 17b71ee4021cafebfd0c1299\
+         211cdfc6"
+    );
 }
