@@ -58,6 +58,7 @@ impl Workload for Mesh {
             if round == 3 {
                 let _ = client.call(Method::POST, "/v1/connect/ca/rotate", Value::Null).await;
             }
+            asks_cache(&client, ["roots", "roots for an unknown token"]);
             let _ = client.get::<Value>(LEAF).await;
             if client.shared.setup.access && client.get::<Value>(&format!("{LEAF}?token=unknown")).await.is_ok() {
                 client
@@ -97,6 +98,13 @@ fn action(is_allowed: bool) -> &'static str {
     if is_allowed { "allow" } else { "deny" }
 }
 
+/// For certificates and decisions, a client agent asks its own cache, and so keeps these answers current.
+fn asks_cache(client: &Client, questions: [&str; 2]) {
+    for question in questions {
+        client.shared.asks_cache(&client.machine.name, client.http.server(), question);
+    }
+}
+
 /// Each round has its own source, because a write without an answer can come late.
 async fn decide(client: &mut Client, round: u32) -> Result<(), String> {
     let (pair, began) = (format!("source=shop-{round}&destination=till"), trace::now());
@@ -119,6 +127,7 @@ async fn follows(client: &mut Client, is_allowed: bool) -> Result<(), String> {
     let active = roots["Roots"].as_array().into_iter().flatten().find(|root| root["Active"] == true);
     let cross_signed =
         active.and_then(|root| root["IntermediateCerts"][0].as_str()).ok_or("M3: no root is cross-signed")?;
+    asks_cache(client, ["roots", "intentions"]);
     let leaf: Value = client.get(LEAF).await?;
     if !leaf["CertPEM"].as_str().is_some_and(|chain| chain.ends_with(cross_signed)) {
         return Err("M3: the certificate is of an earlier root".into());
