@@ -23,29 +23,45 @@ fn nothing_acknowledged_is_lost_when_the_server_is_killed_under_load() {
     let dir = tempfile::tempdir().unwrap();
     let mut agent = start(dir.path());
     let port = agent.http.port();
-    let bench = Command::new(program())
-        .args(["bench", "-check", "-clients=8", "-duration=10s", "-format=json"])
-        .arg(format!("-http-addr={}", agent.http))
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
     let mut args = vec!["agent".to_string(), format!("-http-port={port}")];
     args.extend(durable(dir.path()));
-    for _ in 0..4 {
-        // Each round lasts for a few hundred writes, however fast the machine is.
-        let start = revision(&agent);
-        crate::support::wait_until("some writes", || revision(&agent) > start + 200 || !alive(&agent));
-        agent.kill();
-        agent = Agent::spawn_on(&args, port);
-        agent.wait_for_leader();
+    let (mut kills, mut acknowledged) = (0, 0);
+    // On a slow machine, one run of the load ends before the fourth kill.
+    for _ in 0..8 {
+        let mut bench = Command::new(program())
+            .args(["bench", "-check", "-clients=8", "-duration=10s", "-format=json"])
+            .arg(format!("-http-addr={}", agent.http))
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        while kills < 4 {
+            // Each round lasts for a few hundred writes, however fast the machine is.
+            let (start, mut ended) = (revision(&agent), false);
+            crate::support::wait_until("some writes", || {
+                ended = bench.try_wait().unwrap().is_some();
+                ended || revision(&agent) > start + 200 || !alive(&agent)
+            });
+            if ended {
+                break;
+            }
+            agent.kill();
+            kills += 1;
+            agent = Agent::spawn_on(&args, port);
+            agent.wait_for_leader();
+        }
+        let output = bench.wait_with_output().unwrap();
+        let report = String::from_utf8_lossy(&output.stdout).into_owned();
+        assert!(output.status.success(), "{report}{}", String::from_utf8_lossy(&output.stderr));
+        let report: serde_json::Value = serde_json::from_str(&report).unwrap();
+        assert_eq!(report["lost"], 0, "{report}");
+        acknowledged += report["acknowledged"].as_u64().unwrap();
+        if kills == 4 {
+            break;
+        }
     }
-    let output = bench.wait_with_output().unwrap();
-    let report = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(output.status.success(), "{report}{}", String::from_utf8_lossy(&output.stderr));
-    let report: serde_json::Value = serde_json::from_str(&report).unwrap();
-    assert_eq!(report["lost"], 0, "{report}");
-    assert!(report["acknowledged"].as_u64().unwrap() > 800, "{report}");
+    assert_eq!(kills, 4);
+    assert!(acknowledged > 800, "{acknowledged}");
 }
 
 fn revision(agent: &Agent) -> u64 {
