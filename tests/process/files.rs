@@ -127,6 +127,8 @@ fn handlers_get_the_umask_and_the_shell_of_the_operator_and_the_data_stays_priva
     let _agent =
         Agent::spawn_by(command, &["agent".into(), format!("-http-port={port}"), format!("-hcl={settings}")], port);
     wait_until("the handler", || std::fs::read_to_string(path("seen")).is_ok_and(|seen| seen == "yes\n"));
+    // Watches start before the agent writes this file.
+    wait_until("the pid file", || path("pid").exists());
     let mode = |name| path(name).metadata().unwrap().permissions().mode() & 0o777;
     assert_eq!(["seen", "pid", "data"].map(mode), [0o644, 0o644, 0o700]);
 }
