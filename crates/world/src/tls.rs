@@ -116,11 +116,19 @@ pub fn provider() -> Arc<CryptoProvider> {
             reason = "it has no key exchange that withstands quantum computers; the other provider builds for minutes"
         )]
         let mut provider = ring::default_provider();
-        // Clients offer the first group. The library's default is by far the slowest.
+        // A client sends a key of the first group.
         provider.kx_groups = vec![X25519, SECP256R1, SECP384R1];
         curves::extend(&mut provider);
         Arc::new(provider)
     });
+    PROVIDER.clone()
+}
+
+/// [`provider`] with only the key exchanges that are cheap. A server of the library takes P-384 or P-521 whenever a
+/// client offers it, whatever their order. That costs another round trip, and several times the CPU time.
+fn fast_provider() -> Arc<CryptoProvider> {
+    static PROVIDER: LazyLock<Arc<CryptoProvider>> =
+        LazyLock::new(|| Arc::new(CryptoProvider { kx_groups: vec![X25519, SECP256R1], ..(*provider()).clone() }));
     PROVIDER.clone()
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A side can have several certificates and trust several authorities. Each side sends the names of its authorities,
 //! and the other one chooses a certificate that fits. So keys and authorities can be replaced while old and new ones
-//! are in use.
+//! are in use. Only TLS 1.3 is spoken, of which every implementation has one of the cheap key exchanges.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use rustls::{ClientConfig, Error, RootCertStore, ServerConfig, SignatureScheme};
 
 use super::normalize::{Place, normalized};
 use super::verifier::{self, OfServers};
-use super::{Credential, Time, provider};
+use super::{Credential, Time, fast_provider};
 use crate::world::World;
 
 /// One side of a connection.
@@ -32,7 +32,8 @@ pub struct Side {
 /// # Errors
 /// Clients need a certificate, but there is no authority.
 pub fn server(world: &World, side: Side, anybody: bool) -> Result<Arc<ServerConfig>, Error> {
-    let builder = ServerConfig::builder_with_details(provider(), Time::of(world)).with_protocol_versions(&[&TLS13])?;
+    let builder =
+        ServerConfig::builder_with_details(fast_provider(), Time::of(world)).with_protocol_versions(&[&TLS13])?;
     let clients = verifier::of_clients(side.believes.clone(), anybody)?;
     let mut config = builder.with_client_cert_verifier(clients).with_cert_resolver(Arc::new(Shown(side.shows)));
     // No tickets, so that every new connection checks the certificates.
@@ -54,7 +55,8 @@ pub fn client(world: &World, side: Side, name: Option<ServerName<'static>>) -> R
 /// The same.
 pub fn client_of(world: &World, side: Side, name: Option<Name>) -> Result<Arc<ClientConfig>, Error> {
     let believed = OfServers { hints: Some(side.believes.subjects()), roots: side.believes, name };
-    let builder = ClientConfig::builder_with_details(provider(), Time::of(world)).with_protocol_versions(&[&TLS13])?;
+    let builder =
+        ClientConfig::builder_with_details(fast_provider(), Time::of(world)).with_protocol_versions(&[&TLS13])?;
     let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(believed));
     let mut config = builder.with_client_cert_resolver(Arc::new(Shown(side.shows)));
     config.resumption = Resumption::disabled();
@@ -152,8 +154,34 @@ impl ResolvesClientCert for Shown {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
+
+    /// A side that is `localhost`, and trusts its own authority.
+    pub fn side(world: &World) -> Side {
+        let issued = crate::tls::testing::Issued::new(world, &["localhost"]);
+        let certified = CertifiedKey::from_der(vec![issued.certificate], issued.key, &fast_provider()).unwrap();
+        let mut believes = RootCertStore::empty();
+        believes.add(issued.authority).unwrap();
+        Side {
+            shows: vec![Credential { certified: certified.into(), authorities: Vec::new() }],
+            believes: believes.into(),
+        }
+    }
+
+    #[test]
+    fn two_nodes_agree_on_the_first_key_that_the_client_sends() {
+        crate::world::real::block_on(async |world| {
+            let side = side(&world);
+            let acceptor = tokio_rustls::TlsAcceptor::from(server(&world, side.clone(), true).unwrap());
+            let connector = tokio_rustls::TlsConnector::from(client(&world, side, None).unwrap());
+            let (here, there) = tokio::io::duplex(64 * 1024);
+            let (client, _server) =
+                tokio::join!(connector.connect("localhost".try_into().unwrap(), here), acceptor.accept(there));
+            assert_eq!(client.unwrap().get_ref().1.handshake_kind(), Some(rustls::HandshakeKind::Full));
+        })
+        .unwrap();
+    }
 
     #[test]
     fn only_a_server_of_some_datacenter_has_the_name_for_the_wan() {

@@ -18,9 +18,9 @@ use crate::world::{BoxListener, BoxStream, Interface, Network, World};
 
 /// A certificate with its key and its authority.
 pub struct Issued {
-    authority: CertificateDer<'static>,
+    pub(super) authority: CertificateDer<'static>,
     pub(super) certificate: CertificateDer<'static>,
-    key: PrivateKeyDer<'static>,
+    pub(super) key: PrivateKeyDer<'static>,
 }
 
 impl Issued {
