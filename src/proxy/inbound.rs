@@ -9,9 +9,10 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use http::StatusCode;
 
+use super::Proxy;
+use super::relay::{buffered, relay};
 use super::settings::{Application, Public};
 use super::watch::{self, Followed, changed, newest};
-use super::{Proxy, buffered, relay};
 use crate::api::intention::{ALLOW, DEFAULT_HEADER, Decision, Intention, decide};
 use crate::client::http::{Http, Reply};
 use crate::client::path::Path;

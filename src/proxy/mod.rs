@@ -8,6 +8,7 @@
 mod identity;
 mod inbound;
 mod outbound;
+mod relay;
 mod settings;
 mod watch;
 
@@ -19,7 +20,6 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
 use futures_util::{FutureExt, TryFutureExt};
-use tokio::io::BufReader;
 use tokio::sync::{Semaphore, oneshot};
 
 use self::identity::Identity;
@@ -153,15 +153,4 @@ impl Proxy {
             }
         }
     }
-}
-
-/// TLS alone would read 4 KiB with each system call.
-fn buffered(stream: BoxStream) -> BoxStream {
-    Box::new(BufReader::with_capacity(limits::PROXY_BUFFER, stream))
-}
-
-/// Copies in both directions until both have ended. The end of one direction is passed on.
-async fn relay(mut one: BoxStream, mut other: BoxStream) -> io::Result<()> {
-    let size = limits::PROXY_BUFFER;
-    tokio::io::copy_bidirectional_with_sizes(&mut one, &mut other, size, size).await.map(drop)
 }

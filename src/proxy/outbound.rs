@@ -10,9 +10,10 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use serde::Deserialize;
 
+use super::Proxy;
+use super::relay::{buffered, relay};
 use super::settings::timeout;
 use super::watch::{self, Followed, newest};
-use super::{Proxy, buffered, relay};
 use crate::api::catalog::ServiceEntry;
 use crate::api::sidecar::{PROXY, Upstream};
 use crate::client::http::{Http, Reply};
