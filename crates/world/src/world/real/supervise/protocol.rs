@@ -95,8 +95,16 @@ pub fn deadline(until: Instant) -> String {
     format!("until {}\n", until.0)
 }
 
-pub fn until(line: &str) -> Option<Instant> {
+fn until(line: &str) -> Option<Instant> {
     line.strip_prefix("until ")?.parse().ok().map(Instant)
+}
+
+/// The watchdog for the owner's first lines, which begin with the deadline. Later orders can arrive together with it.
+pub fn first_orders(lines: impl IntoIterator<Item = String>, margins: Margins, now: Instant) -> Option<Watchdog> {
+    let mut lines = lines.into_iter();
+    let mut watchdog = Watchdog::new(margins, until(&lines.next()?)?);
+    lines.for_each(|line| obey(&line, &mut watchdog, now));
+    Some(watchdog)
 }
 
 /// Passes a line of the owner to the watchdog.
@@ -119,4 +127,22 @@ pub fn event(line: &str) -> Option<Event> {
         "failed" => Event::Failed(rest.into()),
         _ => return None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::watchdog::Step;
+    use super::*;
+
+    #[test]
+    fn orders_that_arrive_with_the_first_deadline_are_obeyed() {
+        let (margins, now) = (Margins { term: Duration::from_nanos(10), kill: Duration::from_nanos(1) }, Instant(0));
+        let first_step = |text: &str| {
+            first_orders(Words::default().hear(text.as_bytes()), margins, now).map(|mut watchdog| watchdog.step(now))
+        };
+        assert_eq!(first_step(""), None);
+        assert_eq!(first_step("until 100\n"), Some(Step::Wait(Some(Instant(90)))));
+        assert_eq!(first_step("until 100\nuntil 200\n"), Some(Step::Wait(Some(Instant(190)))));
+        assert_eq!(first_step("until 100\nstop\n"), Some(Step::Term));
+    }
 }

@@ -20,7 +20,7 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command};
 
-use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, sendmsg};
+use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, send, sendmsg};
 use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
 
 use super::os;
@@ -85,8 +85,8 @@ impl Supervised {
 
     fn tell(&self, message: &str) {
         // If the supervisor does not read this, it still obeys the last deadline. If it is gone, the reading side
-        // notices.
-        let _ = self.control.try_write(message.as_bytes());
+        // notices. tokio's `try_write` would send nothing until the runtime has polled the new socket.
+        let _ = send(&self.control, message.as_bytes(), os::SEND_QUIETLY);
     }
 
     /// The next message. It is safe to drop the future.
@@ -135,5 +135,27 @@ impl Supervised {
     /// Whether the job's group has a process. A process that has ended still counts until somebody has waited for it.
     pub fn group_lives(&self) -> bool {
         self.job.is_some_and(|group| test_kill_process_group(group).is_ok())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn orders_are_sent_before_the_runtime_has_polled_the_socket() {
+        let heard = crate::world::real::block_on(async |_| {
+            let (ours, theirs) = UnixStream::pair().unwrap();
+            ours.set_nonblocking(true).unwrap();
+            let control = tokio::net::UnixStream::from_std(ours).unwrap();
+            let mut supervisor = Command::new("true").spawn().unwrap();
+            supervisor.wait().unwrap();
+            let job = Supervised { control, supervisor, heard: Vec::new(), job: None };
+            job.extend(Instant(7));
+            job.stop();
+            drop(job);
+            io::read_to_string(theirs).unwrap()
+        });
+        assert_eq!(heard.unwrap(), "until 7\nstop\n");
     }
 }

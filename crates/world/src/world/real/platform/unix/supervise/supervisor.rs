@@ -28,7 +28,7 @@ pub fn supervise(margins: Margins, program: &Program) -> io::Result<()> {
     let mut owner = UnixStream::from(rustix::stdio::stdin().try_clone_to_owned()?);
     let (first, stdin) = receive(&owner)?;
     let mut words = Words::default();
-    let Some(until) = words.hear(&first).find_map(|line| protocol::until(&line)) else { return Ok(()) };
+    let Some(watchdog) = protocol::first_orders(words.hear(&first), margins, RealClock.now()) else { return Ok(()) };
     let child = match start(program, stdin) {
         Ok(child) => child,
         Err(error) => return writeln!(owner, "failed {error}"),
@@ -36,7 +36,6 @@ pub fn supervise(margins: Margins, program: &Program) -> io::Result<()> {
     let _ = writeln!(owner, "started {}", child.id());
     let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw).ok_or(io::ErrorKind::InvalidData)?;
     let waiter = os::Waiter::new(pid)?;
-    let watchdog = Watchdog::new(margins, until);
     Supervisor { owner, words, listens: true, child, pid, waiter, watchdog }.run()
 }
 

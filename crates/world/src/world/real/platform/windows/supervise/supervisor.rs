@@ -29,9 +29,7 @@ pub fn supervise(pipe: &OsStr, margins: Margins, program: &Program) -> io::Resul
         let _outlived = ctrl_break()?;
         let mut owner = Owner { pipe: ClientOptions::new().open(pipe)?, words: Words::default() };
         let Some(first) = owner.hear().await else { return Ok(()) };
-        let Some(until) = first.iter().find_map(|line| protocol::until(line)) else { return Ok(()) };
-        let mut watchdog = Watchdog::new(margins, until);
-        first.iter().for_each(|line| protocol::obey(line, &mut watchdog, RealClock.now()));
+        let Some(watchdog) = protocol::first_orders(first, margins, RealClock.now()) else { return Ok(()) };
         match command_of(program).and_then(|command| in_job(command).wrap(KillOnDrop).spawn()) {
             Ok(job) => watch(&mut owner, job, watchdog).await?,
             Err(error) => owner.tell(&format!("failed {error}")).await,
