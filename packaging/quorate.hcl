@@ -3,8 +3,6 @@
 #
 #   sudo quorate validate /etc/quorate.d && sudo systemctl restart quorate
 
-data_dir = "/var/lib/quorate"
-
 # The agent refuses to start if other hosts could reach it without a key or a certificate.
 require_auth = true
 
@@ -13,14 +11,17 @@ ui_config {
   enabled = true
 }
 
-# Choose one of three roles before the first start, and remove the "#" from its lines.
+# Choose one of three roles, and remove the "#" from its lines. Without a role the agent has no data_dir, and does not
+# start. So it cannot leave the data of a client agent there, which a server would refuse.
 
 # Role: the only server, for this host alone.
+#data_dir         = "/var/lib/quorate"
 #server           = true
 #bootstrap_expect = 1
 #bind_addr        = "127.0.0.1"
 
 # Role: one of three servers. All agents need the same key, from `quorate keygen`.
+#data_dir         = "/var/lib/quorate"
 #server           = true
 #bootstrap_expect = 3
 #bind_addr        = "10.0.0.1"
@@ -28,6 +29,7 @@ ui_config {
 #encrypt          = "KEY"
 
 # Role: the agent of any other host.
+#data_dir   = "/var/lib/quorate"
 #bind_addr  = "10.0.0.4"
 #retry_join = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
 #encrypt    = "KEY"

@@ -118,6 +118,8 @@ def check_package(ending, install, remove, unit, stop):
     verify(unit)
     assert not Path("/usr/bin/consul").exists()
     assert run(*NOBODY, "cat", CONFIG, check=False).returncode != 0, "others can read the configuration"
+    early = run(*as_user("quorate"), "quorate", "agent", f"-config-dir={CONFIG.parent}", check=False)
+    assert early.returncode == 1 and not any(DATA.iterdir()), f"a start without a role must leave nothing: {early}"
     CONFIG.write_text(mine := choose(CONFIG.read_text(), "# Role: the only server", "# Option for servers"))
     service = Service(unit)
     tour("/usr/bin/quorate")
