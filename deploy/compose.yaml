@@ -5,7 +5,7 @@
 name: quorate
 
 x-server: &server
-  image: quorate
+  # No `image`: builds that write one name at the same time fail. Each server gets its own name for the same layers.
   build:
     context: ..
     dockerfile: deploy/Dockerfile

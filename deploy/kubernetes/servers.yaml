@@ -4,6 +4,8 @@ metadata:
   name: quorate
 spec:
   serviceName: quorate-servers
+  # For a new cluster, bootstrap_expect in server.hcl must be the same. To go from five to three, only lower this:
+  # autopilot removes the two servers. After `quorate leave` a pod would restart, and join again.
   replicas: 3
   # No server is ready without a majority, so they must start together. Updates still go one by one.
   podManagementPolicy: Parallel

@@ -27,6 +27,7 @@ project = json.loads(run(*compose, env={**os.environ, "QUORATE_KEY": run("quorat
 servers, checks = [], {}
 for name, service in project["services"].items():
     assert Path(service["build"]["context"], service["build"]["dockerfile"]).is_file()
+    assert "image" not in service, "builds that write one name at the same time fail"
     assert all(port["host_ip"] == "127.0.0.1" for port in service.get("ports", [])), "the API has no access control"
     mounts = {mount["target"]: volume(mount["source"]) for mount in service["volumes"]}
     for config in service["configs"]:
