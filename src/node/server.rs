@@ -60,7 +60,11 @@ async fn warn_about_quota(store: Store) {
         let near = quota.filter(|quota| bytes >= quota / 100 * limits::QUOTA_WARNING_PERCENT);
         if let Some(quota) = near {
             let cure = "delete data, or raise it with quorate operator cluster set -quota-bytes";
-            tracing::warn!(bytes, quota, "at the storage quota, writes that add data are refused: {cure}");
+            tracing::warn!(
+                bytes,
+                quota,
+                "the data is near or at the storage quota, where writes that add data fail: {cure}"
+            );
         }
         store.world().sleep(if near.is_some() { limits::QUOTA_WARNING_PAUSE } else { limits::QUOTA_POLL }).await;
     }

@@ -34,10 +34,27 @@ fn the_quota_warns_refuses_and_lets_data_be_deleted() {
     assert!(set(100_000).status.success());
     assert!(stdout(&agent.run(&["operator", "cluster", "status"])).contains("QuotaBytes = 100000"));
     assert_eq!(agent.put("/v1/kv/large", vec![b'x'; 90_000]).status, 200);
-    wait_until("the warning", || agent.log().contains("at the storage quota"));
+    wait_until("the warning", || agent.log().contains("near or at the storage quota"));
     assert_eq!(agent.put("/v1/kv/last", vec![b'x'; 10_000]).status, 200);
     let refused = stderr(&agent.run(&["kv", "put", "more", "x"]));
     assert!(refused.contains("Storage quota exceeded") && refused.contains("-quota-bytes"), "{refused}");
     assert_eq!(agent.request("DELETE", "/v1/kv/large", b"").status, 200);
     assert_eq!(agent.put("/v1/kv/more", "x").status, 200);
+}
+
+#[test]
+fn a_release_cannot_store_a_large_value_above_the_quota() {
+    let agent = Agent::start(&["-dev"]);
+    assert_eq!(agent.put("/v1/catalog/register", r#"{"Node": "n", "Address": "10.0.0.1"}"#).status, 200);
+    let session = agent.put("/v1/session/create", r#"{"Node": "n", "Checks": []}"#).json();
+    let lock = |verb: &str, key: &str, bytes: usize| {
+        agent.put(&format!("/v1/kv/{key}?{verb}={}", session["ID"].as_str().unwrap()), vec![b'x'; bytes]).text()
+    };
+    assert_eq!(lock("acquire", "large", 10_000).trim(), "true");
+    assert!(agent.run(&["operator", "cluster", "set", "-quota-bytes=1"]).status.success());
+    assert_eq!(lock("acquire", "small", 1).trim(), "true");
+    let refused = lock("release", "small", 10_000);
+    assert!(refused.contains("Storage quota exceeded"), "{refused}");
+    assert_eq!(lock("release", "small", 100).trim(), "true");
+    assert_eq!(lock("release", "large", 10_000).trim(), "true", "it adds nothing");
 }

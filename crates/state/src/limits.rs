@@ -138,5 +138,5 @@ pub(crate) const IMPORT_NOTES: usize = 100;
 pub(crate) const IMPORT_EXAMPLES: usize = 5;
 /// The storage quota of a new cluster. A backup of this much data can still be restored.
 pub const DEFAULT_QUOTA: u64 = 2048 * MIB as u64;
-/// The largest value with which a lock can be taken when the quota is reached.
+/// The largest value with which a lock can be taken or released when the quota is reached.
 pub const LOCK_VALUE_ABOVE_QUOTA: usize = 4 * KIB;

@@ -43,7 +43,7 @@ impl State {
                 }
                 other => !other.only_reads(),
             }),
-            Command::KvAcquire { value, .. } => value.len() > LOCK_VALUE_ABOVE_QUOTA,
+            Command::KvAcquire { value, .. } | Command::KvRelease { value, .. } => value.len() > LOCK_VALUE_ABOVE_QUOTA,
             Command::Register(all) if all.checks.iter().all(|check| check.id != SERF_HEALTH) => {
                 all.service.iter().any(|service| self.catalog.service(&all.node.name, &service.id).is_none())
                     || all.checks.iter().any(|check| self.catalog.check(&all.node.name, &check.id).is_none())
