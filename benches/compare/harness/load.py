@@ -37,6 +37,8 @@ class Load:
     value_bytes: int = 0
     # An HTTP answer without this text is an error.
     expect: str = ""
+    # The IP address from which HTTP requests come. Without one, the system chooses.
+    source: str = ""
     clients: int = 64
     # Requests a second in an open loop. With 0, each client sends a request when it has the previous answer.
     rate: float = 0

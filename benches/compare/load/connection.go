@@ -15,29 +15,45 @@ import (
 // less of the shared cores than net/http would.
 type Connection struct {
 	address string
-	socket  net.Conn
-	reader  *bufio.Reader
-	request []byte
+	// The IP address that it comes from, or nil for any.
+	source net.IP
+	// When the socket was opened, until its first request.
+	unusedSince time.Time
+	socket      net.Conn
+	reader      *bufio.Reader
+	request     []byte
 	// The last answer.
 	status int
 	index  uint64
 	body   []byte
 }
 
+// quorate closes a connection whose first request has not come after 10 s. A slow open loop leaves some unused for longer.
+const unusedLife = 8 * time.Second
+
 func (c *Connection) dial() (err error) {
-	if c.socket, err = net.DialTimeout("tcp", c.address, timeout); err == nil {
-		c.reader = bufio.NewReader(c.socket)
+	dialer := net.Dialer{Timeout: timeout}
+	if c.source != nil {
+		dialer.LocalAddr = &net.TCPAddr{IP: c.source}
+	}
+	if c.socket, err = dialer.Dial("tcp", c.address); err == nil {
+		c.reader, c.unusedSince = bufio.NewReader(c.socket), time.Now()
 	}
 	return err
 }
 
 // call fails unless the status is 200. After a broken or closed connection, the next call opens a new one.
 func (c *Connection) call(method, path, token string, body []byte, patience time.Duration) error {
+	if c.socket != nil && !c.unusedSince.IsZero() && time.Since(c.unusedSince) > unusedLife {
+		c.socket.Close()
+		c.socket = nil
+	}
 	if c.socket == nil {
 		if err := c.dial(); err != nil {
 			return err
 		}
 	}
+	c.unusedSince = time.Time{}
 	c.socket.SetDeadline(time.Now().Add(patience))
 	closes, err := false, c.send(method, path, token, body)
 	if err == nil {

@@ -18,6 +18,7 @@ type Load struct {
 	Tokens     []string
 	ValueBytes int `json:"value_bytes"`
 	Expect     string
+	Source     string
 	Clients    int
 	Rate       float64
 	Seconds    float64

@@ -1,36 +1,71 @@
 """Twice the writes that a cluster can serve, while sessions are renewed."""
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from harness.agents import Agents
 from harness.bench import Bench
-from harness.keys import KEYS, VALUE_BYTES
+from harness.keys import KEYS, VALUE_BYTES, keys
 from harness.load import Result
 from harness.report import duration, megabytes
 from harness.support import Failure, progress
 
-SESSIONS, TTL, CONNECTIONS = 200, 10, 8_000
+SESSIONS, TTL = 200, 10
+# The renewals and the small writes have their own address, so that a limit for the overload leaves them alone.
+SOURCE = "127.0.0.2"
+
+
+@dataclass(frozen=True)
+class Case:
+    name: str
+    keys: list[str]
+    value_bytes: int
+    # The numbers of clients with which the capacity is measured.
+    clients: tuple[int, ...]
+    connections: int
+    # Whether the servers limit the writes of each client address, to half of the capacity.
+    limited: bool = False
+
+
+# A leader admits as many small writes as it can have connections. So it refuses them only above a limit for their rate.
+SMALL = Case(f"values of {VALUE_BYTES} bytes", KEYS, VALUE_BYTES, (64, 256, 1_024), 8_000)
+CASES = [
+    SMALL,
+    replace(SMALL, name="the same with write_rate", limited=True),
+    Case("values of 500 kB", keys(32), 500_000, (8, 32), 3_000),
+]
 
 
 def run(bench: Bench) -> None:
     bench.report.note(
-        "Three servers. The capacity is the best write rate of 64, 256 and 1,024 clients. Then the leader is offered "
-        f"twice that in an open loop, over {CONNECTIONS:,} connections. A write is unsent if all of them are busy "
-        f"and as many writes wait for one; that wait is part of the latency. Meanwhile {SESSIONS} sessions with a TTL "
-        f"of {TTL} s are renewed every {TTL / 2:g} s, on connections of their own."
+        "Three servers. The capacity is the best write rate of a closed loop. Then the leader is offered twice that in "
+        "an open loop. A write is unsent if all connections are busy and as many writes wait for one; that wait is "
+        f"part of the latency. Meanwhile {SESSIONS} sessions with a TTL of {TTL} s are renewed every {TTL / 2:g} s, "
+        "and other clients write ten small values a second, from another address. In the second case, "
+        "`limits.request_limits.write_rate` is half of the capacity of the first."
     )
     columns = {}
-    for cluster in bench.agents(["quorate", "baseline"], 3):
-        with bench.running([cluster]):
-            columns[cluster.name] = overload(bench, cluster)
-    rows = [[title, *(column[title] for column in columns.values())] for title in columns["quorate"]]
+    capacities: dict[str, float] = {}
+    for case in CASES:
+        for cluster in bench.agents(["quorate", "baseline"], 3):
+            if case.limited:
+                rate = capacities[cluster.name] // 2
+                cluster.settings["limits"]["request_limits"] = {"mode": "enforcing", "write_rate": rate}
+            with bench.running([cluster]):
+                first_term = cluster.term()
+                if not case.limited:
+                    capacities[cluster.name] = capacity(bench, cluster, case)
+                earlier = {"elections while the capacity was measured": str(cluster.term() - first_term)}
+                column = overload(bench, cluster, case, capacities[cluster.name])
+                columns[f"{cluster.name}, {case.name}"] = column | earlier
+    rows = [[title, *(column[title] for column in columns.values())] for title in next(iter(columns.values()))]
     bench.report.table(["", *columns], rows)
 
 
-def capacity(bench: Bench, cluster: Agents) -> float:
-    writes = replace(cluster.writes(KEYS, VALUE_BYTES), seconds=min(bench.seconds, 3))
-    bench.warm_up(cluster, "write", writes)
-    rate = max(bench.run(cluster, f"capacity, {n} clients", replace(writes, clients=n)).rate for n in (64, 256, 1_024))
+def capacity(bench: Bench, cluster: Agents, case: Case) -> float:
+    writes = replace(cluster.writes(case.keys, case.value_bytes), clients=case.clients[0], seconds=min(bench.seconds, 3))
+    bench.warm_up(cluster, case.name, writes)
+    loads = {f"{case.name}: capacity, {n} clients": replace(writes, clients=n) for n in case.clients}
+    rate = max(bench.run(cluster, title, load).rate for title, load in loads.items())
     if not rate:
         raise Failure(f"{cluster.name} served no write")
     return rate
@@ -40,26 +75,33 @@ def errors(result: Result) -> str:
     return ", ".join(f"{kind}: {count:,}" for kind, count in result.errors.items()) or "none"
 
 
-def overload(bench: Bench, cluster: Agents) -> dict[str, str]:
-    first_term = cluster.term()
-    served = capacity(bench, cluster)
+def times(result: Result) -> str:
+    return ", ".join(map(duration, (result.p50, result.p99, result.longest)))
+
+
+def overload(bench: Bench, cluster: Agents, case: Case, served: float) -> dict[str, str]:
     progress(f"{cluster.name}: serves {served:,.0f} writes/s; offering twice that for {bench.seconds:g} s")
     leader, term = cluster.leader(), cluster.term()
     # Without checks, only the TTL can end a session.
     session = {"TTL": f"{TTL}s", "Checks": []}
     sessions = [cluster.call(leader, "PUT", "/v1/session/create", session)["ID"] for _ in range(SESSIONS)]
     paths = [f"/v1/session/renew/{session}" for session in sessions]
-    renewals = cluster.http(paths, method="PUT", clients=SESSIONS, rate=SESSIONS / (TTL / 2))
-    writes = replace(cluster.writes(KEYS, VALUE_BYTES), clients=CONNECTIONS, rate=2 * served, seconds=bench.seconds)
-    with bench.beside(cluster, "renewals", renewals) as renewed:
-        result = bench.run(cluster, "overload", writes)
+    renewals = cluster.http(paths, method="PUT", source=SOURCE, clients=SESSIONS, rate=SESSIONS / (TTL / 2))
+    writes = cluster.writes(case.keys, case.value_bytes)
+    writes = replace(writes, clients=case.connections, rate=2 * served, seconds=bench.seconds)
+    small = replace(cluster.writes(["other"], VALUE_BYTES), source=SOURCE, clients=100, rate=10)
+    with bench.beside(cluster, f"{case.name}: renewals", renewals) as renewed:
+        with bench.beside(cluster, f"{case.name}: small writes", small) as other:
+            result = bench.run(cluster, f"{case.name}: overload", writes)
         memory = max(cluster.memory())
         cluster.rest()
         alive = {session["ID"] for session in cluster.call(cluster.leader(), "GET", "/v1/session/list")}
     elections, lost = cluster.term() - term, len(set(sessions) - alive)
-    bench.report.figures[cluster.name] = {"capacity": served, "elections": elections, "lost": lost, "memory": memory}
+    figures = {"capacity": served, "elections": elections, "lost": lost, "memory": memory}
+    bench.report.figures[f"{cluster.name}, {case.name}"] = figures
     renewal, refusal = renewed.result, (result.error_p50, result.error_p99)
     return {
+        "connections": f"{case.connections:,}",
         "capacity": f"{served:,.0f}/s",
         "offered": f"{(result.served + result.failed + result.unsent) / bench.seconds:,.0f}/s",
         "served": f"{result.served:,} ({result.rate:,.0f}/s)",
@@ -67,10 +109,11 @@ def overload(bench: Bench, cluster: Agents) -> dict[str, str]:
         "unsent": f"{result.unsent:,}",
         "served writes: p50, p99": f"{duration(result.p50)}, {duration(result.p99)}",
         "refused writes: p50, p99": ", ".join(map(duration, refusal)) if result.failed else "none",
-        "renewals: p50, p99, longest": ", ".join(map(duration, (renewal.p50, renewal.p99, renewal.longest))),
+        "small writes beside them: p50, p99, longest": times(other.result),
+        "small writes that failed": errors(other.result),
+        "renewals: p50, p99, longest": times(renewal),
         "renewals that failed; unsent": f"{errors(renewal)}; {renewal.unsent:,}",
         "elections (growth of the raft term)": str(elections),
-        "elections while the capacity was measured": str(term - first_term),
         "lost sessions": f"{lost} of {SESSIONS}",
         "memory of the largest server afterwards": megabytes(memory),
         "CPU of the generator": f"{result.generator_cpu / result.seconds:.2f} cores",
