@@ -12,6 +12,7 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
 use uuid::Uuid;
 
+use super::backlog::Backlog;
 use super::links::Failed;
 use super::message::{Write, call};
 use super::types::Member;
@@ -34,6 +35,9 @@ pub(super) struct Numbers {
     inner: Mutex<Counting>,
     /// Changes when a write is finished.
     closed: watch::Sender<()>,
+    /// Only the first write that waits for an id looks at each finished one.
+    first: tokio::sync::Mutex<()>,
+    backlog: Backlog,
 }
 
 struct Counting {
@@ -54,7 +58,8 @@ struct Open<'a> {
 impl Default for Numbers {
     fn default() -> Self {
         let none = Counting { incarnation: Uuid::nil(), born: 0, last: 0, open: BTreeSet::new(), used: None };
-        Numbers { inner: Mutex::new(none), closed: watch::Sender::new(()) }
+        let (first, backlog) = Default::default();
+        Numbers { inner: Mutex::new(none), closed: watch::Sender::new(()), first, backlog }
     }
 }
 
@@ -91,8 +96,8 @@ impl Numbers {
     }
 
     async fn open(&self, raft: &Raft) -> Result<Open<'_>> {
-        let mut closed = self.closed.subscribe();
         let opening = async {
+            let (_first, mut closed) = (self.first.lock().await, self.closed.subscribe());
             loop {
                 if let Some(id) = self.next(raft) {
                     return Open { id, numbers: self };
@@ -100,8 +105,7 @@ impl Numbers {
                 let _ = closed.changed().await;
             }
         };
-        let opened = raft.inner.world.timeout(limits::ADMISSION_WAIT, opening).await;
-        opened.ok_or_else(|| Error::Busy("write refused: too many are waiting for their turn on this server".into()))
+        self.backlog.wait(&raft.inner.world, opening).await
     }
 
     /// Ends an incarnation that the state has forgotten. The next write starts a new one.

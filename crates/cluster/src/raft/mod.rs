@@ -16,6 +16,7 @@
 //! changes the cluster. `duties.rs` has the other tasks of a leader. `integrity` stops a server with bad data.
 //! `upgrade.rs` raises the cluster version, and `recovery` continues without a majority.
 
+mod backlog;
 mod checkpointer;
 mod contact;
 mod duties;
@@ -137,6 +138,7 @@ struct Inner {
     bytes: Semaphore,
     /// The number of permits in `bytes`.
     permits: usize,
+    backlog: backlog::Backlog,
     /// The tasks that run until the server stops.
     tasks: OnceLock<Vec<Task<()>>>,
 }
@@ -214,6 +216,7 @@ impl Raft {
             commands: Semaphore::new(limits::ADMITTED_COMMANDS),
             bytes: Semaphore::new(permits),
             permits,
+            backlog: Default::default(),
             tasks: OnceLock::new(),
         };
         let raft = Raft { inner: Arc::new(inner) };
@@ -430,9 +433,7 @@ impl Inner {
             let bytes = self.bytes.acquire_many(permits).await.ok()?;
             Some((command, bytes))
         };
-        let admitted = self.world.timeout(limits::ADMISSION_WAIT, admit).await.flatten();
-        let (command, bytes) = admitted
-            .ok_or_else(|| Error::Busy("write refused: too many are waiting for their turn on this server".into()))?;
+        let (command, bytes) = self.backlog.wait(&self.world, admit).await?.ok_or_else(backlog::busy)?;
         Ok(Admitted { _command: command, _bytes: bytes })
     }
 }

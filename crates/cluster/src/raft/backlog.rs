@@ -1,0 +1,72 @@
+//! The writes that wait for their turn. A burst waits, and overload is refused at once.
+//!
+//! The two differ in how long the queue stands: while its oldest write has waited for [`limits::BACKLOG_AGE`], no other
+//! one joins it.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+
+use futures_util::future::poll_immediate;
+
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::world::{Instant, World};
+
+/// When each waiting write has come, in that order.
+#[derive(Default)]
+pub(super) struct Backlog(Mutex<BTreeMap<u64, Instant>>);
+
+struct Waiting<'a>(&'a Backlog, u64);
+
+impl Backlog {
+    /// # Errors
+    /// [`Error::Busy`] if the queue stands, or if the turn does not come within [`limits::ADMISSION_WAIT`].
+    pub async fn wait<T>(&self, world: &World, turn: impl Future<Output = T>) -> Result<T> {
+        let mut turn = pin!(turn);
+        if let Some(admitted) = poll_immediate(&mut turn).await {
+            return Ok(admitted);
+        }
+        let _waiting = self.join(world.clock.now()).ok_or_else(busy)?;
+        world.timeout(limits::ADMISSION_WAIT, turn).await.ok_or_else(busy)
+    }
+
+    fn join(&self, now: Instant) -> Option<Waiting<'_>> {
+        let mut waiting = self.lock();
+        if waiting.first_key_value().is_some_and(|(_, oldest)| now.since(*oldest) >= limits::BACKLOG_AGE) {
+            return None;
+        }
+        let place = waiting.last_key_value().map_or(0, |(last, _)| last + 1);
+        waiting.insert(place, now);
+        Some(Waiting(self, place))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Instant>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.lock().remove(&self.1);
+    }
+}
+
+pub(super) fn busy() -> Error {
+    Error::Busy("write refused: too many are waiting for their turn on this server".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_queue_takes_no_write_while_its_oldest_has_waited_too_long() {
+        let (backlog, began) = (Backlog::default(), Instant(0));
+        let oldest = backlog.join(began).unwrap();
+        let _burst = backlog.join(began + limits::BACKLOG_AGE / 2).unwrap();
+        assert!(backlog.join(began + limits::BACKLOG_AGE).is_none());
+        drop(oldest);
+        assert!(backlog.join(began + limits::BACKLOG_AGE).is_some());
+    }
+}
