@@ -104,6 +104,30 @@ pub const MAX_ANSWERS: usize = 262_144;
 /// An incarnation is forgotten after this idle time, in log time (W of R3). An agent stops repeating after half of it.
 pub const REQUEST_MEMORY: Duration = Duration::from_secs(10 * 60);
 
+// --- etcd's key space ------------------------------------------------------------------------------------------------
+
+/// Longest key. etcd has only the limit of a request, but a checkpoint must hold the key.
+pub const MAX_ETCD_KEY: usize = 16 * KIB;
+/// Largest request, and so the largest value. etcd's default.
+pub const MAX_ETCD_REQUEST: usize = 3 * MIB / 2;
+/// Comparisons, or operations of one branch, in a transaction. etcd's default.
+pub const MAX_ETCD_OPERATIONS: usize = 128;
+/// The same for a transaction with all that is nested in it.
+pub const MAX_ETCD_NESTED_OPERATIONS: usize = 4096;
+/// Longest TTL of a lease, in seconds. etcd's number.
+pub const MAX_ETCD_TTL: u64 = 9_000_000_000;
+/// Longest URL of a server.
+pub const MAX_ETCD_URL: usize = 512;
+/// Bytes of the history, counted like [`HISTORY_BYTES`]. `etcd.history_bytes` changes it. Kubernetes compacts every
+/// five minutes, and a small cluster writes less than this in that time.
+pub const ETCD_HISTORY_BYTES: u64 = 256 * MIB as u64;
+/// Revisions before a compaction that the history keeps, for watches and answers that are under way.
+pub(crate) const ETCD_COMPACTION_GRACE: u64 = 1_000;
+/// Compacted changes that one entry drops. The others go with the next entries.
+pub(crate) const DUE_ETCD_CHANGES: usize = 4096;
+/// What it costs to visit a row, beside its key and value, in the bytes of [`MAX_TXN_RESULTS`].
+pub(crate) const ETCD_ROW_OVERHEAD: usize = 64;
+
 // --- The checkpoint --------------------------------------------------------------------------------------------------
 
 /// Longest key of a row, in bytes. fjall accepts 64 KiB, and the checkpoint needs a few bytes for itself.

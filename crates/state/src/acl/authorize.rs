@@ -70,6 +70,7 @@ pub fn permit(state: &State, rights: &Rights, command: &Command) -> Result<(), D
             rights.demand(Resource::Operator, "", Write)
         }
         Command::Config(change) => rights.demand(guarding(change.target().0), change.target().1, Write),
+        Command::Etcd(change) => super::etcd::permit(state.etcd(), rights, change),
         // A backup contains tokens. Only the leader proposes the others.
         Command::Acl(_)
         | Command::Places(_)

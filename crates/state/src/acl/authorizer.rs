@@ -27,6 +27,7 @@ pub enum Right {
     /// Everything, secrets included.
     Everything,
     Intention(Access),
+    EtcdKey(Access),
 }
 
 impl Right {
@@ -46,6 +47,7 @@ impl Right {
             | Right::Query(_)
             | Right::Event(_)
             | Right::Intention(_)
+            | Right::EtcdKey(_)
             | Right::EachOperation => None,
         }
     }

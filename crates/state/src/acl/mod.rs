@@ -9,6 +9,7 @@ mod authorize;
 mod authorizer;
 mod compiled;
 mod control;
+pub mod etcd;
 mod policy;
 mod purpose;
 mod rights;

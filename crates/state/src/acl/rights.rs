@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::Rules;
+use crate::state::etcd::{End, KeyRange};
 
 /// What a right applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -29,6 +30,8 @@ pub enum Resource {
     Intention,
     /// The settings of the whole mesh. Without a rule, that of `operator` counts.
     Mesh,
+    /// A key of etcd's API. Without a rule, whoever may change tokens may write it.
+    EtcdKey,
 }
 
 impl Resource {
@@ -61,6 +64,7 @@ impl Resource {
             Resource::Session => "session",
             Resource::Intention => "intention",
             Resource::Mesh => "mesh",
+            Resource::EtcdKey => "etcd_key",
         }
     }
 
@@ -163,7 +167,7 @@ impl Rights {
         }
     }
 
-    /// The same rights for agents of an earlier release, which cannot read rules about the mesh.
+    /// The same rights for agents of an earlier release, which cannot read rules about the mesh or about etcd.
     pub fn without_mesh(&self) -> Rights {
         Rights::new(self.0.bearer.clone(), Rules::clone(&self.0.rules).split_mesh().0, self.0.otherwise)
     }
@@ -205,6 +209,28 @@ impl Rights {
         if allowed { Ok(()) } else { Err(self.denied(resource, beginning, wanted)) }
     }
 
+    /// Checks the right to all possible keys of a range of etcd's API.
+    ///
+    /// # Errors
+    /// The right is missing for one of them.
+    pub fn demand_range(&self, range: &KeyRange, wanted: Access) -> Result<(), Denied> {
+        self.demand(Resource::EtcdKey, range.from.as_bytes(), wanted)?;
+        if range.end == End::Single {
+            return Ok(());
+        }
+        let mut inside = self.0.rules.boundaries(Resource::EtcdKey).filter(|key| range.contains(key));
+        inside.try_for_each(|key| self.demand(Resource::EtcdKey, key, wanted))
+    }
+
+    /// Checks the right to at least one name.
+    ///
+    /// # Errors
+    /// There is no such name.
+    pub fn demand_any(&self, resource: Resource, wanted: Access) -> Result<(), Denied> {
+        let is_allowed = self.0.rules.boundaries(resource).any(|name| self.allows(resource, name, wanted));
+        if is_allowed { Ok(()) } else { self.demand(resource, "", wanted) }
+    }
+
     fn denied(&self, resource: Resource, name: impl AsRef<[u8]>, wanted: Access) -> Denied {
         let name = resource.has_names().then(|| String::from_utf8_lossy(name.as_ref()).into_owned());
         Denied { bearer: self.0.bearer.clone(), resource, name, wanted }
@@ -212,7 +238,12 @@ impl Rights {
 
     /// The default never allows access to tokens and policies, because whoever can change them can do everything.
     fn otherwise(&self, resource: Resource) -> Access {
-        if resource == Resource::Acl { Access::Deny } else { self.0.otherwise }
+        match resource {
+            Resource::Acl => Access::Deny,
+            // The built-in policy for managers is older than these keys.
+            Resource::EtcdKey if self.allows(Resource::Acl, "", Access::Write) => Access::Write,
+            _ => self.0.otherwise,
+        }
     }
 }
 
@@ -223,6 +254,13 @@ pub struct Denied {
     resource: Resource,
     name: Option<String>,
     wanted: Access,
+}
+
+impl Denied {
+    /// Whether the request had no token.
+    pub fn is_anonymous(&self) -> bool {
+        self.bearer == Bearer::Anonymous
+    }
 }
 
 impl fmt::Display for Denied {

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::policy::Policy;
 use super::{Access, Resource};
 use crate::hcl;
+use crate::state::etcd::{End, KeyRange};
 
 /// The rules of one or more policies.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,7 +105,7 @@ impl Rules {
         }
     }
 
-    /// The rules that all releases know, and those about the mesh.
+    /// The rules that all releases know, and those about the mesh and etcd.
     pub(super) fn split_mesh(self) -> (Rules, Rules) {
         let (old, mesh) = self.0.into_iter().partition(|(resource, _)| Resource::ALL.contains(resource));
         (Rules(old), Rules(mesh))
@@ -119,6 +120,18 @@ impl Rules {
         };
         let own = section.longest(beginning).map_or(otherwise, |(_, access)| access);
         [below(&section.names), below(&section.beginnings)].into_iter().flatten().fold(own, Access::min)
+    }
+
+    /// The names at which the access can change: where a rule begins to apply, and where it no longer does.
+    pub(super) fn boundaries(&self, resource: Resource) -> impl Iterator<Item = Vec<u8>> {
+        self.0.get(&resource).into_iter().flat_map(|section| {
+            let names = section.names.keys().flat_map(|name| [name.clone(), [name, &[0][..]].concat()]);
+            let ends = section.beginnings.keys().filter_map(|prefix| match KeyRange::prefix(prefix).end {
+                End::Before(end) => Some(end.as_bytes().to_vec()),
+                _ => None,
+            });
+            names.chain(section.beginnings.keys().cloned()).chain(ends)
+        })
     }
 
     /// Only the deny rules.

@@ -23,7 +23,7 @@ impl Rules {
     /// The rules that a stored policy has.
     pub fn of_stored(text: &str) -> Rules {
         let Ok((document, swallowed)) = hcl::lenient(text) else { return Rules::default() };
-        // Earlier releases had nothing to apply the rules about the mesh to.
+        // Earlier releases had nothing to apply the rules about the mesh and etcd to.
         let with_mesh = |mut rules: Rules| {
             rules.join(&Policy::read(&document).rules.split_mesh().1);
             rules

@@ -37,6 +37,7 @@ impl State {
             Command::KvSet { .. } | Command::KvFenced { .. } | Command::QuerySet { .. } => true,
             // A full cluster can still deny a connection.
             Command::Config(change) => change.target().0 != crate::api::config_entry::SERVICE_INTENTIONS,
+            Command::Etcd(change) => change.may_add(),
             Command::Txn(operations) => operations.iter().any(|operation| match operation {
                 Operation::Kv { verb: KvVerb::Lock { value, .. } | KvVerb::Unlock { value, .. }, .. } => {
                     value.len() > LOCK_VALUE_ABOVE_QUOTA

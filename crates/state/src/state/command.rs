@@ -16,6 +16,7 @@ use super::autopilot::AutopilotConfig;
 use super::catalog::{Check, Node, Service};
 use super::cluster::{BASE_VERSION, ClusterChange, SETTINGS_VERSION};
 use super::config::ConfigChange;
+use super::etcd;
 use super::history::Bounds;
 use super::query::Query;
 use super::quota::Quota;
@@ -230,6 +231,8 @@ pub enum Command {
     Authority(Box<AuthorityChange>),
     /// Changes a config entry or an intention.
     Config(Box<ConfigChange>),
+    /// Changes the keys or the leases of etcd's API.
+    Etcd(Box<etcd::Change>),
 }
 
 impl Command {
@@ -267,7 +270,8 @@ impl Command {
             | Command::Replica { .. }
             | Command::InstallRoot { .. }
             | Command::Authority(_)
-            | Command::Config(_) => SETTINGS_VERSION,
+            | Command::Config(_)
+            | Command::Etcd(_) => SETTINGS_VERSION,
         }
     }
 }
@@ -324,4 +328,6 @@ pub enum Reply {
     Query(Uuid),
     /// Rights have changed since they were checked. Nothing was done.
     RightsChanged,
+    /// The answer to [`Command::Etcd`].
+    Etcd(etcd::Outcome),
 }

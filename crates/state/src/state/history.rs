@@ -4,6 +4,8 @@
 //! of the replicated state, and its size is bounded. It loses whole revisions, the oldest first. [`History::floor`]
 //! says which are lost, so no reader takes a part for the whole.
 //!
+//! The keys of Consul's API have one history, and those of etcd's another.
+//!
 //! If a transaction changes a key twice, the history has both changes. Use [`net`] to combine them. Start at
 //! [`History::after`].
 
@@ -19,27 +21,43 @@ use super::{Key, KvRow, StoredRow};
 use crate::codec::Stored;
 use crate::limits::{HISTORY_BYTES, HISTORY_OVERHEAD, HISTORY_REVISIONS};
 
+/// A row of a table with a history.
+pub(super) trait Recorded: Row + Clone {
+    /// The number of the table in which its history is stored.
+    const HISTORY: u8;
+
+    fn value(&self) -> &[u8];
+}
+
+impl Recorded for KvRow {
+    const HISTORY: u8 = table::id::HISTORY;
+
+    fn value(&self) -> &[u8] {
+        &self.value
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Change {
+pub struct Change<R = KvRow> {
     pub revision: u64,
     /// The position among the changes of this revision, from 0.
     ordinal: u32,
     pub key: Key,
     /// The old row, or `None` if the key was new.
-    pub before: Option<Arc<KvRow>>,
+    pub before: Option<Arc<R>>,
     /// The new row, or `None` if the key was deleted. It is not stored, because the next change of the key, or the
     /// table, has it.
-    pub after: Option<Arc<KvRow>>,
+    pub after: Option<Arc<R>>,
 }
 
 /// The stored form of a change. Its key is the revision and the ordinal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Replaced {
+pub(super) struct Replaced<R = KvRow> {
     pub key: Key,
-    pub before: Option<Arc<KvRow>>,
+    pub before: Option<Arc<R>>,
 }
 
-impl Stored for Replaced {
+impl<R: Stored> Stored for Replaced<R> {
     const NAME: &'static str = "change of a key";
     const VERSION: u8 = 1;
 }
@@ -66,9 +84,9 @@ pub(super) struct Frame {
     pub bounds: Bounds,
 }
 
-#[derive(Debug, Clone, Default)]
-pub struct History {
-    changes: Vector<Arc<Change>>,
+#[derive(Debug, Clone)]
+pub struct History<R = KvRow> {
+    changes: Vector<Arc<Change<R>>>,
     frame: Frame,
     digest: Digest,
     /// The number of different revisions. Derived from the changes like `bytes`, not stored.
@@ -76,10 +94,17 @@ pub struct History {
     bytes: u64,
 }
 
-impl History {
+impl<R> Default for History<R> {
+    fn default() -> Self {
+        History::beginning(0, Bounds::default())
+    }
+}
+
+impl<R> History<R> {
     /// An empty history that knows nothing about the time before a revision.
-    pub(super) fn beginning(floor: u64, bounds: Bounds) -> History {
-        History { frame: Frame { floor, bounds }, ..History::default() }
+    pub(super) fn beginning(floor: u64, bounds: Bounds) -> Self {
+        let frame = Frame { floor, bounds };
+        History { changes: Vector::new(), frame, digest: Digest::default(), revisions: 0, bytes: 0 }
     }
 
     /// The history has every change after this revision.
@@ -110,7 +135,7 @@ impl History {
 
     /// The changes after a revision, in order. They are complete only if the revision is not below the
     /// [floor](History::floor).
-    pub fn after(&self, revision: u64) -> impl Iterator<Item = &Arc<Change>> {
+    pub fn after(&self, revision: u64) -> impl Iterator<Item = &Arc<Change<R>>> {
         let start = self.changes.binary_search_by(|change| match change.revision <= revision {
             true => std::cmp::Ordering::Less,
             false => std::cmp::Ordering::Greater,
@@ -118,9 +143,12 @@ impl History {
         let (Ok(start) | Err(start)) = start;
         self.changes.focus().narrow(start..).into_iter()
     }
+}
 
+#[expect(private_bounds, reason = "only the state changes a history")]
+impl<R: Recorded> History<R> {
     /// Undoes the changes after a revision, for some keys.
-    pub(super) fn undo(&self, rows: &mut Table<KvRow>, wanted: impl Fn(&[u8]) -> bool, revision: u64) {
+    pub(super) fn undo(&self, rows: &mut Table<R>, wanted: impl Fn(&[u8]) -> bool, revision: u64) {
         // The oldest change of a key has the row that was there before all changes.
         let mut before = BTreeMap::new();
         for change in self.after(revision).filter(|change| wanted(change.key.as_bytes())) {
@@ -135,7 +163,7 @@ impl History {
     }
 
     /// Adds a change of the newest revision.
-    pub(super) fn note(&mut self, revision: u64, key: Key, before: Option<Arc<KvRow>>, after: Option<Arc<KvRow>>) {
+    pub(super) fn note(&mut self, revision: u64, key: Key, before: Option<Arc<R>>, after: Option<Arc<R>>) {
         // This revision was too large, and shrinking has dropped it already.
         if revision <= self.frame.floor {
             return;
@@ -151,7 +179,7 @@ impl History {
         self.shrink();
     }
 
-    fn append(&mut self, change: Change) {
+    fn append(&mut self, change: Change<R>) {
         self.revisions += u64::from(change.ordinal == 0);
         self.bytes += change.bytes();
         self.digest.add(change.hash());
@@ -161,21 +189,34 @@ impl History {
     /// Drops whole revisions, the oldest first, until the history is within its bounds.
     fn shrink(&mut self) {
         let Bounds { revisions, bytes } = self.frame.bounds;
-        while self.revisions > revisions || self.bytes > bytes {
-            let Some(oldest) = self.changes.front().map(|change| change.revision) else { return };
-            while let Some(change) = self.changes.front().filter(|change| change.revision == oldest).cloned() {
-                self.changes.pop_front();
-                self.digest.remove(change.hash());
-                self.bytes -= change.bytes();
-            }
-            self.revisions -= 1;
-            self.frame.floor = oldest;
+        while (self.revisions > revisions || self.bytes > bytes) && !self.changes.is_empty() {
+            self.drop_oldest();
         }
+    }
+
+    /// Drops revisions up to this one, but stops when about `most` changes are dropped.
+    pub(super) fn forget(&mut self, revision: u64, most: usize) {
+        let least = self.len().saturating_sub(most);
+        while self.len() > least && self.changes.front().is_some_and(|oldest| oldest.revision <= revision) {
+            self.drop_oldest();
+        }
+    }
+
+    fn drop_oldest(&mut self) {
+        let Some(oldest) = self.changes.front().map(|change| change.revision) else { return };
+        while let Some(change) = self.changes.front().filter(|change| change.revision == oldest).cloned() {
+            self.changes.pop_front();
+            self.digest.remove(change.hash());
+            self.bytes -= change.bytes();
+        }
+        self.revisions -= 1;
+        self.frame.floor = oldest;
     }
 }
 
 /// The history as rows of the state.
-impl History {
+#[expect(private_bounds, reason = "only the state stores a history")]
+impl<R: Recorded> History<R> {
     pub(super) fn frame(&self) -> Frame {
         self.frame
     }
@@ -201,15 +242,15 @@ impl History {
     }
 
     /// Builds the history from its stored rows and the current keys.
-    pub(super) fn load(frame: Frame, stored: BTreeMap<Place, Replaced>, rows: &Table<KvRow>) -> History {
+    pub(super) fn load(frame: Frame, stored: BTreeMap<Place, Replaced<R>>, rows: &Table<R>) -> Self {
         let mut history = History { frame, ..History::default() };
         // Goes from the newest change to the oldest. The old row of a change is the new row of the change before.
-        let mut since: BTreeMap<Key, Option<Arc<KvRow>>> = BTreeMap::new();
+        let mut since: BTreeMap<Key, Option<Arc<R>>> = BTreeMap::new();
         let newest_first = stored.into_iter().rev().map(|((revision, ordinal), Replaced { key, before })| {
             let after = since.insert(key.clone(), before.clone()).unwrap_or_else(|| rows.get(key.as_bytes()).cloned());
             Change { revision, ordinal, key, before, after }
         });
-        let changes: Vec<Change> = newest_first.collect();
+        let changes: Vec<Change<R>> = newest_first.collect();
         changes.into_iter().rev().for_each(|change| history.append(change));
         history
     }
@@ -224,9 +265,10 @@ pub(super) fn place(key: &Key) -> Option<Place> {
     Some((u64::from_be_bytes(*revision), u32::from_be_bytes(ordinal.try_into().ok()?)))
 }
 
-impl Change {
+#[expect(private_bounds, reason = "its functions are private, too")]
+impl<R: Recorded> Change<R> {
     fn bytes(&self) -> u64 {
-        let value = self.before.as_ref().map_or(0, |row| row.value.len());
+        let value = self.before.as_ref().map_or(0, |row| row.value().len());
         (HISTORY_OVERHEAD + self.key.as_bytes().len() + value) as u64
     }
 
@@ -239,7 +281,7 @@ impl Change {
     }
 
     fn hash(&self) -> Digest {
-        let mut hash = RowHash::new(table::id::HISTORY, &self.place());
+        let mut hash = RowHash::new(R::HISTORY, &self.place());
         hash.bytes(self.key.as_bytes());
         hash.option(self.before.as_ref().map(|_| &b""[..]));
         if let Some(row) = &self.before {
@@ -250,7 +292,7 @@ impl Change {
 
     fn stored(&self, kept: bool) -> StoredRow {
         let row = kept.then(|| seal(&Replaced { key: self.key.clone(), before: self.before.clone() }));
-        StoredRow { table: table::id::HISTORY, key: self.place().to_vec(), row }
+        StoredRow { table: R::HISTORY, key: self.place().to_vec(), row }
     }
 }
 

@@ -23,6 +23,7 @@ impl State {
                 Subject::Kv | Subject::Lock => self.assert_key(key),
                 Subject::Session => change.session().into_iter().for_each(|id| self.assert_session(id)),
                 Subject::Node => self.assert_node(&String::from_utf8_lossy(key.as_bytes())),
+                Subject::Etcd => self.etcd.assert_key(key),
                 _ => {}
             }
         }

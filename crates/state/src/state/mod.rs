@@ -18,6 +18,7 @@ mod command;
 pub mod config;
 mod delays;
 mod digest;
+pub mod etcd;
 pub mod history;
 mod invariants;
 mod key;
@@ -88,6 +89,7 @@ pub struct State {
     autopilot: Autopilot,
     config: config::ConfigTable,
     replicas: replica::Replicas,
+    etcd: etcd::KeySpace,
     indexes: Indexes,
     requests: Requests,
     /// The revision at which a backup was last restored.
@@ -259,6 +261,7 @@ impl State {
             Command::Config(change) => {
                 return self.all_or_nothing(step, |state, step| state.config.change(change, step).map(Reply::Done));
             }
+            Command::Etcd(change) => return self.etcd.change(change, step).map(Reply::Etcd),
             Command::KvFenced { lock, fence, key, verb } => {
                 let current = self.kv.get(lock.as_bytes()).and_then(|row| row.holder).map(|holder| holder.fence);
                 if current != Some(*fence) {
@@ -346,6 +349,11 @@ impl State {
     /// The config entries, with the intentions.
     pub fn config(&self) -> &config::ConfigTable {
         &self.config
+    }
+
+    /// The keys and leases of etcd's API.
+    pub fn etcd(&self) -> &etcd::KeySpace {
+        &self.etcd
     }
 
     /// The settings of autopilot.

@@ -282,11 +282,14 @@ impl State {
         self.autopilot = self.autopilot.restored(&backup.autopilot, revision);
         self.config = backup.config.renewed(revision);
         self.replicas = self.replicas.restored(self.entries);
+        self.etcd.restore(&backup.etcd, revision, jump);
         self.restore_settings(backup);
         self.indexes = Indexes::all(revision);
-        // Servers of an earlier release do not know this subject, and must get the same digest.
+        // Servers of an earlier release do not know these subjects, and must get the same digest.
         if self.cluster_version() < super::SETTINGS_VERSION {
-            self.indexes.raise(Subject::Config, 0);
+            for subject in [Subject::Config, Subject::Etcd, Subject::EtcdLease] {
+                self.indexes.raise(subject, 0);
+            }
         }
         if !bootstrapped {
             self.indexes.raise(Subject::Bootstrap, 0);

@@ -10,11 +10,11 @@ use serde::{Deserialize, Serialize};
 
 use super::cluster::{BASE_VERSION, ClusterSettings};
 use super::digest::{Digest, RowHash};
-use super::history::{self, History, Replaced};
+use super::history::{self, History, Recorded, Replaced};
 use super::restore;
 use super::subject::Indexes;
 use super::table::{Row, Table, hashed_then, id, seal};
-use super::{Key, LogTime, State};
+use super::{Key, LogTime, State, etcd};
 use crate::codec::{self, CodecError, Grown, Stored};
 use crate::error::{Error, Result};
 
@@ -89,7 +89,12 @@ static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| state.queues.load(key, row),
         leave_behind: Some(|state| state.queues = Default::default()),
     },
-    &Changes,
+    &Changes {
+        kind: "Change",
+        of: |state| &state.kv.history,
+        loaded: |loader| &mut loader.history,
+        leave_behind: |state| state.kv = state.kv.without_past(),
+    },
     &Rows {
         kind: "Restore",
         of: |state| &state.staging.parts,
@@ -186,6 +191,36 @@ static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| state.config.load(key, row),
         leave_behind: None,
     },
+    &Rows {
+        kind: "EtcdRevision",
+        of: |state| &state.etcd.head,
+        load: |state, key, row| drop(state.etcd.head.insert(key, row)),
+        leave_behind: None,
+    },
+    &Rows {
+        kind: "EtcdKey",
+        of: |state| &state.etcd.rows,
+        load: |state, key, row| state.etcd.load(key, row),
+        leave_behind: None,
+    },
+    &Rows {
+        kind: "EtcdLease",
+        of: |state| &state.etcd.leases,
+        load: |state, key, row| drop(state.etcd.leases.insert(key, row)),
+        leave_behind: None,
+    },
+    &Changes {
+        kind: "EtcdChange",
+        of: |state| &state.etcd.history,
+        loaded: |loader| &mut loader.etcd_history,
+        leave_behind: |state| state.etcd.forget_history(),
+    },
+    &Rows {
+        kind: "EtcdEndpoint",
+        of: |state| &state.etcd.endpoints,
+        load: |state, key, row| drop(state.etcd.endpoints.insert(key, row)),
+        leave_behind: Some(|state| state.etcd.endpoints = Default::default()),
+    },
 ];
 
 trait Declared: Sync {
@@ -256,43 +291,48 @@ impl<R: Row> Declared for Rows<R> {
     }
 }
 
-/// The history of the keys. Its changes are linked with the keys when all rows are loaded.
-struct Changes;
+/// A history. Its changes are linked with the keys when all rows are loaded.
+struct Changes<R: 'static> {
+    kind: &'static str,
+    of: fn(&State) -> &History<R>,
+    loaded: fn(&mut Loader) -> &mut BTreeMap<history::Place, Replaced<R>>,
+    leave_behind: fn(&mut State),
+}
 
-impl Declared for Changes {
+impl<R: Recorded> Declared for Changes<R> {
     fn id(&self) -> u8 {
-        id::HISTORY
+        R::HISTORY
     }
 
     fn kind(&self) -> &'static str {
-        "Change"
+        self.kind
     }
 
     fn digest(&self, state: &State) -> Digest {
-        state.kv.history.digest()
+        (self.of)(state).digest()
     }
 
     fn size(&self, state: &State) -> (u64, bool) {
-        (state.kv.history.bytes(), false)
+        ((self.of)(state).bytes(), false)
     }
 
     fn rows_after<'a>(&self, state: &'a State, key: Option<&'a [u8]>) -> Box<dyn Iterator<Item = StoredRow> + 'a> {
-        Box::new(state.kv.history.stored_after(key))
+        Box::new((self.of)(state).stored_after(key))
     }
 
     fn visit_changes(&self, state: &State, older: &State, visit: &mut dyn FnMut(StoredRow)) {
-        state.kv.history.visit_changes(&older.kv.history, visit);
+        (self.of)(state).visit_changes((self.of)(older), visit);
     }
 
     fn load(&self, loader: &mut Loader, key: Key, bytes: &[u8]) -> Result<()> {
         let place = history::place(&key);
         let damaged = || Error::Operator(format!("the stored state is damaged: {key:?} is not a place in the history"));
-        loader.history.insert(place.ok_or_else(damaged)?, open(bytes)?);
+        (self.loaded)(loader).insert(place.ok_or_else(damaged)?, open(bytes)?);
         Ok(())
     }
 
     fn leave_behind(&self, state: &mut State) {
-        state.kv = state.kv.without_past();
+        (self.leave_behind)(state);
     }
 }
 
@@ -445,7 +485,8 @@ impl State {
     }
 
     pub fn loader() -> Loader {
-        Loader { header: None, state: State::default(), history: BTreeMap::new(), since: Digest::default() }
+        let (history, etcd_history) = Default::default();
+        Loader { header: None, state: State::default(), history, etcd_history, since: Digest::default() }
     }
 
     fn header_row(&self) -> StoredRow {
@@ -472,6 +513,7 @@ pub struct Loader {
     state: State,
     /// The changes are linked with the keys when all keys are loaded.
     history: BTreeMap<history::Place, Replaced>,
+    etcd_history: BTreeMap<history::Place, Replaced<etcd::KeyRow>>,
     /// The difference between this version's digest and that of the version that stored the rows.
     since: Digest,
 }
@@ -521,6 +563,7 @@ impl Loader {
         state.requests.load_forgotten_before(header.forgotten_before);
         state.indexes = header.indexes;
         state.kv.history = History::load(header.history, self.history, &state.kv.rows);
+        state.etcd.load_history(self.etcd_history);
         state.park_loaded();
         let mut digest = state.digest();
         digest.add(self.since);

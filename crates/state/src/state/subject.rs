@@ -42,10 +42,14 @@ pub enum Subject {
     Revoked,
     /// Config entries, by [`key`](super::config::key).
     Config,
+    /// The keys of etcd's API, by key.
+    Etcd,
+    /// Its leases, by their [timer](super::etcd::Lease::timer).
+    EtcdLease,
 }
 
 /// All subjects. The position in this list is the number of the subject in stored data, so add new ones at the end.
-const ALL: [Subject; 15] = [
+const ALL: [Subject; 17] = [
     Subject::Kv,
     Subject::Session,
     Subject::Node,
@@ -61,6 +65,8 @@ const ALL: [Subject; 15] = [
     Subject::Place,
     Subject::Revoked,
     Subject::Config,
+    Subject::Etcd,
+    Subject::EtcdLease,
 ];
 
 /// The number of subjects in the first version. Every digest contains them.

@@ -63,6 +63,13 @@ pub(super) mod id {
     /// The configuration of the certificate authority, and its earlier roots.
     pub const AUTHORITY: u8 = 27;
     pub const CONFIG_ENTRIES: u8 = 28;
+    /// One row with the revisions of the key space of etcd.
+    pub const ETCD_HEAD: u8 = 29;
+    pub const ETCD_KEYS: u8 = 30;
+    pub const ETCD_LEASES: u8 = 31;
+    pub const ETCD_HISTORY: u8 = 32;
+    /// The URL at which each server speaks etcd's protocol.
+    pub const ETCD_ENDPOINTS: u8 = 33;
 }
 
 pub(super) trait Row: Stored + Eq {
@@ -139,6 +146,15 @@ impl<R: Row> Table<R> {
 
     pub fn under(&self, prefix: Key) -> Rows<'_, R> {
         self.prefix(prefix.as_bytes(), None)
+    }
+
+    pub fn starting_at(&self, key: &[u8]) -> impl Iterator<Item = (&Key, &Arc<R>)> + use<'_, R> {
+        self.rows.starting_at(key)
+    }
+
+    /// The number of rows from a key on. The cost does not depend on that number.
+    pub fn count_from(&self, key: &[u8]) -> usize {
+        self.rows.count_from(key)
     }
 
     /// The newest change of the rows with a prefix, or `None` if there are none. The cost does not depend on the number

@@ -1,5 +1,5 @@
 //! The tree behind all tables: an ordered map from byte strings to values. Cloning it copies a pointer. It also knows
-//! the newest change under every prefix.
+//! the newest change under every prefix, and the number of keys in every range.
 //!
 //! It is a radix tree with two steps for each byte. Only leaves have keys. A branch is where keys differ for the first
 //! time, so it has at least two children. The shape depends only on the keys, so two versions of a tree differ only
@@ -21,7 +21,6 @@ pub(super) trait Dated: Clone + PartialEq {
 #[derive(Debug, Clone)]
 pub(super) struct Tree<V> {
     root: Option<Node<V>>,
-    len: usize,
 }
 
 #[derive(Debug, Clone)]
@@ -34,6 +33,8 @@ enum Node<V> {
 struct Branch<V> {
     /// The newest change in this branch.
     newest: u64,
+    /// The number of keys in this branch.
+    len: usize,
     /// In the order of their steps.
     children: Arc<[Node<V>]>,
     /// A bit for each step that has a child.
@@ -90,6 +91,13 @@ impl<V: Dated> Node<V> {
         }
     }
 
+    fn len(&self) -> usize {
+        match self {
+            Node::Leaf(..) => 1,
+            Node::Branch(branch) => branch.len,
+        }
+    }
+
     fn first(&self) -> &Key {
         self.nearest(b"").0
     }
@@ -103,11 +111,12 @@ impl<V: Dated> Node<V> {
         }
     }
 
-    /// The child on the way to a key that changes. Updates the newest change of the branch.
-    fn towards(&mut self, key: &[u8], changed: u64) -> &mut Node<V> {
+    /// The child on the way to a key that changes. Updates the newest change and the size of the branch.
+    fn towards(&mut self, key: &[u8], changed: u64, is_new: bool) -> &mut Node<V> {
         match self {
             Node::Branch(branch) => {
                 branch.newest = branch.newest.max(changed);
+                branch.len += usize::from(is_new);
                 let at = branch.rank(step(key, branch.place));
                 &mut Arc::make_mut(&mut branch.children)[at]
             }
@@ -164,7 +173,8 @@ impl<V: Dated> Branch<V> {
         pair.sort_by_key(|(step, _)| *step);
         let steps = pair.iter().fold(0, |steps, (step, _)| steps | 1 << step);
         let newest = pair.iter().map(|(_, node)| node.newest()).max().unwrap_or_default();
-        Branch { newest, children: pair.into_iter().map(|(_, node)| node).collect(), steps, place }
+        let len = pair.iter().map(|(_, node)| node.len()).sum();
+        Branch { newest, len, children: pair.into_iter().map(|(_, node)| node).collect(), steps, place }
     }
 
     fn has(&self, step: u32) -> bool {
@@ -187,13 +197,13 @@ impl<V: Dated> Branch<V> {
         let steps = if child.is_some() { self.steps | 1 << step } else { self.steps & !(1 << step) };
         let children: Arc<[_]> = before.iter().cloned().chain(child).chain(after.iter().cloned()).collect();
         let newest = children.iter().map(Node::newest).max().unwrap_or_default();
-        Branch { newest, children, steps, place: self.place }
+        Branch { newest, len: children.iter().map(Node::len).sum(), children, steps, place: self.place }
     }
 }
 
 impl<V> Default for Tree<V> {
     fn default() -> Self {
-        Tree { root: None, len: 0 }
+        Tree { root: None }
     }
 }
 
@@ -201,7 +211,7 @@ impl<V: Dated> Tree<V> {
     /// Writes a value and returns the old one.
     pub fn insert(&mut self, key: Key, value: V) -> Option<V> {
         let Some(root) = &mut self.root else {
-            *self = Tree { root: Some(Node::Leaf(key, value)), len: 1 };
+            self.root = Some(Node::Leaf(key, value));
             return None;
         };
         let bytes = key.as_bytes();
@@ -216,7 +226,7 @@ impl<V: Dated> Tree<V> {
         let (near_step, own_step) = (step(near.as_bytes(), place), step(bytes, place));
         let mut node = root;
         while node.place() < place {
-            node = node.towards(bytes, changed);
+            node = node.towards(bytes, changed, place != NOWHERE);
         }
         let leaf = Node::Leaf(key, value);
         match node {
@@ -228,7 +238,6 @@ impl<V: Dated> Tree<V> {
             Node::Branch(branch) if branch.place == place => *branch = branch.with(own_step, Some(leaf)),
             _ => *node = Node::Branch(Branch::of(place, [(near_step, node.clone()), (own_step, leaf)])),
         }
-        self.len += 1;
         None
     }
 
@@ -254,14 +263,14 @@ impl<V: Dated> Tree<V> {
                 _ => Node::Branch(branch),
             });
         }
-        *self = Tree { root: rest, len: self.len - 1 };
+        self.root = rest;
         Some(old)
     }
 }
 
 impl<V: Dated> Tree<V> {
     pub fn len(&self) -> usize {
-        self.len
+        self.root.as_ref().map_or(0, Node::len)
     }
 
     pub fn get(&self, key: &[u8]) -> Option<&V> {
@@ -282,6 +291,18 @@ impl<V: Dated> Tree<V> {
             (Some(node), Some(after)) => node.above(after),
         };
         Iter { rest }
+    }
+
+    /// The values from a key on.
+    pub fn starting_at(&self, key: &[u8]) -> impl Iterator<Item = (&Key, &V)> + use<'_, V> {
+        let own = self.root.as_ref().map(|root| root.nearest(key)).filter(|(found, _)| found.as_bytes() == key);
+        own.into_iter().chain(self.range(b"", Some(key)))
+    }
+
+    /// The number of values from a key on. The cost does not depend on that number.
+    pub fn count_from(&self, key: &[u8]) -> usize {
+        let above = self.range(b"", Some(key)).rest.into_iter().flat_map(|(_, nodes)| nodes).map(Node::len);
+        above.sum::<usize>() + usize::from(self.get(key).is_some())
     }
 
     /// The node with all keys that have a prefix, and no others.

@@ -1,0 +1,91 @@
+//! The rights that etcd's calls need. A range is allowed as a whole or refused, and never filtered.
+
+use super::Access::{self, Read, Write};
+use super::{Denied, Resource, Rights};
+use crate::state::etcd::{Change, KeyRange, KeySpace, Op, Txn};
+
+pub(super) fn permit(keys: &KeySpace, rights: &Rights, change: &Change) -> Result<(), Denied> {
+    match change {
+        Change::Txn(txn) => permit_txn(keys, rights, txn),
+        Change::Compact(_) | Change::Import(_) => rights.demand_range(&KeyRange::prefix(b""), Write),
+        Change::Grant { .. } => rights.demand_any(Resource::EtcdKey, Write),
+        Change::Revoke(lease) => permit_lease(keys, rights, *lease, Write),
+        // Only servers propose these.
+        Change::Expire { .. } | Change::KeepHistory(_) | Change::Advertise { .. } => {
+            rights.demand(Resource::Acl, "", Write)
+        }
+    }
+}
+
+/// Checks the rights for all branches of a transaction.
+///
+/// # Errors
+/// A right is missing.
+pub fn permit_txn(keys: &KeySpace, rights: &Rights, txn: &Txn) -> Result<(), Denied> {
+    txn.comparisons().try_for_each(|compare| rights.demand_range(&compare.range, Read))?;
+    txn.operations().try_for_each(|operation| match operation {
+        Op::Range(query) => rights.demand_range(&query.range, Read),
+        Op::Delete { range, .. } => rights.demand_range(range, Write),
+        Op::Put(put) => {
+            rights.demand(Resource::EtcdKey, put.key.as_bytes(), Write)?;
+            // With a key on somebody else's lease, a client could keep that one from renewing it.
+            put.lease.filter(|lease| *lease != 0).map_or(Ok(()), |lease| permit_lease(keys, rights, lease, Write))
+        }
+        Op::Txn(_) => Ok(()),
+    })
+}
+
+/// Checks the right to all keys of a lease. For a lease without keys, the right to any key is enough.
+///
+/// # Errors
+/// A right is missing.
+pub fn permit_lease(keys: &KeySpace, rights: &Rights, lease: i64, wanted: Access) -> Result<(), Denied> {
+    if rights.allows_all(Resource::EtcdKey, "", wanted) {
+        return Ok(());
+    }
+    rights.demand_any(Resource::EtcdKey, wanted)?;
+    keys.keys_of(lease).try_for_each(|key| rights.demand(Resource::EtcdKey, key.as_bytes(), wanted))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::acl::{Bearer, Rules};
+
+    fn rights(policy: &str) -> Rights {
+        Rules::check_storable(policy).unwrap();
+        Rights::new(Bearer::Anonymous, Rules::of_stored(policy), Access::Deny)
+    }
+
+    #[test]
+    fn a_range_needs_the_right_to_every_key_that_it_could_have() {
+        let rights = rights(
+            r#"etcd_key_prefix "a" { policy = "read" }
+               etcd_key_prefix "b" { policy = "write" }
+               etcd_key "b/x" { policy = "deny" }
+               etcd_key "d" { policy = "read" }
+               key_prefix "" { policy = "write" }"#,
+        );
+        for (from, end, is_allowed) in [
+            ("a", "b/x", true),
+            ("a", "b/x\0", false),
+            ("b/x\0", "c", true),
+            ("b/y", "c\0", false),
+            ("d", "", true),
+            ("d", "d\0", true),
+            ("d", "d\x01", false),
+            ("b/y", "\0", false),
+        ] {
+            let range = KeyRange::new(from.as_bytes(), end.as_bytes());
+            assert_eq!(rights.demand_range(&range, Read).is_ok(), is_allowed, "{range:?}");
+        }
+    }
+
+    #[test]
+    fn a_manager_has_all_keys_unless_a_rule_says_otherwise() {
+        let all = KeyRange::prefix(b"");
+        assert!(rights(r#"acl = "write""#).demand_range(&all, Write).is_ok());
+        assert!(rights(r#"acl = "read""#).demand_any(Resource::EtcdKey, Read).is_err());
+        assert!(rights(r#"acl = "write" etcd_key "a" { policy = "deny" }"#).demand_range(&all, Read).is_err());
+    }
+}

@@ -1,0 +1,97 @@
+//! Leases. The state has their TTLs and their keys, and only the leader knows when they were renewed.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{KeyRow, KeySpace, Refusal};
+use crate::codec::Stored;
+use crate::state::table::{Row, id};
+use crate::state::{Key, Step, Subject};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lease {
+    pub id: i64,
+    /// In seconds.
+    pub ttl: u64,
+    /// The revision of the whole state at which it was granted.
+    pub(super) granted: u64,
+}
+
+impl Stored for Lease {
+    const NAME: &'static str = "etcd lease";
+    const VERSION: u8 = 1;
+}
+
+impl Row for Lease {
+    const TABLE: u8 = id::ETCD_LEASES;
+}
+
+impl Lease {
+    /// The name under which the leader counts its time. Clients can use an id again, and the end of the earlier lease
+    /// must not hit the later one.
+    pub fn timer(&self) -> Uuid {
+        Uuid::from_u64_pair(self.granted, self.id.cast_unsigned())
+    }
+
+    /// How long it lives without a renewal.
+    pub fn life(&self) -> Duration {
+        Duration::from_secs(self.ttl)
+    }
+
+    fn touch(&self, step: &mut Step<'_>) {
+        step.touch(Subject::EtcdLease, Key::from(&self.timer().as_bytes()[..]));
+    }
+}
+
+impl KeySpace {
+    pub fn lease(&self, id: i64) -> Option<Lease> {
+        self.leases.get(&id.to_be_bytes()).map(|lease| **lease)
+    }
+
+    /// The lease with this [timer](Lease::timer).
+    pub fn lease_of(&self, timer: Uuid) -> Option<Lease> {
+        self.lease(timer.as_u64_pair().1.cast_signed()).filter(|lease| lease.timer() == timer)
+    }
+
+    pub fn leases(&self) -> impl Iterator<Item = Lease> {
+        self.leases.prefix(b"", None).map(|(_, lease)| **lease)
+    }
+
+    pub fn lease_count(&self) -> usize {
+        self.leases.len()
+    }
+
+    /// The keys of a lease, in their order.
+    pub fn keys_of(&self, id: i64) -> impl Iterator<Item = &Key> {
+        self.attached.range((id, Key::from(""))..).take_while(move |(lease, _)| *lease == id).map(|(_, key)| key)
+    }
+
+    pub(super) fn grant(&mut self, id: i64, ttl: u64, step: &mut Step<'_>) -> Result<(), Refusal> {
+        if self.lease(id).is_some() {
+            return Err(Refusal::LeaseExists);
+        }
+        let lease = Lease { id, ttl, granted: step.revision };
+        self.leases.insert(Key::from(&id.to_be_bytes()[..]), lease);
+        lease.touch(step);
+        Ok(())
+    }
+
+    pub(super) fn revoke(&mut self, id: i64, step: &mut Step<'_>) -> Result<(), Refusal> {
+        self.leases.remove(&id.to_be_bytes()).ok_or(Refusal::LeaseNotFound)?.touch(step);
+        let keys: Vec<Key> = self.keys_of(id).cloned().collect();
+        let deleted = keys.into_iter().map(|key| (key.clone(), self.rows.remove(key.as_bytes()), None)).collect();
+        self.commit(deleted, step);
+        Ok(())
+    }
+
+    /// Moves a key from the lease of its old row to that of its new one.
+    pub(super) fn attach(&mut self, key: &Key, before: Option<&KeyRow>, after: Option<&KeyRow>) {
+        let [before, after] = [before, after].map(|row| row.map(|row| row.lease).filter(|lease| *lease != 0));
+        if before != after {
+            before.into_iter().for_each(|lease| drop(self.attached.remove(&(lease, key.clone()))));
+            after.into_iter().for_each(|lease| drop(self.attached.insert((lease, key.clone()))));
+        }
+    }
+}

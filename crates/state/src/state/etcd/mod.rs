@@ -1,0 +1,406 @@
+//! The key space of etcd's API: keys, their history, and leases (E1 to E4).
+//!
+//! It has its own revision, which rises by one with each change of its keys. So Kubernetes compacts only its own
+//! history, and no rule about Consul's keys reads its Secrets. While nobody uses it, it has no rows.
+//!
+//! Start at [`Change`]. `txn.rs` has what a client can ask for, `execute.rs` does it, and `range.rs` reads.
+
+mod execute;
+mod lease;
+mod range;
+#[cfg(test)]
+mod tests;
+mod txn;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use imbl::OrdSet;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::digest::RowHash;
+use super::history::{self, Bounds, Frame, History, Place, Recorded, Replaced};
+use super::table::{Row, Table, id};
+use super::{Key, Step, Subject};
+use crate::codec::Stored;
+use crate::error::{Error, Result};
+use crate::limits::{
+    DUE_ETCD_CHANGES, ETCD_COMPACTION_GRACE, ETCD_HISTORY_BYTES, MAX_ETCD_KEY, MAX_ETCD_REQUEST, MAX_ETCD_TTL,
+    MAX_ETCD_URL, MAX_REVISION,
+};
+
+pub use execute::{Executed, OpResult};
+pub use lease::Lease;
+pub use range::{End, KeyRange, Page, Query, Snapshot, Sort};
+pub use txn::{Block, Compare, Invalid, Op, Put, Relation, Target, Txn};
+
+/// The row of a key.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyRow {
+    pub value: Bytes,
+    pub create_revision: u64,
+    pub mod_revision: u64,
+    /// The number of puts since the key was created.
+    pub version: u64,
+    /// 0 for none.
+    pub lease: i64,
+}
+
+impl Stored for KeyRow {
+    const NAME: &'static str = "etcd key";
+    const VERSION: u8 = 1;
+}
+
+impl Row for KeyRow {
+    const TABLE: u8 = id::ETCD_KEYS;
+
+    fn fields(&self, hash: &mut RowHash) -> bool {
+        hash.bytes(&self.value);
+        let numbers = [self.create_revision, self.mod_revision, self.version, self.lease.cast_unsigned()];
+        numbers.into_iter().for_each(|number| hash.number(number));
+        true
+    }
+}
+
+impl Recorded for KeyRow {
+    const HISTORY: u8 = id::ETCD_HISTORY;
+
+    fn value(&self) -> &[u8] {
+        &self.value
+    }
+}
+
+/// A change of a key.
+pub type Event = history::Change<KeyRow>;
+
+/// What belongs to no key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Head {
+    revision: u64,
+    /// The oldest revision that clients can ask for. The history can reach further back.
+    compacted: u64,
+    /// See [`History::floor`].
+    floor: u64,
+    history_bytes: u64,
+}
+
+impl Default for Head {
+    fn default() -> Self {
+        Head { revision: 1, compacted: 0, floor: 0, history_bytes: ETCD_HISTORY_BYTES }
+    }
+}
+
+impl Head {
+    fn frame(self) -> Frame {
+        Frame { floor: self.floor, bounds: Bounds { revisions: u64::MAX, bytes: self.history_bytes } }
+    }
+}
+
+impl Stored for Head {
+    const NAME: &'static str = "etcd revision";
+    const VERSION: u8 = 1;
+}
+
+impl Row for Head {
+    const TABLE: u8 = id::ETCD_HEAD;
+
+    fn fields(&self, hash: &mut RowHash) -> bool {
+        [self.revision, self.compacted, self.floor, self.history_bytes].into_iter().for_each(|it| hash.number(it));
+        true
+    }
+}
+
+/// The URL at which a server speaks etcd's protocol.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Endpoint(String);
+
+impl Stored for Endpoint {
+    const NAME: &'static str = "etcd endpoint";
+    const VERSION: u8 = 1;
+}
+
+impl Row for Endpoint {
+    const TABLE: u8 = id::ETCD_ENDPOINTS;
+}
+
+/// All changes of the key space. Add new ones at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Change {
+    /// A put and a deletion are transactions of one operation.
+    Txn(Txn),
+    /// Gives up the revisions before this one.
+    Compact(u64),
+    /// Creates a lease with a TTL in seconds.
+    Grant { lease: i64, ttl: u64 },
+    /// Ends a lease, and deletes its keys.
+    Revoke(i64),
+    /// The same for a lease that has run out. It counts only in the term of the leader that decided it.
+    Expire { timer: Uuid, term: u64 },
+    /// Adds keys of another store.
+    Import(Import),
+    /// Sets the size of the history in bytes.
+    KeepHistory(u64),
+    /// Says where a server speaks etcd's protocol, or that it does not.
+    Advertise { server: Uuid, url: Option<String> },
+}
+
+/// Keys of another store, with the revisions and versions that they have there.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Import {
+    /// The revision of that store. Ours rises above it, and all before is compacted.
+    pub revision: u64,
+    /// Ids with their TTLs. A lease that exists stays as it is.
+    pub leases: Vec<(i64, u64)>,
+    pub rows: Vec<(Key, KeyRow)>,
+}
+
+impl Change {
+    /// Whether it can make the stored data larger.
+    pub(super) fn may_add(&self) -> bool {
+        match self {
+            Change::Txn(txn) => txn.operations().any(|operation| matches!(operation, Op::Put(_))),
+            Change::Grant { .. } | Change::Import(_) => true,
+            _ => false,
+        }
+    }
+}
+
+/// Why a valid request cannot be done in this state. Nothing was changed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Refusal {
+    KeyNotFound,
+    LeaseNotFound,
+    LeaseExists,
+    Compacted,
+    FutureRevision,
+}
+
+/// The result of a [`Change`].
+pub type Outcome = Result<Executed, Refusal>;
+
+/// The keys and leases. Cloning is O(1).
+#[derive(Debug, Clone)]
+pub struct KeySpace {
+    pub(super) head: Table<Head>,
+    pub(super) rows: Table<KeyRow>,
+    pub(super) history: History<KeyRow>,
+    pub(super) leases: Table<Lease>,
+    pub(super) endpoints: Table<Endpoint>,
+    /// The keys of each lease. Derived from the rows, not stored.
+    attached: OrdSet<(i64, Key)>,
+}
+
+impl Default for KeySpace {
+    fn default() -> Self {
+        let (head, rows, leases, endpoints, attached) = Default::default();
+        let history = History::beginning(0, Head::default().frame().bounds);
+        KeySpace { head, rows, history, leases, endpoints, attached }
+    }
+}
+
+impl KeySpace {
+    /// 1 before the first change.
+    pub fn revision(&self) -> u64 {
+        self.head().revision
+    }
+
+    /// The oldest revision that can be read or watched. 0 before the first compaction.
+    pub fn compacted(&self) -> u64 {
+        self.head().compacted
+    }
+
+    pub fn history(&self) -> &History<KeyRow> {
+        &self.history
+    }
+
+    pub fn key_count(&self) -> usize {
+        self.rows.len()
+    }
+
+    /// The size of the keys, the leases and the history.
+    pub fn bytes(&self) -> u64 {
+        self.rows.bytes() + self.leases.bytes() + self.history.bytes()
+    }
+
+    /// The URL that a server has advertised.
+    pub fn endpoint(&self, server: Uuid) -> Option<&str> {
+        self.endpoints.get(server.as_bytes()).map(|endpoint| &*endpoint.0)
+    }
+
+    /// The keys as they are.
+    pub fn snapshot(&self) -> Snapshot {
+        Snapshot(self.rows.clone())
+    }
+
+    /// The keys as they were, if the history reaches back that far. The cost grows with the changes since.
+    pub fn snapshot_at(&self, revision: u64) -> Option<Snapshot> {
+        (self.history.floor()..=self.revision()).contains(&revision).then(|| {
+            let mut rows = self.rows.clone();
+            self.history.undo(&mut rows, |_| true, revision);
+            Snapshot(rows)
+        })
+    }
+
+    fn head(&self) -> Head {
+        self.head.get(b"").map_or_else(Head::default, |head| **head)
+    }
+
+    pub(super) fn change(&mut self, change: &Change, step: &mut Step<'_>) -> Result<Outcome> {
+        let done = match change {
+            Change::Txn(txn) => {
+                txn.check_shape().map_err(|why| Error::Request(format!("the transaction is invalid: {why:?}")))?;
+                return Ok(self.transact(txn, step));
+            }
+            Change::Compact(revision) => self.compact(*revision),
+            Change::Grant { lease, ttl } => {
+                check_lease(*lease, *ttl)?;
+                self.grant(*lease, *ttl, step)
+            }
+            Change::Revoke(lease) => self.revoke(*lease, step),
+            Change::Expire { timer, term } => match self.lease_of(*timer).filter(|_| *term == step.term) {
+                Some(lease) => self.revoke(lease.id, step),
+                None => Err(Refusal::LeaseNotFound),
+            },
+            Change::Import(import) => self.import(import, step).map(Ok)?,
+            Change::KeepHistory(bytes) => {
+                let head = Head { history_bytes: *bytes, ..self.head() };
+                self.history.bind(head.frame().bounds);
+                self.set_head(head);
+                Ok(())
+            }
+            Change::Advertise { server, url } => self.advertise(*server, url.as_deref()).map(Ok)?,
+        };
+        Ok(done.map(|()| Executed { revision: self.revision(), has_changed: false, results: None }))
+    }
+
+    fn compact(&mut self, revision: u64) -> Result<(), Refusal> {
+        let head = self.head();
+        match revision {
+            _ if revision > head.revision => Err(Refusal::FutureRevision),
+            _ if revision <= head.compacted => Err(Refusal::Compacted),
+            compacted => {
+                self.set_head(Head { compacted, ..head });
+                Ok(())
+            }
+        }
+    }
+
+    fn advertise(&mut self, server: Uuid, url: Option<&str>) -> Result<()> {
+        match url {
+            Some(url) if url.len() > MAX_ETCD_URL => {
+                return Err(Error::TooLarge(format!("a URL has at most {MAX_ETCD_URL} bytes")));
+            }
+            Some(url) => self.endpoints.insert(Key::from(&server.as_bytes()[..]), Endpoint(url.into())),
+            None => self.endpoints.remove(server.as_bytes()),
+        };
+        Ok(())
+    }
+
+    /// Records changes that the rows have already, as the next revision.
+    fn commit(&mut self, written: Vec<execute::Written>, step: &mut Step<'_>) {
+        if written.is_empty() {
+            return;
+        }
+        let head = self.head();
+        for (key, before, after) in written {
+            self.attach(&key, before.as_deref(), after.as_deref());
+            self.history.note(head.revision + 1, key.clone(), before, after);
+            step.touch(Subject::Etcd, key);
+        }
+        self.set_head(Head { revision: head.revision + 1, ..head });
+    }
+
+    /// Stores the head, and brings it into line with the history: what a full history loses counts as compacted.
+    fn set_head(&mut self, head: Head) {
+        self.history.forget(head.compacted.saturating_sub(ETCD_COMPACTION_GRACE), DUE_ETCD_CHANGES);
+        let floor = self.history.floor();
+        let compacted = if floor > 0 { head.compacted.max(floor + 1) } else { head.compacted };
+        self.head.insert(Key::from(""), Head { floor, compacted, ..head });
+    }
+
+    /// Goes on above a revision, without a history. One revision is left out, so that no watch can continue.
+    fn skip_beyond(&mut self, revision: u64) {
+        let head = self.head();
+        let revision = head.revision.max(revision) + 2;
+        self.history = History::beginning(revision - 1, self.history.bounds());
+        self.set_head(Head { revision, ..head });
+    }
+
+    fn import(&mut self, Import { revision, leases, rows }: &Import, step: &mut Step<'_>) -> Result<()> {
+        if *revision >= MAX_REVISION {
+            return Err(Error::Request(format!("the revision must be below {MAX_REVISION}")));
+        }
+        leases.iter().try_for_each(|(lease, ttl)| check_lease(*lease, *ttl))?;
+        let is_known = |id: i64| id == 0 || self.lease(id).is_some() || leases.iter().any(|(lease, _)| *lease == id);
+        for (key, row) in rows {
+            let is_ordered = (1..=row.mod_revision).contains(&row.create_revision) && row.mod_revision <= *revision;
+            let why = match key.as_bytes().len() {
+                length if length == 0 || length > MAX_ETCD_KEY => format!("a key has 1 to {MAX_ETCD_KEY} bytes"),
+                _ if row.value.len() > MAX_ETCD_REQUEST => format!("a value has at most {MAX_ETCD_REQUEST} bytes"),
+                _ if !is_ordered || !(1..MAX_REVISION).contains(&row.version) => {
+                    "its revisions are out of order".into()
+                }
+                _ if !is_known(row.lease) => "its lease does not exist".into(),
+                _ => continue,
+            };
+            return Err(Error::Request(format!("cannot import the key {key:?}: {why}")));
+        }
+        for (lease, ttl) in leases {
+            // It may have come with earlier keys.
+            let _ = self.grant(*lease, *ttl, step);
+        }
+        for (key, row) in rows {
+            self.load(key.clone(), row.clone());
+            step.touch(Subject::Etcd, key.clone());
+        }
+        self.skip_beyond(*revision);
+        Ok(())
+    }
+
+    /// Takes the keys and the leases of a backup. The keys keep their revisions, because locks are ordered by them.
+    /// `index` is the revision of the whole state.
+    pub(super) fn restore(&mut self, backup: &KeySpace, index: u64, jump: u64) {
+        if self.head.len() + self.endpoints.len() + backup.head.len() > 0 {
+            self.skip_beyond((self.revision().max(backup.revision()) + jump).min(MAX_REVISION));
+        }
+        (self.rows, self.attached, self.leases) = (backup.rows.clone(), backup.attached.clone(), Table::default());
+        for (key, lease) in backup.leases.prefix(b"", None) {
+            self.leases.insert(key.clone(), Lease { granted: index, ..**lease });
+        }
+    }
+
+    pub(super) fn forget_history(&mut self) {
+        if self.head.len() > 0 {
+            self.history = History::beginning(self.revision(), self.history.bounds());
+            self.set_head(self.head());
+        }
+    }
+
+    pub(super) fn load(&mut self, key: Key, row: KeyRow) {
+        let row = Arc::new(row);
+        let before = self.rows.insert(key.clone(), row.clone());
+        self.attach(&key, before.as_deref(), Some(&row));
+    }
+
+    /// Call it when the head and all keys are loaded.
+    pub(super) fn load_history(&mut self, stored: BTreeMap<Place, Replaced<KeyRow>>) {
+        self.history = History::load(self.head().frame(), stored, &self.rows);
+    }
+
+    pub(super) fn assert_key(&self, key: &Key) {
+        let Some(row) = self.rows.get(key.as_bytes()) else { return };
+        let is_ordered = row.create_revision <= row.mod_revision && row.mod_revision <= self.revision();
+        assert!(is_ordered, "E1: the revisions of {key:?} are out of order");
+        let is_leased = self.lease(row.lease).is_some() && self.attached.contains(&(row.lease, key.clone()));
+        assert!(row.lease == 0 || is_leased, "E4: {key:?} outlives its lease");
+    }
+}
+
+fn check_lease(lease: i64, ttl: u64) -> Result<()> {
+    match lease != 0 && (1..=MAX_ETCD_TTL).contains(&ttl) {
+        true => Ok(()),
+        false => Err(Error::Request(format!("a lease has an id other than 0, and a TTL of 1 to {MAX_ETCD_TTL} s"))),
+    }
+}

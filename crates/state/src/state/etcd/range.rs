@@ -1,0 +1,190 @@
+//! Ranges of keys, and reads of them.
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::KeyRow;
+use crate::limits::ETCD_ROW_OVERHEAD;
+use crate::state::Key;
+use crate::state::table::Table;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyRange {
+    pub from: Key,
+    pub end: End,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum End {
+    /// The range has only its first key.
+    Single,
+    Before(Key),
+    Open,
+}
+
+impl KeyRange {
+    /// A range as the protocol writes it: an empty end means one key, and a zero byte means no end.
+    pub fn new(from: &[u8], end: &[u8]) -> KeyRange {
+        let end = match end {
+            [] => End::Single,
+            [0] => End::Open,
+            end => End::Before(end.into()),
+        };
+        KeyRange { from: from.into(), end }
+    }
+
+    /// All keys with a prefix.
+    pub fn prefix(prefix: &[u8]) -> KeyRange {
+        let last = prefix.iter().rposition(|byte| *byte < u8::MAX);
+        let end = last.map(|last| Key::from(&[&prefix[..last], &[prefix[last] + 1]].concat()[..]));
+        KeyRange { from: prefix.into(), end: end.map_or(End::Open, End::Before) }
+    }
+
+    pub fn contains(&self, key: &[u8]) -> bool {
+        let from = self.from.as_bytes();
+        match &self.end {
+            End::Single => key == from,
+            End::Before(end) => from <= key && key < end.as_bytes(),
+            End::Open => from <= key,
+        }
+    }
+
+    /// A prefix of all its keys.
+    pub fn common_prefix(&self) -> &[u8] {
+        let from = self.from.as_bytes();
+        let End::Before(end) = &self.end else { return if self.end == End::Single { from } else { b"" } };
+        let shared = from.iter().zip(end.as_bytes()).take_while(|(one, other)| one == other).count();
+        let longer = from.get(..=shared).filter(|longer| KeyRange::prefix(longer).end == self.end);
+        longer.unwrap_or(&from[..shared])
+    }
+}
+
+/// A read of a range.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Query {
+    pub range: KeyRange,
+    /// The most rows. `None` for all.
+    pub limit: Option<u64>,
+    /// `None` for the newest.
+    pub revision: Option<u64>,
+    pub sort: Sort,
+    pub descending: bool,
+    pub count_only: bool,
+    /// The lowest and the highest mod revision of a row.
+    pub modified: (u64, u64),
+    /// The same for its create revision.
+    pub created: (u64, u64),
+}
+
+impl Query {
+    /// All rows of a range, in the order of their keys.
+    pub fn all(range: KeyRange) -> Query {
+        let (sort, modified, created) = (Sort::Key, (0, u64::MAX), (0, u64::MAX));
+        Query { range, limit: None, revision: None, sort, descending: false, count_only: false, modified, created }
+    }
+
+    fn selects(&self, row: &KeyRow) -> bool {
+        let within = |(least, most), revision| (least..=most).contains(&revision);
+        within(self.modified, row.mod_revision) && within(self.created, row.create_revision)
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Sort {
+    Key,
+    Version,
+    Created,
+    Modified,
+    Value,
+}
+
+impl Sort {
+    fn compare(self, (key, row): &Found<'_>, (other_key, other): &Found<'_>) -> Ordering {
+        match self {
+            Sort::Key => key.cmp(other_key),
+            Sort::Version => row.version.cmp(&other.version),
+            Sort::Created => row.create_revision.cmp(&other.create_revision),
+            Sort::Modified => row.mod_revision.cmp(&other.mod_revision),
+            Sort::Value => row.value.cmp(&other.value),
+        }
+    }
+}
+
+type Found<'a> = (&'a Key, &'a Arc<KeyRow>);
+
+/// The answer to a [`Query`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Page {
+    pub rows: Vec<(Key, Arc<KeyRow>)>,
+    /// Whether the limit has cut the rows.
+    pub more: bool,
+    /// The number of keys in the range, whatever the limit and the filters are.
+    pub count: u64,
+}
+
+/// The bytes that reads may still visit.
+pub(super) struct Budget(pub usize);
+
+impl Budget {
+    /// `None` once it is used up.
+    pub fn spend(&mut self, key: &Key, row: &KeyRow) -> Option<()> {
+        let left = self.0.checked_sub(ETCD_ROW_OVERHEAD + key.as_bytes().len() + row.value.len());
+        self.0 = left.unwrap_or(0);
+        left.map(drop)
+    }
+}
+
+/// All keys at one revision. Cloning is O(1).
+#[derive(Debug, Clone)]
+pub struct Snapshot(pub(super) Table<KeyRow>);
+
+impl Snapshot {
+    /// Reads these keys, whatever revision the query names.
+    pub fn read(&self, query: &Query) -> Page {
+        self.0.read(query, &mut Budget(usize::MAX)).unwrap_or_default()
+    }
+}
+
+impl Table<KeyRow> {
+    pub(super) fn within<'a>(&'a self, range: &'a KeyRange) -> impl Iterator<Item = Found<'a>> {
+        let from = range.from.as_bytes();
+        let (one, many) = match range.end {
+            End::Single => (self.get(from).map(|row| (&range.from, row)), None),
+            _ => (None, Some(self.starting_at(from).take_while(|(key, _)| range.contains(key.as_bytes())))),
+        };
+        one.into_iter().chain(many.into_iter().flatten())
+    }
+
+    /// Filters, then sorts, then limits. `None` if that takes more than the budget.
+    pub(super) fn read(&self, query: &Query, budget: &mut Budget) -> Option<Page> {
+        let from = query.range.from.as_bytes();
+        let count = match &query.range.end {
+            End::Single => self.get(from).into_iter().count(),
+            End::Before(end) => self.count_from(from).saturating_sub(self.count_from(end.as_bytes())),
+            End::Open => self.count_from(from),
+        } as u64;
+        if query.count_only {
+            return Some(Page { count, ..Page::default() });
+        }
+        let limit = query.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
+        let is_sorted = query.sort == Sort::Key && !query.descending;
+        let mut found = Vec::new();
+        for (key, row) in self.within(&query.range) {
+            budget.spend(key, row)?;
+            found.extend(query.selects(row).then_some((key, row)));
+            if is_sorted && found.len() > limit {
+                break;
+            }
+        }
+        match query.descending {
+            _ if is_sorted => {}
+            false => found.sort_by(|one, other| query.sort.compare(one, other)),
+            true => found.sort_by(|one, other| query.sort.compare(other, one)),
+        }
+        let more = found.len() > limit;
+        let rows = found.into_iter().take(limit).map(|(key, row)| (key.clone(), row.clone())).collect();
+        Some(Page { rows, more, count })
+    }
+}

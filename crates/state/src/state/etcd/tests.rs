@@ -1,0 +1,239 @@
+//! The key space against a model that keeps a copy of every revision, and the cases that random commands do not reach.
+
+use proptest::collection::vec;
+use proptest::prelude::*;
+
+use super::*;
+use crate::state::restore::Stage;
+use crate::state::{ClusterChange, Command, Entry, LogTime, Reply, STATE_FORMAT, State};
+
+fn state() -> State {
+    let mut state = State::default();
+    run(&mut state, Command::Cluster(ClusterChange::Upgrade { version: STATE_FORMAT, new: true }));
+    state
+}
+
+fn run(state: &mut State, command: Command) -> Reply {
+    state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new()).reply
+}
+
+fn apply(state: &mut State, change: Change) -> Outcome {
+    match run(state, Command::Etcd(change.into())) {
+        Reply::Etcd(outcome) => outcome,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn put(key: &[u8], value: &[u8], lease: i64) -> Op {
+    Op::Put(Put { key: key.into(), value: Some(value.to_vec().into()), lease: Some(lease), returns_old: true })
+}
+
+fn write(state: &mut State, operation: Op) -> Executed {
+    apply(state, Change::Txn(Txn::of(operation))).unwrap()
+}
+
+fn read(state: &State, query: Query) -> Result<Page, Refusal> {
+    let etcd = state.etcd();
+    match etcd.read(&Txn::of(Op::Range(query)), usize::MAX, &|at| etcd.snapshot_at(at))?.results.unwrap().pop() {
+        Some(OpResult::Range { page, .. }) => Ok(page),
+        other => panic!("{other:?}"),
+    }
+}
+
+fn at(revision: u64) -> Query {
+    Query { revision: Some(revision), ..Query::all(KeyRange::new(b"\0", b"\0")) }
+}
+
+fn reloaded(state: &State) -> State {
+    let mut loader = State::loader();
+    state.rows(&mut |row| loader.row(row).unwrap());
+    loader.finish().unwrap()
+}
+
+fn key() -> impl Strategy<Value = Vec<u8>> + Clone {
+    vec(prop::sample::select(&[0, 1, b'a', b'b', 0xff][..]), 1..4)
+}
+
+fn range() -> impl Strategy<Value = KeyRange> {
+    (key(), prop_oneof![Just(Vec::new()), key()]).prop_map(|(from, end)| KeyRange::new(&from, &end))
+}
+
+fn change() -> impl Strategy<Value = Change> {
+    let operation = prop_oneof![
+        4 => (key(), key(), 0..3i64).prop_map(|(key, value, lease)| put(&key, &value, lease)),
+        1 => range().prop_map(|range| Op::Delete { range, returns_old: true }),
+        1 => range().prop_map(|range| Op::Range(Query::all(range))),
+    ];
+    let txn = vec(operation, 1..4).prop_map(|success| Txn(vec![Block { success, ..Block::default() }]));
+    prop_oneof![
+        8 => txn.prop_filter("no key twice", |txn| txn.check().is_ok()).prop_map(Change::Txn),
+        2 => (1..3i64).prop_map(|lease| Change::Grant { lease, ttl: 5 }),
+        1 => (1..3i64).prop_map(Change::Revoke),
+        1 => (0..20u64).prop_map(Change::Compact),
+    ]
+}
+
+#[derive(Default)]
+struct Model {
+    /// The keys at each revision from 1 on.
+    past: Vec<BTreeMap<Key, KeyRow>>,
+    leases: Vec<i64>,
+    compacted: u64,
+}
+
+impl Model {
+    fn apply(&mut self, change: &Change) -> Result<u64, Refusal> {
+        let (mut keys, revision) = (self.past.last().unwrap().clone(), self.past.len() as u64);
+        match change {
+            Change::Txn(txn) => {
+                for operation in txn.operations() {
+                    match operation {
+                        Op::Put(Put { key, value: Some(value), lease: Some(lease), .. }) => {
+                            if *lease != 0 && !self.leases.contains(lease) {
+                                return Err(Refusal::LeaseNotFound);
+                            }
+                            let new = KeyRow { create_revision: revision + 1, ..KeyRow::default() };
+                            let row = keys.entry(key.clone()).or_insert(new);
+                            (row.value, row.lease, row.mod_revision) = (value.clone(), *lease, revision + 1);
+                            row.version += 1;
+                        }
+                        Op::Delete { range, .. } => keys.retain(|key, _| !range.contains(key.as_bytes())),
+                        _ => {}
+                    }
+                }
+            }
+            Change::Grant { lease, .. } if self.leases.contains(lease) => return Err(Refusal::LeaseExists),
+            Change::Grant { lease, .. } => self.leases.push(*lease),
+            Change::Revoke(lease) => {
+                self.leases.remove(self.leases.iter().position(|own| own == lease).ok_or(Refusal::LeaseNotFound)?);
+                keys.retain(|_, row| row.lease != *lease);
+            }
+            Change::Compact(future) if *future > revision => return Err(Refusal::FutureRevision),
+            Change::Compact(old) if *old <= self.compacted => return Err(Refusal::Compacted),
+            Change::Compact(compacted) => self.compacted = *compacted,
+            other => unreachable!("{other:?}"),
+        }
+        self.past.extend((self.past.last() != Some(&keys)).then_some(keys));
+        Ok(self.past.len() as u64)
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 64, rng_seed: proptest::test_runner::RngSeed::Fixed(44), ..ProptestConfig::default() })]
+
+    #[test]
+    fn every_revision_reads_as_in_the_model(changes in vec(change(), 1..40), range in range(), limit in 1..5u64) {
+        let (mut state, mut model) = (state(), Model { past: vec![BTreeMap::new()], ..Model::default() });
+        for change in changes {
+            let outcome = apply(&mut state, change.clone());
+            prop_assert_eq!(outcome.clone().map(|executed| executed.revision), model.apply(&change));
+            if let (Change::Txn(txn), Ok(executed)) = (&change, outcome) {
+                prop_assert_eq!(KeySpace::evaluate(txn, &executed, &|at| state.etcd().snapshot_at(at)), executed.results);
+            }
+        }
+        let state = reloaded(&state);
+        for (revision, keys) in (1..).zip(&model.past) {
+            let all = keys.iter().filter(|(key, _)| range.contains(key.as_bytes()));
+            let all = Vec::from_iter(all.map(|(key, row)| (key.clone(), Arc::new(row.clone()))));
+            prop_assert!(all.iter().all(|(key, _)| key.as_bytes().starts_with(range.common_prefix())));
+            let count = all.len() as u64;
+            let page = Page { rows: all.into_iter().take(limit as usize).collect(), more: count > limit, count };
+            let found = read(&state, Query { range: range.clone(), limit: Some(limit), ..at(revision) });
+            prop_assert_eq!(found, if revision < model.compacted { Err(Refusal::Compacted) } else { Ok(page) });
+        }
+    }
+}
+
+#[test]
+fn a_large_answer_is_not_in_the_log_and_is_built_from_the_history() {
+    let mut state = state();
+    for key in [b"a", b"b", b"c"] {
+        write(&mut state, put(key, &[7; 1 << 20], 0));
+    }
+    let success = vec![Op::Delete { range: KeyRange::new(b"a", b"d"), returns_old: true }, put(b"d", b"", 0)];
+    let txn = Txn(vec![Block { success, ..Block::default() }]);
+    let executed = apply(&mut state, Change::Txn(txn.clone())).unwrap();
+    assert_eq!((executed.revision, &executed.results, state.etcd().key_count()), (5, &None, 1));
+    write(&mut state, put(b"a", b"later", 0));
+    let results = KeySpace::evaluate(&txn, &executed, &|at| state.etcd().snapshot_at(at)).unwrap();
+    assert!(matches!(&results[1], OpResult::Delete { revision: 5, count: 3, old } if old[0].1.value.len() == 1 << 20));
+}
+
+#[test]
+fn a_full_history_counts_as_a_compaction_and_a_compaction_frees_the_history() {
+    let mut state = state();
+    for _ in 0..ETCD_COMPACTION_GRACE + 100 {
+        write(&mut state, put(b"a", b"", 0));
+    }
+    let newest = state.etcd().revision();
+    apply(&mut state, Change::Compact(newest - 50)).unwrap();
+    assert_eq!(state.etcd().history().len() as u64, ETCD_COMPACTION_GRACE + 50);
+    apply(&mut state, Change::KeepHistory(4_000)).unwrap();
+    let state = reloaded(&state);
+    assert_eq!((state.etcd().history().len(), state.etcd().compacted()), (5, newest - 4));
+    assert_eq!([newest - 5, newest - 4].map(|revision| read(&state, at(revision)).is_ok()), [false, true]);
+}
+
+#[test]
+fn an_expiry_hits_neither_a_later_lease_with_the_same_id_nor_a_later_term() {
+    let mut state = state();
+    let grant = Change::Grant { lease: 7, ttl: 5 };
+    apply(&mut state, grant.clone()).unwrap();
+    let earlier = state.etcd().lease(7).unwrap().timer();
+    apply(&mut state, Change::Revoke(7)).unwrap();
+    apply(&mut state, grant).unwrap();
+    write(&mut state, put(b"a", b"", 7));
+    let timer = state.etcd().lease(7).unwrap().timer();
+    for (timer, term, keys) in [(earlier, 1, 1), (timer, 0, 1), (timer, 1, 0)] {
+        let _ = apply(&mut state, Change::Expire { timer, term });
+        assert_eq!(state.etcd().key_count(), keys);
+    }
+}
+
+#[test]
+fn a_restore_keeps_keys_and_leases_and_no_watch_can_continue_across_it() {
+    let mut state = state();
+    apply(&mut state, Change::Grant { lease: 7, ttl: 5 }).unwrap();
+    write(&mut state, put(b"a", b"saved", 7));
+    let (saved, mut stages) = (read(&state, at(2)).unwrap(), vec![Stage::Begin { foreign: false }]);
+    state.backup().pack(&mut |rows| stages.push(Stage::Part { number: 0, rows }));
+    let last = write(&mut state, put(b"b", b"lost", 0)).revision;
+    for stage in stages.into_iter().chain([Stage::Seal { parts: 1 }, Stage::Switch]) {
+        assert_eq!(run(&mut state, Command::Restore { id: Uuid::nil(), stage }), Reply::Done(true));
+    }
+    let mut state = reloaded(&state);
+    let etcd = state.etcd();
+    assert!(etcd.compacted() > last + 1 && etcd.compacted() == etcd.revision());
+    assert_eq!(read(&state, at(etcd.revision())), Ok(saved));
+    apply(&mut state, Change::Revoke(7)).unwrap();
+    assert_eq!(state.etcd().key_count(), 0);
+}
+
+#[test]
+fn a_transaction_whose_blocks_form_no_tree_is_refused() {
+    let block = |success| Block { success, ..Block::default() };
+    for blocks in [vec![], vec![block(vec![Op::Txn(0)])], vec![block(vec![Op::Txn(1), Op::Txn(1)]), block(vec![])]] {
+        assert!(matches!(run(&mut state(), Command::Etcd(Change::Txn(Txn(blocks)).into())), Reply::Refused(_)));
+    }
+}
+
+#[test]
+fn the_stored_bytes_stay_the_same() {
+    let mut state = state();
+    let success =
+        vec![put(b"a", b"1", 7), Op::Range(at(1)), Op::Delete { range: KeyRange::prefix(b"b"), returns_old: false }];
+    let compare = vec![Compare { range: KeyRange::new(b"a", b""), relation: Relation::Less, target: Target::Lease(9) }];
+    let changes = [
+        Change::Grant { lease: 7, ttl: 5 },
+        Change::Txn(Txn(vec![Block { compare, success, failure: Vec::new() }])),
+        Change::Advertise { server: Uuid::nil(), url: Some("u".into()) },
+    ];
+    let mut bytes = Vec::new();
+    for change in changes {
+        let entry = Entry { time: LogTime(0), request: None, command: Command::Etcd(change.into()), rights: None };
+        bytes.extend(crate::codec::seal(&entry).unwrap());
+        bytes.extend(crate::codec::seal(&state.apply(1, &entry, &mut Vec::new())).unwrap());
+    }
+    state.rows(&mut |row| bytes.extend(row.row.unwrap()));
+    assert_eq!((bytes.len(), twox_hash::XxHash3_128::oneshot(&bytes) as u64), (0, 0));
+}

@@ -1,0 +1,205 @@
+//! Transactions, and the rules that they must keep whatever the state is.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::{KeyRange, KeyRow, Query};
+use crate::limits::{MAX_ETCD_KEY, MAX_ETCD_NESTED_OPERATIONS, MAX_ETCD_OPERATIONS, MAX_ETCD_REQUEST};
+use crate::state::Key;
+
+/// A transaction, followed by those nested in it, in the order in which they are written. It is a flat list, so that no
+/// input can make its decoder recurse.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Txn(pub Vec<Block>);
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Block {
+    pub compare: Vec<Compare>,
+    /// What is done if all comparisons hold.
+    pub success: Vec<Op>,
+    pub failure: Vec<Op>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Op {
+    Range(Query),
+    Put(Put),
+    Delete {
+        range: KeyRange,
+        /// Whether the answer has the deleted rows.
+        returns_old: bool,
+    },
+    /// The block with this number.
+    Txn(u32),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Put {
+    pub key: Key,
+    /// `None` keeps the value of the key, which must exist.
+    pub value: Option<Bytes>,
+    /// The same for its lease. 0 is no lease.
+    pub lease: Option<i64>,
+    /// Whether the answer has the replaced row.
+    pub returns_old: bool,
+}
+
+/// A condition for all keys of a range.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Compare {
+    pub range: KeyRange,
+    pub relation: Relation,
+    pub target: Target,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Relation {
+    Equal,
+    Greater,
+    Less,
+    NotEqual,
+}
+
+/// A field of a row, and what it is compared with.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Target {
+    Version(i64),
+    Created(i64),
+    Modified(i64),
+    Value(Bytes),
+    Lease(i64),
+}
+
+impl Compare {
+    pub(super) fn holds_for(&self, row: &KeyRow) -> bool {
+        let order = match &self.target {
+            Target::Version(version) => row.version.cast_signed().cmp(version),
+            Target::Created(revision) => row.create_revision.cast_signed().cmp(revision),
+            Target::Modified(revision) => row.mod_revision.cast_signed().cmp(revision),
+            Target::Value(value) => row.value.cmp(value),
+            Target::Lease(lease) => row.lease.cmp(lease),
+        };
+        match self.relation {
+            Relation::Equal => order.is_eq(),
+            Relation::Greater => order.is_gt(),
+            Relation::Less => order.is_lt(),
+            Relation::NotEqual => order.is_ne(),
+        }
+    }
+}
+
+/// Why a transaction is refused in any state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Invalid {
+    EmptyKey,
+    KeyTooLong,
+    TooLarge,
+    TooManyOperations,
+    /// A branch puts a key twice, or puts and deletes it.
+    DuplicateKey,
+    /// The blocks are not numbered in their order.
+    Malformed,
+}
+
+/// What a list of operations can write.
+#[derive(Default)]
+struct Writes<'a> {
+    puts: BTreeSet<&'a Key>,
+    deletions: Vec<&'a KeyRange>,
+}
+
+impl Writes<'_> {
+    fn covers(&self, key: &Key) -> bool {
+        self.puts.contains(key) || self.deletions.iter().any(|range| range.contains(key.as_bytes()))
+    }
+}
+
+impl Txn {
+    /// A transaction with one operation and no condition.
+    pub fn of(operation: Op) -> Txn {
+        Txn(vec![Block { success: vec![operation], ..Block::default() }])
+    }
+
+    /// The operations of all branches.
+    pub fn operations(&self) -> impl Iterator<Item = &Op> {
+        self.0.iter().flat_map(|block| block.success.iter().chain(&block.failure))
+    }
+
+    pub fn comparisons(&self) -> impl Iterator<Item = &Compare> {
+        self.0.iter().flat_map(|block| &block.compare)
+    }
+
+    pub fn only_reads(&self) -> bool {
+        self.operations().all(|operation| matches!(operation, Op::Range(_) | Op::Txn(_)))
+    }
+
+    /// # Errors
+    /// The first rule that it breaks.
+    pub fn check(&self) -> Result<(), Invalid> {
+        self.check_shape()?;
+        [&self.0[0].success, &self.0[0].failure].into_iter().try_for_each(|branch| self.writes(branch).map(drop))
+    }
+
+    /// The rules without which it cannot be executed or stored.
+    pub(super) fn check_shape(&self) -> Result<(), Invalid> {
+        if self.operations().count() + self.comparisons().count() > MAX_ETCD_NESTED_OPERATIONS {
+            return Err(Invalid::TooManyOperations);
+        }
+        match self.check_block(0, MAX_ETCD_OPERATIONS)? == self.0.len() {
+            true => Ok(()),
+            false => Err(Invalid::Malformed),
+        }
+    }
+
+    /// Returns the number of the block after all that are nested in this one. As in etcd, those have only the room that
+    /// this one leaves. That also bounds the depth.
+    fn check_block(&self, number: usize, room: usize) -> Result<usize, Invalid> {
+        let Block { compare, success, failure } = self.0.get(number).ok_or(Invalid::Malformed)?;
+        let longest = compare.len().max(success.len()).max(failure.len());
+        let room = room.checked_sub(longest).ok_or(Invalid::TooManyOperations)?;
+        let named = |key: &Key| if key.as_bytes().is_empty() { Err(Invalid::EmptyKey) } else { Ok(()) };
+        compare.iter().try_for_each(|compare| named(&compare.range.from))?;
+        let mut next = number + 1;
+        for operation in success.iter().chain(failure) {
+            match operation {
+                Op::Range(Query { range, .. }) | Op::Delete { range, .. } => named(&range.from)?,
+                Op::Put(put) if put.key.as_bytes().len() > MAX_ETCD_KEY => return Err(Invalid::KeyTooLong),
+                Op::Put(Put { value: Some(value), .. }) if value.len() > MAX_ETCD_REQUEST => {
+                    return Err(Invalid::TooLarge);
+                }
+                Op::Put(put) => named(&put.key)?,
+                Op::Txn(nested) if *nested as usize == next => next = self.check_block(next, room)?,
+                Op::Txn(_) => return Err(Invalid::Malformed),
+            }
+        }
+        Ok(next)
+    }
+
+    fn writes<'a>(&'a self, branch: &'a [Op]) -> Result<Writes<'a>, Invalid> {
+        let mut all = Writes::default();
+        for operation in branch {
+            let mut own = Writes::default();
+            match operation {
+                Op::Range(_) => {}
+                Op::Put(put) => drop(own.puts.insert(&put.key)),
+                Op::Delete { range, .. } => own.deletions.push(range),
+                // Only one of its branches is taken, so they cannot collide with each other.
+                Op::Txn(nested) => {
+                    let Block { success, failure, .. } = &self.0[*nested as usize];
+                    let failure = self.writes(failure)?;
+                    own = self.writes(success)?;
+                    own.puts.extend(failure.puts);
+                    own.deletions.extend(failure.deletions);
+                }
+            }
+            if own.puts.iter().any(|key| all.covers(key)) || all.puts.iter().any(|key| own.covers(key)) {
+                return Err(Invalid::DuplicateKey);
+            }
+            all.puts.extend(own.puts);
+            all.deletions.extend(own.deletions);
+        }
+        Ok(all)
+    }
+}
