@@ -86,6 +86,8 @@ pub const fn admitted_bytes(segment: usize) -> usize {
 pub const ADMITTED_COMMANDS: usize = 16_384;
 /// How long a write waits for admission before it is refused with 503.
 pub const ADMISSION_WAIT: Duration = Duration::from_secs(5);
+/// While one has waited this long, further writes that would have to wait are refused at once.
+pub(crate) const BACKLOG_AGE: Duration = Duration::from_secs(1);
 /// How long a write waits for its outcome before the answer is "unknown" (R3).
 pub const WRITE_WAIT: Duration = Duration::from_secs(10);
 /// How long a request waits for a leader before the answer is `No cluster leader`. Consul's `rpc_hold_timeout`.
@@ -383,3 +385,19 @@ pub(crate) const JOIN_COMMAND_OUTPUT: u64 = 1 << 20;
 pub(crate) const CONSUL_PROBE: Duration = Duration::from_millis(500);
 /// How much room a checkpoint may take beyond twice its rows, before it is written anew.
 pub const CHECKPOINT_SLACK: u64 = 16 * MIB as u64;
+
+// --- etcd's key space ------------------------------------------------------------------------------------------------
+
+/// Earlier revisions whose keys a server keeps, so that each page of a long list does not undo the history again.
+pub(crate) const ETCD_SNAPSHOTS: usize = 16;
+/// How long it keeps one that nobody reads. A snapshot holds rows that would be freed otherwise.
+pub(crate) const ETCD_SNAPSHOT_IDLE: Duration = Duration::from_secs(30);
+/// A revision that is at most this far back is undone at once, on the thread of its request.
+pub(crate) const ETCD_NEAR_PAST: usize = 256;
+/// Long reads that run at a time. Others wait, at most as long as for a leader.
+pub(crate) const ETCD_LONG_READS: usize = 2;
+/// Changes that a watch looks at in one turn, and the bytes that it takes. It always finishes a revision.
+pub(crate) const ETCD_WATCH_SCAN: usize = 1_000;
+pub(crate) const ETCD_WATCH_BYTES: usize = MIB;
+/// The shortest TTL of a lease, in seconds: an election must fit into it. etcd's number.
+pub(crate) const MIN_ETCD_TTL: u64 = 2;

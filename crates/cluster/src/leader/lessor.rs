@@ -2,8 +2,9 @@
 //! sessions. [`leases`](super::leases) has the decisions and their reasons.
 //!
 //! One task and one timer serve all sessions. A renewal costs a shared read-index round and two lookups in ordered
-//! maps.
+//! maps. The leases of etcd's API have a [`Lessor`] of their own, and the same rules.
 
+use std::marker::PhantomData;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -20,11 +21,65 @@ use crate::codec::{Grown, Stored};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::{Observer, Raft, View};
-use crate::state::{self, Command, SessionRow, State, Touched};
+use crate::state::{self, Command, SessionRow, Standing, State, Subject, Touched, etcd};
 use crate::world::World;
 
+/// A row that ends unless it is renewed.
+pub(super) trait Leased: Sized + Send + Sync + 'static {
+    /// The subject whose keys are the ids of these rows.
+    const SUBJECT: Subject;
+
+    fn find(state: &State, id: Uuid) -> Option<Self>;
+    fn standing(state: &State, id: Uuid) -> Standing;
+    /// Those that need renewals, with the time that they live without one.
+    fn renewable(state: &State) -> impl Iterator<Item = (Uuid, Duration)>;
+    fn expire(id: Uuid, term: u64) -> Command;
+}
+
+impl Leased for SessionRow {
+    const SUBJECT: Subject = Subject::Session;
+
+    fn find(state: &State, id: Uuid) -> Option<Self> {
+        state.sessions().get(id).map(|row| SessionRow::clone(row))
+    }
+
+    fn standing(state: &State, id: Uuid) -> Standing {
+        state.standing(id)
+    }
+
+    fn renewable(state: &State) -> impl Iterator<Item = (Uuid, Duration)> {
+        let sessions = state.sessions().iter().map(|(id, row)| (id, row.session.life()));
+        sessions.filter(|(_, life)| !life.is_zero())
+    }
+
+    fn expire(id: Uuid, term: u64) -> Command {
+        Command::SessionExpire { id, term }
+    }
+}
+
+impl Leased for etcd::Lease {
+    const SUBJECT: Subject = Subject::EtcdLease;
+
+    fn find(state: &State, timer: Uuid) -> Option<Self> {
+        state.etcd().lease_of(timer)
+    }
+
+    fn standing(state: &State, timer: Uuid) -> Standing {
+        Self::find(state, timer).map_or(Standing::Gone, |lease| Standing::Renewable(lease.life()))
+    }
+
+    fn renewable(state: &State) -> impl Iterator<Item = (Uuid, Duration)> {
+        state.etcd().leases().map(|lease| (lease.timer(), lease.life()))
+    }
+
+    fn expire(timer: Uuid, term: u64) -> Command {
+        Command::Etcd(etcd::Change::Expire { timer, term }.into())
+    }
+}
+
 /// The leases of a server.
-pub(super) struct Lessor {
+pub(super) struct Lessor<R = SessionRow> {
+    rows: PhantomData<R>,
     world: World,
     leases: Mutex<Leases>,
     /// Notified when a lease may run out before the one that the timer waits for.
@@ -35,9 +90,9 @@ pub(super) struct Lessor {
 
 /// The leader's answer to a renewal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Renewed {
+pub enum Renewed<R = SessionRow> {
     /// The session is alive.
-    Alive(SessionRow),
+    Alive(R),
     /// The session does not exist.
     Gone,
     /// The session cannot be renewed any more.
@@ -50,9 +105,15 @@ impl Stored for Renewed {
     const GROWN: &'static [Grown] = state::GROWN;
 }
 
-impl Lessor {
+impl Stored for Renewed<etcd::Lease> {
+    const NAME: &'static str = "answer to the renewal of a lease";
+    const VERSION: u8 = 1;
+}
+
+impl<R: Leased> Lessor<R> {
     pub(super) fn new(world: &World) -> Self {
-        Lessor { world: world.clone(), leases: Mutex::default(), sooner: Notify::new(), decided: Notify::new() }
+        let (rows, leases, sooner, decided) = Default::default();
+        Lessor { rows, world: world.clone(), leases, sooner, decided }
     }
 
     fn hold(&self) -> MutexGuard<'_, Leases> {
@@ -79,7 +140,7 @@ impl Lessor {
     /// # Errors
     /// [`Error::Retry`] if this server does not lead, if no majority confirms it, or if the log does not decide about
     /// the end of the session in time.
-    pub(super) async fn renew(&self, raft: &Raft, session: Uuid) -> Result<Renewed> {
+    pub(super) async fn renew(&self, raft: &Raft, session: Uuid) -> Result<Renewed<R>> {
         raft.confirmed().await?;
         let deciding = async {
             loop {
@@ -99,14 +160,14 @@ impl Lessor {
     }
 
     /// Reads the state and extends the lease under one lock, so that nothing happens in between (G1.1).
-    fn step(&self, raft: &Raft, session: Uuid) -> (Renewal, Option<SessionRow>) {
+    fn step(&self, raft: &Raft, session: Uuid) -> (Renewal, Option<R>) {
         let mut leases = self.hold();
         let state = &raft.view().state;
         if state.is_sealed() {
             return (Renewal::Undecided, None);
         }
-        let renewal = leases.renew(session, state.standing(session), self.world.clock.now());
-        (renewal, state.sessions().get(session).map(|row| SessionRow::clone(row)))
+        let renewal = leases.renew(session, R::standing(state, session), self.world.clock.now());
+        (renewal, R::find(state, session))
     }
 
     /// Follows the leadership of this server until it stops.
@@ -126,7 +187,7 @@ impl Lessor {
         let mut leases = self.hold();
         match term {
             // The lock is held while the state is read, so later states are learned after this.
-            Some(term) => leases.lead(term, self.world.clock.now(), renewable(&raft.view().state)),
+            Some(term) => leases.lead(term, self.world.clock.now(), R::renewable(&raft.view().state)),
             None => leases.follow(),
         }
         drop(leases);
@@ -165,7 +226,7 @@ impl Lessor {
     /// same term. That is safe, because renewals of the session wait until the log has decided (G1.4).
     async fn end(&self, raft: &Raft, expiry: Expiry) {
         let Expiry { session, term } = expiry;
-        while let Err(error) = raft.propose_in(term, Command::SessionExpire { id: session, term }).await {
+        while let Err(error) = raft.propose_in(term, R::expire(session, term)).await {
             if raft.leads_in() != Some(term) {
                 // The next leader has given the session a new lease.
                 return tracing::debug!(%session, term, %error, "the end of a session is left to the next leader");
@@ -177,18 +238,19 @@ impl Lessor {
     }
 }
 
-impl Observer for Lessor {
+impl<R: Leased> Observer for Lessor<R> {
     fn published(&self, view: &Arc<View>, touched: Option<&[Touched]>) {
         let mut leases = self.hold();
         let Some(term) = leases.term() else { return };
         let (now, before) = (self.world.clock.now(), leases.next());
         match touched {
             Some(touched) => {
-                for session in touched.iter().filter_map(Touched::session) {
-                    leases.learn(session, view.state.standing(session), now);
+                let own = touched.iter().filter(|change| change.subject == R::SUBJECT);
+                for session in own.filter_map(|change| Uuid::from_slice(change.key.as_bytes()).ok()) {
+                    leases.learn(session, R::standing(&view.state, session), now);
                 }
             }
-            None => leases.lead(term, now, renewable(&view.state)),
+            None => leases.lead(term, now, R::renewable(&view.state)),
         }
         let sooner = leases.next() < before || before.is_none();
         drop(leases);
@@ -197,10 +259,4 @@ impl Observer for Lessor {
         }
         self.decided.notify_waiters();
     }
-}
-
-/// The sessions that need renewals, with the time that they live without one.
-fn renewable(state: &State) -> impl Iterator<Item = (Uuid, Duration)> {
-    let sessions = state.sessions().iter().map(|(id, row)| (id, row.session.life()));
-    sessions.filter(|(_, life)| !life.is_zero())
 }

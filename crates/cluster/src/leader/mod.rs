@@ -31,7 +31,7 @@ use crate::limits;
 use crate::raft::{Duties, Observer, Raft, View};
 use crate::state::acl::Change;
 use crate::state::history::Bounds;
-use crate::state::{AutopilotConfig, Command, Touched};
+use crate::state::{AutopilotConfig, Command, Touched, etcd};
 use crate::world::{Task, World};
 
 pub use autopilot::{Condition, Report};
@@ -66,6 +66,7 @@ pub struct Nodes {
 /// What the duties learn from each published state. It is created before raft starts, so that no state is missed.
 pub struct News {
     lessor: Arc<Lessor>,
+    etcd_lessor: Arc<Lessor<etcd::Lease>>,
     /// Notified when locks have changed.
     locks: Arc<Notify>,
 }
@@ -73,13 +74,15 @@ pub struct News {
 impl News {
     /// Created before the first state.
     pub fn new(world: &World) -> Arc<Self> {
-        Arc::new(News { lessor: Arc::new(Lessor::new(world)), locks: Arc::default() })
+        let (lessor, etcd_lessor) = (Arc::new(Lessor::new(world)), Arc::new(Lessor::new(world)));
+        Arc::new(News { lessor, etcd_lessor, locks: Arc::default() })
     }
 }
 
 impl Observer for News {
     fn published(&self, view: &Arc<View>, touched: Option<&[Touched]>) {
         self.lessor.published(view, touched);
+        self.etcd_lessor.published(view, touched);
         if queues::concerns(touched) {
             self.locks.notify_one();
         }
@@ -103,9 +106,10 @@ struct Inner {
     reported: autopilot::Reported,
     raft: Raft,
     lessor: Arc<Lessor>,
+    etcd_lessor: Arc<Lessor<etcd::Lease>>,
     places: Places,
     /// The tasks, which run until the node stops.
-    tasks: OnceLock<[Task<()>; 5]>,
+    tasks: OnceLock<[Task<()>; 6]>,
 }
 
 impl Leader {
@@ -129,6 +133,7 @@ impl Leader {
             reported: autopilot::Reported::default(),
             raft,
             lessor: lessor.clone(),
+            etcd_lessor: news.etcd_lessor.clone(),
             places: Places::default(),
             tasks,
         });
@@ -139,7 +144,8 @@ impl Leader {
         let queues = world.spawn(queues::keep_time(world.clone(), inner.raft.clone(), news.locks.clone()));
         let autopilot = world.spawn(autopilot::run(inner.clone()));
         let places = world.spawn(write_places(inner.clone()));
-        let _ = inner.tasks.set([leases, queues, autopilot, places, world.spawn(upkeep(inner.clone()))]);
+        let etcd_leases = world.spawn(inner.etcd_lessor.clone().run(inner.raft.clone()));
+        let _ = inner.tasks.set([leases, etcd_leases, queues, autopilot, places, world.spawn(upkeep(inner.clone()))]);
         Leader { inner }
     }
 

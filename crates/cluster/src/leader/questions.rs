@@ -30,6 +30,10 @@ pub enum Question {
     Health,
     /// The coordinate of a node, which the leader writes soon. [`Noted`].
     Place(String, Coordinate),
+    /// Renews a lease of etcd's API, by its timer. [`Renewed`](super::lessor::Renewed).
+    RenewEtcd(Uuid),
+    /// How long does such a lease live without another renewal? [`Left`].
+    EtcdLease(Uuid),
 }
 
 impl Stored for Question {
@@ -72,6 +76,8 @@ impl Duties for Inner {
             Question::Alive => seal(&Alive(self.raft.alive())),
             Question::Renew(session) => seal(&self.lessor.renew(&self.raft, session).await?),
             Question::Leases(sessions) => seal(&Left(self.lessor.left(&sessions)?)),
+            Question::RenewEtcd(timer) => seal(&self.etcd_lessor.renew(&self.raft, timer).await?),
+            Question::EtcdLease(timer) => seal(&Left(self.etcd_lessor.left(&[timer])?)),
             Question::Health => seal(&self.reported.get()?),
             Question::Place(node, at) => {
                 at.check().map_err(Error::Request)?;

@@ -8,6 +8,7 @@
 
 mod authorized;
 mod cluster;
+pub mod etcd;
 mod lock;
 mod members;
 mod query;
@@ -104,7 +105,7 @@ impl Store {
         (raft, leader): (Raft, Leader),
         watch: Arc<WatchIndex>,
     ) -> Store {
-        watch.starting_at(raft.view().state.revision());
+        watch.starting_at(&raft.view());
         Store { inner: Arc::new(Inner { world: world.clone(), identity, settings, raft, leader, watch }) }
     }
 
@@ -160,6 +161,27 @@ impl Store {
 
     pub fn identity(&self) -> &Identity {
         &self.inner.identity
+    }
+
+    /// `None` if this server does not belong to a cluster yet.
+    pub fn cluster_id(&self) -> Option<Uuid> {
+        self.inner.raft.cluster()
+    }
+
+    /// The term and the index of the last entry that this server has applied.
+    pub fn applied(&self) -> (u64, u64) {
+        let view = self.inner.raft.view();
+        (view.applied_term().unwrap_or(0), view.applied_index().unwrap_or(0))
+    }
+
+    /// Whether this server can hear a leader that has a majority.
+    pub fn knows_leader(&self) -> bool {
+        self.inner.raft.knows_leader()
+    }
+
+    /// Whether this server leads.
+    pub fn leads(&self) -> bool {
+        self.inner.raft.is_leader()
     }
 
     /// [`State::entries`](crate::state::State::entries) of this server. New request ids need it.

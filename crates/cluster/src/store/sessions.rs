@@ -84,7 +84,7 @@ impl Store {
     /// # Errors
     /// [`Error::Retry`] if no leader answers in time.
     pub async fn renew_session(&self, id: Uuid) -> Result<Option<Alive>> {
-        match leader::ask(&self.inner.raft, &Question::Renew(id)).await? {
+        match leader::ask::<Renewed>(&self.inner.raft, &Question::Renew(id)).await? {
             Renewed::Alive(row) => {
                 let lease = (!row.session.ttl.is_zero()).then(|| leases::promised(row.session.life()));
                 Ok(Some(Alive { id, row, lease }))

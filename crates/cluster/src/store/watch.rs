@@ -39,6 +39,8 @@ struct Inner {
     recent: Recent,
     /// All changes up to this revision have been published.
     told: u64,
+    /// The same in the revisions of etcd's key space. Waits for its keys count in these.
+    told_etcd: u64,
 }
 
 /// The waits for one subject.
@@ -113,7 +115,7 @@ impl WatchIndex {
         inner.waiting += 1;
         inner.next_id += 1;
         let id = inner.next_id;
-        let since = inner.told.into();
+        let since = inner.told_of(scope.subject()).into();
         let waiter = Arc::new(Waiter { changed: Notify::new(), since, first: AtomicU64::new(0) });
         let waiting = inner.subjects.entry(scope.subject()).or_default();
         match &scope {
@@ -218,19 +220,24 @@ impl Waiting {
 }
 
 impl Inner {
+    fn told_of(&self, subject: Subject) -> u64 {
+        if subject == Subject::Etcd { self.told_etcd } else { self.told }
+    }
+
     fn wake(&self, change: &Touched) {
         if let Some(waiting) = self.subjects.get(&change.subject) {
-            waiting.wake(&change.key, change.revision);
+            // A change does not say which of etcd's revisions it has. It is not before the first new one.
+            let revision = if change.subject == Subject::Etcd { self.told_etcd + 1 } else { change.revision };
+            waiting.wake(&change.key, revision);
         }
     }
 
     /// Anything can have changed.
     fn wake_all(&self) {
-        self.subjects
-            .values()
-            .flat_map(|waiting| waiting.keys.values().chain(waiting.prefixes.values()))
-            .flat_map(BTreeMap::values)
-            .for_each(|waiter| waiter.hear(self.told + 1));
+        for (subject, waiting) in &self.subjects {
+            let waiters = waiting.keys.values().chain(waiting.prefixes.values()).flat_map(BTreeMap::values);
+            waiters.for_each(|waiter| waiter.hear(self.told_of(*subject) + 1));
+        }
     }
 
     fn remember(&mut self, touched: &[Touched]) {
@@ -258,15 +265,16 @@ impl Observer for WatchIndex {
                 inner.wake_all();
             }
         }
-        inner.told = view.state.revision();
+        (inner.told, inner.told_etcd) = (view.state.revision(), view.state.etcd().revision());
     }
 }
 
 impl WatchIndex {
-    /// Forgets all changes up to `revision`, which is the state that the node starts with.
-    pub(super) fn starting_at(&self, revision: u64) {
+    /// Forgets all changes up to the state that the node starts with.
+    pub(super) fn starting_at(&self, View { state, .. }: &View) {
         let mut inner = self.lock();
-        (inner.recent.since, inner.told) = (revision, revision);
+        (inner.recent.since, inner.told, inner.told_etcd) =
+            (state.revision(), state.revision(), state.etcd().revision());
     }
 }
 
@@ -283,17 +291,23 @@ impl Wait {
         self.waiter.changed.notified().await;
     }
 
+    /// Ends the next wait at once.
+    pub(super) fn wake(&self) {
+        self.waiter.changed.notify_one();
+    }
+
     /// The caller has seen all changes of the scope up to `seen`. Returns a later revision if there was no other change
     /// up to it. So a reader of a quiet scope keeps up with a busy store.
     pub(super) fn quiet_after(&self, seen: u64) -> u64 {
         let inner = self.index.lock();
+        let told = inner.told_of(self.scope.subject());
         let (since, first) = (self.waiter.since.load(Relaxed), self.waiter.first.load(Relaxed));
-        self.waiter.since.store(inner.told, Relaxed);
+        self.waiter.since.store(told, Relaxed);
         self.waiter.first.store(0, Relaxed);
         match first {
             // The wait does not know about changes before it was registered.
             _ if seen < since => seen,
-            0 => seen.max(inner.told),
+            0 => seen.max(told),
             first => seen.max(first - 1),
         }
     }
@@ -324,6 +338,19 @@ mod tests {
 
     fn woken(wait: &Wait) -> bool {
         wait.changed().now_or_never().is_some()
+    }
+
+    #[test]
+    fn a_watch_of_etcd_skips_nothing_from_before_the_start_of_its_server() {
+        use crate::state::etcd::{Change, Import};
+        let (index, mut view) = (Arc::<WatchIndex>::default(), View::default());
+        let command = crate::state::Command::Etcd(Change::Import(Import { revision: 8, ..Import::default() }).into());
+        let entry = crate::state::Entry { time: view.state.log_time(), request: None, command, rights: None };
+        view.state.apply(1, &entry, &mut Vec::new());
+        index.starting_at(&view);
+        let wait = index.wait(Scope::Key(Subject::Etcd, "a".into())).unwrap();
+        index.published(&Arc::new(view), Some(&[]));
+        assert_eq!([3, 10].map(|seen| wait.quiet_after(seen)), [3, 10]);
     }
 
     #[test]
@@ -386,7 +413,7 @@ mod tests {
             let touched = [Touched { revision, subject: Subject::Kv, key: key.into() }];
             index.published(&at(revision), Some(&touched));
         };
-        index.starting_at(10);
+        index.starting_at(&View::at(10));
         let wait = index.wait(prefix("a/")).unwrap();
         assert_eq!(wait.quiet_after(8), 8, "what came before the wait is not known");
         publish(11, "b");
@@ -408,7 +435,7 @@ mod tests {
     #[test]
     fn recent_changes_answer_for_as_long_as_they_are_remembered() {
         let index = Arc::new(WatchIndex::default());
-        index.starting_at(10);
+        index.starting_at(&View::at(10));
         let scope = prefix("a/");
         assert_eq!(index.changed_since(&scope, 9), None, "before the node started");
         touch(&index, 11, "b");

@@ -113,7 +113,7 @@ impl AuthorizedStore {
     }
 
     /// What the caller may see according to this state.
-    fn authorizer(&self, caller: &Caller, state: &State) -> Result<Authorizer, AccessError> {
+    pub(super) fn authorizer(&self, caller: &Caller, state: &State) -> Result<Authorizer, AccessError> {
         let (access, filtered) = (&self.0.access, caller.filtered());
         let authorizer = if access.is_on() && self.is_exempt(caller, state) {
             Authorizer::new(anti_entropy::exempt_rights(caller.agent()), filtered.clone())

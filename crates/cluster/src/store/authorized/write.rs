@@ -10,7 +10,7 @@ use crate::api::session::NewSession;
 use crate::error::Error;
 use crate::limits;
 use crate::state::txn::{self, Operation};
-use crate::state::{Command, Key, Origin, Quota, Reply, RequestId, Session, State, Subject};
+use crate::state::{Command, Key, Origin, Quota, Reply, RequestId, Session, State, Subject, etcd};
 use crate::store::{Alive, ReadOptions};
 
 impl AuthorizedStore {
@@ -43,8 +43,9 @@ impl AuthorizedStore {
         if !self.0.access.is_on() {
             return Ok(None);
         }
-        // The log does not check again what a write to the catalog replaces, so this server must not be behind.
-        let newest = newest || writes_catalog(command);
+        // The log does not check again what these commands replace or delete, so this server must not be behind.
+        let revokes = matches!(command, Command::Etcd(change) if matches!(**change, etcd::Change::Revoke(_)));
+        let newest = newest || revokes || writes_catalog(command);
         let permitted = |state: &State, authorizer: &Authorizer| {
             acl::permit(state, authorizer.rights(), command)?;
             Ok(state.index_of(Subject::Revoked))

@@ -1,0 +1,81 @@
+//! Leases, on any server. The log creates and ends them, and the leader renews them (E4).
+
+use std::time::Duration;
+
+use super::{EtcdError, EtcdStore};
+use crate::acl::{self, Access, Resource};
+use crate::leader::{self, Left, Question, Renewed};
+use crate::limits;
+use crate::state::Key;
+use crate::state::etcd::{Change, Lease};
+use crate::store::{Caller, ReadOptions};
+
+/// A lease that exists.
+pub struct LeaseStatus {
+    pub lease: Lease,
+    /// How long it lives without another renewal.
+    pub left: Duration,
+    /// Empty unless they were asked for.
+    pub keys: Vec<Key>,
+}
+
+impl EtcdStore {
+    /// Creates a lease, and returns its id, its TTL and the revision. For the id 0 it draws a positive one.
+    ///
+    /// # Errors
+    /// As [`EtcdStore::write`].
+    pub async fn grant(&self, caller: &Caller, id: i64, ttl: u64) -> Result<(i64, u64, u64), EtcdError> {
+        let drawn = || (self.store().world().entropy.u64() >> 1).max(1).cast_signed();
+        let (lease, ttl) = (if id == 0 { drawn() } else { id }, ttl.max(limits::MIN_ETCD_TTL));
+        self.write(caller, Change::Grant { lease, ttl }).await.map(|done| (lease, ttl, done.revision))
+    }
+
+    /// Gives a lease its whole TTL again. `None` if it does not exist.
+    ///
+    /// # Errors
+    /// The caller may not write its keys, or there is no leader.
+    pub async fn renew(&self, caller: &Caller, id: i64) -> Result<Option<Lease>, EtcdError> {
+        let raft = &self.store().inner.raft;
+        // This server may not know the lease yet, or know an earlier one with the same id.
+        for is_newest in [false, true] {
+            let view = if is_newest { raft.linearizable().await? } else { raft.view() };
+            let keys = view.state.etcd();
+            match self.permit(caller, &view.state, |rights| acl::etcd::permit_lease(keys, rights, id, Access::Write)) {
+                Err(_) if !is_newest => continue,
+                permitted => permitted?,
+            }
+            if let Some(lease) = keys.lease(id)
+                && let Renewed::Alive(lease) = leader::ask(raft, &Question::RenewEtcd(lease.timer())).await?
+            {
+                return Ok(Some(lease));
+            }
+        }
+        Ok(None)
+    }
+
+    /// `None` if the lease does not exist.
+    ///
+    /// # Errors
+    /// The caller may not read its keys, or there is no leader.
+    pub async fn lease(&self, caller: &Caller, id: i64, with_keys: bool) -> Result<Option<LeaseStatus>, EtcdError> {
+        let view = self.store().look(&ReadOptions::default()).await?.view;
+        let space = view.state.etcd();
+        self.permit(caller, &view.state, |rights| acl::etcd::permit_lease(space, rights, id, Access::Read))?;
+        let Some(lease) = space.lease(id) else { return Ok(None) };
+        let keys = space.keys_of(id).take_while(|_| with_keys).cloned().collect();
+        let Left(left) = leader::ask(&self.store().inner.raft, &Question::EtcdLease(lease.timer())).await?;
+        Ok(Some(LeaseStatus { lease, left: left.first().copied().flatten().unwrap_or(lease.life()), keys }))
+    }
+
+    /// The ids of the leases whose keys the caller may read.
+    ///
+    /// # Errors
+    /// The caller may read no key, or there is no leader.
+    pub async fn leases(&self, caller: &Caller) -> Result<Vec<i64>, EtcdError> {
+        let view = self.store().look(&ReadOptions::default()).await?.view;
+        let (keys, authorizer) = (view.state.etcd(), self.authorized.authorizer(caller, &view.state)?);
+        authorizer.rights().demand_any(Resource::EtcdKey, Access::Read)?;
+        let is_visible = |id: &i64| acl::etcd::permit_lease(keys, authorizer.rights(), *id, Access::Read).is_ok();
+        Ok(keys.leases().map(|lease| lease.id).filter(is_visible).collect())
+    }
+}

@@ -1,0 +1,108 @@
+//! A watch: every change of a range, once and in order, from any revision that is not compacted (E2).
+//!
+//! Like a reader of the event stream, it is a position in a history and a wait. Nothing is queued for it.
+
+use std::sync::Arc;
+
+use futures_util::stream::{self, Stream};
+
+use super::{EtcdError, EtcdStore};
+use crate::acl::{Access, Authorizer};
+use crate::limits;
+use crate::state::etcd::{End, Event, KeyRange, KeySpace};
+use crate::state::{State, Subject};
+use crate::store::watch::{Scope, Wait};
+use crate::store::{AccessError, Caller, Confirm};
+
+pub struct Watch {
+    range: KeyRange,
+    wait: Arc<Wait>,
+    /// The client has got all changes up to this revision.
+    position: u64,
+    /// The revision that it begins with.
+    start: u64,
+    /// Whether the start is known not to be compacted.
+    has_started: bool,
+}
+
+/// What a watch has found.
+pub enum Batch {
+    Events {
+        /// Whole revisions. Can be empty.
+        events: Vec<Arc<Event>>,
+        /// Whether there are no more in this state.
+        is_complete: bool,
+    },
+    /// The watch is over: the next revision is before this one, which is the oldest.
+    Compacted(u64),
+}
+
+impl EtcdStore {
+    /// Begins a watch at a revision, or after the newest one that this server has. Also returns that newest revision.
+    ///
+    /// # Errors
+    /// The caller may not read the whole range, or too many reads are waiting.
+    pub async fn watch(&self, caller: &Caller, range: KeyRange, start: Option<u64>) -> Result<(Watch, u64), EtcdError> {
+        let may = |authorizer: &Authorizer| authorizer.rights().demand_range(&range, Access::Read);
+        if self.authorized.access().is_on() {
+            self.authorized.authorize(&caller.clone().confirming(Confirm::IfPossible), &may).await?;
+        }
+        let scope = match range.end {
+            End::Single => Scope::Key(Subject::Etcd, range.from.clone()),
+            _ => Scope::Prefix(Subject::Etcd, range.common_prefix().into()),
+        };
+        let wait = Arc::new(self.store().inner.watch.wait(scope)?);
+        wait.wake();
+        let revision = self.store().here(|state| state.etcd().revision());
+        let (has_started, start) = (start.is_none(), start.unwrap_or(revision + 1));
+        Ok((Watch { range, wait, position: start.saturating_sub(1), start, has_started }, revision))
+    }
+
+    /// The next changes of a watch in a state of this server. No state may be older than the one before.
+    ///
+    /// # Errors
+    /// The caller has lost the right to the range.
+    pub fn advance(&self, caller: &Caller, watch: &mut Watch, state: &State) -> Result<Batch, AccessError> {
+        self.permit(caller, state, |rights| rights.demand_range(&watch.range, Access::Read))?;
+        Ok(watch.advance(state.etcd()))
+    }
+}
+
+impl Watch {
+    /// Has an item whenever there may be something for [`EtcdStore::advance`].
+    pub fn wakes(&self) -> impl Stream<Item = ()> + Send + use<> {
+        stream::unfold(self.wait.clone(), |wait| async move {
+            wait.changed().await;
+            Some(((), wait))
+        })
+    }
+
+    /// Whether it begins later than with the revision after this one.
+    pub fn is_ahead_of(&self, revision: u64) -> bool {
+        self.start > revision + 1
+    }
+
+    fn advance(&mut self, keys: &KeySpace) -> Batch {
+        let is_too_old = !std::mem::replace(&mut self.has_started, true) && self.start < keys.compacted();
+        // So a compaction does not end a watch that has missed nothing.
+        self.position = self.wait.quiet_after(self.position);
+        if is_too_old || self.position < keys.history().floor() {
+            return Batch::Compacted(keys.compacted());
+        }
+        let (mut events, mut bytes) = (Vec::new(), 0);
+        for (seen, event) in keys.history().after(self.position).enumerate() {
+            let is_full = seen >= limits::ETCD_WATCH_SCAN || bytes >= limits::ETCD_WATCH_BYTES;
+            if is_full && event.revision > self.position {
+                self.wait.wake();
+                return Batch::Events { events, is_complete: false };
+            }
+            self.position = event.revision;
+            if self.range.contains(event.key.as_bytes()) {
+                bytes += [&event.before, &event.after].into_iter().flatten().map(|row| row.value.len()).sum::<usize>();
+                events.push(event.clone());
+            }
+        }
+        self.position = self.position.max(keys.revision());
+        Batch::Events { events, is_complete: true }
+    }
+}
