@@ -11,6 +11,7 @@ mod compat;
 pub mod config;
 #[doc(hidden)]
 pub mod dns;
+mod etcd;
 mod forward;
 #[doc(hidden)]
 pub mod http;

@@ -472,3 +472,42 @@ pub(crate) const PROXY_WAIT: Duration = Duration::from_secs(60);
 pub(crate) const PROXY_RETRY: Duration = Duration::from_millis(250);
 /// The most threads of a proxy.
 pub(crate) const PROXY_THREADS: usize = 8;
+
+// --- etcd's API ------------------------------------------------------------------------------------------------------
+
+/// Open calls on one connection. etcd's client sends all its calls over one.
+pub(crate) const ETCD_STREAMS: u32 = 4096;
+/// Connections from one address. One kube-apiserver holds about 60, and one more for each custom resource.
+pub(crate) const ETCD_CONNECTIONS_PER_CLIENT: usize = 2048;
+/// Eighths of the open files that its connections may take.
+pub(crate) const ETCD_FILES: usize = 1;
+/// A request in JSON, whose bytes are in base64.
+pub(crate) const ETCD_JSON_REQUEST: usize = 3 * MIB;
+/// Large requests that have not arrived whole, all together. Each counts in units of [`ETCD_REQUEST_UNIT`].
+pub(crate) const ETCD_REQUEST_BYTES: usize = 512 * MIB;
+pub(crate) const ETCD_REQUEST_UNIT: usize = 16 * KIB;
+/// Largest answer. etcd's client accepts no more.
+pub(crate) const ETCD_ANSWER: usize = i32::MAX as usize;
+/// An answer above this size is encoded on another thread.
+pub(crate) const ETCD_LONG_ANSWER: usize = 2 * MIB;
+/// Renewals of one stream that are under way.
+pub(crate) const ETCD_RENEWALS: usize = 64;
+/// Events that a stream of watches prepares ahead, to catch up for a report of progress.
+pub(crate) const ETCD_PREPARED_EVENTS: usize = 100_000;
+/// How often a quiet watch with `progress_notify` hears of progress, and how soon it notices a lost right.
+pub(crate) const ETCD_PROGRESS: Duration = Duration::from_secs(5);
+/// How often the port looks at its leader, its cache and its settings in the state.
+pub(crate) const ETCD_UPKEEP: Duration = Duration::from_millis(500);
+/// After this time without a leader, streams that require one end. An ordinary election takes less.
+pub(crate) const ETCD_LEADERLESS: Duration = Duration::from_secs(2);
+/// How often a server without the port looks whether it has still advertised one.
+pub(crate) const ETCD_WITHDRAW: Duration = Duration::from_secs(30);
+/// Keys in one answer of `GET /v1/etcd/keys`, and in one request of an import.
+pub(crate) const ETCD_LISTED_KEYS: usize = 1_000;
+/// Bytes of keys and values in one request of an import, unless it has only one key.
+pub(crate) const ETCD_IMPORT_BYTES: usize = MIB;
+/// Keys that an import reads from its source at once: at first, and at most. etcd counts all further keys for each page,
+/// so pages grow while their bytes stay below the third number.
+pub(crate) const ETCD_IMPORT_PAGE: (i64, i64, usize) = (100, 10_000, 4 * MIB);
+/// How long the source may take for them.
+pub(crate) const ETCD_IMPORT_TIMEOUT: Duration = Duration::from_secs(60);

@@ -21,7 +21,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::{BoxFuture, OptionFuture, join_all};
 use tokio::sync::{mpsc, watch};
 use uuid::Uuid;
 
@@ -34,6 +34,7 @@ use crate::agent::{Agent, Defined, SyncService};
 use crate::config::Config;
 use crate::dns;
 use crate::error::{Error, Result};
+use crate::etcd;
 use crate::forward::{Data, Forwarder};
 use crate::gossip::{self, Gossip, Keyring};
 use crate::http::ui::Ui;
@@ -78,6 +79,8 @@ pub struct Node {
     tokens: Arc<Tokens>,
     http: http::Server,
     dns: dns::Server,
+    /// `None` on a client agent.
+    etcd: Option<etcd::Server>,
     watches: Watches,
     protection: Protection,
     /// `None` if remote commands are off.
@@ -308,7 +311,7 @@ async fn edges(
         dns_addrs: dns.addrs().into(),
         enable_debug: config.enable_debug,
         mesh: config.mesh.clone(),
-        opened: Some(opened),
+        opened: Some(opened.clone()),
         background: background.map(|background| (background, worker_threads(world, config))),
     };
     let (http, carried) =
@@ -317,10 +320,15 @@ async fn edges(
     let backups = server.as_ref().zip(config.backup.clone());
     let backups = backups.map(|(server, schedule)| crate::backup::start(world, server.store.clone(), schedule));
     let backups = backups.transpose()?.map(|(backups, task)| {
-        http.report_backups(backups);
+        http.report(move || backups.metrics());
         Stopping(world.spawn(task))
     });
+    let mut etcd = None;
     if let Some(server) = &server {
+        let node = etcd::Node { store: carried.store()?, tokens: tokens.clone(), audit: audit.clone(), opened };
+        let started = Box::pin(etcd::start(world, node, config, protection.for_etcd(config).await?)).await?;
+        http.report(started.metrics());
+        etcd = Some(started);
         let sync = Arc::new(SyncService::new(carried.store()?, audit, config));
         sync_started.send_replace(Some(sync.clone()));
         server.open(access, carried, sync);
@@ -338,6 +346,7 @@ async fn edges(
         tokens,
         http,
         dns,
+        etcd,
         watches,
         protection,
         exec,
@@ -471,6 +480,11 @@ impl Node {
         self.dns.addrs()
     }
 
+    /// The addresses for etcd's API.
+    pub fn etcd_addrs(&self) -> &[SocketAddr] {
+        self.etcd.as_ref().map_or(&[], etcd::Server::addrs)
+    }
+
     /// The address for other nodes. `None` if its port is off.
     pub fn rpc_addr(&self) -> Option<SocketAddr> {
         self.server.as_ref().and_then(Server::addr)
@@ -546,11 +560,13 @@ impl Node {
         let watches = watches::read(&config.watches)?;
         let certificates = self.protection.read(config).await?;
         let defined = defined(config, self.protection.for_checks(config).await?);
+        let for_etcd = self.protection.for_etcd(config).await?;
         self.dns.configure(config.dns.clone())?;
         self.dns.configure_cache(config.dns_cache);
         self.http.rename(&config.dns.domain);
         self.agent.reload(defined).await.map_err(|refused| Error::Operator(refused.text().into()))?;
         self.protection.renew(certificates)?;
+        self.etcd.iter().try_for_each(|etcd| etcd.reload(config, for_etcd.clone()))?;
         self.tokens.configure(config.acl.tokens.clone());
         self.watches.run(watches);
         Ok(())
@@ -582,7 +598,7 @@ impl Node {
         if let Some(server) = &self.server {
             server.raft.step_down().await;
         }
-        self.http.shutdown().await;
+        tokio::join!(self.http.shutdown(), OptionFuture::from(self.etcd.map(etcd::Server::shutdown)));
         self.dns.shutdown().await;
         if let Some(server) = self.server {
             server.shutdown().await;

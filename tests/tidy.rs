@@ -32,6 +32,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "replication",
             "dns",
             "http",
+            "etcd",
             "node",
             "cli",
             "compat",

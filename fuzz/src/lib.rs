@@ -29,6 +29,8 @@ const PATIENCE: Duration = Duration::from_millis(30);
 pub const HTTP: u16 = 8500;
 /// The DNS port of the node.
 pub const DNS: u16 = 8600;
+/// The port of etcd's API.
+pub const ETCD: u16 = 2379;
 /// The port for other servers.
 pub const RPC: u16 = 8300;
 
@@ -59,6 +61,7 @@ impl Node {
             let ports = [
                 ("ports.http", HTTP.into()),
                 ("ports.dns", DNS.into()),
+                ("ports.etcd", ETCD.into()),
                 ("ports.server", RPC.into()),
                 ("ports.serf_lan", -1_i32),
             ];
@@ -78,10 +81,15 @@ impl Node {
 
     /// Sends bytes to the HTTP port. Returns the answer until the node closes the connection or the time is over.
     pub fn ask(&self, bytes: &[u8]) -> Vec<u8> {
+        self.ask_at(HTTP, bytes)
+    }
+
+    /// The same for another port.
+    pub fn ask_at(&self, port: u16, bytes: &[u8]) -> Vec<u8> {
         self.run(async |world| {
             let mut answer = Vec::new();
             let asking = async {
-                let mut stream = world.net.connect(at(HTTP)).await?;
+                let mut stream = world.net.connect(at(port)).await?;
                 stream.write_all(bytes).await?;
                 stream.read_to_end(&mut answer).await
             };

@@ -15,6 +15,7 @@ mod config;
 mod connect;
 mod context;
 mod debug;
+mod etcd;
 mod event;
 mod exec;
 #[cfg(test)]
@@ -93,6 +94,9 @@ enum Command {
     Connect(Box<connect::Connect>),
     /// Records an agent's settings, metrics and log for a report
     Debug(Box<debug::Debug>),
+    /// Moves from etcd: copies its keys
+    #[command(subcommand)]
+    Etcd(Box<etcd::Etcd>),
     /// Sends a short message to all agents, or to some
     Event(event::Event),
     /// Runs a command on many hosts
@@ -249,6 +253,7 @@ async fn dispatch(cx: &mut Context, command: Command) -> anyhow::Result<ExitCode
         Command::Config(config) => config::run(cx, *config).await,
         Command::Connect(connect) => Box::pin(connect::run(cx, *connect)).await,
         Command::Intention(intention) => intention::run(cx, *intention).await,
+        Command::Etcd(etcd) => Box::pin(etcd::run(cx, *etcd)).await,
         Command::Event(event) => event::run(cx, event).await,
         Command::Exec(exec) => Box::pin(exec::run(cx, *exec)).await,
         Command::ForceLeave(command) => join::force_leave(cx, command).await,

@@ -75,7 +75,7 @@ pub(super) fn auto_encrypt(read: &Read, server: bool) -> Result<Option<AutoEncry
     Ok(Some(AutoEncrypt { names: read.texts("auto_encrypt.dns_san"), addresses }))
 }
 
-fn kind(read: &Read, kind: &str) -> Result<Certificates> {
+pub(super) fn kind(read: &Read, kind: &str) -> Result<Certificates> {
     // The key that has the value: that of this kind, or the default.
     let place = |name: &str| {
         let own = format!("tls.{kind}.{name}");

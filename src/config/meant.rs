@@ -73,6 +73,8 @@ pub struct Config {
     pub audit: Option<AuditLog>,
     /// The scheduled backups of a server, if they are on.
     pub(crate) backup: Option<super::BackupSchedule>,
+    /// etcd's API, if it is on.
+    pub(crate) etcd: Option<super::Etcd>,
     pub tls: Tls,
     /// The settings of DNS.
     pub dns: Dns,
@@ -334,6 +336,11 @@ impl Config {
         self.client_addrs(&self.addresses.dns, &[], self.ports.dns)
     }
 
+    /// The addresses for etcd's API. Empty if its port is off.
+    pub(crate) fn etcd_addrs(&self) -> Vec<SocketAddr> {
+        self.etcd.as_ref().map(|etcd| self.client_addrs(&etcd.addresses, &[], Some(etcd.port))).unwrap_or_default()
+    }
+
     fn client_addrs(&self, own: &[IpAddr], sockets: &[PathBuf], port: Option<u16>) -> Vec<SocketAddr> {
         let addrs = if own.is_empty() && sockets.is_empty() { &self.client_addr } else { own };
         port.map(|port| addrs.iter().map(|addr| SocketAddr::new(*addr, port)).collect()).unwrap_or_default()
@@ -374,7 +381,10 @@ impl Config {
             "check_update_interval",
             "discard_check_output",
         ];
-        live.contains(&key) || key.starts_with("dns_config.") || key.starts_with("tls.")
+        live.contains(&key)
+            || key.starts_with("dns_config.")
+            || key.starts_with("tls.")
+            || key.starts_with("etcd.certificate_tokens")
     }
 
     /// Takes over the keys that a reload can change.

@@ -16,6 +16,7 @@ mod audit;
 mod backup;
 mod certificates;
 mod dns;
+mod etcd;
 mod files;
 mod gossip;
 pub mod keys;
@@ -50,6 +51,7 @@ pub(crate) use certificates::AutoEncrypt;
 pub use certificates::{Certificates, Tls};
 pub(crate) use dns::DnsCache;
 pub use dns::{Dns, RecursorStrategy, Soa};
+pub(crate) use etcd::Etcd;
 pub use meant::{
     Addresses, Autopilot, CheckRules, Checkpoints, Config, HttpRules, Join, Limits, LogLevel, Performance, Ports,
     Rates, Ui,

@@ -75,6 +75,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         replication: wan::replication(&read, &datacenter(&read)?, server && ports.serf_wan.is_none())?,
         audit: audit::read(&read, data_dir.as_deref())?,
         backup: super::backup::read(&read, server, data_dir.as_deref())?,
+        etcd: super::etcd::read(&read, server, &mut warnings)?,
         data_dir,
         server,
         bootstrap,

@@ -64,12 +64,13 @@ use crate::wan::Wan;
 use crate::world::World;
 
 use extract::Query;
+pub(crate) use middleware::browser::refused as refuse_browser;
 use middleware::rates;
 pub use middleware::rates::Rates;
 use middleware::traffic::Traffic;
 use routes::Route;
 use server::reply::{Failure, Response};
-pub(crate) use server::serve_federated;
+pub(crate) use server::{Acceptor as Listener, Answers, Client, Tls, held::Held, serve_federated};
 pub use server::{Carried, Server, serve};
 use server::{held, offload, rendered};
 use server_call::ServerCall;

@@ -128,6 +128,17 @@ impl Protection {
         files.read(&self.machine).await
     }
 
+    /// Reads the certificates of etcd's API. `None` if it has no TLS.
+    ///
+    /// # Errors
+    /// Those of [`Protection::begin`].
+    pub(super) async fn for_etcd(&self, config: &Config) -> Result<Option<Served>> {
+        let Some(wanted) = config.etcd.as_ref().and_then(|etcd| etcd.tls.as_ref()) else { return Ok(None) };
+        let tls::Certificates { authorities, credential } = files(wanted).read(&self.machine).await?;
+        let credential = credential.ok_or_else(|| Error::Bug("the configuration has a certificate for etcd".into()))?;
+        Ok(Some(Served { credential, clients: authorities.filter(|_| wanted.verify_incoming), newest: wanted.newest }))
+    }
+
     /// Reads the certificates again, for [`Protection::renew`].
     ///
     /// # Errors
@@ -161,6 +172,9 @@ impl Renewed {
         let (mut configured, mut expiries) =
             (Configured { own: own(machine, config).await?, https: None }, Expiries::default());
         expiries.read(machine, &files(&config.tls.internal_rpc)).await?;
+        if let Some(etcd) = config.etcd.as_ref().and_then(|etcd| etcd.tls.as_ref()) {
+            expiries.read(machine, &files(etcd)).await?;
+        }
         if serves_https {
             let wanted = &config.tls.https;
             let mut certificates = files(wanted).read(machine).await?;

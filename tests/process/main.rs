@@ -17,6 +17,7 @@ mod data_directory;
 mod dns;
 mod docker;
 mod durability;
+mod etcd;
 mod exec;
 mod files;
 mod greed;

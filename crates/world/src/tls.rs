@@ -40,7 +40,7 @@ use tokio_rustls::TlsConnector;
 
 use crate::world::{BoxStream, Clock, World};
 
-pub use acceptor::{Acceptor, Served};
+pub use acceptor::{Acceptor, Negotiated, Served};
 pub use credential::Credential;
 pub use explain::{advice, explain};
 pub use files::{Certificates, Files, authorities_in, certificates, key};

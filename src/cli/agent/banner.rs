@@ -22,6 +22,10 @@ pub fn banner(config: &Config, node: &Node, world: &World) -> String {
     row("Server", format_args!("{} (Bootstrap: {})", config.server, config.bootstrap));
     let [http, https, dns] = [node.http_addrs(), node.https_addrs(), node.dns_addrs()].map(list);
     row("Client Addr", format_args!("{http} (HTTP), {https} (HTTPS), {dns} (DNS)"));
+    if !node.etcd_addrs().is_empty() {
+        let has_tls = config.etcd.as_ref().is_some_and(|etcd| etcd.tls.is_some());
+        row("etcd API", format_args!("{} (TLS: {has_tls})", list(node.etcd_addrs())));
+    }
     for path in config.sockets.http.iter().chain(&config.sockets.https) {
         row("Unix socket", format_args!("{}", path.display()));
     }

@@ -59,7 +59,7 @@ pub async fn run(cx: &mut Context, agent: Agent) -> anyhow::Result<ExitCode> {
         log::logger(log::level(config.log_level), config.log_json, world.clock.clone(), outputs.clone());
     tracing::subscriber::set_global_default(subscriber).context("a logger is running already")?;
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-    let ended = live(cx, flags, config, logs, signals).await;
+    let ended = Box::pin(live(cx, flags, config, logs, signals)).await;
     outputs.flush(&world).await;
     ended
 }

@@ -71,17 +71,28 @@ impl Held {
         sent(response, room).await
     }
 
+    /// Waits for room for an answer of this size. The room is free again when the result is dropped.
+    ///
+    /// # Errors
+    /// [`Error::Busy`] if there is none for [`limits::HELD_WAIT`].
+    pub async fn reserve(&self, world: &World, size: usize) -> Result<Option<OwnedSemaphorePermit>, Error> {
+        match u32::try_from(UNITS.min(size / UNIT)).unwrap_or(u32::MAX) {
+            0 => Ok(None),
+            units => self.room(world, units).await.map(Some),
+        }
+    }
+
     /// The approximate number of bytes that clients have not read yet.
     pub fn bytes(&self) -> usize {
         UNITS.saturating_sub(self.0.available_permits()) * UNIT
     }
 
-    async fn room(&self, world: &World, units: u32) -> Result<OwnedSemaphorePermit, Failure> {
+    async fn room(&self, world: &World, units: u32) -> Result<OwnedSemaphorePermit, Error> {
         match world.timeout(limits::HELD_WAIT, self.0.clone().acquire_many_owned(units)).await {
             Some(Ok(room)) => Ok(room),
             _ => {
                 let text = "Too many large answers wait for clients that read slowly; repeat the request later";
-                Err(Error::Busy(text.into()).into())
+                Err(Error::Busy(text.into()))
             }
         }
     }

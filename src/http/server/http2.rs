@@ -1,4 +1,4 @@
-//! Serves a connection whose client has chosen HTTP/2 in its TLS handshake.
+//! Serves a connection whose client has chosen HTTP/2.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -39,10 +39,7 @@ pub(super) async fn serve<R: Answers>(
         }
     });
     let mut builder = http2::Builder::new(Tasks(world.clone()));
-    builder
-        .auto_date_header(false)
-        .max_concurrent_streams(limits::HTTP2_STREAMS)
-        .max_header_list_size(limits::MAX_HEAD as u32);
+    builder.auto_date_header(false).max_concurrent_streams(R::STREAMS).max_header_list_size(limits::MAX_HEAD as u32);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
     let idle = async {
         loop {

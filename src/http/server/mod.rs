@@ -4,7 +4,7 @@
 //! or sleeps by itself could not run in the simulator.
 
 pub(super) mod body;
-pub(super) mod held;
+pub(crate) mod held;
 mod http2;
 mod in_process;
 pub(super) mod offload;
@@ -29,7 +29,7 @@ use http_body_util::BodyExt;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::sync::watch;
 
 use self::offload::Offload;
@@ -47,7 +47,7 @@ use crate::forward::{AnswerCache, Data, SharedQueries};
 use crate::limits;
 use crate::seats::{Admission, Seats, affordable};
 use crate::store::AuthorizedStore;
-use crate::telemetry::metrics::certificates;
+use crate::telemetry::metrics::{Metric, certificates};
 use crate::tls;
 use crate::world::{BoxListener, BoxStream, World};
 
@@ -166,15 +166,7 @@ pub(crate) async fn serve_federated(
     let seats = Seats::new(most, per_client);
     for (listener, loopback, tls) in listeners {
         let (world, router, stopping, seats) = (world.clone(), router.clone(), stopping.clone(), seats.clone());
-        let acceptor = Acceptor { world, router, stopping, seats, loopback, tls };
-        let mut opened = opened.clone();
-        acceptor.world.clone().spawn(async move {
-            if let Some(opened) = &mut opened {
-                // Nothing is ever sent.
-                let _ = opened.changed().await;
-            }
-            acceptor.accept(listener).await;
-        });
+        Acceptor { world, router, stopping, seats, loopback, tls }.spawn(listener, opened.clone());
     }
     let carried = Carried(Arc::downgrade(&router));
     Ok((Server { addrs, secure, stop, stop_waits, domain, router: Some(router) }, carried))
@@ -199,10 +191,10 @@ impl Server {
         }
     }
 
-    /// Adds the scheduled backups of this node to the metrics.
-    pub(crate) fn report_backups(&self, backups: Arc<crate::backup::Backups>) {
+    /// Adds metrics to those of this node.
+    pub(crate) fn report(&self, collect: impl Fn() -> Vec<Metric> + Send + Sync + 'static) {
         if let Some(router) = &self.router {
-            router.edge.metrics.register(move || backups.metrics());
+            router.edge.metrics.register(collect);
         }
     }
 
@@ -266,43 +258,57 @@ fn no_router() -> Error {
     Error::Retry("This server is starting or shutting down; ask another".into())
 }
 
-/// Answers the requests of a connection: the router, or a replacement in tests.
-pub(super) trait Answers: Send + Sync + 'static {
+/// Answers the requests of a connection: the router, etcd's API, or a replacement in tests.
+pub(crate) trait Answers: Send + Sync + 'static {
+    /// The open requests of one connection with HTTP/2.
+    const STREAMS: u32 = limits::HTTP2_STREAMS;
+    /// Whether clients may speak HTTP/2 without TLS.
+    const PLAIN_HTTP2: bool = false;
+
+    /// Whether the answer to a request is a stream that can be silent for any time. It must close its connection.
+    fn is_silent(_uri: &http::Uri) -> bool {
+        false
+    }
+
+    /// What answers a client whose certificate has this name.
+    fn for_certificate(self: Arc<Self>, _common_name: String) -> Arc<Self> {
+        self
+    }
+
     /// Answers one request.
     fn answer(&self, request: hyper::Request<Body>, client: Client) -> impl Future<Output = Response> + Send;
 }
 
 /// The client of a request.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Client {
+pub(crate) struct Client {
     pub address: IpAddr,
     /// Whether it connected to a loopback address.
     pub loopback: bool,
 }
 
 /// Accepts the connections of one listener.
-struct Acceptor<R> {
-    world: World,
-    router: Arc<R>,
-    stopping: watch::Receiver<bool>,
-    seats: Arc<Seats>,
+pub(crate) struct Acceptor<R> {
+    pub world: World,
+    pub router: Arc<R>,
+    pub stopping: watch::Receiver<bool>,
+    pub seats: Arc<Seats>,
     /// Whether the listener has a loopback address.
-    loopback: bool,
+    pub loopback: bool,
     /// Does the TLS handshakes, if the listener is for HTTPS.
-    tls: Option<Tls>,
+    pub tls: Option<Tls>,
 }
 
 /// The TLS settings of a listener.
 #[derive(Clone)]
-struct Tls {
-    acceptor: tls::Acceptor,
+pub(crate) struct Tls {
+    pub acceptor: tls::Acceptor,
     /// The longest time for a handshake.
-    patience: Duration,
+    pub patience: Duration,
 }
 
 impl Tls {
-    /// Also says whether the client has chosen HTTP/2.
-    async fn accept(&self, world: &World, stream: BoxStream) -> Option<(BoxStream, bool)> {
+    async fn accept(&self, world: &World, stream: BoxStream) -> Option<tls::Negotiated> {
         match world.timeout(self.patience, self.acceptor.negotiate(stream)).await {
             Some(Ok(stream)) => Some(stream),
             Some(Err(error)) => {
@@ -314,7 +320,25 @@ impl Tls {
     }
 }
 
+/// A client that speaks HTTP/2 without TLS begins with `PRI`.
+async fn detect_http2(world: &World, stream: BoxStream) -> Option<tls::Negotiated> {
+    let mut stream = BufReader::with_capacity(4, stream);
+    let is_http2 = world.timeout(limits::HEAD_TIMEOUT, stream.fill_buf()).await?.ok()?.starts_with(b"PR");
+    Some(tls::Negotiated { stream: Box::new(stream), is_http2, common_name: None })
+}
+
 impl<R: Answers> Acceptor<R> {
+    /// Accepts connections in a task of its own, once the sender of `opened` is dropped.
+    pub fn spawn(self, listener: BoxListener, opened: Option<watch::Receiver<()>>) {
+        self.world.clone().spawn(async move {
+            if let Some(mut opened) = opened {
+                // Nothing is ever sent.
+                let _ = opened.changed().await;
+            }
+            self.accept(listener).await;
+        });
+    }
+
     async fn accept(mut self, listener: BoxListener) {
         loop {
             let accepted = tokio::select! {
@@ -339,14 +363,16 @@ impl<R: Answers> Acceptor<R> {
                 let client = Client { address: peer.ip(), loopback: self.loopback };
                 let tls = self.tls.clone();
                 self.world.spawn(async move {
-                    let stream = match tls {
+                    let negotiated = match tls {
                         Some(tls) => tls.accept(&world, stream).await,
-                        None => Some((stream, false)),
+                        None if R::PLAIN_HTTP2 => detect_http2(&world, stream).await,
+                        None => Some(tls::Negotiated { stream, is_http2: false, common_name: None }),
                     };
-                    match stream {
-                        Some((stream, true)) => Box::pin(http2::serve(world, router, stopping, client, stream)).await,
-                        Some((stream, false)) => serve_connection(world, router, stopping, client, stream).await,
-                        None => {}
+                    let Some(tls::Negotiated { stream, is_http2, common_name }) = negotiated else { return };
+                    let router = common_name.into_iter().fold(router, R::for_certificate);
+                    match is_http2 {
+                        true => Box::pin(http2::serve(world, router, stopping, client, stream)).await,
+                        false => serve_connection(world, router, stopping, client, stream).await,
                     }
                     drop(seat);
                 });
@@ -377,9 +403,12 @@ async fn serve_connection<R: Answers>(
 ) {
     let patience = Patience::new(world.clone());
     let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
-        let answering = patience.busy(super::may_wait(request.uri()));
-        router.answer(request.map(|body| patience.body(body)), client).map(|answer| {
-            patience.answered();
+        let (patience, is_silent) = (&patience, R::is_silent(request.uri()));
+        let answering = patience.busy(is_silent || super::may_wait(request.uri()));
+        router.answer(request.map(|body| patience.body(body)), client).map(move |answer| {
+            if !is_silent {
+                patience.answered();
+            }
             Ok::<_, Infallible>(holding(answer, answering))
         })
     });

@@ -374,6 +374,7 @@ pub fn done(reply: Reply) -> Outcome {
         | Reply::Query(_)
         | Reply::Committed(_)
         | Reply::RolledBack(_)
+        | Reply::Etcd(_)
         | Reply::RightsChanged => Err(Failure::internal("bug: the answer to another kind of write")),
         Reply::Refused(text) => Err(Failure::bad_request(text)),
         Reply::Forgotten => Err(Failure::internal(

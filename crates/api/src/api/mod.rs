@@ -17,6 +17,7 @@ pub mod datacenter;
 pub mod decode;
 pub mod definition;
 pub mod duration;
+pub mod etcd;
 pub mod event;
 pub mod exec;
 pub mod host;

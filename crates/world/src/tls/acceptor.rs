@@ -11,7 +11,7 @@ use rustls::{DEFAULT_VERSIONS, RootCertStore, ServerConfig};
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use super::{Credential, Time, fast_provider, provider, verifier};
+use super::{Credential, Time, fast_provider, provider, subject, verifier};
 use crate::error::{Error, Result};
 use crate::world::{BoxStream, World};
 
@@ -26,6 +26,15 @@ pub struct Served {
     pub clients: Option<Arc<RootCertStore>>,
     /// Whether TLS 1.2 is refused.
     pub newest: bool,
+}
+
+/// A connection after its handshake.
+pub struct Negotiated {
+    pub stream: BoxStream,
+    /// Whether the client has chosen HTTP/2.
+    pub is_http2: bool,
+    /// The common name in the client's certificate, which an authority has signed.
+    pub common_name: Option<String>,
 }
 
 /// Does the server's side of TLS handshakes. Clones share the settings.
@@ -66,14 +75,16 @@ impl Acceptor {
         Ok(Box::new(self.handshake(stream, without_http2).await?))
     }
 
-    /// [`Acceptor::accept`] for a server that speaks HTTP/2, too. Says whether the client has chosen it.
+    /// [`Acceptor::accept`] for a server that speaks HTTP/2, too.
     ///
     /// # Errors
     /// The same.
-    pub async fn negotiate(&self, stream: BoxStream) -> io::Result<(BoxStream, bool)> {
+    pub async fn negotiate(&self, stream: BoxStream) -> io::Result<Negotiated> {
         let stream = self.handshake(stream, |config| config).await?;
-        let is_http2 = stream.get_ref().1.alpn_protocol() == Some(HTTP2);
-        Ok((Box::new(stream), is_http2))
+        let connection = stream.get_ref().1;
+        let is_http2 = connection.alpn_protocol() == Some(HTTP2);
+        let common_name = connection.peer_certificates().and_then(|chain| subject::common_name(chain.first()?));
+        Ok(Negotiated { stream: Box::new(stream), is_http2, common_name })
     }
 
     async fn handshake(

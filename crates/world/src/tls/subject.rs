@@ -17,6 +17,8 @@ const KEY_USAGE: [u8; 3] = [0x55, 0x1d, 0x0f];
 const ALTERNATIVE_NAMES: [u8; 3] = [0x55, 0x1d, 0x11];
 /// The basic constraints: 2.5.29.19.
 const CONSTRAINTS: [u8; 3] = [0x55, 0x1d, 0x13];
+/// 2.5.4.3
+const COMMON_NAME: [u8; 3] = [0x55, 0x04, 0x03];
 /// The tag of a URI among alternative names.
 const URI: u8 = 0x86;
 
@@ -48,6 +50,24 @@ pub fn read(certificate: &[u8]) -> Option<Subject> {
     let name = name(der::expect(&mut fields, SEQUENCE)?)?;
     let key_id = extension(certificate, KEY_ID).and_then(|mut value| der::expect(&mut value, OCTETS));
     Some(Subject { name, key_id: key_id.unwrap_or_default().to_vec() })
+}
+
+/// The common name of a certificate's subject. `None` unless it has exactly one.
+pub fn common_name(certificate: &[u8]) -> Option<String> {
+    let mut fields = from_validity(certificate)?;
+    der::next(&mut fields)?;
+    let (mut parts, mut names) = (der::expect(&mut fields, SEQUENCE)?, Vec::new());
+    while !parts.is_empty() {
+        let mut set = der::expect(&mut parts, SET)?;
+        while !set.is_empty() {
+            let mut pair = der::expect(&mut set, SEQUENCE)?;
+            if der::expect(&mut pair, OBJECT)? == COMMON_NAME {
+                names.push(der::next(&mut pair)?.1);
+            }
+        }
+    }
+    let [name] = names[..] else { return None };
+    String::from_utf8(name.into()).ok()
 }
 
 /// The URIs among the alternative names of a certificate.

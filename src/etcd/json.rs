@@ -1,0 +1,136 @@
+//! Messages in the JSON of etcd's gateway: bytes in base64, numbers of 64 bits as texts, enums by name.
+//!
+//! An answer leaves out every field that has its default. Patroni would take `"TTL": "0"` for a renewed lease.
+
+use base64::Engine;
+use base64::alphabet::STANDARD;
+use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use bytes::Bytes;
+use serde_json::{Map, Value};
+
+const BASE64: GeneralPurpose = GeneralPurpose::new(
+    &STANDARD,
+    GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
+);
+
+/// A message, or a field of one. `names` are those of an enum, by their numbers.
+pub(crate) trait Json: Default + PartialEq {
+    fn to_json(&self, names: &[&str]) -> Value;
+    /// The error says what was expected.
+    fn from_json(value: &Value, names: &[&str]) -> Result<Self, String>;
+}
+
+/// Adds a field to an object.
+pub(super) fn write<T: Json>(object: &mut Map<String, Value>, name: &str, field: &T, names: &[&str]) {
+    if *field != T::default() {
+        object.insert(name.into(), field.to_json(names));
+    }
+}
+
+/// Reads a field of an object. Its name can also be in camel case.
+pub(super) fn read<T: Json>(object: &Value, name: &str, names: &[&str]) -> Result<T, String> {
+    let letters = |name: &'_ str| {
+        name.bytes().filter(|byte| *byte != b'_').map(|byte| byte.to_ascii_lowercase()).collect::<Vec<_>>()
+    };
+    let (fields, wanted) = (object.as_object().ok_or("expected an object")?, letters(name));
+    match fields.iter().find(|(own, value)| own.len() <= name.len() && letters(own) == wanted && !value.is_null()) {
+        Some((_, value)) => T::from_json(value, names).map_err(|why| format!("{name}: {why}")),
+        None => Ok(T::default()),
+    }
+}
+
+macro_rules! numbers {
+    ($($number:ty)*) => {$(
+        impl Json for $number {
+            fn to_json(&self, _: &[&str]) -> Value {
+                self.to_string().into()
+            }
+
+            fn from_json(value: &Value, _: &[&str]) -> Result<Self, String> {
+                let number = match value {
+                    Value::String(text) => text.parse().ok(),
+                    Value::Number(number) => number.to_string().parse().ok(),
+                    _ => None,
+                };
+                number.ok_or_else(|| "expected a whole number of 64 bits".into())
+            }
+        }
+    )*};
+}
+
+numbers!(i64 u64);
+
+/// Only enums have this type.
+impl Json for i32 {
+    fn to_json(&self, names: &[&str]) -> Value {
+        usize::try_from(*self).ok().and_then(|number| names.get(number)).map_or((*self).into(), |name| (*name).into())
+    }
+
+    fn from_json(value: &Value, names: &[&str]) -> Result<Self, String> {
+        let named = (0..).zip(names).find(|(_, name)| value == **name).map(|(number, _)| number);
+        let number = named.or_else(|| value.as_i64()?.try_into().ok());
+        number.ok_or_else(|| format!("expected one of {}", names.join(", ")))
+    }
+}
+
+impl Json for bool {
+    fn to_json(&self, _: &[&str]) -> Value {
+        (*self).into()
+    }
+
+    fn from_json(value: &Value, _: &[&str]) -> Result<Self, String> {
+        value.as_bool().ok_or_else(|| "expected true or false".into())
+    }
+}
+
+impl Json for String {
+    fn to_json(&self, _: &[&str]) -> Value {
+        self.as_str().into()
+    }
+
+    fn from_json(value: &Value, _: &[&str]) -> Result<Self, String> {
+        value.as_str().map(String::from).ok_or_else(|| "expected a text".into())
+    }
+}
+
+impl Json for Bytes {
+    fn to_json(&self, _: &[&str]) -> Value {
+        BASE64.encode(self).into()
+    }
+
+    fn from_json(value: &Value, _: &[&str]) -> Result<Self, String> {
+        // The alphabet for URLs is allowed, too.
+        let text = value.as_str().ok_or("expected a text in base64")?.replace('-', "+").replace('_', "/");
+        BASE64.decode(text).map(Bytes::from).map_err(|_| "expected base64".into())
+    }
+}
+
+impl<T: Json> Json for Option<T> {
+    fn to_json(&self, names: &[&str]) -> Value {
+        self.as_ref().map_or(Value::Null, |field| field.to_json(names))
+    }
+
+    fn from_json(value: &Value, names: &[&str]) -> Result<Self, String> {
+        T::from_json(value, names).map(Some)
+    }
+}
+
+impl<T: Json> Json for Box<T> {
+    fn to_json(&self, names: &[&str]) -> Value {
+        T::to_json(self, names)
+    }
+
+    fn from_json(value: &Value, names: &[&str]) -> Result<Self, String> {
+        T::from_json(value, names).map(Box::new)
+    }
+}
+
+impl<T: Json> Json for Vec<T> {
+    fn to_json(&self, names: &[&str]) -> Value {
+        self.iter().map(|item| item.to_json(names)).collect()
+    }
+
+    fn from_json(value: &Value, names: &[&str]) -> Result<Self, String> {
+        value.as_array().ok_or("expected a list")?.iter().map(|item| T::from_json(item, names)).collect()
+    }
+}

@@ -1,0 +1,188 @@
+//! The service KV. Every call but a compaction becomes a transaction of the state.
+
+use std::vec;
+
+use bytes::Bytes;
+
+use super::Call;
+use super::messages::{
+    self, CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, HeaderOnly, KeyValue, PutRequest, PutResponse,
+    RangeRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
+};
+use super::status::{self, Code, Status};
+use crate::state::Key;
+use crate::state::etcd::{
+    Block, Change, Compare, KeyRange, KeyRow, Op, OpResult, Put, Query, Relation, Sort, Target, Txn,
+};
+use crate::store::Consistency;
+use crate::store::etcd::Transacted;
+
+pub(super) async fn range(call: &Call, request: RangeRequest) -> Result<RangeResponse, Status> {
+    let (header, done) = one(call, RequestOp { request_range: Some(request.into()), ..RequestOp::default() }).await?;
+    Ok(RangeResponse { header, ..done.response_range.unwrap_or_default() })
+}
+
+pub(super) async fn put(call: &Call, request: PutRequest) -> Result<PutResponse, Status> {
+    let (header, done) = one(call, RequestOp { request_put: Some(request.into()), ..RequestOp::default() }).await?;
+    Ok(PutResponse { header, ..done.response_put.unwrap_or_default() })
+}
+
+pub(super) async fn delete_range(call: &Call, request: DeleteRangeRequest) -> Result<DeleteRangeResponse, Status> {
+    let (header, done) =
+        one(call, RequestOp { request_delete_range: Some(request.into()), ..RequestOp::default() }).await?;
+    Ok(DeleteRangeResponse { header, ..done.response_delete_range.unwrap_or_default() })
+}
+
+async fn one(call: &Call, operation: RequestOp) -> Result<(Option<ResponseHeader>, ResponseOp), Status> {
+    let mut done = txn(call, TxnRequest { success: vec![operation], ..TxnRequest::default() }).await?;
+    Ok((done.header, done.responses.pop().unwrap_or_default()))
+}
+
+pub(super) async fn txn(call: &Call, request: TxnRequest) -> Result<TxnResponse, Status> {
+    let mut txn = Txn::default();
+    add_block(&mut txn, &request)?;
+    let consistency = consistency(&request);
+    let Transacted { revision, results } = call.service.keys.transact(&call.caller, txn, consistency).await?;
+    let mut results = results.into_iter();
+    let done =
+        results.next().and_then(|own| response(&RequestOp::default(), Some(&request), own, &mut results).response_txn);
+    Ok(TxnResponse { header: call.service.header(revision), ..done.unwrap_or_default() })
+}
+
+pub(super) async fn compact(call: &Call, request: CompactionRequest) -> Result<HeaderOnly, Status> {
+    let revision = u64::try_from(request.revision).map_err(|_| status::COMPACTED)?;
+    let done = call.service.keys.write(&call.caller, Change::Compact(revision)).await?;
+    Ok(HeaderOnly { header: call.service.header(done.revision) })
+}
+
+/// A transaction is a stale read if it has only reads that are `serializable`.
+fn consistency(request: &TxnRequest) -> Consistency {
+    let mut operations = request.success.iter().chain(&request.failure).peekable();
+    let is_stale = operations.peek().is_some()
+        && operations.all(|operation| operation.request_range.as_ref().is_some_and(|range| range.serializable));
+    if is_stale { Consistency::Stale } else { Consistency::Default }
+}
+
+/// Adds a transaction with those nested in it, and returns its number. The decoders have limited the depth.
+fn add_block(txn: &mut Txn, request: &TxnRequest) -> Result<u32, Status> {
+    let number = txn.0.len();
+    txn.0.push(Block::default());
+    let mut branch = |requests: &[RequestOp]| -> Result<Vec<Op>, Status> {
+        requests.iter().map(|request| operation(txn, request)).collect()
+    };
+    let (success, failure) = (branch(&request.success)?, branch(&request.failure)?);
+    txn.0[number] =
+        Block { compare: request.compare.iter().map(comparison).collect::<Result<_, _>>()?, success, failure };
+    Ok(number as u32)
+}
+
+fn operation(txn: &mut Txn, request: &RequestOp) -> Result<Op, Status> {
+    let RequestOp { request_range, request_put, request_delete_range, request_txn } = request;
+    match (request_range, request_put, request_delete_range, request_txn) {
+        (Some(range), None, None, None) => query(range).map(Op::Range),
+        (None, Some(put), None, None) => match &**put {
+            PutRequest { key, .. } if key.is_empty() => Err(status::EMPTY_KEY),
+            PutRequest { ignore_value: true, value, .. } if !value.is_empty() => Err(status::VALUE_PROVIDED),
+            PutRequest { ignore_lease: true, lease, .. } if *lease != 0 => Err(status::LEASE_PROVIDED),
+            put => Ok(Op::Put(Put {
+                key: Key::from(&put.key[..]),
+                // A slice would keep the whole request in memory.
+                value: (!put.ignore_value).then(|| Bytes::copy_from_slice(&put.value)),
+                lease: (!put.ignore_lease).then_some(put.lease),
+                returns_old: put.prev_kv,
+            })),
+        },
+        (None, None, Some(delete), None) => {
+            Ok(Op::Delete { range: KeyRange::new(&delete.key, &delete.range_end), returns_old: delete.prev_kv })
+        }
+        (None, None, None, Some(nested)) => add_block(txn, nested).map(Op::Txn),
+        // etcd's answer to an operation without a request.
+        (None, None, None, None) => Err(status::KEY_NOT_FOUND),
+        _ => Err(Status::new(Code::InvalidArgument, "an operation of a transaction has only one request")),
+    }
+}
+
+fn query(request: &RangeRequest) -> Result<Query, Status> {
+    let positive = |number: i64| u64::try_from(number).ok().filter(|number| *number > 0);
+    // 0 is no bound.
+    let bounds = |least, most: i64| {
+        (positive(least).unwrap_or(0), if most == 0 { u64::MAX } else { positive(most).unwrap_or(0) })
+    };
+    let sort = named(request.sort_target, [Sort::Key, Sort::Version, Sort::Created, Sort::Modified, Sort::Value]);
+    Ok(Query {
+        range: KeyRange::new(&request.key, &request.range_end),
+        limit: positive(request.limit),
+        revision: positive(request.revision),
+        sort: sort.ok_or(status::INVALID_SORT)?,
+        descending: named(request.sort_order, [false, false, true]).ok_or(status::INVALID_SORT)?,
+        count_only: request.count_only,
+        modified: bounds(request.min_mod_revision, request.max_mod_revision),
+        created: bounds(request.min_create_revision, request.max_create_revision),
+    })
+}
+
+fn comparison(request: &messages::Compare) -> Result<Compare, Status> {
+    let messages::Compare { result, target, key, version, create_revision, mod_revision, value, lease, range_end } =
+        request;
+    let relation = named(*result, [Relation::Equal, Relation::Greater, Relation::Less, Relation::NotEqual]);
+    let (created, modified) = (Target::Created(*create_revision), Target::Modified(*mod_revision));
+    let target = named(
+        *target,
+        [Target::Version(*version), created, modified, Target::Value(value.clone()), Target::Lease(*lease)],
+    );
+    let unknown = || Status::new(Code::InvalidArgument, "a comparison has an unknown result or target");
+    let (relation, target) = relation.zip(target).ok_or_else(unknown)?;
+    Ok(Compare { range: KeyRange::new(key, range_end), relation, target })
+}
+
+/// The variant of an enum with this number.
+fn named<T, const N: usize>(number: i32, variants: [T; N]) -> Option<T> {
+    variants.into_iter().nth(usize::try_from(number).ok()?)
+}
+
+/// The answer to an operation. If it is a transaction, `rest` begins with the results of its branch.
+fn response(
+    request: &RequestOp,
+    txn: Option<&TxnRequest>,
+    result: OpResult,
+    rest: &mut vec::IntoIter<OpResult>,
+) -> ResponseOp {
+    let header = |revision: u64| Some(ResponseHeader { revision: revision.cast_signed(), ..ResponseHeader::default() });
+    let mut done = ResponseOp::default();
+    match result {
+        OpResult::Range { revision, page } => {
+            let keys_only = request.request_range.as_ref().is_some_and(|range| range.keys_only);
+            let mut kvs = Vec::from_iter(page.rows.iter().map(|(key, row)| key_value(key.as_bytes(), row)));
+            kvs.iter_mut().filter(|_| keys_only).for_each(|kv| kv.value.clear());
+            let (more, count) = (page.more, page.count.cast_signed());
+            done.response_range = Some(RangeResponse { header: header(revision), kvs, more, count });
+        }
+        OpResult::Put { revision, old } => {
+            let prev_kv = request.request_put.as_ref().zip(old).map(|(put, old)| key_value(&put.key, &old));
+            done.response_put = Some(PutResponse { header: header(revision), prev_kv });
+        }
+        OpResult::Delete { revision, count, old } => {
+            let prev_kvs = old.iter().map(|(key, row)| key_value(key.as_bytes(), row)).collect();
+            let (header, deleted) = (header(revision), count.cast_signed());
+            done.response_delete_range = Some(DeleteRangeResponse { header, deleted, prev_kvs });
+        }
+        OpResult::Txn { succeeded } => {
+            let branch = txn.into_iter().flat_map(|txn| if succeeded { &txn.success } else { &txn.failure });
+            let responses =
+                branch.map_while(|own| Some(response(own, own.request_txn.as_deref(), rest.next()?, rest))).collect();
+            done.response_txn = Some(TxnResponse { header: header(0), succeeded, responses });
+        }
+    }
+    done
+}
+
+pub(super) fn key_value(key: &[u8], row: &KeyRow) -> KeyValue {
+    KeyValue {
+        key: Bytes::copy_from_slice(key),
+        create_revision: row.create_revision.cast_signed(),
+        mod_revision: row.mod_revision.cast_signed(),
+        version: row.version.cast_signed(),
+        value: row.value.clone(),
+        lease: row.lease,
+    }
+}

@@ -1,0 +1,76 @@
+//! The service Lease.
+
+use axum::body::Body;
+use bytes::Bytes;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use http::Response;
+
+use super::Call;
+use super::messages::{
+    Empty, HeaderOnly, LeaseGrantRequest, LeaseId, LeaseLeasesResponse, LeaseResponse, LeaseTimeToLiveRequest,
+    LeaseTimeToLiveResponse,
+};
+use super::status::{self, Status};
+use super::transport::Requests;
+use crate::limits;
+use crate::state::etcd::Change;
+use crate::store::etcd::LeaseStatus;
+
+pub(super) async fn grant(
+    call: &Call,
+    LeaseGrantRequest { ttl, id }: LeaseGrantRequest,
+) -> Result<LeaseResponse, Status> {
+    let ttl = u64::try_from(ttl).unwrap_or(0);
+    if ttl > limits::MAX_ETCD_TTL {
+        return Err(status::TTL_TOO_LARGE);
+    }
+    let (id, ttl, revision) = call.service.keys.grant(&call.caller, id, ttl).await?;
+    Ok(LeaseResponse { header: call.service.header(revision), id, ttl: ttl.cast_signed() })
+}
+
+pub(super) async fn revoke(call: &Call, LeaseId { id }: LeaseId) -> Result<HeaderOnly, Status> {
+    let done = call.service.keys.write(&call.caller, Change::Revoke(id)).await?;
+    Ok(HeaderOnly { header: call.service.header(done.revision) })
+}
+
+/// A client renews all its leases on one stream, so several renewals share a round of the majority.
+pub(super) fn keep_alive(call: &Call, requests: Requests) -> Response<Body> {
+    let (format, own) = (requests.format, call.clone());
+    let ids = stream::try_unfold(requests, |mut requests| async {
+        Ok::<_, Status>(requests.next::<LeaseId>().await?.map(|LeaseId { id }| (id, requests)))
+    });
+    format.stream(call, ids.map_ok(move |id| renew(own.clone(), id)).try_buffered(limits::ETCD_RENEWALS).boxed())
+}
+
+/// A lease that is gone has the TTL 0.
+async fn renew(call: Call, id: i64) -> Result<LeaseResponse, Status> {
+    let ttl = call.service.keys.renew(&call.caller, id).await?.map_or(0, |lease| lease.ttl.cast_signed());
+    Ok(LeaseResponse { header: call.service.current_header(), id, ttl })
+}
+
+/// A lease that is gone has the TTL -1.
+pub(super) async fn time_to_live(
+    call: &Call,
+    request: LeaseTimeToLiveRequest,
+) -> Result<LeaseTimeToLiveResponse, Status> {
+    let found = call.service.keys.lease(&call.caller, request.id, request.keys).await?;
+    let gone = LeaseTimeToLiveResponse {
+        header: call.service.current_header(),
+        id: request.id,
+        ttl: -1,
+        ..Default::default()
+    };
+    let Some(LeaseStatus { lease, left, keys }) = found else { return Ok(gone) };
+    let keys = keys.iter().map(|key| Bytes::copy_from_slice(key.as_bytes())).collect();
+    Ok(LeaseTimeToLiveResponse {
+        ttl: left.as_secs().cast_signed(),
+        granted_ttl: lease.ttl.cast_signed(),
+        keys,
+        ..gone
+    })
+}
+
+pub(super) async fn leases(call: &Call, _: Empty) -> Result<LeaseLeasesResponse, Status> {
+    let leases = call.service.keys.leases(&call.caller).await?.into_iter().map(|id| LeaseId { id }).collect();
+    Ok(LeaseLeasesResponse { header: call.service.current_header(), leases })
+}

@@ -1,0 +1,139 @@
+//! The errors of etcd's API. Clients compare the whole text of those that etcd has, so these have no hints.
+
+use std::borrow::Cow;
+
+use http::StatusCode;
+
+use crate::error::Error;
+use crate::limits;
+use crate::state::QUOTA_EXCEEDED;
+use crate::state::etcd::{Invalid, Refusal};
+use crate::store::AccessError;
+use crate::store::etcd::EtcdError;
+
+/// The codes of gRPC that are used here.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Code {
+    InvalidArgument = 3,
+    DeadlineExceeded = 4,
+    NotFound = 5,
+    PermissionDenied = 7,
+    ResourceExhausted = 8,
+    FailedPrecondition = 9,
+    OutOfRange = 11,
+    Unimplemented = 12,
+    Internal = 13,
+    Unavailable = 14,
+    Unauthenticated = 16,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Status {
+    pub code: Code,
+    pub message: Cow<'static, str>,
+}
+
+macro_rules! known {
+    ($($name:ident $code:ident $text:literal,)*) => {
+        $(pub(super) const $name: Status = Status { code: Code::$code, message: Cow::Borrowed(concat!("etcdserver: ", $text)) };)*
+    };
+}
+
+known! {
+    EMPTY_KEY InvalidArgument "key is not provided",
+    KEY_NOT_FOUND InvalidArgument "key not found",
+    VALUE_PROVIDED InvalidArgument "value is provided",
+    LEASE_PROVIDED InvalidArgument "lease is provided",
+    TOO_LARGE InvalidArgument "request is too large",
+    TOO_MANY_OPERATIONS InvalidArgument "too many operations in txn request",
+    DUPLICATE_KEY InvalidArgument "duplicate key given in txn request",
+    INVALID_SORT InvalidArgument "invalid sort option",
+    NO_TOKEN InvalidArgument "user name is empty",
+    WRONG_PASSWORD InvalidArgument "authentication failed, invalid user ID or password",
+    LEASE_NOT_FOUND NotFound "requested lease not found",
+    PERMISSION_DENIED PermissionDenied "permission denied",
+    NO_SPACE ResourceExhausted "mvcc: database space exceeded",
+    TOO_MANY_REQUESTS ResourceExhausted "too many requests",
+    LEASE_EXISTS FailedPrecondition "lease already exists",
+    NO_AUTHENTICATION FailedPrecondition "authentication is not enabled",
+    COMPACTED OutOfRange "mvcc: required revision has been compacted",
+    FUTURE_REVISION OutOfRange "mvcc: required revision is a future revision",
+    TTL_TOO_LARGE OutOfRange "too large lease TTL",
+    NO_LEADER Unavailable "no leader",
+    TIMED_OUT Unavailable "request timed out",
+    STOPPED Unavailable "server stopped",
+    INVALID_TOKEN Unauthenticated "invalid auth token",
+}
+
+impl Status {
+    pub fn new(code: Code, message: impl Into<Cow<'static, str>>) -> Status {
+        Status { code, message: message.into() }
+    }
+
+    /// The status of the gateway.
+    pub fn http(&self) -> StatusCode {
+        match self.code {
+            Code::InvalidArgument | Code::FailedPrecondition | Code::OutOfRange => StatusCode::BAD_REQUEST,
+            Code::DeadlineExceeded => StatusCode::REQUEST_TIMEOUT,
+            Code::NotFound => StatusCode::NOT_FOUND,
+            Code::PermissionDenied => StatusCode::FORBIDDEN,
+            Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
+            Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
+            Code::Internal => StatusCode::INTERNAL_SERVER_ERROR,
+            Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+            Code::Unauthenticated => StatusCode::UNAUTHORIZED,
+        }
+    }
+}
+
+impl From<Error> for Status {
+    fn from(error: Error) -> Status {
+        // The client gets etcd's words, so only the log has the cause.
+        tracing::debug!(%error, "a call of etcd's API has failed");
+        match error {
+            Error::Retry(_) => NO_LEADER,
+            Error::Unknown(_) => TIMED_OUT,
+            Error::Busy(_) => TOO_MANY_REQUESTS,
+            Error::TooLarge(_) => TOO_LARGE,
+            Error::Operator(why) if why.starts_with(QUOTA_EXCEEDED) => NO_SPACE,
+            Error::Operator(why) => Status::new(Code::Unavailable, why),
+            Error::Request(why) => Status::new(Code::FailedPrecondition, why),
+            Error::Bug(why) => Status::new(Code::Internal, why),
+        }
+    }
+}
+
+impl From<AccessError> for Status {
+    fn from(error: AccessError) -> Status {
+        match error {
+            AccessError::Denied(denied) if denied.is_anonymous() => NO_TOKEN,
+            AccessError::Denied(denied) => {
+                tracing::debug!(%denied, "a call of etcd's API is denied");
+                PERMISSION_DENIED
+            }
+            AccessError::UnknownToken(_) => INVALID_TOKEN,
+            AccessError::Failed(error) => error.into(),
+        }
+    }
+}
+
+impl From<EtcdError> for Status {
+    fn from(error: EtcdError) -> Status {
+        match error {
+            EtcdError::Access(error) => error.into(),
+            EtcdError::Refused(Refusal::KeyNotFound) => KEY_NOT_FOUND,
+            EtcdError::Refused(Refusal::LeaseNotFound) => LEASE_NOT_FOUND,
+            EtcdError::Refused(Refusal::LeaseExists) => LEASE_EXISTS,
+            EtcdError::Refused(Refusal::Compacted) => COMPACTED,
+            EtcdError::Refused(Refusal::FutureRevision) => FUTURE_REVISION,
+            EtcdError::Invalid(Invalid::EmptyKey) => EMPTY_KEY,
+            EtcdError::Invalid(Invalid::TooLarge) => TOO_LARGE,
+            EtcdError::Invalid(Invalid::TooManyOperations) => TOO_MANY_OPERATIONS,
+            EtcdError::Invalid(Invalid::DuplicateKey) => DUPLICATE_KEY,
+            EtcdError::Invalid(Invalid::KeyTooLong) => {
+                Status::new(Code::InvalidArgument, format!("a key has at most {} bytes", limits::MAX_ETCD_KEY))
+            }
+            EtcdError::Invalid(Invalid::Malformed) => Status::new(Code::Internal, "the transaction is no tree"),
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! What a server does for etcd's API between calls: it notices a lost leader, and keeps its settings in the state.
+
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+use super::{Health, Service};
+use crate::limits;
+use crate::state::etcd::Change;
+use crate::state::{Command, SETTINGS_VERSION, State};
+
+pub(super) struct Settings {
+    pub url: Option<String>,
+    /// It counts while this server leads.
+    pub history_bytes: u64,
+}
+
+/// `settings` is `None` if the port is off. Runs until the server stops.
+pub(super) async fn run(service: Arc<Service>, settings: Option<Settings>, mut stopping: watch::Receiver<bool>) {
+    tokio::select! {
+        biased;
+        _ = stopping.wait_for(|stopping| *stopping) => {}
+        () = monitor(&service), if settings.is_some() => {}
+        () = publish(&service, settings.as_ref()) => {}
+    }
+    service.health.send_replace(Health::Stopping);
+}
+
+async fn monitor(service: &Service) {
+    let clock = &service.world.clock;
+    let mut heard = clock.now();
+    loop {
+        service.world.sleep(limits::ETCD_UPKEEP).await;
+        service.keys.evict();
+        if service.store().knows_leader() {
+            heard = clock.now();
+        }
+        let now = if clock.now().since(heard) < limits::ETCD_LEADERLESS { Health::Serving } else { Health::Leaderless };
+        service.health.send_if_modified(|health| *health != Health::Stopping && std::mem::replace(health, now) != now);
+    }
+}
+
+async fn publish(service: &Service, settings: Option<&Settings>) {
+    let store = service.store();
+    let (server, url) = (store.identity().id, settings.and_then(|settings| settings.url.clone()));
+    let missing = |state: &State| match (state.etcd(), settings) {
+        _ if state.cluster_version() < SETTINGS_VERSION => None,
+        (keys, _) if keys.endpoint(server) != url.as_deref() => Some(Change::Advertise { server, url: url.clone() }),
+        (keys, Some(own)) if store.leads() && keys.history().bounds().bytes != own.history_bytes => {
+            Some(Change::KeepHistory(own.history_bytes))
+        }
+        _ => None,
+    };
+    loop {
+        service.world.sleep(if settings.is_some() { limits::ETCD_UPKEEP } else { limits::ETCD_WITHDRAW }).await;
+        if let Some(change) = store.here(missing).filter(|_| store.knows_leader())
+            && let Err(error) = Box::pin(store.write(None, Command::Etcd(change.into()))).await
+        {
+            tracing::debug!(%error, "cannot store the settings of etcd's API; trying again");
+        }
+    }
+}

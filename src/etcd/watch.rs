@@ -1,0 +1,307 @@
+//! The service Watch: many watches on one stream, and reports of their progress (E2, E3).
+//!
+//! A report promises that all events up to its revision were sent. So it is made from the same state as those events,
+//! and joins the same queue behind them.
+//!
+//! Start with [`Watches::next`].
+
+use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::Poll;
+
+use axum::body::Body;
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::stream::{self, AbortHandle, BoxStream, SelectAll};
+use http::Response;
+use prost::Message;
+
+use super::kv::key_value;
+use super::messages::{self, KeyValue, WatchCreateRequest, WatchRequest, WatchResponse};
+use super::metrics::OpenWatch;
+use super::status::{self, Code, Status};
+use super::transport::Requests;
+use super::{Call, Service};
+use crate::limits;
+use crate::state::State;
+use crate::state::etcd::{Event, KeyRange};
+use crate::store::etcd::{Batch, Watch};
+use crate::world::Sleep;
+
+/// The id in a message that is about no single watch.
+const NO_WATCH: i64 = -1;
+/// The kinds of events. The filter that leaves one out has the same number.
+const PUT: i32 = 0;
+const DELETE: i32 = 1;
+
+pub(super) fn serve(call: &Call, requests: Requests) -> Response<Body> {
+    let format = requests.format;
+    let (open, wakes, queue) = Default::default();
+    let tick = call.service.world.sleep(limits::ETCD_PROGRESS);
+    let watches = Watches {
+        call: call.clone(),
+        requests: Some(requests),
+        open,
+        wakes,
+        queue,
+        next_id: 0,
+        tick,
+        owes_progress: false,
+    };
+    let responses = stream::unfold(Box::new(watches), |mut watches| async { Some((watches.next().await, watches)) });
+    format.stream(call, responses.boxed())
+}
+
+/// The watches of one stream.
+struct Watches {
+    call: Call,
+    /// `None` when the client has closed its side. The watches go on.
+    requests: Option<Requests>,
+    open: BTreeMap<i64, Open>,
+    /// The ids of watches that may have news.
+    wakes: SelectAll<BoxStream<'static, i64>>,
+    /// It is filled only when it is empty.
+    queue: VecDeque<WatchResponse>,
+    next_id: i64,
+    tick: Sleep,
+    /// Whether a request for progress is not answered yet.
+    owes_progress: bool,
+}
+
+struct Open {
+    watch: Watch,
+    options: Options,
+    /// Whether it has had no event since the last tick.
+    is_quiet: bool,
+    wakes: AbortHandle,
+    _counted: OpenWatch,
+}
+
+struct Options {
+    progress_notify: bool,
+    prev_kv: bool,
+    fragment: bool,
+    /// By the kind of an event.
+    is_filtered: [bool; 2],
+}
+
+impl Drop for Open {
+    fn drop(&mut self) {
+        self.wakes.abort();
+    }
+}
+
+impl Watches {
+    async fn next(&mut self) -> Result<WatchResponse, Status> {
+        let service = self.call.service.clone();
+        loop {
+            if self.queue.is_empty() && self.owes_progress {
+                service.store().here(|state| self.report_progress(state));
+            }
+            if let Some(response) = self.queue.pop_front() {
+                return Ok(response);
+            }
+            let request = async {
+                match &mut self.requests {
+                    Some(requests) => requests.next::<WatchRequest>().await,
+                    None => std::future::pending().await,
+                }
+            };
+            tokio::select! {
+                biased;
+                () = &mut self.tick => service.store().here(|state| self.notify_quiet(state)),
+                request = request => match request? {
+                    Some(request) => Box::pin(self.handle(request)).await?,
+                    None => self.requests = None,
+                },
+                Some(id) = self.wakes.next() => {
+                    if !service.store().here(|state| self.advance(id, state)) {
+                        yield_now().await;
+                    }
+                }
+            }
+        }
+    }
+
+    async fn handle(&mut self, request: WatchRequest) -> Result<(), Status> {
+        let WatchRequest { create_request, cancel_request, progress_request } = request;
+        self.owes_progress |= progress_request.is_some();
+        if let Some(id) = cancel_request.map(|cancel| cancel.watch_id).filter(|id| self.open.remove(id).is_some()) {
+            let header = self.call.service.current_header();
+            self.queue.push_back(WatchResponse { header, watch_id: id, canceled: true, ..WatchResponse::default() });
+        }
+        let Some(request) = create_request else { return Ok(()) };
+        let created = match self.create(request).await {
+            Ok(created) => created,
+            // The client can try another server.
+            Err(status) if status.code == Code::Unavailable => return Err(status),
+            Err(status) => canceled(&self.call.service, NO_WATCH, &status),
+        };
+        self.queue.push_back(WatchResponse { created: true, ..created });
+        Ok(())
+    }
+
+    async fn create(&mut self, request: WatchCreateRequest) -> Result<WatchResponse, Status> {
+        let range = KeyRange::new(if request.key.is_empty() { &[0] } else { &request.key }, &request.range_end);
+        if !range.contains(range.from.as_bytes()) {
+            return Err(Status::new(Code::InvalidArgument, "mvcc: watcher range is empty"));
+        }
+        if request.key.len().max(request.range_end.len()) > limits::MAX_ETCD_KEY + 1 {
+            return Err(status::TOO_LARGE);
+        }
+        if request.watch_id != 0 && (request.watch_id == NO_WATCH || self.open.contains_key(&request.watch_id)) {
+            return Err(Status::new(Code::InvalidArgument, "mvcc: duplicate watch ID provided on the WatchStream"));
+        }
+        let Call { service, caller, .. } = &self.call;
+        let start = Some(request.start_revision).filter(|start| *start != 0);
+        let start = start.map(u64::try_from).transpose().map_err(|_| status::COMPACTED)?;
+        let (watch, revision) = service.keys.watch(caller, range, start).await?;
+        let mut id = request.watch_id;
+        if id == 0 {
+            id = (self.next_id..).find(|id| !self.open.contains_key(id)).unwrap_or_default();
+            self.next_id = id + 1;
+        }
+        let (own, wakes) = stream::abortable(watch.wakes().map(move |()| id));
+        self.wakes.push(own.boxed());
+        let (WatchCreateRequest { progress_notify, prev_kv, fragment, .. }, filters) = (&request, &request.filters);
+        let is_filtered = [PUT, DELETE].map(|kind| filters.contains(&kind));
+        let options =
+            Options { progress_notify: *progress_notify, prev_kv: *prev_kv, fragment: *fragment, is_filtered };
+        self.open.insert(id, Open { watch, options, is_quiet: true, wakes, _counted: service.counters.open_watch() });
+        Ok(WatchResponse { header: service.header(revision), watch_id: id, ..WatchResponse::default() })
+    }
+
+    /// Queues the next events of a watch, or its end. Returns whether it has nothing more in this state.
+    fn advance(&mut self, id: i64, state: &State) -> bool {
+        let (Call { service, caller, .. }, revision) = (&self.call, state.etcd().revision());
+        let Some(open) = self.open.get_mut(&id) else { return true };
+        let end = match service.keys.advance(caller, &mut open.watch, state) {
+            Ok(Batch::Events { events, is_complete }) => {
+                for (events, fragment) in open.shown(&events) {
+                    open.is_quiet = false;
+                    service.counters.sent(events.len());
+                    let header = service.header(revision);
+                    self.queue.push_back(WatchResponse {
+                        header,
+                        watch_id: id,
+                        events,
+                        fragment,
+                        ..WatchResponse::default()
+                    });
+                }
+                return is_complete;
+            }
+            Ok(Batch::Compacted(oldest)) => {
+                let (header, compact_revision) = (service.header(revision), oldest.cast_signed());
+                WatchResponse { header, watch_id: id, canceled: true, compact_revision, ..WatchResponse::default() }
+            }
+            Err(error) => canceled(service, id, &error.into()),
+        };
+        self.open.remove(&id);
+        self.queue.push_back(end);
+        true
+    }
+
+    /// Answers a request for progress, if all watches can catch up with this state now.
+    fn report_progress(&mut self, state: &State) {
+        let (revision, mut prepared) = (state.etcd().revision(), 0);
+        for id in Vec::from_iter(self.open.keys().copied()) {
+            let before = self.queue.len();
+            if prepared > limits::ETCD_PREPARED_EVENTS || !self.advance(id, state) {
+                return;
+            }
+            prepared += self.queue.range(before..).map(|response| response.events.len()).sum::<usize>();
+        }
+        self.owes_progress = false;
+        // The client would resume such a watch too early.
+        if !self.open.values().any(|open| open.watch.is_ahead_of(revision)) {
+            self.queue.push_back(self.progress(NO_WATCH, revision));
+        }
+    }
+
+    /// Reports progress to the quiet watches that ask for it. This also ends those that have lost their right.
+    fn notify_quiet(&mut self, state: &State) {
+        self.tick = self.call.service.world.sleep(limits::ETCD_PROGRESS);
+        let revision = state.etcd().revision();
+        let quiet =
+            self.open.iter_mut().filter_map(|(id, open)| std::mem::replace(&mut open.is_quiet, true).then_some(*id));
+        for id in Vec::from_iter(quiet) {
+            let is_due =
+                |open: &Open| open.is_quiet && open.options.progress_notify && !open.watch.is_ahead_of(revision);
+            if self.advance(id, state) && self.open.get(&id).is_some_and(is_due) {
+                self.queue.push_back(self.progress(id, revision));
+            }
+        }
+    }
+
+    fn progress(&self, watch_id: i64, revision: u64) -> WatchResponse {
+        WatchResponse { header: self.call.service.header(revision), watch_id, ..WatchResponse::default() }
+    }
+}
+
+impl Open {
+    /// The events of each message, and whether another fragment follows it.
+    fn shown(&self, events: &[Arc<Event>]) -> Vec<(Vec<messages::Event>, bool)> {
+        let (mut fragments, mut size) = (Vec::<(Vec<_>, bool)>::new(), 0);
+        let all = events.iter().map(|event| message(event, self.options.prev_kv));
+        for event in all.filter(|event| !self.options.is_filtered[usize::from(event.kind == DELETE)]) {
+            let own = if self.options.fragment { event.encoded_len() } else { 0 };
+            size += own;
+            match fragments.last_mut() {
+                Some((last, _)) if size <= limits::MAX_ETCD_REQUEST => last.push(event),
+                last => {
+                    last.into_iter().for_each(|(_, is_continued)| *is_continued = true);
+                    fragments.push((vec![event], false));
+                    size = own;
+                }
+            }
+        }
+        fragments
+    }
+}
+
+/// A deletion has only its key and its revision.
+fn message(event: &Event, with_old: bool) -> messages::Event {
+    let key = event.key.as_bytes();
+    let deleted = || KeyValue {
+        key: Bytes::copy_from_slice(key),
+        mod_revision: event.revision.cast_signed(),
+        ..KeyValue::default()
+    };
+    messages::Event {
+        kind: if event.after.is_some() { PUT } else { DELETE },
+        kv: Some(event.after.as_ref().map_or_else(deleted, |row| key_value(key, row))),
+        prev_kv: event.before.as_ref().filter(|_| with_old).map(|row| key_value(key, row)),
+    }
+}
+
+/// etcd's client logs in again if the reason is that of an invalid token, in the words of Go's gRPC.
+fn canceled(service: &Service, watch_id: i64, status: &Status) -> WatchResponse {
+    let cancel_reason = match status.code {
+        Code::Unauthenticated | Code::PermissionDenied => {
+            format!("rpc error: code = {:?} desc = {}", status.code, status.message)
+        }
+        _ => status.message.to_string(),
+    };
+    WatchResponse {
+        header: service.current_header(),
+        watch_id,
+        canceled: true,
+        cancel_reason,
+        ..WatchResponse::default()
+    }
+}
+
+/// Lets other tasks run, while a watch goes through a long history.
+async fn yield_now() {
+    let mut has_yielded = false;
+    poll_fn(|cx| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}

@@ -1,0 +1,105 @@
+//! `/v1/etcd`: etcd's key space for the web page and for `quorate etcd import`. Its own clients use `ports.etcd`.
+
+use axum::body::Body;
+use http::{HeaderMap, Method};
+
+use crate::acl::Authorizer;
+use crate::api::decode::Unknown;
+use crate::api::etcd::{Entry, Import, Keys, lease_id, lease_text};
+use crate::api::json;
+use crate::http::parameters::{FRESH, WAIT, number, text};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Outcome, ServerCall};
+use crate::limits;
+use crate::state::etcd::{self, Change, KeyRange, KeyRow, Query};
+use crate::state::{Command, Key, Reply, State, Subject};
+use crate::store::Scope;
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/etcd/keys",
+        docs: "Lists keys of etcd's key space, or shows one with its value. Keys and values are in base64.",
+        parameters: &[
+            &[
+                text("prefix", "Lists only keys with this prefix."),
+                text("after", "Lists only keys after this one."),
+                number("limit", "The most keys, up to 1,000."),
+                text("key", "Shows only this key, with its value."),
+            ],
+            WAIT,
+            FRESH,
+        ],
+        body: Content::Nothing,
+        needs: &[Right::EtcdKey(Access::Read)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(keys(call))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/etcd/import",
+        docs: "Adds keys of an etcd to etcd's key space, raises its revision above theirs, and compacts it.",
+        parameters: &[],
+        body: Content::Json("Revision, Leases with ID and TTL, and Keys as they are listed, with their values."),
+        needs: &[Right::EtcdKey(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(import(call, body))),
+    },
+];
+
+/// `GET /v1/etcd/keys`
+async fn keys(call: ServerCall) -> Outcome {
+    call.query.check_exclusive(&["key", "prefix"])?;
+    let (one, prefix) = (call.query.bytes("key"), call.query.bytes("prefix").unwrap_or_default());
+    let mut range = one.map_or_else(|| KeyRange::prefix(prefix), |key| KeyRange::new(key, b""));
+    if let Some(after) = call.query.bytes("after").filter(|_| one.is_none()) {
+        range.from = range.from.max(Key::from(&[after, &[0]].concat()[..]));
+    }
+    let most = limits::ETCD_LISTED_KEYS as u64;
+    let query =
+        Query { limit: Some(call.query.number("limit")?.map_or(most, |limit| limit.min(most))), ..Query::all(range) };
+    let find = |state: &State, authorizer: &Authorizer| {
+        authorizer.rights().demand_range(&query.range, Access::Read)?;
+        let (space, entry) =
+            (state.etcd(), |(key, row): &(Key, _)| entry(key, std::sync::Arc::as_ref(row), one.is_some()));
+        let page = space.snapshot().read(&query);
+        let keys = page.rows.iter().map(entry).collect();
+        Ok(Some(Keys { revision: space.revision(), compacted: space.compacted(), count: page.count, keys }))
+    };
+    let scope = Scope::Prefix(Subject::Etcd, query.range.common_prefix().into());
+    call.answer_checked(scope, find, || Failure::internal("a list is never missing")).await
+}
+
+fn entry(key: &Key, row: &KeyRow, with_value: bool) -> Entry {
+    let KeyRow { create_revision, mod_revision, version, lease, .. } = *row;
+    let (key, size, lease) = (key.as_bytes().into(), row.value.len(), lease_text(lease));
+    let value = if with_value { row.value.to_vec() } else { Vec::new() };
+    Entry { key, value, size, create_revision, mod_revision, version, lease }
+}
+
+/// `PUT /v1/etcd/import`. The answer is the new revision.
+async fn import(call: ServerCall, body: Body) -> Outcome {
+    let limit = Limit::new("Request body", limits::ETCD_JSON_REQUEST, "send fewer keys at once");
+    let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
+    let Import { revision, leases, keys } = body::json(&call, &body, Unknown::Refused)?;
+    if leases.len().max(keys.len()) > limits::ETCD_LISTED_KEYS {
+        return Err(Failure::bad_request(format!("Send at most {} keys and leases at once", limits::ETCD_LISTED_KEYS)));
+    }
+    let id = |text: &str| lease_id(text).ok_or_else(|| Failure::bad_request("The id of a lease is hexadecimal"));
+    let leases = leases.iter().map(|lease| Ok((id(&lease.id)?, lease.ttl))).collect::<Result<_, Failure>>()?;
+    let row = |Entry { key, value, create_revision, mod_revision, version, lease, .. }| {
+        Ok((
+            Key::from(&key[..]),
+            KeyRow { value: value.into(), create_revision, mod_revision, version, lease: id(&lease)? },
+        ))
+    };
+    let rows = keys.into_iter().map(row).collect::<Result<_, Failure>>()?;
+    match call.write(Command::Etcd(Change::Import(etcd::Import { revision, leases, rows }).into())).await? {
+        Reply::Etcd(Ok(done)) => {
+            Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&done.revision, call.style())))
+        }
+        other => super::kv::done(other),
+    }
+}

@@ -1,0 +1,208 @@
+//! etcd's API on a real agent, through its JSON gateway. `tests/programs/run etcd` compares it with a real etcd.
+
+use std::io::{BufRead, BufReader, Write};
+use std::net::{SocketAddr, TcpStream};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
+
+use crate::support::{Agent, HANG, free_port, quorate, request, stderr, stdout, wait_until};
+
+const ACL: &str = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" } }"#;
+
+struct Etcd {
+    agent: Agent,
+    port: SocketAddr,
+    token: String,
+}
+
+impl Etcd {
+    fn start(more: &[&str]) -> Etcd {
+        let port = free_port();
+        let agent = Agent::start(&[&["-dev", &format!("-hcl=ports {{ etcd = {port} }}")], more].concat());
+        let etcd = Etcd { agent, port: ([127, 0, 0, 1], port).into(), token: "root".into() };
+        wait_until("its URL", || etcd.call("cluster/member/list", json!({}))["members"][0]["clientURLs"].is_array());
+        etcd
+    }
+
+    fn send(&self, path: &str, kind: &str, body: &[u8]) -> crate::support::Response {
+        request(self.port, "POST", path, &[("Authorization", &self.token), ("Content-Type", kind)], body).unwrap()
+    }
+
+    fn call(&self, path: &str, body: Value) -> Value {
+        let mut answer = self.send(&format!("/v3/{path}"), "application/json", body.to_string().as_bytes()).json();
+        answer.get_mut("header").into_iter().for_each(|header| *header = header["revision"].take());
+        answer
+    }
+
+    fn put(&self, key: &str, value: &str) -> Value {
+        self.call("kv/put", json!({"key": STANDARD.encode(key), "value": STANDARD.encode(value)}))
+    }
+
+    /// The results of a stream, each with its revision in place of its header.
+    fn watch(&self, requests: &[Value]) -> impl Iterator<Item = Value> + use<> {
+        let (body, mut stream) =
+            (String::from_iter(requests.iter().map(Value::to_string)), TcpStream::connect(self.port).unwrap());
+        let headers = format!("Host: localhost\r\nAuthorization: {}\r\nContent-Length: {}", self.token, body.len());
+        write!(stream, "POST /v3/watch HTTP/1.1\r\n{headers}\r\n\r\n{body}").unwrap();
+        stream.set_read_timeout(Some(HANG)).unwrap();
+        BufReader::new(stream).lines().map(Result::unwrap).filter(|line| line.starts_with('{')).map(|line| {
+            let mut result = serde_json::from_str::<Value>(&line).unwrap()["result"].take();
+            result["header"] = result["header"]["revision"].take();
+            result
+        })
+    }
+
+    fn manage(&self, method: &str, path: &str, body: Value) -> Value {
+        request(self.agent.http, method, path, &[("X-Consul-Token", "root")], body.to_string().as_bytes())
+            .unwrap()
+            .json()
+    }
+}
+
+fn row(key: &str, value: &str, (created, modified, version): (u8, u8, u8)) -> Value {
+    let [created, modified, version] = [created, modified, version].map(|number| number.to_string());
+    json!({"key": STANDARD.encode(key), "create_revision": created, "mod_revision": modified, "version": version, "value": STANDARD.encode(value)})
+}
+
+#[test]
+fn the_key_space_has_its_own_keys_and_revisions() {
+    let etcd = Etcd::start(&[]);
+    etcd.agent.put("/v1/kv/a", "of Consul");
+    assert_eq!(
+        [etcd.put("a", "1"), etcd.put("a", "1"), etcd.put("b", "2")],
+        ["2", "3", "4"].map(|at| json!({"header": at}))
+    );
+    assert_eq!(etcd.agent.get("/v1/kv/?keys").json(), json!(["a"]));
+    let page = etcd.call("kv/range", json!({"key": "AA==", "rangeEnd": "AA==", "limit": 1}));
+    assert_eq!(page, json!({"header": "4", "kvs": [row("a", "1", (2, 3, 2))], "more": true, "count": "2"}));
+    let txn = json!({"compare": [{"key": "YQ==", "target": "MOD", "mod_revision": "2"}], "failure": [
+        {"request_delete_range": {"key": "Yg=="}}, {"request_txn": {"success": [{"request_range": {"key": "YQ==", "revision": 2}}]}}]});
+    let old = json!({"response_range": {"header": {"revision": "5"}, "kvs": [row("a", "1", (2, 2, 1))], "count": "1"}});
+    let nested = json!({"response_txn": {"header": {}, "succeeded": true, "responses": [old]}});
+    let deleted = json!({"response_delete_range": {"header": {"revision": "5"}, "deleted": "1"}});
+    assert_eq!(etcd.call("kv/txn", txn), json!({"header": "5", "responses": [deleted, nested]}));
+    assert_eq!(etcd.agent.get("/v1/etcd/keys?key=a").json()["Keys"][0]["Value"], "MQ==");
+}
+
+#[test]
+fn a_watch_gets_the_compacted_revision_then_progress_then_the_end_of_a_lease() {
+    let etcd = Etcd::start(&[]);
+    etcd.put("a", "1");
+    etcd.call("kv/deleterange", json!({"key": "YQ=="}));
+    etcd.call("kv/compaction", json!({"revision": 3}));
+    let from = |start: u8| json!({"create_request": {"key": "YQ==", "start_revision": start}});
+    let deletion =
+        |at: &str| json!({"header": at, "events": [{"type": "DELETE", "kv": {"key": "YQ==", "mod_revision": at}}]});
+    let late = Vec::from_iter(etcd.watch(&[from(2)]).take(2));
+    assert_eq!(
+        late,
+        [json!({"header": "3", "created": true}), json!({"header": "3", "canceled": true, "compact_revision": "3"})]
+    );
+    let mut watch = etcd.watch(&[from(3), json!({"progress_request": {}})]).skip(1);
+    assert_eq!(
+        [watch.next().unwrap(), watch.next().unwrap()],
+        [deletion("3"), json!({"header": "3", "watch_id": "-1"})]
+    );
+    assert_eq!(etcd.call("lease/grant", json!({"TTL": 5, "ID": 7})), json!({"header": "3", "ID": "7", "TTL": "5"}));
+    etcd.call("kv/put", json!({"key": "YQ==", "lease": 7}));
+    assert_eq!(watch.nth(1).unwrap(), deletion("5"));
+    assert_eq!(etcd.call("lease/keepalive", json!({"ID": 7}))["result"].get("TTL"), None);
+    assert_eq!(etcd.call("lease/timetolive", json!({"ID": 7}))["TTL"], "-1");
+}
+
+#[test]
+fn bad_requests_get_the_words_of_etcd() {
+    let etcd = Etcd::start(&[]);
+    let put = json!({"request_put": {"key": "YQ=="}});
+    for (path, body, code, words) in [
+        ("kv/put", json!({}), 3, "etcdserver: key is not provided"),
+        ("kv/put", json!({"key": "YQ==", "lease": 9}), 5, "etcdserver: requested lease not found"),
+        ("kv/put", json!({"key": "YQ==", "value": "A".repeat(2_200_000)}), 3, "etcdserver: request is too large"),
+        ("kv/put", json!({"key": "?"}), 3, "the request is malformed: key: expected base64"),
+        ("kv/txn", json!({"success": [put, put]}), 3, "etcdserver: duplicate key given in txn request"),
+        (
+            "kv/range",
+            json!({"key": "YQ==", "revision": 9}),
+            11,
+            "etcdserver: mvcc: required revision is a future revision",
+        ),
+        ("auth/authenticate", json!({}), 9, "etcdserver: authentication is not enabled"),
+        (
+            "maintenance/snapshot",
+            json!({}),
+            12,
+            "quorate does not have /v3/maintenance/snapshot: use quorate snapshot save",
+        ),
+    ] {
+        assert_eq!(etcd.call(path, body), json!({"error": words, "code": code, "message": words}));
+    }
+    let deep = r#"{"success":[{"request_txn":"#.repeat(1_000);
+    assert_eq!(etcd.send("/v3/kv/txn", "application/json", deep.as_bytes()).status, 400);
+    for body in [&[0, 0xff, 0xff, 0xff, 0xff][..], &[0, 0, 0, 0, 1, 0xff], &[0, 0, 0, 0, 9, 1]] {
+        assert_eq!(etcd.send("/etcdserverpb.KV/Txn", "application/grpc", body).header("Grpc-Status"), Some("3"));
+    }
+}
+
+#[test]
+fn a_token_has_only_its_keys_and_its_watch_ends_with_it() {
+    let mut etcd = Etcd::start(&[ACL]);
+    wait_until("the first token", || etcd.put("b", "secret")["header"].is_string());
+    etcd.manage("PUT", "/v1/acl/policy", json!({"Name": "a", "Rules": r#"etcd_key_prefix "a" { policy = "write" }"#}));
+    let token = etcd.manage("PUT", "/v1/acl/token", json!({"Policies": [{"Name": "a"}]}));
+    let login = etcd.call("auth/authenticate", json!({"name": "any", "password": token["SecretID"]}));
+    for (token, words) in [
+        ("", "user name is empty"),
+        ("unknown", "invalid auth token"),
+        (login["token"].as_str().unwrap(), "permission denied"),
+    ] {
+        etcd.token = token.into();
+        assert_eq!(
+            etcd.call("kv/range", json!({"key": "YQ==", "range_end": "Yw=="}))["error"],
+            format!("etcdserver: {words}")
+        );
+    }
+    assert_eq!(etcd.call("kv/txn", json!({"failure": [{"request_range": {"key": "Yg=="}}]}))["code"], 7);
+    let mut watch = etcd.watch(&[json!({"create_request": {"key": "YQ==", "range_end": "Yg=="}})]);
+    assert_eq!(watch.next().unwrap()["created"], true);
+    etcd.put("a", "1");
+    assert_eq!(watch.next().unwrap()["events"][0]["kv"]["value"], "MQ==");
+    etcd.manage("DELETE", &format!("/v1/acl/token/{}", token["AccessorID"].as_str().unwrap()), Value::Null);
+    etcd.token = "root".into();
+    etcd.put("a", "2");
+    assert_eq!(watch.next().unwrap()["canceled"], true);
+}
+
+#[test]
+fn an_import_keeps_revisions_and_leases_and_goes_on_above_the_source() {
+    let (source, target) = (Etcd::start(&[]), Etcd::start(&[]));
+    source.call("lease/grant", json!({"TTL": 600, "ID": 7}));
+    for batch in 0..2 {
+        let put =
+            |number| json!({"request_put": {"key": STANDARD.encode(format!("{batch}/{number}")), "lease": 7 * batch}});
+        source.call("kv/txn", json!({"success": Vec::from_iter((0..120).map(put))}));
+    }
+    let import = || target.agent.run(&["etcd", "import", &format!("http://{}", source.port)]);
+    assert_eq!(stdout(&import()), "Imported 240 keys and 1 leases of revision 3. The revision is now 5\n");
+    let [copy, original] =
+        [&target, &source].map(|etcd| etcd.call("kv/range", json!({"key": "AA==", "range_end": "AA=="})));
+    assert_eq!(copy["kvs"], original["kvs"]);
+    assert_eq!(target.call("lease/timetolive", json!({"ID": 7}))["grantedTTL"], "600");
+    assert!(stderr(&import()).contains("has 240 keys of etcd already"));
+}
+
+#[test]
+fn settings_that_cannot_work_are_refused() {
+    let file = tempfile::Builder::new().suffix(".hcl").tempfile().unwrap();
+    for (settings, words) in [
+        ("ports { etcd = 2379 }", "only servers"),
+        ("server = true ports { etcd = 8500 }", "collides with ports.http"),
+        ("server = true ports { etcd = 2379 } etcd { tls = true }", "TLS needs a certificate"),
+        (r#"server = true ports { etcd = 2379 } etcd { certificate_tokens { a = "b" } }"#, "verify_incoming"),
+    ] {
+        std::fs::write(&file, format!("data_dir = \"data\" bind_addr = \"127.0.0.1\" {settings}")).unwrap();
+        let said = stderr(&quorate(&["validate", file.path().to_str().unwrap()]));
+        assert!(said.contains(words), "{said}");
+    }
+}
