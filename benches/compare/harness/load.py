@@ -26,10 +26,10 @@ class Load:
 
     addresses: Sequence[str]
     paths: Sequence[str]
-    # http, watch (blocking queries), dns, etcd or zookeeper. With tcp, a path is the number of bytes to fetch from the
-    # generator's own server. tcp-once is the same, with a new connection for each request.
+    # http, watch (blocking queries), dns, etcd, etcd-watch or zookeeper. With tcp, a path is the number of bytes to
+    # fetch from the generator's own server. tcp-once is the same, with a new connection for each request.
     protocol: str = "http"
-    # With DNS, the record type.
+    # With DNS, the record type. load/etcd.go has the methods for etcd.
     method: str = "GET"
     bodies: Sequence[str] = ()
     tokens: Sequence[str] = ()
@@ -45,6 +45,8 @@ class Load:
     # With 0, there is no limit.
     seconds: float = 0
     count: int = 0
+    # The revision of a PAGE of etcd. 0 is the current one.
+    revision: int = 0
 
 
 @dataclass(frozen=True)

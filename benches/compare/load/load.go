@@ -23,6 +23,7 @@ type Load struct {
 	Rate       float64
 	Seconds    float64
 	Count      int
+	Revision   int64
 }
 
 // What precedes the time at which a change was sent.
