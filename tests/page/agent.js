@@ -33,12 +33,21 @@ export class Agent {
   }
 
   /** A single server in memory with access control. This token may do everything. */
-  static async closed(token) {
+  static async closed(token, ...flags) {
     const agent = new Agent(await freePort());
     agent.token = token;
     const acl = `acl { enabled = true default_policy = "deny" tokens { initial_management = "${token}" } }`;
-    agent.flags = ['-dev', '-node=n1', '-server-port=-1', '-serf-lan-port=-1', '-dns-port=-1', `-hcl=${acl}`];
+    agent.flags = ['-dev', '-node=n1', '-server-port=-1', '-serf-lan-port=-1', '-dns-port=-1', `-hcl=${acl}`, ...flags];
     await agent.start();
+    return agent;
+  }
+
+  /** The same with a port for etcd's API. */
+  static async withEtcd(token) {
+    const etcdPort = await freePort();
+    const agent = Object.assign(await Agent.closed(token, `-hcl=ports { etcd = ${etcdPort} }`), { etcdPort });
+    // Deleting nothing is a write that takes no revision.
+    await until('the port for etcd', () => agent.etcd('kv/deleterange', { key: btoa('none') }).catch(() => false));
     return agent;
   }
 
@@ -127,6 +136,14 @@ export class Agent {
 
   put(path, body) {
     return this.request('PUT', path, body);
+  }
+
+  /** A call of etcd's JSON gateway. */
+  async etcd(call, body) {
+    const request = { method: 'POST', body: JSON.stringify(body), headers: { Authorization: this.token } };
+    const answer = await fetch(`http://127.0.0.1:${this.etcdPort}/v3/${call}`, request);
+    if (!answer.ok) throw new Error(`${call}: ${answer.status} ${await answer.text()}`);
+    return answer.json();
   }
 
   /** The value of a key as text. */

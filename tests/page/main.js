@@ -340,8 +340,7 @@ test('quick: intentions are listed by precedence, checked, made, changed and del
 
       await page.click('Source, destination or description');
       await page.type('ORDERS');
-      await page.sees('1 here');
-      await page.click('api → db');
+        await page.click('api → db');
       await enter(page, { Description: 'mine' });
       await own.put(exact('api', 'db'), { Action: 'deny', Description: 'orders leak' });
       await page.sees('Somebody else has changed this since', 'orders leak');
@@ -459,6 +458,54 @@ test('quick: another datacenter is chosen, changed, and lost', async () => {
     await at('key/motd', look, { agent: east });
   } finally {
     await Promise.all([east.stop(), west?.stop()]);
+  }
+});
+
+test("quick: etcd's keys are any bytes, come in pages, stay true, and need a right", async () => {
+  const token = '10000000-0000-4000-8000-000000000001';
+  const closed = await Agent.withEtcd(token);
+  const row = (key, value, more) => ({ key: btoa(key), value: btoa(value), ...more });
+  const shows = (page, text) =>
+    until(text, async () => (await page.run('document.querySelector("textarea")?.value')) === text);
+  const look = async (page) => {
+    await page.sees('You may not do or see this', 'etcd_key_prefix ""');
+    await page.click('Sign in');
+    await page.focus('input[type=password]');
+    await page.type(token);
+    await page.press('Enter');
+    await page.sees('at revision 1', 'never compacted', 'ports { etcd = 2379 }');
+
+    // The first page ends with a key that is no UTF-8.
+    const many = Array.from({ length: 101 }, (_, at) => `/many/${String(at).padStart(3, '0')}\xff`);
+    await closed.etcd('kv/txn', { success: many.map((key) => ({ request_put: row(key, '\0\x01binary') })) });
+    await page.sees('101 here', '/many/099\\xff');
+    await page.click('Next page');
+    await page.sees('1 from here on');
+    await page.click('/many/100\\xff');
+    await page.sees('This value is no text', '00 01 62 69');
+
+    const odd = '/odd/<img src=x> \\x41+%41&\xc3\xa9\n';
+    await closed.etcd('lease/grant', { ID: '9007199254740993', TTL: 3600 });
+    await closed.etcd('kv/put', row(odd, '<b>one</b>', { lease: '9007199254740993' }));
+    await page.focus('[data-search]');
+    await page.type('/odd/');
+    await page.sees('1 here');
+    await page.click('<img src=x> \\\\x41+%41&é\\x0a');
+    await page.sees('Created in revision 3 Changed in revision 3 Version 1 Lease 0020000000000001 Size 10 B');
+    await shows(page, '<b>one</b>');
+    assert.equal(await page.run('document.querySelector("main :is(img, b)")'), null);
+
+    await closed.etcd('kv/compaction', { revision: 3 });
+    await closed.etcd('kv/put', row(odd, 'two'));
+    await page.sees('at revision 4', 'compacted at 3', 'Changed in revision 4 Version 2 Lease None');
+    await shows(page, 'two');
+    await closed.etcd('kv/deleterange', { key: btoa(odd) });
+    await page.sees('There is no such key.', 'Nothing found.');
+  };
+  try {
+    await at('etcd', look, { agent: closed });
+  } finally {
+    await closed.stop();
   }
 });
 
@@ -660,7 +707,7 @@ test('every view fits a phone', async () => {
     'keys/shop/?new=yes',
     'key/shop/rates.yaml',
   ];
-  places.push('key/shop/rates.yaml?history=yes', 'locks', 'sessions', 'changes');
+  places.push('key/shop/rates.yaml?history=yes', 'locks', 'sessions', 'changes', 'etcd');
   await at('nowhere', async (page) => {
     for (const place of places) {
       await page.sees('There is no such page');

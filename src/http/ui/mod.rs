@@ -51,6 +51,7 @@ static FILES: &[(&str, &[u8])] = files! {
     "early.js"
     "editor.js"
     "entry.js"
+    "etcd.js"
     "grant.js"
     "html.js"
     "icon.svg"

@@ -7,6 +7,7 @@ import { Access } from './access.js';
 import { leaderless, lost } from './api.js';
 import { Changes } from './changes.js';
 import { agent, cluster, datacenters, unreachable, useDatacenter, watchCluster } from './cluster.js';
+import { Etcd } from './etcd.js';
 import { html, render, useEffect, useErrorBoundary, useRef } from './html.js';
 import { Intentions } from './intentions.js';
 import { Keys } from './keys.js';
@@ -31,6 +32,7 @@ const VIEWS = {
   locks: Locks,
   sessions: Locks,
   changes: Changes,
+  etcd: Etcd,
   tokens: Access,
   policies: Access,
   roles: Access,
@@ -45,6 +47,7 @@ const MENU = {
   keys: ['keys', 'key'],
   locks: ['locks', 'sessions'],
   changes: ['changes'],
+  etcd: ['etcd'],
   access: ['tokens', 'policies', 'roles'],
 };
 

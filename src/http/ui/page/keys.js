@@ -52,12 +52,12 @@ export function Keys({ view, name, search }) {
   `;
 }
 
-/** Links to a folder and all folders above it. */
-function Path({ folder }) {
+/** Links to a folder and all folders above it. `to` gives an address, and `named` leaves out folders without a name. */
+export function Path({ folder, named, to = (prefix) => link('keys', prefix) }) {
   const parts = folder.split('/').slice(0, -1);
   return html`<nav class="path mono" aria-label=${t('keys.path')}>
-    <a href=${link('keys')}>${t('keys.all')}</a>
-    ${parts.map((part, at) => html`<span aria-hidden="true"> / </span><a href=${link('keys', `${parts.slice(0, at + 1).join('/')}/`)}>${part || '␀'}</a>`)}
+    <a href=${to('')}>${t('keys.all')}</a>
+    ${parts.map((part, at) => (part || !named) && html`<span aria-hidden="true"> / </span><a href=${to(`${parts.slice(0, at + 1).join('/')}/`)}>${part || '␀'}</a>`)}
   </nav>`;
 }
 

@@ -170,7 +170,7 @@ function Change({ name, entry, value, fixed }) {
 }
 
 /** The bytes of a value that is no text, as far as anybody reads them. */
-function Hex({ bytes }) {
+export function Hex({ bytes }) {
   const rows = [];
   for (let at = 0; at < Math.min(bytes.length, HEX_BYTES); at += 16) {
     const row = [...bytes.slice(at, at + 16)];
@@ -182,7 +182,7 @@ function Hex({ bytes }) {
     <pre class="hex" tabindex="0">${rows.join('\n')}</pre>`;
 }
 
-function download(name, bytes) {
+export function download(name, bytes) {
   const anchor = document.createElement('a');
   anchor.href = URL.createObjectURL(new Blob([bytes]));
   anchor.download = name.split('/').at(-1) || 'value';
