@@ -88,11 +88,11 @@ class Host:
             return log.read()
 
 
-def make_store():
+def make_store(*options):
     """Starts three servers, and returns the leader first."""
     servers = [Host(f"store{number}") for number in range(3)]
     for server in servers:
-        server.start_agent(servers, "-server", "-bootstrap-expect=3")
+        server.start_agent(servers, "-server", "-bootstrap-expect=3", *options)
     leader = wait_until("the store's leader", lambda: servers[0].get(8500, "/v1/status/leader"))
     return sorted(servers, key=lambda server: not leader.startswith(f"{server.shared}:"))
 

@@ -17,7 +17,7 @@ def prepare():
     os.makedirs(f"{FILES}/bin")
     os.symlink(os.environ["QUORATE"], f"{FILES}/bin/quorate")
     for name in list(os.environ):
-        if name.startswith(("CONSUL_", "VAULT_", "NOMAD_")) or name.upper().endswith("_PROXY"):
+        if name.startswith(("CONSUL_", "VAULT_", "NOMAD_", "ETCD")) or name.upper().endswith("_PROXY"):
             del os.environ[name]
     os.environ.update(PATH=f"{FILES}/bin:{os.environ['PATH']}", HOME=FILES, CHECKPOINT_DISABLE="1")
 

@@ -30,6 +30,8 @@ class Database(Host):
     """PostgreSQL under Patroni, which talks to a server of the store."""
 
     failure = "cut off"
+    # The store in Patroni's configuration, and a renewal in its log.
+    section, port, renewal = "consul", 8500, "PUT /v1/session/renew/.* 200 "
 
     def __init__(self, server, cluster, name, store=None):
         super().__init__(f"{cluster}-{name}", user="postgres")
@@ -39,7 +41,7 @@ class Database(Host):
             "scope": cluster,
             "name": name,
             "log": {"loggers": {"urllib3.connectionpool": "DEBUG"}},
-            "consul": {"host": f"{store or server.shared}:8500"},
+            self.section: {"host": f"{store or server.shared}:{self.port}"},
             "restapi": {"listen": f"{self.shared}:8008", "connect_address": f"{self.shared}:8008"},
             "bootstrap": {"dcs": {"postgresql": {"use_pg_rewind": True}}, "initdb": [{"wal-segsize": "1"}]},
             "postgresql": {
@@ -86,7 +88,7 @@ class Database(Host):
             time.sleep(0.1)
 
     def renewals(self):
-        return len(re.findall('PUT /v1/session/renew/.* 200 ', self.said()))
+        return len(re.findall(self.renewal, self.said()))
 
 
 class DatabaseWithAgent(Database):
@@ -185,14 +187,19 @@ def main():
     stopped = step_down(primaries, servers[0])
     for server in servers[1:]:
         stopped += step_down([primary for primary in primaries if isinstance(primary, DatabaseWithAgent)], server)
+    return report(FAILURES, results, stopped)
 
+
+def report(failures, results, stopped):
+    """Prints the results, and returns whether the test has failed."""
     print("\nSeconds after the primary's last renewal:")
     print("failure                 | old primary takes writes until | new primary takes writes from | both take writes")
-    for (kind, delay), (_, until, since) in zip(FAILURES, results):
+    for (kind, delay), (_, until, since) in zip(failures, results):
         both = f"{until - since:.1f} s" if until > since else "never"
         print(f"{kind.failure:13} after {delay} s | {until:30.1f} | {since:29.1f} | {both:>16}")
     print(f"\nStepped down when a server was cut off: {', '.join(stopped) or 'none'}")
     return bool(stopped) or any(until > since for _, until, since in results)
 
 
-sys.exit(main())
+if __name__ == "__main__":
+    sys.exit(main())
