@@ -481,6 +481,8 @@ pub(crate) const ETCD_STREAMS: u32 = 4096;
 pub(crate) const ETCD_CONNECTIONS_PER_CLIENT: usize = 2048;
 /// Eighths of the open files that its connections may take.
 pub(crate) const ETCD_FILES: usize = 1;
+/// The smallest history. It holds several of the largest values, so that no put cancels a watch.
+pub(crate) const MIN_ETCD_HISTORY_BYTES: i64 = 16 * MIB as i64;
 /// A request in JSON, whose bytes are in base64.
 pub(crate) const ETCD_JSON_REQUEST: usize = 3 * MIB;
 /// Large requests that have not arrived whole, all together. Each counts in units of [`ETCD_REQUEST_UNIT`].

@@ -106,7 +106,9 @@ async fn connect(cx: &Context, import: &Import) -> anyhow::Result<Client> {
     } else if files != Files::default() {
         bail!("certificates need a URL that begins with https://");
     }
-    let mut source = Client::connect(&cx.world, &address).await?;
+    let mut source = Client::connect(&cx.world, &address)
+        .await
+        .context("cannot connect to the source: check its URL, -etcd-ca-file and -etcd-cert")?;
     if let Some(user) = import.etcd_user.clone() {
         let password = (cx.var)("ETCDCTL_PASSWORD").context("-etcd-user needs a password in ETCDCTL_PASSWORD")?;
         source.authenticate(user, password).await?;

@@ -57,7 +57,7 @@ pub(super) fn read(read: &Read, server: bool, warnings: &mut Vec<String>) -> Res
         tls,
         certificate_tokens: tokens.into_iter().map(|(name, token)| (name, Secret(token))).collect(),
         advertise_url: read.parsed(URL, url)?,
-        history_bytes: read.number("etcd.history_bytes", default, limits::MIB as i64, most)?.unsigned_abs(),
+        history_bytes: read.number("etcd.history_bytes", default, limits::MIN_ETCD_HISTORY_BYTES, most)?.unsigned_abs(),
     }))
 }
 

@@ -1,5 +1,8 @@
 //! A client of etcd's gRPC, for calls with one message in each direction. `quorate etcd import` reads with it.
 
+use std::io;
+use std::net::SocketAddr;
+
 use bytes::{Buf, Bytes};
 use http::header::{CONTENT_TYPE, TE};
 use http::{HeaderMap, HeaderValue, Request, StatusCode};
@@ -35,13 +38,27 @@ impl Client {
     /// The server cannot be reached, or its certificate is not accepted.
     pub async fn connect(world: &World, address: &Address) -> Result<Client> {
         let origin = format!("{}://{address}", if address.tls.is_some() { "https" } else { "http" });
-        let mut stream = crate::client::http::connect(world, &Address::open(&*address.host, address.port)).await?;
-        if let Some(client) = &address.tls {
-            let secured = world
-                .timeout(limits::ETCD_IMPORT_TIMEOUT, tls::connect(world, stream, &address.host, client, Some("h2")));
-            let secured = secured.await.ok_or_else(|| failed(&origin, "it does not answer"))?;
-            stream = secured.map_err(|error| failed(&origin, tls::explain(&error)))?;
-        }
+        let open = async {
+            let ips = match address.host.parse() {
+                Ok(ip) => vec![ip],
+                Err(_) => world.net.resolve(&address.host).await?,
+            };
+            let mut stream = Err(io::ErrorKind::NotFound.into());
+            for ip in ips {
+                stream = world.net.connect(SocketAddr::new(ip, address.port)).await;
+                if stream.is_ok() {
+                    break;
+                }
+            }
+            match &address.tls {
+                Some(client) => tls::connect(world, stream?, &address.host, client, Some("h2")).await,
+                None => stream,
+            }
+        };
+        let stream =
+            world.timeout(limits::ETCD_IMPORT_TIMEOUT, open).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()));
+        let stream =
+            stream.map_err(|error| failed(&origin, tls::advice(&error).unwrap_or_else(|| error.to_string())))?;
         let (sender, connection) = http2::handshake(Tasks(world.clone()), TokioIo::new(stream))
             .await
             .map_err(|error| failed(&origin, error))?;

@@ -8,6 +8,8 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use bytes::Bytes;
 use serde_json::{Map, Value};
 
+use crate::limits::MAX_ETCD_NESTED_OPERATIONS;
+
 const BASE64: GeneralPurpose = GeneralPurpose::new(
     &STANDARD,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
@@ -29,11 +31,14 @@ pub(super) fn write<T: Json>(object: &mut Map<String, Value>, name: &str, field:
 
 /// Reads a field of an object. Its name can also be in camel case.
 pub(super) fn read<T: Json>(object: &Value, name: &str, names: &[&str]) -> Result<T, String> {
-    let letters = |name: &'_ str| {
-        name.bytes().filter(|byte| *byte != b'_').map(|byte| byte.to_ascii_lowercase()).collect::<Vec<_>>()
-    };
-    let (fields, wanted) = (object.as_object().ok_or("expected an object")?, letters(name));
-    match fields.iter().find(|(own, value)| own.len() <= name.len() && letters(own) == wanted && !value.is_null()) {
+    fn letters(name: &str) -> impl Iterator<Item = u8> {
+        name.bytes().filter(|byte| *byte != b'_').map(|byte| byte.to_ascii_lowercase())
+    }
+    let fields = object.as_object().ok_or("expected an object")?;
+    match fields
+        .iter()
+        .find(|(own, value)| own.len() <= name.len() && letters(own).eq(letters(name)) && !value.is_null())
+    {
         Some((_, value)) => T::from_json(value, names).map_err(|why| format!("{name}: {why}")),
         None => Ok(T::default()),
     }
@@ -131,6 +136,8 @@ impl<T: Json> Json for Vec<T> {
     }
 
     fn from_json(value: &Value, names: &[&str]) -> Result<Self, String> {
-        value.as_array().ok_or("expected a list")?.iter().map(|item| T::from_json(item, names)).collect()
+        let items = value.as_array().filter(|items| items.len() <= MAX_ETCD_NESTED_OPERATIONS);
+        let items = items.ok_or_else(|| format!("expected a list of at most {MAX_ETCD_NESTED_OPERATIONS}"))?;
+        items.iter().map(|item| T::from_json(item, names)).collect()
     }
 }

@@ -10,6 +10,7 @@ use super::messages::{
     RangeRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
 };
 use super::status::{self, Code, Status};
+use crate::limits;
 use crate::state::Key;
 use crate::state::etcd::{
     Block, Change, Compare, KeyRange, KeyRow, Op, OpResult, Put, Query, Relation, Sort, Target, Txn,
@@ -65,14 +66,17 @@ fn consistency(request: &TxnRequest) -> Consistency {
 
 /// Adds a transaction with those nested in it, and returns its number. The decoders have limited the depth.
 fn add_block(txn: &mut Txn, request: &TxnRequest) -> Result<u32, Status> {
-    let number = txn.0.len();
+    let (number, TxnRequest { compare, success, failure }) = (txn.0.len(), request);
+    let longest = compare.len().max(success.len()).max(failure.len());
+    if longest > limits::MAX_ETCD_OPERATIONS || number > limits::MAX_ETCD_NESTED_OPERATIONS {
+        return Err(status::TOO_MANY_OPERATIONS);
+    }
     txn.0.push(Block::default());
     let mut branch = |requests: &[RequestOp]| -> Result<Vec<Op>, Status> {
         requests.iter().map(|request| operation(txn, request)).collect()
     };
-    let (success, failure) = (branch(&request.success)?, branch(&request.failure)?);
-    txn.0[number] =
-        Block { compare: request.compare.iter().map(comparison).collect::<Result<_, _>>()?, success, failure };
+    let (success, failure) = (branch(success)?, branch(failure)?);
+    txn.0[number] = Block { compare: compare.iter().map(comparison).collect::<Result<_, _>>()?, success, failure };
     Ok(number as u32)
 }
 

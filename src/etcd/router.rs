@@ -70,13 +70,14 @@ pub(super) static ROUTES: [Route; 16] = [
 ];
 
 /// What to use in place of the calls that are missing, by a part of their paths in lower case.
-const INSTEAD: [(&[&str], &str); 7] = [
+const INSTEAD: [(&[&str], &str); 8] = [
     (&["snapshot"], "use quorate snapshot save"),
     (&["moveleader", "transfer-leadership"], "use quorate operator raft transfer-leader"),
     (&["member"], "use quorate join, and quorate operator raft remove-peer"),
     (&["auth"], "use quorate acl, with the rules etcd_key and etcd_key_prefix"),
     (&["hash"], "the servers compare their data every second: see the digest in quorate info"),
     (&["lock", "election"], "use the recipes of etcd's client, or quorate lock"),
+    (&["/metrics"], "use /v1/agent/metrics of the HTTP port"),
     (&["/v2/"], "use the v3 API"),
 ];
 

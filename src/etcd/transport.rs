@@ -51,6 +51,9 @@ pub(super) struct Requests {
 }
 
 fn malformed(why: impl std::fmt::Display) -> Status {
+    // The path of a nested field can be long, and the cause comes last.
+    let why = why.to_string();
+    let why = &why[why.ceil_char_boundary(why.len().saturating_sub(200))..];
     Status::new(Code::InvalidArgument, format!("the request is malformed: {why}"))
 }
 

@@ -92,7 +92,7 @@ fn a_watch_gets_the_compacted_revision_then_progress_then_the_end_of_a_lease() {
     etcd.put("a", "1");
     etcd.call("kv/deleterange", json!({"key": "YQ=="}));
     etcd.call("kv/compaction", json!({"revision": 3}));
-    let from = |start: u8| json!({"create_request": {"key": "YQ==", "start_revision": start}});
+    let from = |start: u8| json!({"create_request": {"key": "YQ==", "start_revision": start, "prev_kv": true}});
     let deletion =
         |at: &str| json!({"header": at, "events": [{"type": "DELETE", "kv": {"key": "YQ==", "mod_revision": at}}]});
     let late = Vec::from_iter(etcd.watch(&[from(2)]).take(2));
@@ -107,7 +107,8 @@ fn a_watch_gets_the_compacted_revision_then_progress_then_the_end_of_a_lease() {
     );
     assert_eq!(etcd.call("lease/grant", json!({"TTL": 5, "ID": 7})), json!({"header": "3", "ID": "7", "TTL": "5"}));
     etcd.call("kv/put", json!({"key": "YQ==", "lease": 7}));
-    assert_eq!(watch.nth(1).unwrap(), deletion("5"));
+    let ended = &watch.nth(1).unwrap()["events"][0];
+    assert_eq!([&ended["kv"]["mod_revision"], &ended["prev_kv"]["lease"]], ["5", "7"]);
     assert_eq!(etcd.call("lease/keepalive", json!({"ID": 7}))["result"].get("TTL"), None);
     assert_eq!(etcd.call("lease/timetolive", json!({"ID": 7}))["TTL"], "-1");
 }

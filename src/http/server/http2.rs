@@ -39,7 +39,12 @@ pub(super) async fn serve<R: Answers>(
         }
     });
     let mut builder = http2::Builder::new(Tasks(world.clone()));
-    builder.auto_date_header(false).max_concurrent_streams(R::STREAMS).max_header_list_size(limits::MAX_HEAD as u32);
+    builder
+        .auto_date_header(false)
+        .max_concurrent_streams(R::STREAMS)
+        // A client that gives up its calls while the server stalls must keep its connection.
+        .max_pending_accept_reset_streams(R::STREAMS as usize)
+        .max_header_list_size(limits::MAX_HEAD as u32);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
     let idle = async {
         loop {

@@ -265,6 +265,13 @@ pub(super) fn place(key: &Key) -> Option<Place> {
     Some((u64::from_be_bytes(*revision), u32::from_be_bytes(ordinal.try_into().ok()?)))
 }
 
+impl<R> Change<R> {
+    /// The same change for a reader that must not see the old row.
+    pub fn without_before(self) -> Self {
+        Change { before: None, ..self }
+    }
+}
+
 #[expect(private_bounds, reason = "its functions are private, too")]
 impl<R: Recorded> Change<R> {
     fn bytes(&self) -> u64 {

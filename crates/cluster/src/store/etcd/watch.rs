@@ -83,10 +83,11 @@ impl Watch {
     }
 
     fn advance(&mut self, keys: &KeySpace) -> Batch {
-        let is_too_old = !std::mem::replace(&mut self.has_started, true) && self.start < keys.compacted();
+        // Only a new watch notices a compaction of what the history still has.
+        let compacted = if std::mem::replace(&mut self.has_started, true) { 0 } else { keys.compacted() };
         // So a compaction does not end a watch that has missed nothing.
         self.position = self.wait.quiet_after(self.position);
-        if is_too_old || self.position < keys.history().floor() {
+        if self.start < compacted || self.position < keys.history().floor() {
             return Batch::Compacted(keys.compacted());
         }
         let (mut events, mut bytes) = (Vec::new(), 0);
@@ -99,7 +100,9 @@ impl Watch {
             self.position = event.revision;
             if self.range.contains(event.key.as_bytes()) {
                 bytes += [&event.before, &event.after].into_iter().flatten().map(|row| row.value.len()).sum::<usize>();
-                events.push(event.clone());
+                // As in etcd, the row before that revision is gone. Kubernetes relies on that.
+                let without_old = || Arc::new(Event::clone(event).without_before());
+                events.push(if event.revision == compacted { without_old() } else { event.clone() });
             }
         }
         self.position = self.position.max(keys.revision());

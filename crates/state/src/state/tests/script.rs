@@ -275,6 +275,7 @@ impl Runner {
             Reply::FencedOff { current: Some(fence) } => format!("fenced off (held under {fence})"),
             Reply::FencedOff { current: None } => "fenced off (not held)".into(),
             Reply::Queued { place } => format!("waits at {place}"),
+            Reply::Etcd(outcome) => format!("{outcome:?}"),
             Reply::Forgotten => "forgotten".into(),
             Reply::Refused(why) => format!("refused ({why})"),
         };
