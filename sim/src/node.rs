@@ -33,6 +33,8 @@ use crate::world::{Machine, hold};
 pub const DATA: &str = "/data";
 /// Port of the HTTP API.
 pub const HTTP: u16 = 8500;
+/// Port of etcd's API.
+pub const ETCD: u16 = 2379;
 /// Port of the name server.
 pub const DNS: u16 = 8600;
 /// Port of the servers for other nodes.

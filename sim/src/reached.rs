@@ -51,6 +51,10 @@ situations! {
     RevokedToken "a deleted or emptied token is used";
     ExpiredToken "a token expires";
     StreamOvertaken "a reader falls behind the history";
+    EtcdCompacted "an etcd watch resumes at a compacted revision";
+    EtcdProgress "an etcd watch hears of progress";
+    EtcdNoLeader "a server without a leader ends an etcd watch";
+    EtcdExpiry "an etcd lease runs out";
     OldCopy "a copy of another datacenter is more than 5 s old";
     LostUpdate "a write without a fence loses an update";
 }

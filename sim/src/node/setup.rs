@@ -6,7 +6,7 @@ use quorate::config::{FlagValue, Flags};
 use quorate::limits;
 use serde_json::{Value, json};
 
-use super::{DATA, DNS, GOSSIP, HTTP, Node, RPC};
+use super::{DATA, DNS, ETCD, GOSSIP, HTTP, Node, RPC};
 use crate::world::hold;
 
 /// A key, if they have one.
@@ -55,6 +55,8 @@ pub struct Setup {
     pub timeouts: Option<Timeouts>,
     /// Whether there are other datacenters.
     pub federated: bool,
+    /// Whether the servers speak etcd's protocol.
+    pub etcd: bool,
 }
 
 /// The settings of autopilot.
@@ -132,6 +134,9 @@ impl Node {
         ];
         if self.is_read_replica() {
             scalars.push(set("read_replica", json!(true)));
+        }
+        if self.setup.etcd && self.is_server() {
+            scalars.push(set("ports.etcd", json!(ETCD)));
         }
         if self.setup.dns_cache {
             scalars.push(set("dns_config.use_cache", json!(true)));

@@ -15,6 +15,7 @@ pub mod crowd;
 pub mod datacenters;
 pub mod dns;
 pub mod errands;
+pub mod etcd;
 pub mod events;
 pub mod http;
 pub mod keyring;
@@ -81,6 +82,7 @@ pub const WORKLOADS: &[Drawn] = &[
     draw::<datacenters::Datacenters>,
     draw::<logins::Logins>,
     draw::<mesh::Mesh>,
+    draw::<etcd::Etcd>,
 ];
 
 fn draw<W: Workload>(seed: u64) -> Arc<dyn Workload> {

@@ -1,0 +1,257 @@
+//! Clients of etcd's API, through its JSON gateway: writers, watchers, and a holder of leases (E1 to E4).
+//!
+//! All keys of the key space belong to this workload, so every revision has an event for a watch of all keys. What any
+//! client learns about a revision goes into one [`Ledger`], which refuses a second opinion.
+
+mod ledger;
+mod watcher;
+
+use std::net::SocketAddr;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use hyper::Method;
+use serde_json::{Value, json};
+
+use self::ledger::{Event, Ledger, Wrong};
+use super::{About, Calm, Client, Workload};
+use crate::node::{ETCD, Setup};
+use crate::reached::{self, Situation};
+use crate::rng::Rng;
+use crate::trace;
+use crate::world::hold;
+
+const KEYS: [&str; 4] = ["a", "b", "c", "rare"];
+/// The key that has a lease.
+const LEASED: &str = "leased";
+/// A zero byte in base64. As key and end of a range, it means all keys.
+const ALL: &str = "AA==";
+/// The time in which all leases have ended in calm.
+const SOON: Duration = Duration::from_secs(20);
+
+/// What the seed drew, and what came of it.
+#[derive(Debug, Default)]
+pub struct Etcd {
+    clients: u32,
+    ledger: Mutex<Ledger>,
+    events: AtomicU64,
+}
+
+#[async_trait]
+impl Workload for Etcd {
+    fn draw(seed: u64) -> Self {
+        Etcd { clients: if Rng::named(seed, "etcd").chance(400) { 5 } else { 0 }, ..Etcd::default() }
+    }
+
+    fn about(&self) -> About {
+        let what = "write, watch, compact and hold leases with etcd's API";
+        About { name: "etcd", letter: "et", what, verdict: "etcd's watches missed no revision", checkers: &[] }
+    }
+
+    fn clients(&self) -> u32 {
+        self.clients
+    }
+
+    fn drawn(&self) -> String {
+        "two write, two watch, and one holds leases".into()
+    }
+
+    fn fits(&self, setup: &Setup) -> bool {
+        setup.old_servers == 0
+    }
+
+    fn configure(&self, setup: &mut Setup) {
+        setup.etcd = true;
+    }
+
+    async fn play(&self, client: Client) {
+        let mut client = of_servers(client);
+        match client.player.number % 5 {
+            0 => watcher::follow(self, client, None).await,
+            1 => watcher::follow(self, client, Some("rare")).await,
+            2 => {
+                while client.goes_on() {
+                    if hold_lease(&mut client).await.is_err() {
+                        client.turn();
+                        client.pause(100, 500).await;
+                    }
+                }
+            }
+            _ => self.work(client).await,
+        }
+    }
+
+    /// A watch at every server gets a new revision, and all leases end.
+    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+        let (mut client, retry) = (of_servers(calm.client()), calm.retry(SOON));
+        while retry.again(leases_are_over(&mut client).await).await? {}
+        for server in client.nodes.clone() {
+            client.http.turn_to(server);
+            let retry = calm.retry(SOON);
+            while retry.again(watcher::sees_a_write(&mut client).await).await? {}
+        }
+        Ok(())
+    }
+
+    fn counts(&self) -> Vec<(&'static str, u64)> {
+        vec![("etcd events", self.events.load(Ordering::Relaxed))]
+    }
+}
+
+impl Etcd {
+    async fn work(&self, mut client: Client) {
+        for round in 0.. {
+            if !client.goes_on() {
+                return;
+            }
+            let done = match client.rng.below(10) {
+                0..6 => self.write(&mut client, round).await,
+                6..9 => self.read(&mut client).await,
+                _ => {
+                    let revision = hold(&self.ledger).newest().saturating_sub(client.rng.below(3));
+                    call(&mut client, "kv/compaction", json!({"revision": revision})).await.map(drop)
+                }
+            };
+            if done.is_err() || client.rng.chance(200) {
+                client.turn();
+            }
+            client.pause(20, 400).await;
+        }
+    }
+
+    /// Puts and deletes some keys in one transaction.
+    async fn write(&self, client: &mut Client, round: u32) -> Result<(), String> {
+        let (value, mut events) = (format!("{}-{round}", client.player), Vec::new());
+        for key in KEYS {
+            if client.rng.chance(if key == "rare" { 40 } else { 600 }) {
+                events.push((key.to_owned(), client.rng.chance(650).then(|| value.clone())));
+            }
+        }
+        let operation = |(key, value): &Event| match value {
+            Some(value) => json!({"request_put": {"key": encode(key), "value": encode(value)}}),
+            None => json!({"request_delete_range": {"key": encode(key)}}),
+        };
+        let (began, before) = (trace::now(), hold(&self.ledger).last_seen());
+        let answer = call(client, "kv/txn", json!({"success": Vec::from_iter(events.iter().map(operation))})).await?;
+        let mut responses = list(&answer["responses"]);
+        events.retain(|(_, value)| {
+            let deleted = responses.next().is_some_and(|done| number(&done["response_delete_range"]["deleted"]) > 0);
+            value.is_some() || deleted
+        });
+        let (revision, has_changed) = (revision(&answer), !events.is_empty());
+        report(client, before.precedes(revision, has_changed));
+        if has_changed {
+            report(client, hold(&self.ledger).note(revision, events, began));
+        }
+        Ok(())
+    }
+
+    /// Reads all keys, now or a few revisions ago.
+    async fn read(&self, client: &mut Client) -> Result<(), String> {
+        let (began, before) = (trace::now(), hold(&self.ledger).last_seen());
+        let old =
+            Some(before.revision.saturating_sub(client.rng.below(4))).filter(|old| *old > 0 && client.rng.chance(400));
+        let answer = call(client, "kv/range", json!({"key": ALL, "range_end": ALL, "revision": old})).await?;
+        report(client, before.precedes(revision(&answer), false));
+        let rows = list(&answer["kvs"])
+            .map(|row| (decode(&row["key"]), (number(&row["mod_revision"]), decode(&row["value"]))));
+        report(client, hold(&self.ledger).judge_read(old.unwrap_or(revision(&answer)), &rows.collect(), began));
+        Ok(())
+    }
+}
+
+/// Renews a lease a few times, and then looks at its key until it is gone.
+async fn hold_lease(client: &mut Client) -> Result<(), String> {
+    let (ttl, began) = (client.rng.between(2, 4), trace::now());
+    let id = call(client, "lease/grant", json!({"TTL": ttl})).await?["ID"].clone();
+    // A server's clock can be 1 % fast.
+    let (life, key) = (Duration::from_secs(ttl).mul_f64(0.98), encode(&format!("{LEASED}/{}", number(&id))));
+    call(client, "kv/put", json!({"key": key, "value": key, "lease": id})).await?;
+    let (mut renewed, mut renewals) = (began, client.rng.below(6));
+    while client.shared.storms() {
+        client.pause(200, 1_200).await;
+        let sent = trace::now();
+        let is_alive = match renewals.checked_sub(1) {
+            Some(left) => {
+                renewals = left;
+                call(client, "lease/keepalive", json!({"ID": id})).await.and_then(|answer| match &answer["result"] {
+                    Value::Null => Err(answer.to_string()),
+                    result => Ok((number(&result["TTL"]) > 0, sent)),
+                })
+            }
+            None => {
+                call(client, "kv/range", json!({"key": key})).await.map(|found| (number(&found["count"]) > 0, renewed))
+            }
+        };
+        match is_alive {
+            Ok((true, since)) => renewed = since,
+            Ok((false, _)) if trace::now() < renewed + life => {
+                let sentence = format!("lease {id} with a TTL of {ttl} s is gone, and was renewed at {renewed:?}");
+                client.shared.contradict_since(began, "E4", sentence);
+                break;
+            }
+            Ok((false, _)) => {
+                reached::note(Situation::EtcdExpiry);
+                break;
+            }
+            Err(_) => client.turn(),
+        }
+    }
+    Ok(())
+}
+
+async fn leases_are_over(client: &mut Client) -> Result<(), String> {
+    let leases = call(client, "lease/leases", json!({})).await?;
+    let range = json!({"key": encode(&format!("{LEASED}/")), "range_end": encode(&format!("{LEASED}0"))});
+    match (list(&leases["leases"]).count(), number(&call(client, "kv/range", range).await?["count"])) {
+        (0, 0) => Ok(()),
+        (leases, keys) => Err(format!("E4: {leases} leases of etcd and {keys} of their keys outlive their TTL")),
+    }
+}
+
+/// The same client, of etcd's port on the servers.
+fn of_servers(mut client: Client) -> Client {
+    let servers = client.nodes.iter().filter(|node| !client.shared.is_agent(**node));
+    client.nodes = servers.map(|server| SocketAddr::new(server.ip(), ETCD)).collect();
+    client.turn();
+    client
+}
+
+async fn call(client: &mut Client, path: &str, request: Value) -> Result<Value, String> {
+    client.call(Method::POST, &format!("/v3/{path}"), request).await
+}
+
+fn report(client: &Client, verdict: Result<(), Wrong>) {
+    if let Err(Wrong { guarantee, since, sentence }) = verdict {
+        client.shared.contradict_since(
+            since,
+            guarantee,
+            format!("{} at {}: {sentence}", client.player, client.http.server()),
+        );
+    }
+}
+
+fn encode(text: &str) -> String {
+    STANDARD.encode(text)
+}
+
+fn decode(field: &Value) -> String {
+    String::from_utf8_lossy(&STANDARD.decode(field.as_str().unwrap_or_default()).unwrap_or_default()).into()
+}
+
+/// The gateway writes numbers as texts, and leaves out 0.
+fn number(field: &Value) -> u64 {
+    field.as_str().and_then(|text| text.parse().ok()).unwrap_or(0)
+}
+
+fn revision(answer: &Value) -> u64 {
+    number(&answer["header"]["revision"])
+}
+
+fn list(field: &Value) -> impl Iterator<Item = &Value> {
+    field.as_array().into_iter().flatten()
+}

@@ -1,0 +1,180 @@
+//! A watch that resumes at any server after the last revision that it has heard of, as etcd's client does (E2, E3).
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use hyper::Request;
+use hyper::body::Incoming;
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use serde_json::{Value, json};
+
+use super::ledger::Wrong;
+use super::{ALL, Etcd, call, decode, encode, list, number, report, revision};
+use crate::reached::{self, Situation};
+use crate::trace;
+use crate::workload::Client;
+use crate::world::hold;
+
+/// How often a silent watch asks its server whether it has a leader.
+const POLL: Duration = Duration::from_millis(250);
+/// A server that has said no for this long must have ended its watches.
+const LEADERLESS: Duration = Duration::from_secs(4);
+/// A server that lives reports progress more often.
+const SILENCE: Duration = Duration::from_secs(12);
+
+/// The messages of one stream.
+struct Lines {
+    body: Incoming,
+    buffer: Vec<u8>,
+}
+
+impl Lines {
+    async fn open(client: &Client, requests: &[Value]) -> Option<Lines> {
+        let body = Full::new(Bytes::from(String::from_iter(requests.iter().map(Value::to_string))));
+        let request = Request::post("/v3/watch").header("Host", "simulated").header("Grpc-Metadata-Hasleader", "true");
+        let opening = async {
+            let stream = client.world.net.connect(client.http.server()).await.ok()?;
+            let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.ok()?;
+            client.world.spawn(connection);
+            sender.send_request(request.body(body).ok()?).await.ok().filter(|answer| answer.status() == 200)
+        };
+        let answer = client.world.timeout(Duration::from_secs(2), Box::pin(opening)).await??;
+        Some(Lines { body: answer.into_body(), buffer: Vec::new() })
+    }
+
+    /// `None` at the end of the stream.
+    async fn next(&mut self) -> Option<Value> {
+        loop {
+            if let Some(end) = self.buffer.iter().position(|byte| *byte == b'\n') {
+                return serde_json::from_slice(&Vec::from_iter(self.buffer.drain(..=end))).ok();
+            }
+            self.buffer.extend(self.body.frame().await?.ok()?.into_data().ok()?);
+        }
+    }
+}
+
+struct Watcher<'a> {
+    workload: &'a Etcd,
+    /// `None` watches all keys.
+    key: Option<&'static str>,
+    /// It has had all events up to this revision.
+    position: u64,
+    /// When the stream was opened that told it so.
+    since: Duration,
+}
+
+pub(super) async fn follow(workload: &Etcd, mut client: Client, key: Option<&'static str>) {
+    let mut watcher = Watcher { workload, key, position: 1, since: trace::now() };
+    while client.goes_on() {
+        client.turn();
+        watcher.stream(&mut client).await;
+        client.pause(20, 1_500).await;
+    }
+}
+
+impl Watcher<'_> {
+    async fn stream(&mut self, client: &mut Client) -> Option<()> {
+        let (key, end) = self.key.map_or((ALL.into(), ALL), |key| (encode(key), ""));
+        let create =
+            json!({"key": key, "range_end": end, "start_revision": self.position + 1, "progress_notify": true});
+        let requests = [json!({"create_request": create}), json!({"progress_request": {}})];
+        let (began, stay) = (trace::now(), Duration::from_secs(*client.rng.pick(&[1, 5, 60])));
+        let mut lines = Lines::open(client, &requests).await?;
+        let (mut heard, mut leaderless, mut overdue) = (began, None, None);
+        while client.shared.storms() && trace::now() < (began + stay).min(heard + SILENCE) {
+            let Some(line) = client.world.timeout(POLL, lines.next()).await else {
+                leaderless = self.lacks_leader(client).await.then(|| leaderless.unwrap_or(trace::now()));
+                overdue = overdue.filter(|_| leaderless.is_some());
+                if overdue.is_some_and(|at| trace::now() > at + POLL * 4) {
+                    let server = client.http.server();
+                    client.shared.contradict(
+                        "E3",
+                        format!("{server} has no leader since {leaderless:?}, and its watch goes on"),
+                    );
+                    return None;
+                }
+                continue;
+            };
+            let (line, now) = (line?, trace::now());
+            if line["error"]["message"] == "etcdserver: no leader" {
+                reached::note(Situation::EtcdNoLeader);
+            }
+            (heard, overdue) = (now, overdue.or(leaderless.filter(|since| now > *since + LEADERLESS).map(|_| now)));
+            let message = Some(&line["result"]).filter(|message| message.is_object())?;
+            if message["canceled"] == true {
+                reached::note(Situation::EtcdCompacted);
+                (self.position, self.since) = (number(&message["compact_revision"]).checked_sub(1)?, began);
+                return None;
+            } else if message["created"] != true {
+                report(client, self.take(message, began));
+                self.since = began;
+            }
+        }
+        None
+    }
+
+    /// Whether the server answers at once that it has no leader. It is asked only while the watch is behind.
+    async fn lacks_leader(&self, client: &mut Client) -> bool {
+        if self.key.is_some() || hold(&self.workload.ledger).newest() <= self.position {
+            return false;
+        }
+        let asked = trace::now();
+        let status = call(client, "maintenance/status", json!({})).await;
+        status.is_ok_and(|status| status["leader"].is_null()) && trace::now() < asked + POLL
+    }
+
+    /// Judges a message with events or with progress.
+    fn take(&mut self, message: &Value, began: Duration) -> Result<(), Wrong> {
+        let events = Vec::from_iter(list(&message["events"]));
+        self.workload.events.fetch_add(events.len() as u64, Ordering::Relaxed);
+        if events.is_empty() {
+            reached::note(Situation::EtcdProgress);
+            return self.move_to(revision(message), false);
+        }
+        let revision = |event: &Value| number(&event["kv"]["mod_revision"]);
+        for events in events.chunk_by(|one, other| revision(one) == revision(other)) {
+            self.move_to(revision(events[0]), true)?;
+            let shown = |event: &&Value| {
+                (decode(&event["kv"]["key"]), event["type"].is_null().then(|| decode(&event["kv"]["value"])))
+            };
+            if self.key.is_none() {
+                hold(&self.workload.ledger).note(self.position, events.iter().map(shown).collect(), began)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The watch hears of a revision: by its events, or as progress.
+    fn move_to(&mut self, revision: u64, has_events: bool) -> Result<(), Wrong> {
+        let (position, covered) = (std::mem::replace(&mut self.position, revision), revision - u64::from(has_events));
+        let missed = match self.key {
+            Some(key) => hold(&self.workload.ledger).change_of(key, position, covered),
+            None => Some(position + 1).filter(|next| *next <= covered),
+        };
+        let (guarantee, what) = if has_events { ("E2", "events") } else { ("E3", "progress") };
+        let sentence = match missed {
+            Some(missed) => format!("a watch gets {what} of revision {revision}, and has missed {missed}"),
+            None if covered < position => format!("a watch gets {what} of revision {revision} after {position}"),
+            None => return Ok(()),
+        };
+        Err(Wrong { guarantee, since: self.since, sentence })
+    }
+}
+
+/// Whether a new watch gets the event of a write.
+pub(super) async fn sees_a_write(client: &mut Client) -> Result<(), String> {
+    let (key, server) = (encode("audit"), client.http.server());
+    let mut lines =
+        Lines::open(client, &[json!({"create_request": {"key": key}})]).await.ok_or("no etcd watch opens")?;
+    client.world.timeout(LEADERLESS, lines.next()).await.flatten().ok_or("no etcd watch is created")?;
+    let written = revision(&call(client, "kv/put", json!({"key": key})).await?);
+    while let Some(Some(line)) = client.world.timeout(LEADERLESS, lines.next()).await {
+        if list(&line["result"]["events"]).any(|event| number(&event["kv"]["mod_revision"]) == written) {
+            return Ok(());
+        }
+    }
+    Err(format!("E2: an etcd watch at {server} does not get revision {written}"))
+}
