@@ -62,7 +62,7 @@ def use_keys(servers):
     assert host.run(transaction).split() == ["FAILURE", "app/a", "3"]
     assert host.run(f"etcdctl get --prefix app/ --rev={start}").split() == ["app/a", "1"]
 
-    # A watch from the compacted revision has its deletion, and the old values.
+    # A watch from the compacted revision has its deletion. As in etcd, the old values of that revision are gone.
     host.run(f"etcdctl compaction {start + 2}")
     refused(host, f"etcdctl get app/a --rev={start}", "required revision has been compacted")
     for server in servers:
@@ -75,7 +75,7 @@ def use_keys(servers):
     assert "attached keys([app/c])" in host.run(f"etcdctl lease timetolive --keys {lease}")
     assert lease in host.run("etcdctl lease list")
     host.run(f"etcdctl lease revoke {lease}")
-    events = "PUT app/a 1 app/a 3 DELETE app/b 2 app/b PUT app/c 4 DELETE app/c 4 app/c"
+    events = "PUT app/a 3 DELETE app/b PUT app/c 4 DELETE app/c 4 app/c"
     eventually("the events", lambda: said(host).split() == events.split())
     watch.kill()
     say("etcdctl reads, writes, watches and has leases")
