@@ -33,7 +33,7 @@ use self::router::Router;
 use crate::agent::tokens::Tokens;
 use crate::config::{Config, Etcd};
 use crate::error::{Error, Result};
-use crate::http::{Held, Listener, Tls};
+use crate::http::{Acceptor, Held, Tls};
 use crate::limits;
 use crate::seats::{Seats, affordable};
 use crate::secret::Secret;
@@ -143,7 +143,7 @@ pub(crate) async fn start(world: &World, node: Node, config: &Config, tls: Optio
         let (world, router, stopping, seats) = (world.clone(), router.clone(), stopping.clone(), seats.clone());
         // With TLS, a browser has checked the name of the host.
         let loopback = is_loopback && tls.is_none();
-        Listener { world, router, stopping, seats, loopback, tls }.spawn(listener, Some(node.opened.clone()));
+        Acceptor { world, router, stopping, seats, loopback, tls }.spawn(listener, Some(node.opened.clone()));
     }
     Ok(Server { addrs, service, acceptor, stop })
 }

@@ -59,7 +59,7 @@ use crate::store::{AuthorizedStore, Caller};
 use crate::telemetry::audit::Audit;
 use crate::telemetry::log::Logs;
 use crate::telemetry::metrics::Registry;
-use crate::tls::Acceptor;
+use crate::tls;
 use crate::wan::Wan;
 use crate::world::World;
 
@@ -70,7 +70,7 @@ pub use middleware::rates::Rates;
 use middleware::traffic::Traffic;
 use routes::Route;
 use server::reply::{Failure, Response};
-pub(crate) use server::{Acceptor as Listener, Answers, Client, Tls, held::Held, serve_federated};
+pub(crate) use server::{Acceptor, Answers, Client, Tls, held::Held, serve_federated};
 pub use server::{Carried, Server, serve};
 use server::{held, offload, rendered};
 use server_call::ServerCall;
@@ -130,7 +130,7 @@ pub struct HttpConfig {
 pub struct Secure {
     pub listen: Vec<SocketAddr>,
     /// Does the TLS handshakes.
-    pub acceptor: Acceptor,
+    pub acceptor: tls::Acceptor,
 }
 
 impl Default for HttpConfig {

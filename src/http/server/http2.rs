@@ -14,7 +14,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::sync::watch;
 
-use super::{Answers, Client, holding};
+use super::listener::{Answers, Client, holding};
 use crate::forward::Tasks;
 use crate::limits;
 use crate::world::{BoxStream, World};

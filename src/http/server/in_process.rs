@@ -10,7 +10,8 @@ use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
 
-use super::{Client, Server, serve_connection};
+use super::Server;
+use super::listener::{Client, serve_connection};
 use crate::client::address::Address;
 use crate::http::router::Router;
 use crate::limits;

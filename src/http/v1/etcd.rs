@@ -21,7 +21,7 @@ pub static ROUTES: &[Route] = &[
     Route {
         method: Method::GET,
         path: "/v1/etcd/keys",
-        docs: "Lists keys of etcd's key space, or shows one with its value. Keys and values are in base64.",
+        docs: "Lists keys of etcd's key space, or shows one with its value, in base64.",
         parameters: &[
             &[
                 text("prefix", "Lists only keys with this prefix."),

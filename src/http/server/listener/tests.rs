@@ -15,6 +15,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, DuplexStream, ReadBuf, dupl
 use tokio::sync::{Mutex, Notify, mpsc};
 
 use super::*;
+use crate::http::Server;
 use crate::http::testing::{HandClock, test_world};
 use crate::world::{Listener, real};
 
