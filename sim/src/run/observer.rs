@@ -32,7 +32,7 @@ const TOGETHER: Duration = Duration::from_secs(60);
 const AGENT_WAITS: u64 = 2;
 /// Tasks that a server has when nobody asks it for anything; for gossip, for each other server, and for each client agent, which waits
 /// there for changes. A connection that has moved to the workers has two.
-const TASKS: usize = 31;
+const TASKS: usize = 33;
 const TASKS_FOR_GOSSIP: usize = 10;
 const TASKS_FOR_SERVER: usize = 7;
 const TASKS_FOR_AGENT: usize = 7;
@@ -169,6 +169,7 @@ fn idle_tasks(node: &Node, servers: usize, agents: usize) -> usize {
         true => {
             TASKS
                 + upgrade
+                + usize::from(node.setup.etcd)
                 + follows_rights(node)
                 + gossip
                 + usize::from(node.setup.federated) * (TASKS_FOR_WAN.0 + TASKS_FOR_WAN.1 * (servers - 1))

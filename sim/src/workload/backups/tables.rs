@@ -8,10 +8,10 @@ use crate::workload::http::Reply;
 use crate::workload::{Calm, Client};
 
 /// Kinds of rows that a restore does not bring back as they were.
-pub const LEFT_OUT: [&str; 3] = ["Index", "Session", "LockDelay"];
+pub const LEFT_OUT: [&str; 5] = ["Index", "Session", "LockDelay", "EtcdRevision", "EtcdLease"];
 
 /// Kinds that need cluster version 8.
-pub const OF_VERSION_8: [&str; 4] = ["ACLExtension", "ACLAuthMethod", "ACLBindingRule", "ConfigEntry"];
+pub const OF_VERSION_8: [&str; 5] = ["ACLExtension", "ACLAuthMethod", "ACLBindingRule", "ConfigEntry", "EtcdKey"];
 
 /// A method, a path and a body. `{id}` in the path stands for the id of the row.
 type Write = (Method, &'static str, &'static str);
@@ -32,7 +32,7 @@ const DEREGISTER: &str = "/v1/catalog/deregister";
 const AUTOPILOT: &str = "/v1/operator/autopilot/configuration";
 
 /// Each row may need those before it, and shows nothing of those after it.
-pub static TABLES: [Table; 15] = [
+pub static TABLES: [Table; 16] = [
     Table {
         kind: "KVS",
         path: "/v1/kv/backups/?recurse",
@@ -125,6 +125,23 @@ pub static TABLES: [Table; 15] = [
         writes: Some([
             (Method::PUT, "/v1/config", r#"{"Kind": "service-defaults", "Name": "backups", "Protocol": "http"}"#),
             (Method::DELETE, "/v1/config/service-defaults/backups", ""),
+        ]),
+    },
+    Table {
+        kind: "EtcdKey",
+        path: "/v1/etcd/keys?consistent&key=backups",
+        blocks: true,
+        writes: Some([
+            (
+                Method::PUT,
+                "/v1/etcd/import",
+                r#"{"Revision": 3, "Keys": [{"Key": "YmFja3Vwcw==", "CreateRevision": 2, "ModRevision": 2, "Version": 1}]}"#,
+            ),
+            (
+                Method::PUT,
+                "/v1/etcd/import",
+                r#"{"Revision": 3, "Keys": [{"Key": "YmFja3Vwcw==", "CreateRevision": 2, "ModRevision": 3, "Version": 2}]}"#,
+            ),
         ]),
     },
     Table {
@@ -244,8 +261,8 @@ fn without_indexes(value: Value) -> Value {
     match value {
         Value::Array(list) => list.into_iter().map(without_indexes).collect(),
         Value::Object(fields) => {
-            let kept =
-                fields.into_iter().filter(|(name, _)| !["CreateIndex", "ModifyIndex", "Hash"].contains(&name.as_str()));
+            let renewed = ["CreateIndex", "ModifyIndex", "Hash", "Revision", "Compacted"];
+            let kept = fields.into_iter().filter(|(name, _)| !renewed.contains(&name.as_str()));
             kept.map(|(name, value)| (name, without_indexes(value))).collect()
         }
         other => other,
