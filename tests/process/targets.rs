@@ -120,6 +120,7 @@ fn every_command_refuses_another_datacenter() {
             ["acl", "set-agent-token"] => &["dns", ID],
             ["event"] | ["services", "register"] => &["-name=a"],
             ["config", "write"] => &[&entry],
+            ["etcd", "import"] => &["http://127.0.0.1:1"],
             ["config", "list"] => &["-kind=mesh"],
             ["config", _] => &["-kind=mesh", "-name=mesh"],
             ["connect", "ca", "set-config"] => &["-config-file", &authority],

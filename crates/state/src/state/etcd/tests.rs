@@ -235,5 +235,5 @@ fn the_stored_bytes_stay_the_same() {
         bytes.extend(crate::codec::seal(&state.apply(1, &entry, &mut Vec::new())).unwrap());
     }
     state.rows(&mut |row| bytes.extend(row.row.unwrap()));
-    assert_eq!((bytes.len(), twox_hash::XxHash3_128::oneshot(&bytes) as u64), (0, 0));
+    assert_eq!((bytes.len(), twox_hash::XxHash3_128::oneshot(&bytes) as u64), (269, 15_071_742_919_641_101_479));
 }
