@@ -1,7 +1,7 @@
 //! Clients of etcd's API, through its JSON gateway: writers, watchers, and a holder of leases (E1 to E4).
 //!
-//! All keys of the key space belong to this workload, so every revision has an event for a watch of all keys. What any
-//! client learns about a revision goes into one [`Ledger`], which refuses a second opinion.
+//! All keys of the key space belong to this workload, so every revision but that of a restore has an event for a watch
+//! of all keys. What any client learns about a revision goes into one [`Ledger`], which refuses a second opinion.
 
 mod ledger;
 mod watcher;

@@ -62,7 +62,8 @@ impl Workload for Outsiders {
                 true => client.rng.pick(&writes).clone(),
                 false => (Method::GET, target(client.rng.pick::<&Route>(&reads), &mut client.rng), Value::Null),
             };
-            if path.contains("cached") {
+            // For the mesh, a client agent asks its own cache.
+            if path.contains("cached") || path.starts_with("/v1/agent/connect/") {
                 client.shared.asks_cache(&client.machine.name, client.http.server(), &format!("{path} {outside}"));
             }
             let body = if body.is_null() { String::new() } else { body.to_string() };

@@ -43,6 +43,11 @@ impl Ledger {
         self.last_seen().revision
     }
 
+    /// Whether a client has heard of events of this revision.
+    pub fn knows(&self, revision: u64) -> bool {
+        self.0.contains_key(&revision)
+    }
+
     pub fn last_seen(&self) -> Seen {
         let (revision, since) =
             self.0.last_key_value().map_or((0, trace::now()), |(revision, (_, since))| (*revision, *since));

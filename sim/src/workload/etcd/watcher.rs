@@ -64,10 +64,12 @@ struct Watcher<'a> {
     position: u64,
     /// When the stream was opened that told it so.
     since: Duration,
+    /// The compacted revision at which it has resumed, if a restore may have made that one. Then it has no events.
+    restored: Option<u64>,
 }
 
 pub(super) async fn follow(workload: &Etcd, mut client: Client, key: Option<&'static str>) {
-    let mut watcher = Watcher { workload, key, position: 1, since: trace::now() };
+    let mut watcher = Watcher { workload, key, position: 1, since: trace::now(), restored: None };
     while client.goes_on() {
         client.turn();
         watcher.stream(&mut client).await;
@@ -106,10 +108,12 @@ impl Watcher<'_> {
             let message = Some(&line["result"]).filter(|message| message.is_object())?;
             if message["canceled"] == true {
                 reached::note(Situation::EtcdCompacted);
-                (self.position, self.since) = (number(&message["compact_revision"]).checked_sub(1)?, began);
+                let compacted = number(&message["compact_revision"]);
+                (self.position, self.since) = (compacted.checked_sub(1)?, began);
+                self.restored = client.shared.restored_since(Duration::ZERO).then_some(compacted);
                 return None;
             } else if message["created"] != true {
-                report(client, self.take(message, began));
+                self.take(client, message, began);
                 self.since = began;
             }
         }
@@ -127,32 +131,33 @@ impl Watcher<'_> {
     }
 
     /// Judges a message with events or with progress.
-    fn take(&mut self, message: &Value, began: Duration) -> Result<(), Wrong> {
+    fn take(&mut self, client: &Client, message: &Value, began: Duration) {
         let events = Vec::from_iter(list(&message["events"]));
         self.workload.events.fetch_add(events.len() as u64, Ordering::Relaxed);
         if events.is_empty() {
             reached::note(Situation::EtcdProgress);
-            return self.move_to(revision(message), false);
+            return report(client, self.move_to(revision(message), false));
         }
         let revision = |event: &Value| number(&event["kv"]["mod_revision"]);
         for events in events.chunk_by(|one, other| revision(one) == revision(other)) {
-            self.move_to(revision(events[0]), true)?;
+            report(client, self.move_to(revision(events[0]), true));
             let shown = |event: &&Value| {
                 (decode(&event["kv"]["key"]), event["type"].is_null().then(|| decode(&event["kv"]["value"])))
             };
             if self.key.is_none() {
-                hold(&self.workload.ledger).note(self.position, events.iter().map(shown).collect(), began)?;
+                let noted = hold(&self.workload.ledger).note(self.position, events.iter().map(shown).collect(), began);
+                report(client, noted);
             }
         }
-        Ok(())
     }
 
     /// The watch hears of a revision: by its events, or as progress.
     fn move_to(&mut self, revision: u64, has_events: bool) -> Result<(), Wrong> {
         let (position, covered) = (std::mem::replace(&mut self.position, revision), revision - u64::from(has_events));
+        let ledger = hold(&self.workload.ledger);
         let missed = match self.key {
-            Some(key) => hold(&self.workload.ledger).change_of(key, position, covered),
-            None => Some(position + 1).filter(|next| *next <= covered),
+            Some(key) => ledger.change_of(key, position, covered),
+            None => (position + 1..=covered).find(|next| self.restored != Some(*next) || ledger.knows(*next)),
         };
         let (guarantee, what) = if has_events { ("E2", "events") } else { ("E3", "progress") };
         let sentence = match missed {
