@@ -17,6 +17,7 @@ pub mod shell;
 mod stream;
 pub mod supervise;
 mod threads;
+mod wake;
 
 use std::future::Future;
 use std::io;

@@ -10,10 +10,10 @@ use std::thread;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::{Builder, Handle, RuntimeFlavor};
 use tokio::sync::oneshot;
 
-use super::{RealSpawn, TokioTask, platform};
+use super::{RealSpawn, TokioTask, platform, wake};
 use crate::world::{Abort, BoxTask, Given, Machine, Pool, Program, Spawn, Usage};
 
 /// How long the end of a pool waits for its threads to drop their tasks.
@@ -39,7 +39,10 @@ impl Threads {
 #[async_trait]
 impl Spawn for Threads {
     fn spawn(&self, task: BoxTask) -> Box<dyn Abort> {
-        Box::new(TokioTask(self.runtime.spawn(task)))
+        Box::new(TokioTask(match self.runtime.runtime_flavor() {
+            RuntimeFlavor::CurrentThread => self.runtime.spawn(wake::batched(task)),
+            _ => self.runtime.spawn(task),
+        }))
     }
 
     fn blocking(&self, work: Box<dyn FnOnce() + Send>) {
