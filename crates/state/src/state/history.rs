@@ -136,11 +136,16 @@ impl<R> History<R> {
     /// The changes after a revision, in order. They are complete only if the revision is not below the
     /// [floor](History::floor).
     pub fn after(&self, revision: u64) -> impl Iterator<Item = &Arc<Change<R>>> {
-        let start = self.changes.binary_search_by(|change| match change.revision <= revision {
-            true => std::cmp::Ordering::Less,
-            false => std::cmp::Ordering::Greater,
-        });
-        let (Ok(start) | Err(start)) = start;
+        let search = || {
+            let (Ok(start) | Err(start)) = self.changes.binary_search_by(|change| match change.revision <= revision {
+                true => std::cmp::Ordering::Less,
+                false => std::cmp::Ordering::Greater,
+            });
+            start
+        };
+        // Most readers are only a few changes behind, and each step of a search goes through the whole tree.
+        let behind = self.changes.iter().rev().take(16).position(|change| change.revision <= revision);
+        let start = behind.map_or_else(search, |behind| self.changes.len() - behind);
         self.changes.focus().narrow(start..).into_iter()
     }
 }
