@@ -419,6 +419,9 @@ pub(crate) const ENROLLMENT_READY: Duration = Duration::from_secs(30);
 
 /// The open requests on one HTTP/2 connection of a client, as in Go. A client then opens another one.
 pub(crate) const HTTP2_STREAMS: u32 = 250;
+/// The frames that such a connection collects for one write, and how long the answer to a ping waits for others.
+pub(crate) const HTTP2_WRITE_BUFFER: usize = 64 * KIB;
+pub(crate) const HTTP2_DELAYED_ACK: Duration = Duration::from_millis(20);
 /// Between two messages to statsd, and the size of one.
 pub(crate) const STATSD_PERIOD: Duration = Duration::from_secs(2);
 pub(crate) const STATSD_DATAGRAM: usize = 1400;

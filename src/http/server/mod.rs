@@ -2,6 +2,7 @@
 //! write answers.
 
 pub(super) mod body;
+mod cork;
 pub(crate) mod held;
 mod http2;
 mod in_process;

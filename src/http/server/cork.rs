@@ -1,0 +1,160 @@
+//! Sends the frames of many HTTP/2 answers with one system call.
+//!
+//! h2 flushes after each data frame above 256 bytes. So a flush does nothing here, and the owner of the connection
+//! calls [`Cork::poll_send`] after each poll of it, with the same waker.
+
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use bytes::{Buf, BytesMut};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use crate::limits;
+use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::world::{BoxStream, Sleep, World};
+
+/// The header of the answer to a ping. Eight bytes follow.
+const PING_ACK: [u8; 9] = [0, 0, 8, 6, 1, 0, 0, 0, 0];
+
+/// A stream that collects what is written. Clones share it.
+#[derive(Clone)]
+pub(super) struct Cork(Arc<Mutex<Corked>>);
+
+struct Corked {
+    stream: BoxStream,
+    buffer: BytesMut,
+    /// When an answer to a ping is sent by itself.
+    ack_due: Option<Sleep>,
+}
+
+impl Cork {
+    pub fn new(stream: BoxStream) -> Cork {
+        Cork(Arc::new(Mutex::new(Corked { stream, buffer: BytesMut::new(), ack_due: None })))
+    }
+
+    /// Sends what was written. Go's gRPC pings after each message that it gets, so the answer to a ping waits a moment
+    /// for other frames, like a delayed ACK of TCP.
+    pub fn poll_send(&self, world: &World, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut corked = self.lock();
+        if corked.buffer.len() == PING_ACK.len() + 8 && corked.buffer.starts_with(&PING_ACK) {
+            ready!(corked.ack_due.get_or_insert_with(|| world.sleep(limits::HTTP2_DELAYED_ACK)).as_mut().poll(cx));
+        }
+        ready!(corked.poll_drain(cx))?;
+        Pin::new(&mut corked.stream).poll_flush(cx)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Corked> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Corked {
+    fn poll_drain(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while !self.buffer.is_empty() {
+            match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.buffer))? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                sent => self.buffer.advance(sent),
+            }
+        }
+        // An idle connection keeps no memory.
+        (self.buffer, self.ack_due) = (BytesMut::new(), None);
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncRead for Cork {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.lock().stream).poll_read(cx, buffer)
+    }
+}
+
+impl AsyncWrite for Cork {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let (mut corked, length) = (self.lock(), parts.iter().map(|part| part.len()).sum::<usize>());
+        if corked.buffer.len() + length > limits::HTTP2_WRITE_BUFFER {
+            ready!(corked.poll_drain(cx))?;
+        }
+        if length > limits::HTTP2_WRITE_BUFFER {
+            return Pin::new(&mut corked.stream).poll_write_vectored(cx, parts);
+        }
+        corked.buffer.reserve(length);
+        parts.iter().for_each(|part| corked.buffer.extend_from_slice(part));
+        Poll::Ready(Ok(length))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut corked = self.lock();
+        ready!(corked.poll_drain(cx))?;
+        Pin::new(&mut corked.stream).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+
+    use futures_util::FutureExt;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+
+    use super::*;
+    use crate::world::real::block_on;
+
+    #[test]
+    fn a_slow_reader_gets_all_in_order_and_stops_the_writer() {
+        let run = block_on(async |_| {
+            let (near, mut far) = duplex(1_000);
+            let mut cork = Cork::new(Box::new(near));
+            let sent = Vec::from_iter((0..500_000u32).map(|number| (number % 251) as u8));
+            let (small, large) = sent.split_at(300_000);
+            let shared = cork.clone();
+            let write = async {
+                for frame in small.chunks(7_000).chain([large, &[]]) {
+                    cork.write_all(frame).await?;
+                    assert!(shared.lock().buffer.len() <= limits::HTTP2_WRITE_BUFFER);
+                }
+                cork.write_all(b"end").await?;
+                cork.shutdown().await
+            };
+            let mut received = Vec::new();
+            tokio::try_join!(write, far.read_to_end(&mut received)).unwrap();
+            assert!(received == [&sent[..], b"end"].concat());
+        });
+        run.unwrap();
+    }
+
+    #[test]
+    fn the_answer_to_a_ping_leaves_with_the_next_frame_or_by_itself() {
+        let run = block_on(async |world| {
+            let (near, mut far) = duplex(1_000);
+            let (mut cork, ack, mut read) = (Cork::new(Box::new(near)), [&PING_ACK[..], &[7; 8]].concat(), [0; 100]);
+            cork.write_all(&ack).await.unwrap();
+            assert!(poll_fn(|cx| cork.poll_send(&world, cx)).now_or_never().is_none());
+            cork.write_all(b"frame").await.unwrap();
+            assert!(poll_fn(|cx| cork.poll_send(&world, cx)).now_or_never().is_some());
+            assert_eq!(far.read(&mut read).await.unwrap(), ack.len() + 5);
+
+            cork.write_all(&ack).await.unwrap();
+            poll_fn(|cx| cork.poll_send(&world, cx)).await.unwrap();
+            assert_eq!(far.read(&mut read).await.unwrap(), ack.len());
+        });
+        run.unwrap();
+    }
+}
