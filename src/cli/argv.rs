@@ -9,19 +9,19 @@ use std::ffi::OsString;
 
 use clap::{Arg, ArgAction, Command};
 
-/// Translates a command line. Its first element is the name of the program. `root` must have been built, so that it
-/// knows `help`.
+/// Translates a command line. Its first element is the name of the program.
 pub fn normalize(root: &Command, args: Vec<OsString>) -> Vec<OsString> {
     let mut args = args.into_iter();
     let mut done: Vec<OsString> = args.next().into_iter().collect();
     let mut command = root;
+    let mut own = built(root);
     while let Some(arg) = args.next() {
         let text = arg.to_str().unwrap_or_default();
         match flag_name(text) {
-            Some(flag) => push_flag(command, text, flag, &mut args, &mut done),
+            Some(flag) => push_flag(&own, text, flag, &mut args, &mut done),
             None => match command.find_subcommand(&arg) {
                 Some(found) => {
-                    command = found;
+                    (command, own) = (found, built(found));
                     done.push(arg);
                 }
                 None => {
@@ -38,6 +38,14 @@ pub fn normalize(root: &Command, args: Vec<OsString>) -> Vec<OsString> {
         }
     }
     done
+}
+
+/// A command as it is built, if it has arguments. Only then does clap know their numbers of values. To build all
+/// commands would take megabytes of memory.
+fn built(command: &Command) -> Command {
+    let mut own = if command.get_arguments().next().is_some() { command.clone() } else { Command::default() };
+    own.build();
+    own
 }
 
 /// The name of a flag without its dashes. `None` for `-`, `--` and negative numbers.
@@ -99,9 +107,7 @@ mod tests {
             .arg(Arg::new("dev").long("dev").action(ArgAction::SetTrue))
             .arg(Arg::new("server").long("server").num_args(0..=1).require_equals(true))
             .arg(Arg::new("words").num_args(0..));
-        let mut root = Command::new("q").subcommand(Command::new("kv").subcommand(run.clone())).subcommand(run);
-        root.build();
-        root
+        Command::new("q").subcommand(Command::new("kv").subcommand(run.clone())).subcommand(run)
     }
 
     #[test]

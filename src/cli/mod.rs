@@ -233,10 +233,9 @@ fn flag_like(arg: &str) -> bool {
 }
 
 fn parse(args: Vec<OsString>) -> Result<Cli, clap::Error> {
-    let mut root = Cli::command();
-    root.build();
+    let root = Cli::command();
     let args = argv::normalize(&root, args);
-    Cli::from_arg_matches(&Cli::command().try_get_matches_from(args)?)
+    Cli::from_arg_matches(&root.try_get_matches_from(args)?)
 }
 
 async fn dispatch(cx: &mut Context, command: Command) -> anyhow::Result<ExitCode> {
