@@ -467,8 +467,6 @@ pub(crate) const PROXY_LOCAL_CONNECT: Duration = Duration::from_secs(5);
 pub(crate) const PROXY_ATTEMPTS: usize = 3;
 /// The bytes that a proxy reads at once in each direction: two records of TLS.
 pub(crate) const PROXY_BUFFER: usize = 32 * KIB;
-/// What it reads at once until a read has filled that.
-pub(crate) const PROXY_FIRST_BUFFER: usize = 512;
 /// How long a query of a proxy waits for a change. An agent that has fallen silent is noticed after that.
 pub(crate) const PROXY_WAIT: Duration = Duration::from_secs(60);
 /// The pause of a proxy after a failed query or accept, and the shortest time between two queries without news.

@@ -10,6 +10,7 @@ use futures_util::future::BoxFuture;
 use http::StatusCode;
 
 use super::Proxy;
+use super::limit::Destination;
 use super::relay::{buffered, relay};
 use super::settings::{Application, Public};
 use super::watch::{self, Followed, changed, newest};
@@ -90,6 +91,8 @@ async fn serve(
         }
     };
     let relayed = async {
+        let admitted = proxy.open.admit(Destination::Service, public.max_connections);
+        let _admitted = admitted.inspect_err(|error| tracing::warn!(%error, "a client is refused"))?;
         let connect = async {
             match &public.application {
                 Application::Port(host, port) => proxy.dial(host, *port).await,

@@ -5,8 +5,10 @@
 //!
 //! Start with [`run`]. `inbound.rs` decides who may connect, and `outbound.rs` finds an instance of an upstream.
 
+mod defaults;
 mod identity;
 mod inbound;
+mod limit;
 mod outbound;
 mod relay;
 mod settings;
@@ -23,9 +25,9 @@ use futures_util::{FutureExt, TryFutureExt};
 use tokio::sync::{Semaphore, oneshot};
 
 use self::identity::Identity;
-use self::settings::{Public, Settings};
+use self::limit::OpenConnections;
+use self::settings::{Outbound, Public, Settings};
 pub(crate) use self::settings::{Source, find_sidecar};
-use crate::api::sidecar::Upstream;
 use crate::client::http::Http;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -40,13 +42,14 @@ struct Proxy {
     identity: tokio::sync::watch::Receiver<Identity>,
     /// One permit for each connection.
     connections: Arc<Semaphore>,
+    open: OpenConnections,
 }
 
 /// One port of the proxy.
 #[derive(Clone, PartialEq)]
 enum Port {
     Public(Public),
-    Upstream(Upstream),
+    Upstream(Outbound),
 }
 
 /// Runs a proxy, and tells `ready` when its ports are open. If its registration changes, it opens the ports that differ
@@ -60,7 +63,7 @@ pub(crate) async fn run(client: Http, source: Source, ready: oneshot::Sender<()>
     let (identity, policy) = (identity::follow(&client, &service).await?, inbound::follow(&client, &service));
     // Each connection has two sockets.
     let connections = Arc::new(Semaphore::new(affordable(world.disk.open_files(), limits::PROXY_CONNECTIONS, 4)));
-    let proxy = Arc::new(Proxy { world, client, service, identity, connections });
+    let proxy = Arc::new(Proxy { world, client, service, identity, connections, open: OpenConnections::default() });
     let (mut open, mut ready): (Vec<(Port, BoxFuture<'_, Infallible>)>, _) = (Vec::new(), Some(ready));
     loop {
         let Settings { service, public, upstreams } = settings.borrow_and_update().clone();
@@ -92,7 +95,7 @@ pub(crate) async fn run(client: Http, source: Source, ready: oneshot::Sender<()>
         tokio::select! {
             _ = join_all(open.iter_mut().map(|(_, serving)| serving)), if has_any => {}
             () = proxy.world.sleep(limits::PROXY_HANDSHAKE), if !has_all => {}
-            () = watch::changed(&mut settings) => tracing::info!("the registration of the proxy has changed"),
+            () = watch::changed(&mut settings) => tracing::info!("the settings of the proxy have changed"),
         }
     }
 }

@@ -11,11 +11,12 @@ use futures_util::future::BoxFuture;
 use serde::Deserialize;
 
 use super::Proxy;
+use super::limit::Destination;
 use super::relay::{buffered, relay};
-use super::settings::timeout;
+use super::settings::Outbound;
 use super::watch::{self, Followed, newest};
 use crate::api::catalog::ServiceEntry;
-use crate::api::sidecar::{PROXY, Upstream};
+use crate::api::sidecar::PROXY;
 use crate::client::http::{Http, Reply};
 use crate::client::path::Path;
 use crate::error::{Error, Result};
@@ -42,6 +43,7 @@ struct Target {
     name: String,
     discovery: Discovery,
     timeout: Duration,
+    max_connections: Option<u64>,
     /// Counts the connections.
     turn: AtomicUsize,
 }
@@ -61,7 +63,8 @@ fn endpoints(entries: impl IntoIterator<Item = ServiceEntry>) -> impl Iterator<I
 }
 
 /// Opens the local port of an upstream. The result serves it.
-pub(super) async fn listen<'a>(proxy: &'a Arc<Proxy>, upstream: &Upstream) -> Result<BoxFuture<'a, Infallible>> {
+pub(super) async fn listen<'a>(proxy: &'a Arc<Proxy>, port: &Outbound) -> Result<BoxFuture<'a, Infallible>> {
+    let Outbound { ref upstream, connect_timeout: timeout, max_connections } = *port;
     let (name, address) = (upstream.destination_name.clone(), upstream.local_address());
     if !upstream.datacenter.is_empty() && !upstream.datacenter.eq_ignore_ascii_case(&proxy.identity.borrow().datacenter)
     {
@@ -101,16 +104,16 @@ pub(super) async fn listen<'a>(proxy: &'a Arc<Proxy>, upstream: &Upstream) -> Re
     };
     // Proxies begin at different instances.
     let turn = AtomicUsize::new(proxy.world.entropy.below(1 << 16) as usize);
-    let timeout = timeout(&upstream.config, "connect_timeout_ms", limits::PROXY_HANDSHAKE)?;
-    let target = Arc::new(Target { name, discovery, timeout, turn });
+    let target = Arc::new(Target { name, discovery, timeout, max_connections, turn });
     Ok(proxy.accept(listener, move |stream| serve(proxy.clone(), target.clone(), stream)).boxed())
 }
 
 async fn serve(proxy: Arc<Proxy>, target: Arc<Target>, stream: BoxStream) -> io::Result<()> {
+    let warn = |error: &io::Error| tracing::warn!(upstream = target.name, %error, "cannot connect");
+    let destination = Destination::Upstream(target.name.clone());
+    let _admitted = proxy.open.admit(destination, target.max_connections).inspect_err(warn)?;
     // Boxed, because an open connection would keep the room of its handshake.
-    let connected = Box::pin(connect(&proxy, &target)).await;
-    relay(stream, connected.inspect_err(|error| tracing::warn!(upstream = target.name, %error, "cannot connect"))?)
-        .await
+    relay(stream, Box::pin(connect(&proxy, &target)).await.inspect_err(warn)?).await
 }
 
 async fn connect(proxy: &Proxy, target: &Target) -> io::Result<BoxStream> {

@@ -1,15 +1,69 @@
-//! Copies bytes between two connections. A connection that carries little needs little memory.
+//! Copies bytes between two connections. A connection that waits has no buffer.
 
-use std::io;
+use std::future::poll_fn;
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
+use bytes::Bytes;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
+use tokio_util::io::poll_read_buf;
 
-use crate::limits::{PROXY_BUFFER, PROXY_FIRST_BUFFER};
+use crate::limits::PROXY_BUFFER;
 use crate::world::BoxStream;
+
+/// Reads into a new buffer, which is freed if nothing has arrived. It is empty at the end of the stream.
+fn poll_chunk(from: &mut (impl AsyncRead + Unpin), cx: &mut Context<'_>) -> Poll<io::Result<Bytes>> {
+    let mut chunk = Vec::with_capacity(PROXY_BUFFER);
+    poll_read_buf(Pin::new(from), cx, &mut chunk).map_ok(|_| chunk.into())
+}
 
 /// TLS alone would read 4 KiB with each system call.
 pub(super) fn buffered(stream: BoxStream) -> BoxStream {
-    Box::new(BufReader::with_capacity(PROXY_BUFFER, stream))
+    Box::new(Buffered { stream, unread: Bytes::new() })
+}
+
+struct Buffered {
+    stream: BoxStream,
+    unread: Bytes,
+}
+
+impl AsyncRead for Buffered {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        if self.unread.is_empty() {
+            self.unread = ready!(poll_chunk(&mut self.stream, cx))?;
+        }
+        let length = self.unread.len().min(buffer.remaining());
+        // Taking the last bytes takes the buffer.
+        buffer.put_slice(&self.unread.split_to(length));
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for Buffered {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(cx, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write_vectored(cx, parts)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
 }
 
 /// Copies in both directions until both have ended. The end of one direction is passed on.
@@ -19,20 +73,20 @@ pub(super) async fn relay(one: BoxStream, other: BoxStream) -> io::Result<()> {
 }
 
 async fn copy(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin) -> io::Result<()> {
-    let mut buffer = Vec::with_capacity(PROXY_FIRST_BUFFER);
-    while from.read_buf(&mut buffer).await? > 0 {
-        to.write_all(&buffer).await?;
-        to.flush().await?;
-        if buffer.len() == buffer.capacity() && buffer.len() < PROXY_BUFFER {
-            buffer = Vec::with_capacity((buffer.len() * 4).min(PROXY_BUFFER));
+    loop {
+        let chunk = poll_fn(|cx| poll_chunk(&mut from, cx)).await?;
+        if chunk.is_empty() {
+            return to.shutdown().await;
         }
-        buffer.clear();
+        to.write_all(&chunk).await?;
+        to.flush().await?;
     }
-    to.shutdown().await
 }
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::AsyncReadExt;
+
     use super::*;
 
     #[test]
@@ -52,7 +106,8 @@ mod tests {
                 server.write_all(&request).await?;
                 server.shutdown().await
             };
-            let (answer, (), ()) = tokio::try_join!(ask, echo, relay(Box::new(one), Box::new(other))).unwrap();
+            let (answer, (), ()) =
+                tokio::try_join!(ask, echo, relay(buffered(Box::new(one)), Box::new(other))).unwrap();
             assert!(answer == sent);
         })
         .unwrap();

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 use tokio::sync::watch::{Receiver, Sender};
 
+use super::defaults::{Defaults, Fields, FollowedDefaults};
 use super::watch::{self, changed, newest};
 use crate::api::catalog::Service;
-use crate::api::config_entry::{GLOBAL, PROXY_DEFAULTS};
 use crate::api::sidecar::{LOOPBACK, PROXY, Upstream, whole};
 use crate::client::http::Http;
 use crate::client::path::Path;
@@ -27,7 +27,15 @@ pub(crate) enum Source {
 pub(crate) struct Settings {
     pub service: String,
     pub public: Option<Public>,
-    pub upstreams: Vec<Upstream>,
+    pub upstreams: Vec<Outbound>,
+}
+
+/// The port of an upstream.
+#[derive(Clone, PartialEq)]
+pub(crate) struct Outbound {
+    pub upstream: Upstream,
+    pub connect_timeout: Duration,
+    pub max_connections: Option<u64>,
 }
 
 /// The port for other services.
@@ -38,6 +46,7 @@ pub(crate) struct Public {
     pub application: Application,
     pub connect_timeout: Duration,
     pub handshake_timeout: Duration,
+    pub max_connections: Option<u64>,
 }
 
 /// Where the service listens.
@@ -47,28 +56,39 @@ pub(crate) enum Application {
     Socket(PathBuf),
 }
 
-type Fields = Map<String, Value>;
-
 fn number(config: &Fields, key: &str) -> Result<Option<u64>> {
     let parse = |value: &Value| value.as_str().map_or_else(|| whole(value), |text| text.parse().ok());
-    let wrong = || Error::Operator(format!("{key} in the Config of the proxy must be a whole number"));
+    let wrong = || Error::Operator(format!("{key} in the Config of the proxy must be a whole number, 0 or more"));
     config.get(key).map(|value| parse(value).ok_or_else(wrong)).transpose()
 }
 
+/// 0 is no limit.
+fn limit(config: &Fields, key: &str) -> Result<Option<u64>> {
+    Ok(number(config, key)?.filter(|limit| *limit > 0))
+}
+
 /// A time in milliseconds.
-pub(super) fn timeout(config: &Fields, key: &str, default: Duration) -> Result<Duration> {
-    Ok(number(config, key)?.filter(|millis| *millis > 0).map_or(default, Duration::from_millis))
+fn timeout(config: &Fields, key: &str, default: Duration) -> Result<Duration> {
+    Ok(limit(config, key)?.map_or(default, Duration::from_millis))
+}
+
+impl Outbound {
+    fn of(upstream: Upstream, defaults: &Defaults) -> Result<Outbound> {
+        let config = defaults.of_upstream(&upstream.destination_name, &upstream.config);
+        let named = |error| Error::Operator(format!("the upstream {}: {error}", upstream.destination_name));
+        let connect_timeout = timeout(&config, "connect_timeout_ms", limits::PROXY_HANDSHAKE).map_err(named)?;
+        let max_connections = limit(&config, "max_connections").map_err(named)?;
+        Ok(Outbound { upstream, connect_timeout, max_connections })
+    }
 }
 
 impl Settings {
-    /// `defaults` is the `Config` of `proxy-defaults`.
-    fn of(Service { kind, id, address, port, proxy, .. }: &Service, defaults: &Fields) -> Result<Settings> {
+    fn of(Service { kind, id, address, port, proxy, .. }: &Service, defaults: &Defaults) -> Result<Settings> {
         if kind != PROXY {
             return Err(Error::Operator(format!("the service {id:?} is no proxy: use -sidecar-for for its sidecar")));
         }
-        let (mut config, or_loopback) =
-            (defaults.clone(), |host: &str| if host.is_empty() { LOOPBACK } else { host }.to_owned());
-        config.extend(proxy.config.clone());
+        let config = defaults.of_proxy(&proxy.config);
+        let or_loopback = |host: &str| if host.is_empty() { LOOPBACK } else { host }.to_owned();
         let port = number(&config, "bind_port")?.map_or(Ok(*port), u16::try_from);
         let public = Public {
             host: config
@@ -83,8 +103,10 @@ impl Settings {
             },
             connect_timeout: timeout(&config, "local_connect_timeout_ms", limits::PROXY_LOCAL_CONNECT)?,
             handshake_timeout: timeout(&config, "handshake_timeout_ms", limits::PROXY_HANDSHAKE)?,
+            max_connections: limit(&config, "max_inbound_connections")?,
         };
-        let upstreams = proxy.checked_upstreams().map_err(Error::Operator)?.into_iter().map(|(_, one)| one).collect();
+        let upstreams = proxy.checked_upstreams().map_err(Error::Operator)?.into_iter();
+        let upstreams = upstreams.map(|(_, upstream)| Outbound::of(upstream, defaults)).collect::<Result<_>>()?;
         Ok(Settings {
             service: proxy.destination_service_name.clone(),
             public: Some(public).filter(|own| own.port > 0),
@@ -95,26 +117,28 @@ impl Settings {
 
 impl Source {
     pub(super) async fn follow(self, client: &Http) -> Result<Receiver<Settings>> {
-        let path = match self {
-            Source::Given(service) => return Ok(Sender::new(Settings::of(&service, &Fields::new())?).subscribe()),
-            Source::Registered(id) => Path::named("/v1/agent/service/", &id),
+        let is_registered = matches!(self, Source::Registered(_));
+        let (first, mut service) = match self {
+            Source::Given(service) => ((*service).clone(), Sender::new(Some(*service)).subscribe()),
+            Source::Registered(id) => {
+                let path = Path::named("/v1/agent/service/", &id);
+                (watch::get(client, path.clone()).await?, watch::follow(client, path, watch::json::<Service>))
+            }
         };
-        let first: Service = watch::get(client, path.clone()).await?;
-        let entry = Path::new(format!("/v1/config/{PROXY_DEFAULTS}/{GLOBAL}"));
-        let mut defaults = watch::follow(client, entry, |client, reply| match reply.status.as_u16() {
-            404 => Ok(Fields::new()),
-            _ => Ok(watch::json::<Value>(client, reply)?["Config"].as_object().cloned().unwrap_or_default()),
-        });
-        let sender = Sender::new(Settings::of(&first, &newest(&mut defaults).await)?);
-        let (receiver, mut service) = (sender.subscribe(), watch::follow(client, path, watch::json::<Service>));
+        // A service that is no proxy has no destination.
+        Settings::of(&first, &Defaults::default())?;
+        let mut defaults =
+            FollowedDefaults::start(client, &first.proxy.destination_service_name, is_registered).await?;
+        let sender = Sender::new(Settings::of(&first, &defaults.newest().await)?);
+        let receiver = sender.subscribe();
         client.world().spawn(async move {
             loop {
                 tokio::select! {
                     () = sender.closed() => return,
                     () = changed(&mut service) => {}
-                    () = changed(&mut defaults) => {}
+                    () = defaults.changed() => {}
                 }
-                let (service, defaults) = (newest(&mut service).await, newest(&mut defaults).await);
+                let (service, defaults) = (newest(&mut service).await, defaults.newest().await);
                 match Settings::of(&service, &defaults) {
                     Ok(new) if *sender.borrow() == new => {}
                     Ok(new) => drop(sender.send_replace(new)),

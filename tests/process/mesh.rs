@@ -153,6 +153,39 @@ fn a_connection_lasts_while_an_intention_allows_it_and_outlives_roots_and_server
 }
 
 #[test]
+fn limits_of_both_services_count_the_open_connections() {
+    let (mut mesh, local) = (Mesh::start(), free_port());
+    mesh.sidecar("db", echo_server(), json!([]));
+    mesh.sidecar("web", 1, json!([{"DestinationName": "db", "LocalBindPort": local}]));
+    mesh.run("intention create", &["web", "db"]);
+    wait_until("a connection", || connect(local).is_some());
+    let outbound =
+        |most: u8| json!({"Name": "web", "UpstreamConfig": {"Defaults": {"Limits": {"MaxConnections": most}}}});
+    let inbound = |most: u8| json!({"Name": "db", "MaxInboundConnections": most});
+    let set = |mut entry: Value| {
+        entry["Kind"] = "service-defaults".into();
+        assert_eq!(mesh.host.put("/v1/config?token=root", entry.to_string()).status, 200);
+    };
+    let mut open = Vec::new();
+    for (limited, unlimited) in [(inbound(2), inbound(0)), (outbound(2), outbound(0))] {
+        wait_until("three connections", || {
+            open.extend(connect(local));
+            open.len() == 3
+        });
+        set(limited);
+        wait_until("the limit", || (0..5).all(|_| connect(local).is_none()));
+        assert!(open.iter().all(echoes), "open connections go on");
+        open.truncate(1);
+        wait_until("a second connection", || {
+            open.extend(connect(local));
+            open.len() == 2
+        });
+        assert!(connect(local).is_none());
+        set(unlimited);
+    }
+}
+
+#[test]
 fn every_request_for_a_certificate_needs_the_right_and_its_key_stays_on_the_agent() {
     let mesh = Mesh::start();
     let secret = |service| mesh.token(service)["SecretID"].as_str().unwrap().to_owned();
