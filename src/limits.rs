@@ -480,7 +480,7 @@ pub(crate) const PROXY_THREADS: usize = 8;
 pub(crate) const ETCD_STREAMS: u32 = 4096;
 /// Connections from one address. One kube-apiserver holds about 60, and one more for each custom resource.
 pub(crate) const ETCD_CONNECTIONS_PER_CLIENT: usize = 2048;
-/// Eighths of the open files that its connections may take.
+/// Eighths of the open files that its connections may take. They are part of [`HTTP_FILES`].
 pub(crate) const ETCD_FILES: usize = 1;
 /// The smallest history. It holds several of the largest values, so that no put cancels a watch.
 pub(crate) const MIN_ETCD_HISTORY_BYTES: i64 = 16 * MIB as i64;

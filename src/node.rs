@@ -310,6 +310,7 @@ async fn edges(
         telemetry: config.telemetry.clone(),
         dns_addrs: dns.addrs().into(),
         enable_debug: config.enable_debug,
+        ceded_files: if config.etcd.is_some() { crate::limits::ETCD_FILES } else { 0 },
         mesh: config.mesh.clone(),
         opened: Some(opened.clone()),
         background: background.map(|background| (background, worker_threads(world, config))),

@@ -219,6 +219,8 @@ pub(crate) struct Options {
     pub dns_addrs: Vec<SocketAddr>,
     pub enable_debug: bool,
     pub mesh: crate::config::Mesh,
+    /// Eighths of the open files that the API leaves to another port.
+    pub ceded_files: usize,
     /// Where long answers are made, and its number of threads.
     pub background: Option<(World, usize)>,
     /// No connection is accepted until its sender is dropped.

@@ -97,7 +97,7 @@ pub(crate) async fn serve_federated(
     }
     let (stop, stopping) = watch::channel(false);
     let opened = options.opened.clone();
-    let per_client = config.connections_per_client;
+    let (per_client, files) = (config.connections_per_client, limits::HTTP_FILES - options.ceded_files);
     let offload = options
         .background
         .as_ref()
@@ -150,7 +150,7 @@ pub(crate) async fn serve_federated(
         world.spawn(enforcement::follow(edge.clone()));
     }
     let router = Arc::new(router::Router::new(&edge));
-    let most = affordable(world.disk.open_files(), limits::HTTP_CONNECTIONS, limits::HTTP_FILES);
+    let most = affordable(world.disk.open_files(), limits::HTTP_CONNECTIONS, files);
     let seats = Seats::new(most, per_client);
     for (listener, loopback, tls) in listeners {
         let (world, router, stopping, seats) = (world.clone(), router.clone(), stopping.clone(), seats.clone());
