@@ -19,8 +19,12 @@ struct Etcd {
 
 impl Etcd {
     fn start(more: &[&str]) -> Etcd {
+        Etcd::start_with(&[&["-dev"], more].concat())
+    }
+
+    fn start_with(args: &[&str]) -> Etcd {
         let port = free_port();
-        let agent = Agent::start(&[&["-dev", &format!("-hcl=ports {{ etcd = {port} }}")], more].concat());
+        let agent = Agent::start(&[args, &[&format!("-hcl=ports {{ etcd = {port} }}")]].concat());
         let etcd = Etcd { agent, port: ([127, 0, 0, 1], port).into(), token: "root".into() };
         wait_until("its URL", || etcd.call("cluster/member/list", json!({}))["members"][0]["clientURLs"].is_array());
         etcd
@@ -111,6 +115,27 @@ fn a_watch_gets_the_compacted_revision_then_progress_then_the_end_of_a_lease() {
     assert_eq!([&ended["kv"]["mod_revision"], &ended["prev_kv"]["lease"]], ["5", "7"]);
     assert_eq!(etcd.call("lease/keepalive", json!({"ID": 7}))["result"].get("TTL"), None);
     assert_eq!(etcd.call("lease/timetolive", json!({"ID": 7}))["TTL"], "-1");
+}
+
+#[test]
+fn a_stop_ends_a_watch_and_it_resumes_after_the_restart_without_a_gap() {
+    let data = tempfile::tempdir().unwrap();
+    let args = ["-server", "-bootstrap", "-data-dir", data.path().to_str().unwrap()];
+    let from = |start: u8| [json!({"create_request": {"key": "YQ==", "start_revision": start}})];
+    let mut etcd = Etcd::start_with(&args);
+    let mut watch = etcd.watch(&from(2)).skip(1);
+    etcd.put("a", "1");
+    assert_eq!(watch.next().unwrap()["events"], json!([{"kv": row("a", "1", (2, 2, 1))}]));
+    etcd.put("a", "2");
+    etcd.agent.signal("TERM");
+    assert_eq!(watch.last().unwrap()["header"], Value::Null, "the last line is an error");
+    etcd.agent.wait();
+
+    let etcd = Etcd::start_with(&args);
+    etcd.put("b", "other");
+    let mut watch = etcd.watch(&[&from(3)[..], &[json!({"progress_request": {}})]].concat()).skip(1);
+    assert_eq!(watch.next().unwrap()["events"], json!([{"kv": row("a", "2", (2, 3, 2))}]));
+    assert_eq!(watch.next().unwrap(), json!({"header": "4", "watch_id": "-1"}));
 }
 
 #[test]

@@ -37,6 +37,8 @@ const SOON: Duration = Duration::from_secs(20);
 #[derive(Debug, Default)]
 pub struct Etcd {
     clients: u32,
+    /// Whether watches speak HTTP/2 as gRPC does, and not HTTP/1.1 as Patroni does.
+    is_http2: bool,
     ledger: Mutex<Ledger>,
     events: AtomicU64,
 }
@@ -44,7 +46,8 @@ pub struct Etcd {
 #[async_trait]
 impl Workload for Etcd {
     fn draw(seed: u64) -> Self {
-        Etcd { clients: if Rng::named(seed, "etcd").chance(400) { 5 } else { 0 }, ..Etcd::default() }
+        let clients = if Rng::named(seed, "etcd").chance(400) { 5 } else { 0 };
+        Etcd { clients, is_http2: Rng::named(seed, "etcd-watch").chance(500), ..Etcd::default() }
     }
 
     fn about(&self) -> About {
@@ -57,7 +60,7 @@ impl Workload for Etcd {
     }
 
     fn drawn(&self) -> String {
-        "two write, two watch, and one holds leases".into()
+        format!("two write, two watch over HTTP/{}, and one holds leases", if self.is_http2 { "2" } else { "1.1" })
     }
 
     fn fits(&self, setup: &Setup) -> bool {
@@ -92,7 +95,7 @@ impl Workload for Etcd {
         for server in client.nodes.clone() {
             client.http.turn_to(server);
             let retry = calm.retry(SOON);
-            while retry.again(watcher::sees_a_write(&mut client).await).await? {}
+            while retry.again(watcher::sees_a_write(&mut client, self.is_http2).await).await? {}
         }
         Ok(())
     }
