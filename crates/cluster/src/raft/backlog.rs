@@ -24,7 +24,7 @@ impl Backlog {
     /// [`Error::Busy`] if the queue stands, or if the turn does not come within [`limits::ADMISSION_WAIT`].
     pub async fn wait<T>(&self, world: &World, turn: impl Future<Output = T>) -> Result<T> {
         let mut turn = pin!(turn);
-        if let Some(admitted) = poll_immediate(&mut turn).await {
+        if let Some(admitted) = poll_immediate(tokio::task::unconstrained(&mut turn)).await {
             return Ok(admitted);
         }
         let _waiting = self.join(world.clock.now()).ok_or_else(busy)?;
