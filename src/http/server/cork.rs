@@ -39,7 +39,10 @@ impl Cork {
     pub fn poll_send(&self, world: &World, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut corked = self.lock();
         if corked.buffer.len() == PING_ACK.len() + 8 && corked.buffer.starts_with(&PING_ACK) {
+            // TLS may still hold earlier frames.
+            ready!(Pin::new(&mut corked.stream).poll_flush(cx))?;
             ready!(corked.ack_due.get_or_insert_with(|| world.sleep(limits::HTTP2_DELAYED_ACK)).as_mut().poll(cx));
+            corked.ack_due = None;
         }
         ready!(corked.poll_drain(cx))?;
         Pin::new(&mut corked.stream).poll_flush(cx)

@@ -6,12 +6,12 @@ use std::convert::Infallible;
 use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
 use std::task::Poll;
 
 use axum::body::Body;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, select};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use http::header::HOST;
@@ -22,7 +22,7 @@ use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::sync::watch;
-use tokio::task::unconstrained;
+use tokio::task::coop::{has_budget_remaining, unconstrained};
 
 use super::cork::Cork;
 use super::listener::{Answers, Client, holding};
@@ -38,15 +38,31 @@ enum Ended {
 }
 
 /// The streams that hyper has accepted, and that do not run yet.
-#[derive(Clone, Default)]
-struct Accepted(Arc<Mutex<Vec<BoxFuture<'static, Ended>>>>);
+type Queue = Mutex<Vec<BoxFuture<'static, Ended>>>;
+
+/// Adds streams to the queue. Each of them keeps a clone, so a strong reference would be a cycle.
+#[derive(Clone)]
+struct Accepted(Weak<Queue>);
 
 impl<F: Future + Send + 'static> Executor<F> for Accepted {
     fn execute(&self, stream: F) {
+        let Some(queue) = self.0.upgrade() else { return };
         // A panic resets only its own stream.
         let stream = AssertUnwindSafe(stream).catch_unwind().map(|_| Ended::Stream).boxed();
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(stream);
+        queue.lock().unwrap_or_else(PoisonError::into_inner).push(stream);
     }
+}
+
+/// Makes a [`FuturesUnordered`] yield when the task has used up its turn. tokio's own deferred wakes would let it poll
+/// all its other members in vain, and reverse their order.
+fn cooperative(mut member: BoxFuture<'_, Ended>) -> impl Future<Output = Ended> {
+    poll_fn(move |cx| {
+        if has_budget_remaining() {
+            return member.poll_unpin(cx);
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    })
 }
 
 pub(super) async fn serve<R: Answers>(
@@ -56,26 +72,27 @@ pub(super) async fn serve<R: Answers>(
     client: Client,
     stream: BoxStream,
 ) {
-    let (accepted, cork) = (Accepted::default(), Cork::new(stream));
-    let connection = run_connection(world.clone(), router, stopping, client, cork.clone(), accepted.clone());
+    let (queue, cork) = (Arc::<Queue>::default(), Cork::new(stream));
+    let accepted = Accepted(Arc::downgrade(&queue));
+    let connection = run_connection(world.clone(), router, stopping, client, cork.clone(), accepted);
     let mut connection = pin!(connection);
     // A socket keeps only one waker for writing. So one future does all the writing.
     let connection = poll_fn(|cx| {
         let has_ended = connection.as_mut().poll(cx).is_ready();
-        // The streams may have used up this task's turn.
+        // The connection may have used up this task's turn.
         let sent = unconstrained(poll_fn(|cx| cork.poll_send(&world, cx))).poll_unpin(cx);
         if has_ended || matches!(sent, Poll::Ready(Err(_))) { Poll::Ready(Ended::Connection) } else { Poll::Pending }
     });
-    let mut running = FuturesUnordered::from_iter([connection.boxed()]);
+    let mut running = FuturesUnordered::from_iter([cooperative(connection.boxed())]);
     poll_fn(|cx| {
         while let Poll::Ready(Some(ended)) = running.poll_next_unpin(cx) {
             if ended == Ended::Connection {
                 return Poll::Ready(());
             }
         }
-        let mut new = accepted.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut new = queue.lock().unwrap_or_else(PoisonError::into_inner);
         if !new.is_empty() {
-            running.extend(new.drain(..));
+            running.extend(new.drain(..).map(cooperative));
             cx.waker().wake_by_ref();
         }
         Poll::Pending
@@ -122,12 +139,13 @@ async fn run_connection<R: Answers>(
     };
     tokio::select! {
         biased;
+        _ = stopping.wait_for(|stopping| *stopping) => {}
         _ = connection.as_mut() => return,
         () = idle => {}
-        _ = stopping.wait_for(|stopping| *stopping) => {}
     }
     connection.as_mut().graceful_shutdown();
-    world.timeout(limits::SHUTDOWN_GRACE, connection).await;
+    // The timer comes first, because a client that never pauses uses up each turn.
+    select(world.sleep(limits::SHUTDOWN_GRACE), connection).await;
 }
 
 /// Moves the host from the target into its header, where all other code looks for it.
@@ -146,6 +164,7 @@ mod tests {
 
     use bytes::Bytes;
     use http_body_util::BodyExt;
+    use tokio::io::AsyncWriteExt;
 
     use super::*;
     use crate::forward::Tasks;
@@ -161,6 +180,24 @@ mod tests {
             assert!(request.uri() != "/panic", "in a handler");
             Response::new(Bytes::from(vec![7; LARGE]).into())
         }
+    }
+
+    #[test]
+    fn a_stream_that_is_accepted_as_its_connection_ends_is_freed() {
+        let run = block_on(async |world| {
+            let ((mut near, far), (_stop, stopping)) = (tokio::io::duplex(1_000), watch::channel(false));
+            let headers = |id: u8, block: &[u8]| [&[0, 0, block.len() as u8, 1, 4, 0, 0, 0, id], block].concat();
+            let (preface, settings) = (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", [0, 0, 0, 4, 0, 0, 0, 0, 0]);
+            // hyper ends the connection at a CONNECT with a content length.
+            let (get, connect) =
+                (headers(1, b"\x82\x86\x84\x01\x01a"), headers(3, b"\x02\x07CONNECT\x01\x01a\x5c\x011"));
+            near.write_all(&[&preface[..], &settings, &get, &connect].concat()).await.unwrap();
+            let (router, client) = (Arc::new(Large), Client { address: [127, 0, 0, 1].into(), loopback: true });
+            let served = Box::pin(serve(world.clone(), router.clone(), stopping, client, Box::new(far)));
+            world.timeout(Duration::from_secs(60), served).await.unwrap();
+            assert_eq!(Arc::strong_count(&router), 1);
+        });
+        run.unwrap();
     }
 
     /// The client's windows are so large that it sends nothing while it reads. Only the socket wakes the server.
