@@ -30,10 +30,12 @@ impl Defaults {
         config
     }
 
-    /// The `Config` of an upstream: its own over the override for its name, over that of all upstreams.
-    pub fn of_upstream(&self, name: &str, own: &Fields) -> Fields {
+    /// The `Config` of an upstream: its own over the override for its service, over that of all upstreams. A prepared
+    /// query has no `service`.
+    pub fn of_upstream(&self, service: Option<&str>, own: &Fields) -> Fields {
         let (all, mut config) = (&self.service["UpstreamConfig"], Fields::new());
-        let overrides = all["Overrides"].as_array().into_iter().flatten().filter(|layer| layer["Name"] == name);
+        let overrides =
+            all["Overrides"].as_array().into_iter().flatten().filter(|layer| layer["Name"].as_str() == service);
         for layer in std::iter::once(&all["Defaults"]).chain(overrides) {
             fill(&mut config, "connect_timeout_ms", &layer["ConnectTimeoutMs"]);
             fill(&mut config, "max_connections", &layer["Limits"]["MaxConnections"]);
@@ -117,11 +119,14 @@ mod tests {
         let inbound = |own| Value::from(defaults.of_proxy(&fields(own)));
         assert_eq!(inbound(json!({})), json!({"max_inbound_connections": 2, "local_connect_timeout_ms": 7}));
         assert_eq!(inbound(json!({"max_inbound_connections": 3}))["max_inbound_connections"], 3);
-        let most = |name, own| defaults.of_upstream(name, &fields(own))["max_connections"].clone();
+        let most = |name, own| defaults.of_upstream(Some(name), &fields(own))["max_connections"].clone();
         let own = json!({"max_connections": 3});
         assert_eq!([most("api", json!({})), most("db", json!({}))], [1, 2]);
         assert_eq!([most("db", json!({"limits": own})), most("db", json!({"Limits": [own]}))], [3, 3]);
         assert_eq!(most("db", json!({"limits": {"max_connections": 0}})), 0);
-        assert_eq!(defaults.of_upstream("db", &Fields::new())["connect_timeout_ms"], 7);
+        assert_eq!(
+            Value::from(defaults.of_upstream(None, &Fields::new())),
+            json!({"connect_timeout_ms": 7, "max_connections": 1})
+        );
     }
 }

@@ -10,6 +10,7 @@ use crate::sync::{Mutex, MutexGuard, PoisonError};
 pub(super) enum Destination {
     Service,
     Upstream(String),
+    Query(String),
 }
 
 /// It outlives the ports, so a new limit counts the connections that are open.

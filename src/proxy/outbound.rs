@@ -110,7 +110,10 @@ pub(super) async fn listen<'a>(proxy: &'a Arc<Proxy>, port: &Outbound) -> Result
 
 async fn serve(proxy: Arc<Proxy>, target: Arc<Target>, stream: BoxStream) -> io::Result<()> {
     let warn = |error: &io::Error| tracing::warn!(upstream = target.name, %error, "cannot connect");
-    let destination = Destination::Upstream(target.name.clone());
+    let destination = match target.discovery {
+        Discovery::Service(_) => Destination::Upstream(target.name.clone()),
+        Discovery::Query(_) => Destination::Query(target.name.clone()),
+    };
     let _admitted = proxy.open.admit(destination, target.max_connections).inspect_err(warn)?;
     // Boxed, because an open connection would keep the room of its handshake.
     relay(stream, Box::pin(connect(&proxy, &target)).await.inspect_err(warn)?).await

@@ -74,7 +74,8 @@ fn timeout(config: &Fields, key: &str, default: Duration) -> Result<Duration> {
 
 impl Outbound {
     fn of(upstream: Upstream, defaults: &Defaults) -> Result<Outbound> {
-        let config = defaults.of_upstream(&upstream.destination_name, &upstream.config);
+        let service = (upstream.destination_type != "prepared_query").then_some(&*upstream.destination_name);
+        let config = defaults.of_upstream(service, &upstream.config);
         let named = |error| Error::Operator(format!("the upstream {}: {error}", upstream.destination_name));
         let connect_timeout = timeout(&config, "connect_timeout_ms", limits::PROXY_HANDSHAKE).map_err(named)?;
         let max_connections = limit(&config, "max_connections").map_err(named)?;
