@@ -105,27 +105,32 @@ impl Watcher<'_> {
         let requests = [json!({"create_request": create}), json!({"progress_request": {}})];
         let (began, stay) = (trace::now(), Duration::from_secs(*client.rng.pick(&[1, 5, 60])));
         let mut lines = Lines::open(client, self.workload.is_http2, &requests).await?;
-        let (mut heard, mut leaderless, mut overdue) = (began, None, None);
-        while client.shared.storms() && trace::now() < (began + stay).min(heard + SILENCE) {
+        // How often in a row the server has denied a leader, and its revision when it should have ended the watch.
+        let (mut heard, mut denials, mut overdue) = (began, 0, None);
+        while client.shared.storms()
+            && (trace::now() < began + stay || denials > 0 || overdue.is_some())
+            && trace::now() < heard + SILENCE
+        {
             let Some(line) = client.world.timeout(POLL, lines.next()).await else {
-                leaderless = self.lacks_leader(client).await.then(|| leaderless.unwrap_or(trace::now()));
-                overdue = overdue.filter(|_| leaderless.is_some());
-                if overdue.is_some_and(|at| trace::now() > at + POLL * 4) {
-                    let server = client.http.server();
-                    client.shared.contradict(
-                        "E3",
-                        format!("{server} has no leader since {leaderless:?}, and its watch goes on"),
-                    );
-                    return None;
-                }
+                let is_suspect = denials > 0 || trace::now() > heard + POLL * 4;
+                let leaderless_at = if is_suspect { revision_without_leader(client).await } else { None };
+                denials = leaderless_at.map_or(0, |_| denials + 1);
+                overdue = overdue.or(leaderless_at.filter(|_| POLL * denials > LEADERLESS));
                 continue;
             };
-            let (line, now) = (line?, trace::now());
+            let line = line?;
+            heard = trace::now();
             if line["error"]["message"] == "etcdserver: no leader" {
                 reached::note(Situation::EtcdNoLeader);
             }
-            (heard, overdue) = (now, overdue.or(leaderless.filter(|since| now > *since + LEADERLESS).map(|_| now)));
             let message = Some(&line["result"]).filter(|message| message.is_object())?;
+            if let Some(last) = overdue.filter(|last| revision(message) > *last) {
+                let server = client.http.server();
+                let sentence =
+                    format!("{server} had no leader for {LEADERLESS:?} at revision {last}, and its watch goes on");
+                client.shared.contradict("E3", sentence);
+                return None;
+            }
             if message["canceled"] == true {
                 reached::note(Situation::EtcdCompacted);
                 let compacted = number(&message["compact_revision"]);
@@ -138,16 +143,6 @@ impl Watcher<'_> {
             }
         }
         None
-    }
-
-    /// Whether the server answers at once that it has no leader. It is asked only while the watch is behind.
-    async fn lacks_leader(&self, client: &mut Client) -> bool {
-        if self.key.is_some() || hold(&self.workload.ledger).newest() <= self.position {
-            return false;
-        }
-        let asked = trace::now();
-        let status = call(client, "maintenance/status", json!({})).await;
-        status.is_ok_and(|status| status["leader"].is_null()) && trace::now() < asked + POLL
     }
 
     /// Judges a message with events or with progress.
@@ -187,6 +182,13 @@ impl Watcher<'_> {
         };
         Err(Wrong { guarantee, since: self.since, sentence })
     }
+}
+
+/// The revision of a server that answers at once that it has no leader.
+async fn revision_without_leader(client: &mut Client) -> Option<u64> {
+    let asked = trace::now();
+    let status = call(client, "maintenance/status", json!({})).await.ok()?;
+    (status["leader"].is_null() && trace::now() < asked + POLL).then(|| revision(&status))
 }
 
 /// Whether a new watch gets the event of a write.
