@@ -307,6 +307,8 @@ pub const KEPT_LOOK: Duration = Duration::from_secs(60);
 pub const KEPT_AGAIN: Duration = Duration::from_secs(10);
 /// How often a client agent probes a server that it uses. With [`SERVER_SLOW`], it leaves a silent one within 1.5 s.
 pub(crate) const SERVER_PROBE_INTERVAL: Duration = Duration::from_millis(500);
+/// How often a server checks whether it lags, and so needs the other servers.
+pub(crate) const RELAY_POLL: Duration = Duration::from_millis(500);
 /// Other servers are preferred to one that takes longer for a probe. TCP repeats a lost segment twice in this time.
 pub(crate) const SERVER_SLOW: Duration = Duration::from_secs(1);
 /// A server that takes longer for a probe would fail a DNS lookup too, so names with another source do not wait for it.

@@ -30,7 +30,7 @@ pub(super) const ENTRIES: HeaderName = HeaderName::from_static("x-quorate-entrie
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Status {
     Healthy,
-    /// It responds, but hears no leader.
+    /// It responds, but hears no leader or lags behind it.
     Leaderless,
     Unprobed,
     /// No response within [`limits::SERVER_SLOW`].
@@ -52,6 +52,11 @@ pub(super) struct Health {
 impl Health {
     pub fn status(&self, server: Server) -> Status {
         self.statuses.borrow().get(&server).copied().unwrap_or(Status::Unprobed)
+    }
+
+    /// Whether any server has this status.
+    pub fn has(&self, status: Status) -> bool {
+        self.statuses.borrow().values().any(|own| *own == status)
     }
 
     /// Whether probes have shown that `other` responds, and is better than `server`.
@@ -115,7 +120,13 @@ pub(super) async fn monitor(inner: Arc<Inner>) {
     let (mut probes, mut probed) = (FuturesUnordered::new(), BTreeSet::new());
     loop {
         let changed = inner.health.changed();
-        for server in inner.health.select(inner.known()).into_iter().filter(|server| probed.insert(*server)) {
+        let needed = members.are_needed();
+        if !needed {
+            // Each connection ends after its last answer.
+            inner.links.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        }
+        let known = if needed { inner.known() } else { Vec::new() };
+        for server in inner.health.select(known).into_iter().filter(|server| probed.insert(*server)) {
             probes.push(async move {
                 let interval = inner.world.sleep(limits::SERVER_PROBE_INTERVAL);
                 probe(inner, server).await;
@@ -129,7 +140,7 @@ pub(super) async fn monitor(inner: Arc<Inner>) {
                 probed.remove(&server);
             }
             () = changed => {}
-            Ok(()) = members.changed() => {}
+            () = members.changed(&inner.world) => {}
         }
     }
 }
@@ -172,7 +183,7 @@ pub(crate) fn probe_response(store: &Store, request: &Request<Body>) -> Option<R
         return None;
     }
     let raft = store.figures().raft;
-    let leader = store.leader().filter(|_| raft.knows_leader).unwrap_or_default();
+    let leader = store.leader().filter(|_| store.knows_leader()).unwrap_or_default();
     let mut response = Response::new(Body::from(serde_json::Value::from(leader).to_string()));
     if raft.last_contact.is_some_and(|age| age <= limits::ENTRIES_MAX_AGE) {
         response.headers_mut().insert(ENTRIES, store.entries().into());

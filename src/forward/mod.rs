@@ -1,5 +1,5 @@
-//! The one way from a client agent to a server, and from a server to another datacenter (`remote.rs`), for whole HTTP
-//! requests and for calls.
+//! The one way from a client agent to a server, for whole HTTP requests and for calls. A server takes it to another
+//! datacenter (`remote.rs`), and to the other servers while it lags (`relay.rs`).
 //!
 //! A client agent has no data. It sends requests as HTTP/2 over a stream of [`rpc`], and the answers come back the same
 //! way, also if they wait or never end. One connection to each server carries all requests, and another one all calls.
@@ -16,6 +16,7 @@ mod calls;
 mod health;
 mod pipe;
 mod question;
+mod relay;
 mod remote;
 mod request_ids;
 mod retry;
@@ -57,6 +58,7 @@ use retry::{Outcome, Rule};
 pub use cache::{Age, AnswerCache};
 pub(crate) use health::probe_response;
 pub(crate) use question::with as with_parameters;
+pub(crate) use relay::{RELAYED, Relay};
 pub(crate) use retry::Retry;
 pub use shared_queries::SharedQueries;
 pub use streams::Streams;
@@ -99,6 +101,45 @@ impl Drop for Monitor {
 /// The address and the id of a server.
 type Server = (SocketAddr, Uuid);
 
+/// Who knows the servers.
+#[derive(Clone)]
+enum Servers {
+    Gossip(watch::Receiver<Members>),
+    /// This node is one of them, and needs the others only while it lags.
+    Raft(Store),
+}
+
+impl Servers {
+    fn list(&self) -> Vec<Server> {
+        match self {
+            Servers::Gossip(members) => {
+                let members = members.borrow().clone();
+                members.iter().filter_map(|member| member.server().map(|address| (address, member.id))).collect()
+            }
+            Servers::Raft(store) => store.raft().other_servers(),
+        }
+    }
+
+    fn are_needed(&self) -> bool {
+        match self {
+            Servers::Gossip(_) => true,
+            Servers::Raft(store) => store.raft().lags(),
+        }
+    }
+
+    /// Waits until the list or the need may have changed.
+    async fn changed(&mut self, world: &World) {
+        match self {
+            Servers::Gossip(members) => {
+                if members.changed().await.is_err() {
+                    std::future::pending().await
+                }
+            }
+            Servers::Raft(_) => world.sleep(limits::RELAY_POLL).await,
+        }
+    }
+}
+
 struct Inner {
     world: World,
     identity: rpc::Identity,
@@ -106,7 +147,7 @@ struct Inner {
     /// The name of the node, as a header can carry it.
     name: HeaderValue,
     pool: Pool,
-    members: watch::Receiver<Members>,
+    members: Servers,
     links: Mutex<BTreeMap<Server, Link>>,
     health: Health,
     request_ids: RequestIds,
@@ -169,14 +210,14 @@ impl Forwarder {
     }
 
     fn following(world: &World, identity: &rpc::Identity, name: &str, members: watch::Receiver<Members>) -> Forwarder {
-        Forwarder::start(world, identity, name, members, None)
+        Forwarder::start(world, identity, name, Servers::Gossip(members), None)
     }
 
     fn start(
         world: &World,
         identity: &rpc::Identity,
         name: &str,
-        members: watch::Receiver<Members>,
+        members: Servers,
         remote: Option<Remote>,
     ) -> Forwarder {
         let inner = Arc::new(Inner {
@@ -267,9 +308,7 @@ impl Inner {
     /// The live servers in an order that depends on this node. So each server is the first choice for a part of the
     /// nodes, and remains it.
     fn known(&self) -> Vec<Server> {
-        let members = self.members.borrow().clone();
-        let mut servers: Vec<_> =
-            members.iter().filter_map(|member| member.server().map(|address| (address, member.id))).collect();
+        let mut servers = self.members.list();
         let place = |id: &Uuid| XxHash3_128::oneshot(&[self.identity.node.into_bytes(), id.into_bytes()].concat());
         servers.sort_by_cached_key(|(_, id)| place(id));
         servers

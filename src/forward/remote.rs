@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::health::Status;
-use super::{Content, Forwarder, Inner};
+use super::{Content, Forwarder, Inner, Servers};
 use crate::error::{Error, Result};
 use crate::gossip::Datacenter;
 use crate::limits;
@@ -64,12 +64,12 @@ impl Forwarder {
     pub(crate) fn to_datacenter(world: &World, name: &str, datacenter: &Datacenter) -> Forwarder {
         let room = Semaphore::new(limits::WAN_QUEUE_BYTES);
         let remote = Remote { datacenter: datacenter.name.clone(), room, open: AtomicU64::new(0) };
-        Forwarder::start(world, &datacenter.identity, name, datacenter.servers.clone(), Some(remote))
+        Forwarder::start(world, &datacenter.identity, name, Servers::Gossip(datacenter.servers.clone()), Some(remote))
     }
 
     /// Whether it leads to the datacenter as gossip knows it now. One that has left and returned needs a new forwarder.
     pub(crate) fn leads_to(&self, datacenter: &Datacenter) -> bool {
-        self.inner.members.same_channel(&datacenter.servers)
+        matches!(&self.inner.members, Servers::Gossip(members) if members.same_channel(&datacenter.servers))
     }
 
     /// The number of HTTP requests that wait for the other datacenter.

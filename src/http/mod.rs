@@ -234,6 +234,8 @@ pub(crate) struct Edge {
     options: Options,
     autopilot: v1::metrics::Autopilot,
     backend: Backend,
+    /// Only a server has one.
+    relay: Option<crate::forward::Relay>,
     /// The name and the datacenter of this node, which the callers of its requests share.
     names: (Arc<str>, Arc<str>),
     traffic: Traffic,

@@ -92,12 +92,14 @@ pub(crate) const BACKLOG_AGE: Duration = Duration::from_secs(1);
 pub const WRITE_WAIT: Duration = Duration::from_secs(10);
 /// How long a request waits for a leader before the answer is `No cluster leader`. Consul's `rpc_hold_timeout`.
 pub const LEADER_WAIT: Duration = Duration::from_secs(7);
+/// How long a write waits on a leader whose lease has lapsed. Between distant servers, the next heartbeat renews it.
+pub(crate) const LEASE_WAIT: Duration = Duration::from_secs(1);
 /// Pause before a new leader checks again whether it is ready.
 pub const LEADER_RETRY: Duration = Duration::from_millis(10);
 /// Linearizable reads that wait for the next read-index round. Further reads wait before they join.
 pub const READ_QUEUE: usize = 65_536;
-/// How long one read-index round may take.
-pub const READ_ROUND: Duration = Duration::from_secs(2);
+/// How long one read-index round may take. That of a follower can wait for two rounds of the leader.
+pub const READ_ROUND: Duration = Duration::from_secs(3);
 /// How long a linearizable read waits for its read-index round.
 pub const READ_WAIT: Duration = Duration::from_secs(10);
 
@@ -130,7 +132,9 @@ pub const CHECKPOINT_LOG_BYTES: u64 = 32 * MIB as u64;
 pub const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
 /// Bytes of log that are kept before the checkpoint, for followers that lag. `raft_trailing_logs` can reduce it.
 pub const KEEP_LOG_BYTES: u64 = 8 * MIB as u64;
-/// With a longer log, writes are refused: it means that checkpoints fail.
+/// Bytes of log that a leader keeps for a follower that answers. One that is further behind gets a snapshot.
+pub(crate) const FOLLOWER_LOG_BYTES: u64 = 48 * MIB as u64;
+/// With a longer log, writes are refused: it means that checkpoints fail. A follower takes twice as much.
 pub const MAX_LOG_BYTES: u64 = 256 * MIB as u64;
 /// Cache of the checkpoint's database, in bytes. A checkpoint is read once, from start to end, so more would not help.
 pub const CHECKPOINT_CACHE_BYTES: u64 = MIB as u64;
@@ -151,6 +155,34 @@ pub const HEARTBEAT: Duration = Duration::from_millis(100);
 /// lease ends, which is twice this after its last message. So a follower waits for 1.05 to 1.4 s, which is more than
 /// ten heartbeats, and writes continue within 1.5 s after the leader has failed.
 pub const ELECTION: Duration = Duration::from_millis(350);
+/// How long the answer to a heartbeat may take, at `raft_multiplier` 1. Far above a round trip of 300 ms. A follower has
+/// one open heartbeat at a time, so this and [`HEARTBEAT`] must fit into the leader's lease, which is twice [`ELECTION`].
+pub(crate) const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long the answer to a vote may take, at `raft_multiplier` 1. It includes a sync of the voter.
+pub(crate) const VOTE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Above every time that `raft/network.rs` allows for a heartbeat or a vote, with the first contact before it.
+pub(crate) const RAFT_CALL_TIMEOUT: Duration = Duration::from_secs(15);
+/// A leader stops its heartbeats after this time without a majority, at `raft_multiplier` 1. Above the longest gap
+/// between two answers that arrive in time.
+pub(crate) const QUORUM_LOSS: Duration = Duration::from_millis(1_500);
+/// For how long, and for how long it then tries again. An election among distant servers fits into it.
+pub(crate) const QUORUM_LOSS_PAUSE: Duration = Duration::from_millis(2_500);
+/// A server lags if its state can be older than this and two leases of a leader.
+pub(crate) const LAG: Duration = Duration::from_secs(2);
+/// How often a server checks whether it is fit to lead.
+pub(crate) const FITNESS_POLL: Duration = Duration::from_millis(250);
+/// A server is not fit to lead if a write of its log takes this long.
+pub(crate) const SLOW_SYNC: Duration = Duration::from_secs(2);
+/// How long that counts if no other write follows.
+pub(crate) const SLOW_SYNC_MEMORY: Duration = Duration::from_secs(10);
+/// While a write of the log has waited this long, a server accepts no more entries.
+pub(crate) const DISK_STALL: Duration = Duration::from_secs(5);
+/// After this time it takes no part in raft at all, so that no messages pile up behind the write.
+pub(crate) const DISK_HALT: Duration = Duration::from_secs(60);
+/// A leader hands over if an entry is not committed in this time, because its own network may be the cause.
+pub(crate) const COMMIT_STALL: Duration = Duration::from_secs(5);
+/// It does so at most once in this time, because all servers may be equally slow.
+pub(crate) const COMMIT_STALL_PAUSE: Duration = Duration::from_secs(60);
 /// Consul's range for `performance.raft_multiplier`.
 pub const RAFT_MULTIPLIER: std::ops::RangeInclusive<u32> = 1..=10;
 /// Servers of one cluster. It limits how much we remember from a list of servers.
@@ -161,6 +193,8 @@ pub const MEMBER_TEXT: usize = 256;
 pub const APPEND_ENTRIES: usize = 1024;
 /// Bytes of entries in one append message. A larger entry is a message by itself.
 pub const APPEND_BYTES: usize = MIB;
+/// Up to this size, the first entries for a follower go as a call. Heartbeats wait behind it.
+pub(crate) const APPEND_CALL_BYTES: usize = 16 * KIB;
 /// Append messages that a follower has not answered yet. Further ones wait.
 pub const APPENDS_IN_FLIGHT: usize = 64;
 /// How long a follower may take to answer an append message. Longer than a disk can pause.

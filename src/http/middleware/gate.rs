@@ -67,9 +67,13 @@ impl Bound {
 pub fn admit<'a>(
     edge: &'a Arc<Edge>,
     route: &'static Route,
-    head: Parts,
+    mut head: Parts,
     peer: Option<IpAddr>,
 ) -> Result<Admitted<'a>, Failure> {
+    if let Some(forwarder) = relay(edge, route, &head) {
+        head.headers.insert(forward::RELAYED, HeaderValue::from_static("true"));
+        return Ok(Admitted::Elsewhere(forwarder, head));
+    }
     let handler = match (route.handler, &edge.backend) {
         (Handler::Node(handler), _) => Bound::Node(handler),
         (Handler::Server(handler), Backend::Server(store)) => Bound::Server(handler, store.clone()),
@@ -87,6 +91,15 @@ pub fn admit<'a>(
     };
     let caller = caller.needing(if reads { route.needs } else { &[] }).confirming(confirm);
     Ok(Admitted::Here(Box::new(Call::new(edge.clone(), route, head, peer, query, caller)), handler))
+}
+
+/// The way to another server, if this one lags. A client that asks for `stale` data of any age gets that of this server.
+fn relay<'a>(edge: &'a Edge, route: &Route, head: &Parts) -> Option<&'a Forwarder> {
+    let forwarder =
+        edge.relay.as_ref()?.route(&head.headers).filter(|_| matches!(route.handler, Handler::Server(_)))?;
+    let query = Query::parse(head.uri.query().unwrap_or_default(), route.parameters).ok()?;
+    let has = |name: &str| route.declares(name) && query.has(name);
+    (!has("stale") || has("max_stale")).then_some(forwarder)
 }
 
 /// Who sends a request. Only the headers of a request that an agent has forwarded are believed.
@@ -146,7 +159,7 @@ enum Sharing {
 /// How a request can be shared. If the request is malformed, the server will say so.
 fn sharing(edge: &Edge, route: &Route, head: &Parts) -> Result<Sharing, Failure> {
     let waits = route.declares("index") && !ENDLESS.contains(&route.path);
-    let kept = route.declares("cached") && edge.config.cached;
+    let kept = route.declares("cached") && edge.config.cached && !head.headers.contains_key(forward::RELAYED);
     if route.method != Method::GET || !(waits || kept) {
         return Ok(Sharing::Nothing);
     }

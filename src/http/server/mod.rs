@@ -119,6 +119,10 @@ pub(crate) async fn serve_federated(
     };
     let edge = Edge {
         backend,
+        relay: match &node.data {
+            Data::Here(store) => Some(crate::forward::Relay::new(&world, store)),
+            Data::Elsewhere(_) => None,
+        },
         names: (node.identity.name.as_str().into(), node.identity.datacenter.as_str().into()),
         token_cache: TokenCache::new(&world, config.tokens, node.access.async_cache),
         enforcement: Enforcement::load(&node, &config.data_dir).await,

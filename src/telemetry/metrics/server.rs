@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use super::Value::{Counter, Gauge, Seconds, Timer};
 use super::{Metric, Value};
-use crate::raft::Activity;
+use crate::raft::{Activity, Raft};
 use crate::store::Figures;
 
 pub fn collect(figures: &Figures) -> Vec<Metric> {
@@ -62,6 +62,27 @@ pub fn activity(activity: &Activity) -> [Metric; 3] {
         ),
         ("quorate_raft_candidacies_total", "Elections that this server has begun.", Counter(candidacies)),
         ("quorate_raft_elections_won_total", "Elections that this server has won.", Counter(won)),
+    ]
+    .map(|(name, help, value)| Metric::one(name, help, value))
+}
+
+pub(crate) fn fitness(raft: &Raft, relayed: u64) -> [Metric; 3] {
+    [
+        (
+            "quorate_raft_lags",
+            "1 if the data of this server is seconds out of date, else 0.",
+            Gauge(raft.lags().into()),
+        ),
+        (
+            "quorate_relayed_requests_total",
+            "Requests that this server has sent to another while it lagged.",
+            Counter(relayed),
+        ),
+        (
+            "quorate_raft_resignations_total",
+            "Times that this server has handed over the lead because of its disk or its network.",
+            Counter(raft.resignations()),
+        ),
     ]
     .map(|(name, help, value)| Metric::one(name, help, value))
 }

@@ -14,7 +14,8 @@ use arc_swap::ArcSwap;
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::Mutex;
 
-use super::types::{LogId, OpenRaft, SnapshotMeta, open_kept, seal_kept};
+use super::Raft;
+use super::types::{LogId, SnapshotMeta, open_kept, seal_kept};
 use super::view::View;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -170,9 +171,12 @@ impl Checkpointer {
 ///
 /// The sizes come from the log and the newest checkpoint, not from a counter. A counter would start again with each
 /// restart. A server that restarts often would then never write a checkpoint.
-pub(super) async fn run(world: World, raft: OpenRaft, wal: Wal, due: Checkpoints) {
+pub(super) async fn run(server: Raft, due: Checkpoints) {
+    let super::Inner { world, raft, wal, links, .. } = &*server.inner;
+    let bounds = links.retention.limits;
     let mut asked = world.clock.now();
-    let mut purged: Option<LogId> = None;
+    let mut checkpointed: Option<LogId> = None;
+    let mut unneeded: Option<u64> = None;
     loop {
         world.sleep(limits::CHECKPOINT_POLL).await;
         let (snapshot, applied) = {
@@ -180,7 +184,7 @@ pub(super) async fn run(world: World, raft: OpenRaft, wal: Wal, due: Checkpoints
             let metrics = metrics.borrow_watched();
             (metrics.snapshot, metrics.last_applied)
         };
-        let large = wal.index_keeping(limits::CHECKPOINT_LOG_BYTES) > snapshot.map(|log_id| log_id.index);
+        let large = wal.index_keeping(bounds.checkpoint) > snapshot.map(|log_id| log_id.index);
         let old = world.clock.now().since(asked) >= due.interval;
         if applied > snapshot && (large || old) {
             asked = world.clock.now();
@@ -189,16 +193,16 @@ pub(super) async fn run(world: World, raft: OpenRaft, wal: Wal, due: Checkpoints
                 return;
             }
         }
-        if snapshot > purged {
-            purged = snapshot;
+        if snapshot > checkpointed {
+            checkpointed = snapshot;
             let newest = applied.map_or(0, |log_id| log_id.index);
-            let spare = wal.index_keeping(limits::KEEP_LOG_BYTES).max(newest.checked_sub(due.trailing));
-            let upto = snapshot.map(|log_id| log_id.index).min(spare);
-            if let Some(upto) = upto
-                && raft.trigger().purge_log(upto).await.is_err()
-            {
-                return;
-            }
+            let spare = wal.index_keeping(bounds.keep).max(newest.checked_sub(due.trailing));
+            unneeded = snapshot.map(|log_id| log_id.index).min(spare);
+        }
+        if let Some(upto) = unneeded
+            && !server.purge(upto).await
+        {
+            return;
         }
     }
 }

@@ -53,7 +53,9 @@ impl Raft {
                 Ok(answer) => return Ok(answer),
                 Err(failed) => failed,
             };
-            if failed.refused || self.inner.world.clock.now().since(start) >= limits::LEADER_WAIT {
+            // A leader that is busy, or has missed its majority for a moment, may answer the next time.
+            let is_final = failed.refused && !matches!(failed.error, Error::Retry(_) | Error::Busy(_));
+            if is_final || self.inner.world.clock.now().since(start) >= limits::LEADER_WAIT {
                 return Err(failed.harmless());
             }
             self.inner.world.sleep(limits::FORWARD_RETRY).await;

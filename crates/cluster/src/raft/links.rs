@@ -13,25 +13,34 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use uuid::Uuid;
 
+use super::campaign::Campaign;
 use super::contact::Contact;
 use super::integrity::terms::Terms;
 use super::membership::cluster::Cluster;
+use super::retention::Retention;
 use super::types::{Member, Membership};
 use super::view::Published;
 use crate::error::{Error, Result};
-use crate::rpc::{Call, CallError, Client, Pool, RpcError};
-use crate::world::World;
+use crate::rpc::{Call, CallError, CallKind, Client, Pool, RpcError};
+use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::world::{Instant, World};
 
 pub(super) struct Links {
     pub(super) world: World,
     pub(super) cluster: Cluster,
     pub(super) terms: Terms,
     pool: Pool,
+    /// Forwarded writes have connections of their own, so that no read and no renewal waits behind their megabytes.
+    writes: Pool,
     /// The members in the newest membership of this server's log.
     members: ArcSwap<BTreeMap<Uuid, Member>>,
     /// The members that have announced another address.
     moved: ArcSwap<BTreeMap<Uuid, Member>>,
+    /// When each member last answered a heartbeat of this server.
+    answered: Mutex<BTreeMap<Uuid, Instant>>,
     pub(super) contact: Contact,
+    pub(super) campaign: Campaign,
+    pub(super) retention: Retention,
 }
 
 /// Why a call has failed, and whether it is safe to repeat (R3).
@@ -92,10 +101,35 @@ impl From<Error> for Failed {
 
 impl Links {
     pub(super) fn new(world: &World, cluster: Cluster, terms: Terms, published: Arc<Published>) -> Self {
-        let pool = Pool::new(world, cluster.identity());
-        let (members, moved) = (ArcSwap::default(), ArcSwap::default());
-        let contact = Contact::new(world, cluster.identity().node, published);
-        Links { world: world.clone(), cluster, terms, pool, members, moved, contact }
+        let [pool, writes] = [(); 2].map(|()| Pool::new(world, cluster.identity()));
+        let (members, moved, answered, campaign) = Default::default();
+        let (contact, retention) = (Contact::new(world, cluster.identity().node, published), Retention::new(world));
+        Links {
+            world: world.clone(),
+            cluster,
+            terms,
+            pool,
+            writes,
+            members,
+            moved,
+            answered,
+            contact,
+            campaign,
+            retention,
+        }
+    }
+
+    fn answers(&self) -> MutexGuard<'_, BTreeMap<Uuid, Instant>> {
+        self.answered.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn note_answer(&self, from: Uuid) {
+        self.answers().insert(from, self.world.clock.now());
+    }
+
+    /// When a member last answered a heartbeat. The beginning of time if it never did.
+    pub(super) fn answered(&self, id: &Uuid) -> Instant {
+        self.answers().get(id).copied().unwrap_or_default()
     }
 
     /// Whether the newest membership contains this server.
@@ -106,6 +140,7 @@ impl Links {
     /// Reads the addresses in a membership. They replace announced addresses.
     pub(super) fn learn(&self, membership: &Membership) {
         let members: BTreeMap<Uuid, Member> = membership.nodes().map(|(id, member)| (*id, member.clone())).collect();
+        self.answers().retain(|id, _| members.contains_key(id));
         let before = self.members.swap(Arc::new(members.clone()));
         self.moved.rcu(|moved| {
             let mut moved = BTreeMap::clone(moved);
@@ -129,7 +164,11 @@ impl Links {
     /// The client for a server. It uses the address in the newest membership, or else `last_known`. While it cannot
     /// connect, it also tries the announced address.
     pub(super) fn client(&self, id: Uuid, last_known: &Member) -> Result<Arc<Client>> {
-        let client = |member: &Member| address(member).map(|at| self.pool.get(at, Some(id)));
+        self.client_of(&self.pool, id, last_known)
+    }
+
+    fn client_of(&self, pool: &Pool, id: Uuid, last_known: &Member) -> Result<Arc<Client>> {
+        let client = |member: &Member| address(member).map(|at| pool.get(at, Some(id)));
         let known = client(self.members.load().get(&id).unwrap_or(last_known))?;
         match self.moved.load().get(&id).map(client) {
             Some(Ok(moved)) if known.last_failure() > moved.last_failure() => Ok(moved),
@@ -149,7 +188,8 @@ impl Links {
         request: &C::Request,
         deadline: Duration,
     ) -> Result<C::Response, Failed> {
-        Ok(self.client(to.0, to.1)?.request::<C>(request, deadline).await?)
+        let pool = if C::KIND == CallKind::Write { &self.writes } else { &self.pool };
+        Ok(self.client_of(pool, to.0, to.1)?.request::<C>(request, deadline).await?)
     }
 
     /// Sends a call to the server at an address.

@@ -88,7 +88,6 @@ stored! {
     Question: "question to a leader",
     Nothing: "empty message",
     Version: "version",
-    Role: "role",
     ClusterVersionResponse: "supported cluster version",
 }
 
@@ -524,6 +523,15 @@ pub(super) struct ClusterVersionResponse(pub u8);
 pub(super) struct Role {
     /// Whether it stores all data but never votes.
     pub read_replica: bool,
+    /// Whether its disk keeps it from leading. An older leader cannot read such an answer, and so gives it no vote.
+    #[serde(default)]
+    pub unfit: bool,
+}
+
+impl Stored for Role {
+    const NAME: &'static str = "role";
+    const VERSION: u8 = 2;
+    const GROWN: &'static [Grown] = &[Grown { name: "Role", until: 1, fields: 1 }];
 }
 
 /// An empty message.
@@ -598,6 +606,12 @@ mod tests {
         for lie in [Appended::Through(Some((5, 11))), Appended::Through(None), Appended::Conflict((3, 7))] {
             assert!(matches!(lie.clone().check(prev, last), Err(Error::Request(_))), "{lie:?}");
         }
+    }
+
+    #[test]
+    fn a_fit_server_tells_its_role_as_earlier_releases_do() {
+        let version = |unfit| codec::version(&seal(&Role { read_replica: true, unfit }).unwrap());
+        assert_eq!((version(false), version(true)), (1, 2));
     }
 
     #[test]

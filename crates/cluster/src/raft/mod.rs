@@ -14,13 +14,16 @@
 //! Start with [`Raft`]. Then read `state_machine.rs`, `log_store.rs`, `reads.rs` and `checkpointer.rs`. Between
 //! servers, `message.rs` has the messages, `network.rs` sends them, and `service.rs` answers them. `membership`
 //! changes the cluster. `duties.rs` has the other tasks of a leader. `integrity` stops a server with bad data.
+//! `fitness.rs` keeps a server with a lasting fault from leading, and `retention.rs` a slow one from filling the log.
 //! `upgrade.rs` raises the cluster version, and `recovery` continues without a majority.
 
 mod backlog;
+mod campaign;
 mod checkpointer;
 mod contact;
 mod duties;
 mod figures;
+mod fitness;
 mod forward;
 mod integrity;
 mod leadership;
@@ -32,6 +35,7 @@ mod message;
 mod network;
 mod reads;
 pub mod recovery;
+mod retention;
 mod runtime;
 mod service;
 mod snapshot;
@@ -50,7 +54,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver;
-use openraft::errors::{ClientWriteError, Fatal, InitializeError, RaftError};
+use openraft::errors::{ClientWriteError, Fatal, ForwardReason, InitializeError, RaftError};
 use openraft::{Config, SnapshotPolicy};
 use tokio::sync::Semaphore;
 use uuid::Uuid;
@@ -60,7 +64,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::{BASE_VERSION, Command, Entry, Origin, Response};
 use crate::storage::{CURE, CheckpointStore, Wal};
-use crate::world::{Task, World};
+use crate::world::{Instant, Task, World};
 use checkpointer::Checkpointer;
 use forward::{Leader, Numbers};
 use integrity::digests::Digests;
@@ -116,6 +120,7 @@ pub struct Raft {
 
 struct Inner {
     world: World,
+    started: Instant,
     raft: OpenRaft,
     wal: Wal,
     unreadable: Unreadable,
@@ -129,6 +134,9 @@ struct Inner {
     reads: Reads,
     leadership: Leadership,
     activity: Arc<Activity>,
+    fitness: fitness::Fitness,
+    /// Held while a snapshot is installed.
+    installing: Arc<tokio::sync::Mutex<()>>,
     /// Prevents two changes of the membership at the same time, because each takes two steps.
     membership: tokio::sync::Mutex<()>,
     /// A weak reference, because the layer above holds a handle of this server.
@@ -185,7 +193,7 @@ impl Raft {
         let terms = Terms::new(world.clock.clone(), wal.clone());
         let links = Arc::new(Links::new(world, options.cluster.clone(), terms, published.clone()));
         let recall = Arc::new(Recall::open(links.clone(), wal.clone(), published.clone(), digests).await?);
-        let network = network::Network { links: links.clone(), recall: recall.clone() };
+        let network = network::Network { links: links.clone(), recall: recall.clone(), multiplier: options.multiplier };
         // Boxed, because the future contains the state machine several times.
         let raft = Box::pin(OpenRaft::new(id, config, network, log, state_machine)).await;
         let raft = raft.map_err(|fatal| unreadable.why().unwrap_or_else(|| stopped(&wal, &fatal)))?;
@@ -198,6 +206,7 @@ impl Raft {
         let permits = limits::admitted_bytes(wal.segment_bytes()) / PERMIT_BYTES;
         let inner = Inner {
             world: world.clone(),
+            started: world.clock.now(),
             raft,
             wal,
             unreadable,
@@ -211,6 +220,8 @@ impl Raft {
             reads,
             leadership,
             activity,
+            fitness: Default::default(),
+            installing: Arc::default(),
             membership: tokio::sync::Mutex::default(),
             duties: OnceLock::new(),
             commands: Semaphore::new(limits::ADMITTED_COMMANDS),
@@ -225,9 +236,10 @@ impl Raft {
     }
 
     fn run(&self, checkpoints: Checkpoints, waiting: reads::Queue) {
-        let Inner { world, raft, wal, .. } = &*self.inner;
+        let world = &self.inner.world;
         let tasks = vec![
-            world.spawn(checkpointer::run(world.clone(), raft.clone(), wal.clone(), checkpoints)),
+            world.spawn(checkpointer::run(self.clone(), checkpoints)),
+            world.spawn(fitness::run(self.clone())),
             world.spawn(reads::run(self.clone(), waiting)),
             world.spawn(membership::addresses(self.clone())),
             world.spawn(membership::finish_changes(self.clone())),
@@ -253,10 +265,21 @@ impl Raft {
     /// [`Raft::propose`] on the leader.
     async fn propose_here(&self, origin: Origin, command: &Command) -> Result<Response> {
         let inner = &*self.inner;
-        inner.writable()?;
+        self.accepts_writes()?;
         let proposal = inner.seal(self.log_clock().await?, origin, command.clone())?;
         let _admitted = inner.admit(proposal.0.len()).await?;
-        let (began, write) = (inner.world.clock.now(), inner.raft.client_write(proposal));
+        let began = inner.world.clock.now();
+        let write = async {
+            loop {
+                match inner.raft.client_write(proposal.clone()).await {
+                    Err(RaftError::APIError(ClientWriteError::ForwardToLeader(refusal)))
+                        if refusal.reason == ForwardReason::LeaseExpired
+                            && inner.world.clock.now().since(began) < limits::LEASE_WAIT => {}
+                    outcome => return outcome,
+                }
+                inner.world.sleep(limits::FORWARD_RETRY).await;
+            }
+        };
         match inner.world.timeout(limits::WRITE_WAIT, write).await {
             Some(Ok(written)) => {
                 inner.activity.commits.add(inner.world.clock.now().since(began));
@@ -301,6 +324,25 @@ impl Raft {
             None => None,
         };
         silence.is_some_and(|silence| silence <= membership::patience(self.inner.multiplier))
+    }
+
+    /// Whether the state of this server has been out of date for seconds: it hears no leader with a majority, or cannot
+    /// keep up with one.
+    pub fn lags(&self) -> bool {
+        let inner = &*self.inner;
+        let age = self.last_contact().unwrap_or_else(|| inner.world.clock.now().since(inner.started));
+        age > limits::LAG + limits::ELECTION * 4 * inner.multiplier
+    }
+
+    /// The addresses and the ids of the other servers.
+    pub fn other_servers(&self) -> Vec<(std::net::SocketAddr, Uuid)> {
+        let others = self.servers_here().into_iter().filter(|server| server.id != self.inner.joining.id);
+        others.filter_map(|server| Some((links::address(&server.member).ok()?, server.id))).collect()
+    }
+
+    /// How this server introduces itself to the others.
+    pub fn rpc_identity(&self) -> &crate::rpc::Identity {
+        self.inner.links.cluster.identity()
     }
 
     /// `None` if the server does not belong to a cluster yet.
@@ -411,18 +453,6 @@ impl Inner {
         let sealed = codec::seal(&entry).map_err(|e| Error::TooLarge(e.to_string()))?;
         upgrade::require(&self.published.view().state, entry.command.first_version().max(codec::version(&sealed)))?;
         Ok(Proposal(sealed.into()))
-    }
-
-    /// Refuses a write that would not fit on the disk.
-    fn writable(&self) -> Result<()> {
-        self.wal.writable()?;
-        let bytes = self.wal.bytes();
-        if bytes > limits::MAX_LOG_BYTES {
-            return Err(Error::Retry(format!(
-                "write refused: the log holds {bytes} bytes because no checkpoint succeeds; see this server's log for why"
-            )));
-        }
-        Ok(())
     }
 
     async fn admit(&self, size: usize) -> Result<impl Drop> {

@@ -1,8 +1,11 @@
 //! Connects openraft with our rpc.
 //!
-//! Votes and heartbeats are single calls. The first request with entries opens a stream, which then carries all
+//! Votes and heartbeats are single calls. So is the first request with entries if it is small, because a new leader
+//! sends a dozen of them to find the end of a follower's log. The next one opens a stream, which then carries all
 //! requests of the leader in order, until openraft ends it. A snapshot has its own stream. If a follower does not
 //! answer within [`limits::APPEND_WAIT`], the stream ends, and openraft opens another one.
+//!
+//! All timeouts are set here. openraft's own are shorter than a round trip between distant servers.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -12,6 +15,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::{FutureExt, Stream, StreamExt};
+use openraft::EntryPayload;
 use openraft::alias::{SnapshotOf, VoteOf};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, v2::RaftNetworkV2};
@@ -30,16 +34,18 @@ use super::integrity::recall::Recall;
 use super::links::Links;
 use super::message::{self, Answered, Append, Ballot, Transfer, Transferred, Voted, call};
 use super::snapshot;
-use super::types::{LogId, Member, TypeConfig};
+use super::types::{LogId, Member, RaftEntry, TypeConfig};
 use crate::limits;
 use crate::rpc::{Call, Receiver, RpcError, Sender, StreamKind};
 use crate::state::State;
-use crate::world::World;
+use crate::world::{Instant, World};
 
 /// Creates the connections to other servers.
 pub(super) struct Network {
     pub(super) links: Arc<Links>,
     pub(super) recall: Arc<Recall>,
+    /// See [`limits::RAFT_MULTIPLIER`].
+    pub(super) multiplier: u32,
 }
 
 pub(super) struct Connection {
@@ -47,6 +53,9 @@ pub(super) struct Connection {
     recall: Arc<Recall>,
     target: Uuid,
     member: Member,
+    multiplier: u32,
+    /// When the leader began to send heartbeats over it. `None` if it is for other messages.
+    heartbeats: Option<Instant>,
     /// See [`News::answered`](super::contact::News).
     answered: AtomicU64,
 }
@@ -58,9 +67,29 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Connection;
 
     async fn new_client(&mut self, target: Uuid, member: &Member) -> Connection {
-        let (links, recall) = (self.links.clone(), self.recall.clone());
-        Connection { links, recall, target, member: member.clone(), answered: AtomicU64::default() }
+        let (links, recall, multiplier) = (self.links.clone(), self.recall.clone(), self.multiplier);
+        Connection { links, recall, target, member: member.clone(), multiplier, heartbeats: None, answered: 0.into() }
     }
+
+    async fn new_heartbeat_client(&mut self, target: Uuid, member: &Member) -> Connection {
+        Connection { heartbeats: Some(self.links.world.clock.now()), ..self.new_client(target, member).await }
+    }
+}
+
+/// Whether a leader that has been without a majority for so long sends no heartbeats. Followers that hear it would
+/// never elect another leader, although their answers do not reach it in time. But they may also need it, because its
+/// log is the newest. So it pauses and tries in turn.
+fn pauses_heartbeats(alone: Duration, multiplier: u32) -> bool {
+    let turn = (limits::QUORUM_LOSS_PAUSE * multiplier).as_millis();
+    alone.checked_sub(limits::QUORUM_LOSS * multiplier).is_some_and(|lost| (lost.as_millis() / turn).is_multiple_of(2))
+}
+
+fn is_small(request: &AppendEntriesRequest<TypeConfig>) -> bool {
+    let bytes = |entry: &RaftEntry| match &entry.payload {
+        EntryPayload::Normal(proposal) => proposal.0.len(),
+        _ => 0,
+    };
+    request.entries.iter().map(bytes).sum::<usize>() <= limits::APPEND_CALL_BYTES
 }
 
 /// After this error, openraft waits a little before it tries again.
@@ -80,24 +109,39 @@ impl Connection {
     }
 
     /// Sends one request as a call.
-    async fn append(
-        &self,
-        request: AppendEntriesRequest<TypeConfig>,
-        deadline: Duration,
-    ) -> Result<StreamAppendResult<TypeConfig>, Fault> {
+    async fn append(&self, request: AppendEntriesRequest<TypeConfig>) -> Result<StreamAppendResult<TypeConfig>, Fault> {
+        let deadline = match self.heartbeats {
+            Some(began) if pauses_heartbeats(self.alone(began), self.multiplier) => {
+                return Err(fault("no majority answers this leader"));
+            }
+            Some(_) => limits::HEARTBEAT_TIMEOUT * self.multiplier,
+            None => limits::APPEND_WAIT,
+        };
         let (prev, last) = range(&request);
         // Without an answer, the follower can be another process the next time, with another clock.
         let news = self.links.contact.news(self.answered.swap(0, Ordering::Relaxed));
         let request = Append::of(request, news).map_err(fault)?;
         let answer: Answered = self.ask::<call::Append>(&request, deadline).await?;
         self.answered.store(answer.clock, Ordering::Relaxed);
+        if self.heartbeats.is_some() {
+            self.links.note_answer(self.target);
+        }
         answer.appended.check(prev, last).map_err(fault)
     }
 
-    /// Refuses an answer with an impossible term.
+    /// How long this leader has been without a majority, at most since `began`.
+    fn alone(&self, began: Instant) -> Duration {
+        self.links.contact.as_leader().unwrap_or(Duration::MAX).min(self.links.world.clock.now().since(began))
+    }
+
+    /// Refuses an answer with an impossible term, and ends a stream that holds up a purge of the log.
     fn believe(&self, answer: StreamAppendResult<TypeConfig>) -> Result<StreamAppendResult<TypeConfig>, Fault> {
-        if let Err(StreamAppendError::HigherVote(vote)) = &answer {
-            self.links.terms.believe(vote).map_err(fault)?;
+        match &answer {
+            Err(StreamAppendError::HigherVote(vote)) => self.links.terms.believe(vote).map_err(fault)?,
+            Ok(matched) if self.heartbeats.is_none() && self.links.retention.has_passed(*matched) => {
+                return Err(fault("the server is too far behind for the log"));
+            }
+            _ => {}
         }
         Ok(answer)
     }
@@ -105,9 +149,8 @@ impl Connection {
     async fn ask_to_vote<C: Call<Request = Ballot, Response = Voted>>(
         &self,
         rpc: VoteRequest<TypeConfig>,
-        option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, Fault> {
-        let voted: Voted = self.ask::<C>(&Ballot::of(&rpc), option.soft_ttl()).await?;
+        let voted: Voted = self.ask::<C>(&Ballot::of(&rpc), limits::VOTE_TIMEOUT * self.multiplier).await?;
         let response = voted.response();
         self.links.terms.believe(&response.vote).map_err(fault)?;
         Ok(response)
@@ -131,16 +174,15 @@ impl RaftNetworkV2<TypeConfig> for Connection {
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, Fault> {
-        let answer = self.append(rpc, option.soft_ttl()).await?;
+        let answer = self.append(rpc).await?;
         Ok(self.believe(answer)?.into())
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         mut input: S,
-        // This deadline is for heartbeats. Entries can take longer.
         _option: RPCOption,
     ) -> futures_util::future::BoxFuture<'s, Result<Answers<'s>, Fault>>
     where
@@ -150,11 +192,13 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         async move {
             let (send, answers) = mpsc::channel(1);
             let appending = async move {
+                let mut has_entries = false;
                 let first = loop {
                     match input.next().await {
                         None => return Ok(()),
-                        Some(request) if request.entries.is_empty() => {
-                            let answer = connection.append(request, limits::APPEND_WAIT).await?;
+                        Some(request) if request.entries.is_empty() || (!has_entries && is_small(&request)) => {
+                            has_entries |= !request.entries.is_empty();
+                            let answer = connection.append(request).await?;
                             let over = answer.is_err();
                             if send.send(answer).await.is_err() || over {
                                 return Ok(());
@@ -176,17 +220,19 @@ impl RaftNetworkV2<TypeConfig> for Connection {
     async fn vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, Fault> {
-        self.ask_to_vote::<call::Vote>(rpc, option).await
+        self.ask_to_vote::<call::Vote>(rpc).await
     }
 
     async fn pre_vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, Fault> {
-        self.ask_to_vote::<call::PreVote>(rpc, option).await
+        let Links { world, campaign, .. } = &*self.links;
+        let _open = campaign.send(self.target, &rpc, world.clock.now(), limits::ELECTION * self.multiplier);
+        self.ask_to_vote::<call::PreVote>(rpc).await
     }
 
     async fn full_snapshot(
@@ -200,6 +246,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         let sending = async {
             let (sender, receiver) = self.open_stream(StreamKind::Snapshot).await.map_err(StreamingError::from)?;
             let world = &self.links.world;
+            self.links.retention.sends_snapshot(self.target, snapshot.meta.last_log_id);
             let state = snapshot.snapshot.clone();
             let sent = snapshot::send(world, vote, snapshot, sender, receiver).await;
             // This can be the last reference to old rows. Freeing them takes long, so do it on a blocking thread.
@@ -217,10 +264,10 @@ impl RaftNetworkV2<TypeConfig> for Connection {
     async fn transfer_leader(
         &mut self,
         req: TransferLeaderRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, Fault> {
         self.links.contact.hand_over(req.from_leader().leader_id.term);
-        let heard: Transferred = self.ask::<call::Transfer>(&Transfer::of(&req), option.soft_ttl()).await?;
+        let heard: Transferred = self.ask::<call::Transfer>(&Transfer::of(&req), limits::HAND_OVER_WAIT).await?;
         Ok(heard.result())
     }
 }

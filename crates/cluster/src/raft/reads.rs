@@ -5,8 +5,9 @@
 //! one. Then the read waits until this server has applied the index.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use openraft::ReadPolicy;
+use openraft::LinearizerOption;
 use openraft::errors::{LinearizableReadError, RaftError};
 use tokio::sync::{mpsc, oneshot};
 
@@ -14,7 +15,6 @@ use super::Raft;
 use super::forward::Leader;
 use super::links::Failed;
 use super::message::{ReadIndex, Target, call};
-use super::types::OpenRaft;
 use super::view::{Published, View};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -63,14 +63,17 @@ impl Reads {
     }
 
     async fn read(&self, leading: bool) -> Result<Arc<View>> {
+        let mut is_confirmed = false;
         let read = async {
             let round = self.queued().await?;
             if leading && !round.led {
                 return Err(super::no_leader());
             }
+            is_confirmed = true;
             Ok(self.published.applied(round.index).await)
         };
-        self.world.timeout(limits::READ_WAIT, read).await.unwrap_or_else(|| Err(no_quorum()))
+        let read = self.world.timeout(limits::READ_WAIT, read).await;
+        read.unwrap_or_else(|| Err(if is_confirmed { lagging() } else { no_quorum() }))
     }
 
     /// The index that such a state must have applied.
@@ -105,7 +108,7 @@ pub(super) async fn run(raft: Raft, mut waiting: Queue) {
 
 async fn round(raft: &Raft) -> Result<Round> {
     match raft.whereabouts() {
-        Some(Leader::Here) => here(&raft.inner.raft).await.map(|index| Round { index, led: true }),
+        Some(Leader::Here) => here(raft).await.map(|index| Round { index, led: true }),
         Some(Leader::There(id, member)) => {
             let asked = raft.ask_leader::<call::Read>((id, &member), &Target(None)).await;
             asked.map(|ReadIndex(index)| Round { index, led: false }).map_err(Failed::harmless)
@@ -114,8 +117,14 @@ async fn round(raft: &Raft) -> Result<Round> {
     }
 }
 
-async fn here(raft: &OpenRaft) -> Result<u64> {
-    match raft.get_read_log_id(ReadPolicy::ReadIndex).await {
+/// A read index: only heartbeats count that are sent after the read. They may have to wait for the open ones.
+fn read_index(multiplier: u32) -> LinearizerOption {
+    let timeout = (limits::HEARTBEAT_TIMEOUT + limits::HEARTBEAT) * 2 * multiplier;
+    LinearizerOption::new(Some(Duration::ZERO), true).with_wait_timeout(timeout)
+}
+
+async fn here(raft: &Raft) -> Result<u64> {
+    match raft.inner.raft.get_read_log_id(read_index(raft.inner.multiplier)).await {
         Ok((read, _)) => Ok(read.index()),
         Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(_))) => Err(super::no_leader()),
         Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => Err(no_quorum()),
@@ -125,6 +134,12 @@ async fn here(raft: &OpenRaft) -> Result<u64> {
 
 fn no_quorum() -> Error {
     Error::Retry("No cluster leader: the leader cannot reach a majority of the servers".into())
+}
+
+fn lagging() -> Error {
+    Error::Retry(
+        "this server lags behind the leader: its disk may be full or stuck, or its network slow; ask another".into(),
+    )
 }
 
 fn stopping() -> Error {

@@ -16,6 +16,7 @@ use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot, TokioWatch};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
+use crate::limits;
 use crate::world::{self, Sleep, Task, TaskLost, World};
 
 #[derive(Debug)]
@@ -80,7 +81,8 @@ impl<F: Future> Future for Timeout<F> {
         if let Poll::Ready(output) = this.future.poll(cx) {
             return Poll::Ready(Ok(output));
         }
-        this.sleep.as_mut().poll(cx).map(|()| Err(Elapsed))
+        // The future may have spent the task's budget, and a timer without one never fires.
+        Pin::new(&mut tokio::task::unconstrained(this.sleep.as_mut())).poll(cx).map(|()| Err(Elapsed))
     }
 }
 
@@ -114,7 +116,9 @@ impl AsyncRuntime for WorldRuntime {
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Timeout<F> {
-        Timeout { future, sleep: Self::sleep(duration) }
+        // openraft limits its calls to other servers with this, and gives a heartbeat no more than the time until the
+        // next one. `network.rs` has the real timeouts.
+        Timeout { future, sleep: Self::sleep(duration.max(limits::RAFT_CALL_TIMEOUT)) }
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: Instant, future: F) -> Timeout<F> {

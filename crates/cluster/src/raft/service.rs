@@ -9,15 +9,14 @@ use std::sync::{Arc, OnceLock};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
-use openraft::raft::AppendEntriesRequest;
+use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use uuid::Uuid;
 
 use super::contact::News;
-use super::integrity::terms::Terms;
 use super::message::{self, Answered, Append, Appended, Joined, Nothing, Question, ReadIndex, Servers, Target};
 use super::message::{ClusterVersionResponse, Role, Transferred, Version, Voted, Write, call};
 use super::recovery::RecoveryResponse;
-use super::types::{Member, TypeConfig};
+use super::types::{Member, TypeConfig, to_position, to_vote};
 use super::{Raft, snapshot};
 use crate::error::{Error, Result};
 use crate::identity::VERSION;
@@ -52,6 +51,9 @@ impl Service {
     /// Returns the server for messages of raft. First, the peer must have told this server what it knows of it.
     async fn in_agreement(&self, peer: &Peer) -> Result<&Raft> {
         let raft = self.among_members(peer).await?;
+        if raft.inner.is_halted() {
+            return Err(stopped("its disk stands still"));
+        }
         let heard = raft.inner.recall.hear(peer.node, &Member::default()).await;
         heard.map_err(|error| Error::Retry(format!("this server first needs what you know about it: {error}")))?;
         Ok(raft)
@@ -81,7 +83,10 @@ impl rpc::Service for Service {
                 let inner = &self.in_agreement(&peer).await?.inner;
                 let request = call::PreVote::decode_request(&body)?.check(peer.node)?;
                 inner.links.terms.believe(&request.vote)?;
-                call::PreVote::encode_response(&Voted::of(&inner.raft.pre_vote(request).await.map_err(stopped)?))
+                let is_outranked = inner.links.campaign.outranks(&request, inner.world.clock.now());
+                let mut response = inner.raft.pre_vote(request).await.map_err(stopped)?;
+                response.vote_granted &= !is_outranked;
+                call::PreVote::encode_response(&Voted::of(&response))
             }
             Some(CallKind::Transfer) => {
                 let inner = &self.in_agreement(&peer).await?.inner;
@@ -126,7 +131,11 @@ impl rpc::Service for Service {
             }
             Some(CallKind::Version) => call::Version::encode_response(&Version(VERSION.into())),
             Some(CallKind::Role) => {
-                call::Role::encode_response(&Role { read_replica: self.raft()?.inner.read_replica })
+                let inner = &self.raft()?.inner;
+                call::Role::encode_response(&Role {
+                    read_replica: inner.read_replica,
+                    unfit: inner.disk_fault().is_some(),
+                })
             }
             Some(CallKind::ClusterVersion) => {
                 call::ClusterVersion::encode_response(&ClusterVersionResponse(STATE_FORMAT))
@@ -141,10 +150,7 @@ impl rpc::Service for Service {
             let raft = self.in_agreement(&peer).await?;
             match StreamKind::from_number(kind) {
                 Some(StreamKind::Append) => raft.follow(peer.node, incoming, outgoing).await,
-                Some(StreamKind::Snapshot) => {
-                    let inner = &raft.inner;
-                    snapshot::receive(&inner.links, &inner.raft, peer.node, incoming, outgoing).await
-                }
+                Some(StreamKind::Snapshot) => snapshot::receive(&raft.inner, peer.node, incoming, outgoing).await,
                 _ => Err(Error::Request(format!("no stream of kind {kind}"))),
             }
         };
@@ -161,16 +167,38 @@ impl Raft {
         let news = message.news();
         let request = message.check(peer)?;
         self.inner.links.terms.believe(&request.vote)?;
-        let mut answers = std::pin::pin!(self.inner.raft.stream_append(futures_util::stream::iter([request])));
-        let answer = answers.next().await.ok_or_else(|| stopped("it ended"))?.map_err(stopped)?;
+        let answer = self.append(request).await?;
         call::Append::encode_response(&self.answered(Appended::of(&answer), news))
+    }
+
+    /// openraft answers when all earlier entries are on disk. But a heartbeat names only what is there already. If it
+    /// waited, reads, renewals and the leader's lease would depend on the time of a sync.
+    async fn append(&self, request: AppendEntriesRequest<TypeConfig>) -> Result<StreamAppendResult<TypeConfig>> {
+        let (raft, wal) = (&self.inner.raft, &self.inner.wal);
+        let (vote, prev, last) = (request.vote, request.prev_log_id, request.entries.last().map(|entry| entry.log_id));
+        if last.is_some() {
+            self.inner.appendable()?;
+        }
+        let durable = wal.durable();
+        let skips_sync = last.is_none()
+            && durable.last < wal.last().map(|last| last.index)
+            && durable.vote.map(to_vote) == Some(vote)
+            && prev.is_none_or(|prev| wal.has_durable(to_position(&prev)));
+        tokio::select! {
+            biased;
+            response = raft.append_entries(request) => {
+                Ok(response.map_err(stopped)?.into_stream_result(prev, last.or(prev)))
+            }
+            // openraft takes both from one queue, so it has accepted the heartbeat if it still has this vote.
+            Ok(true) = raft.with_raft_state(move |state| *state.vote_ref() == vote), if skips_sync => Ok(Ok(prev)),
+        }
     }
 
     /// Receives a leader's entries until the stream ends, and answers each message in order.
     async fn follow(&self, peer: Uuid, incoming: Receiver, outgoing: Sender) -> Result<()> {
         // openraft answers each message in order. So the first news in the queue belong to the next answer.
         let news = Arc::<Mutex<VecDeque<(u64, News)>>>::default();
-        let requests = requests(peer, self.inner.links.terms.clone(), incoming, news.clone());
+        let requests = requests(peer, self.clone(), incoming, news.clone());
         let mut answers = std::pin::pin!(self.inner.raft.stream_append(requests));
         while let Some(answer) = answers.next().await {
             let appended = Appended::of(&answer.map_err(stopped)?);
@@ -189,22 +217,23 @@ impl Raft {
     }
 }
 
-/// The requests of a leader, until the stream ends or contains an invalid one.
+/// The requests of a leader, until the stream ends or contains an invalid one, or the log has no room.
 fn requests(
     peer: Uuid,
-    terms: Terms,
+    raft: Raft,
     incoming: Receiver,
     news: Arc<Mutex<VecDeque<(u64, News)>>>,
 ) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static {
-    futures_util::stream::unfold((incoming, terms, news), move |(mut incoming, terms, news)| async move {
+    futures_util::stream::unfold((incoming, raft, news), move |(mut incoming, raft, news)| async move {
         // The leader notices a lost stream and opens a new one.
         let body = incoming.receive().await.ok().flatten()?;
+        raft.inner.appendable().ok()?;
         let request = message::open::<Append>(&body).and_then(|append| {
             news.lock().unwrap_or_else(PoisonError::into_inner).push_back(append.news());
             append.check(peer)
         });
-        match request.and_then(|request| terms.believe(&request.vote).map(|()| request)) {
-            Ok(request) => Some((request, (incoming, terms, news))),
+        match request.and_then(|request| raft.inner.links.terms.believe(&request.vote).map(|()| request)) {
+            Ok(request) => Some((request, (incoming, raft, news))),
             Err(error) => {
                 tracing::error!(%peer, %error, "refused a leader's entries");
                 None

@@ -10,9 +10,9 @@ use openraft::alias::SnapshotOf;
 use openraft::async_runtime::WatchReceiver;
 use uuid::Uuid;
 
-use super::links::Links;
+use super::Inner;
 use super::message::{self, SnapshotHead, SnapshotRows, SnapshotTaken, Ticket};
-use super::types::{OpenRaft, TypeConfig, Vote};
+use super::types::{TypeConfig, Vote};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::{Receiver, Sender};
@@ -132,13 +132,12 @@ impl Filling {
 }
 
 /// Receives a snapshot from `peer`, has openraft install it, and sends the answer.
-pub(super) async fn receive(
-    Links { world, terms, .. }: &Links,
-    raft: &OpenRaft,
-    peer: Uuid,
-    mut incoming: Receiver,
-    outgoing: Sender,
-) -> Result<()> {
+pub(super) async fn receive(server: &Inner, peer: Uuid, mut incoming: Receiver, outgoing: Sender) -> Result<()> {
+    let (Inner { world, raft, wal, installing, .. }, terms) = (server, &server.links.terms);
+    // A disk that is full or stuck can take days. Meanwhile no further state must pile up in memory.
+    while installing.try_lock().is_err() || wal.stall() >= limits::DISK_STALL {
+        world.sleep(limits::FULL_DISK_RETRY).await;
+    }
     let next = async |incoming: &mut Receiver| {
         let item = world.timeout(limits::SNAPSHOT_WAIT, incoming.receive()).await;
         item.ok_or_else(|| Error::Retry("the leader stopped sending its snapshot".into()))?.map_err(Error::from)
@@ -160,8 +159,16 @@ pub(super) async fn receive(
         loader = world.blocking(load).await.map_err(|e| Error::Retry(e.to_string()))??;
     }
     let state = world.blocking(move || loader.finish()).await.map_err(|e| Error::Retry(e.to_string()))??;
-    let response = raft.install_full_snapshot(vote, Snapshot { meta, snapshot: Arc::new(state) }).await;
+    let (turn, raft) = (installing.clone().lock_owned().await, raft.clone());
+    // A task keeps the turn also when the leader has given up.
+    let installed = world.spawn(async move {
+        let _turn = turn;
+        raft.install_full_snapshot(vote, Snapshot { meta, snapshot: Arc::new(state) }).await
+    });
+    let response = installed.await.map_err(|e| Error::Retry(e.to_string()))?;
     let response = response.map_err(|e| Error::Retry(e.to_string()))?;
+    // If the log has these entries already, openraft answers at once. The leader counts them as being on disk.
+    wal.flush().await?;
     outgoing.send(message::seal(&SnapshotTaken { vote: Ticket::of(&response.vote) })?).await?;
     Ok(outgoing.end().await?)
 }

@@ -47,10 +47,10 @@ impl StateMachine {
         touched: &mut Vec<Touched>,
     ) -> io::Result<Response> {
         let before = self.view.applied.replace(log_id);
-        debug_assert!(
-            before.is_none_or(|before| before < log_id && before.index + 1 == log_id.index),
-            "entry {log_id} is applied after {before:?}"
-        );
+        // openraft can send entries before the snapshot that they follow. After a restart they come in order.
+        if before.is_some_and(|before| before >= log_id || before.index + 1 != log_id.index) {
+            return Err(io::Error::other(format!("entry {log_id} is applied after {before:?}")));
+        }
         let response = match payload {
             EntryPayload::Normal(proposal) => {
                 let entry: Entry = codec::open(&proposal.0).map_err(|e| self.unreadable.note(&log_id, e))?;

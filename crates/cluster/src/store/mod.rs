@@ -174,9 +174,15 @@ impl Store {
         (view.applied_term().unwrap_or(0), view.applied_index().unwrap_or(0))
     }
 
-    /// Whether this server can hear a leader that has a majority.
+    /// Whether this server can hear a leader that has a majority, and keeps up with it.
     pub fn knows_leader(&self) -> bool {
-        self.inner.raft.knows_leader()
+        self.inner.raft.knows_leader() && !self.inner.raft.lags()
+    }
+
+    /// This server's part in raft. Only the program itself should need it.
+    #[doc(hidden)]
+    pub fn raft(&self) -> &Raft {
+        &self.inner.raft
     }
 
     /// Whether this server leads.

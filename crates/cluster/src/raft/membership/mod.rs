@@ -263,12 +263,12 @@ impl Raft {
     }
 
     pub(super) async fn hand_over_here(&self, to: Option<Uuid>) -> Result<()> {
-        let own = self.inner.links.cluster.identity().node;
+        let (own, alive) = (self.inner.links.cluster.identity().node, self.alive());
         let others = self.servers_here().into_iter().filter(|server| server.voter && server.id != own);
         let to = match to {
             Some(to) if to == own => return Ok(()),
             Some(to) => others.map(|server| server.id).find(|id| *id == to),
-            None => others.max_by_key(|server| server.last_index).map(|server| server.id),
+            None => others.max_by_key(|server| (alive.contains(&server.id), server.last_index)).map(|server| server.id),
         };
         let to = to.ok_or_else(|| Error::Request("no other voting server can lead".into()))?;
         tracing::info!(%to, "handing over the lead");
@@ -361,7 +361,7 @@ pub(super) async fn addresses(raft: Raft) {
     }
 }
 
-/// How long a follower waits for a silent leader.
+/// After this silence, a leader or a follower counts as gone: the leader's lease, and the heartbeats that may renew it.
 pub(super) fn patience(multiplier: u32) -> Duration {
-    limits::ELECTION * 2 * multiplier
+    (limits::ELECTION + limits::HEARTBEAT) * 2 * multiplier
 }

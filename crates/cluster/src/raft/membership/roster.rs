@@ -97,7 +97,9 @@ impl Raft {
     fn silence(&self) -> BTreeMap<Uuid, Option<Duration>> {
         let heard = self.inner.raft.data_metrics().borrow_watched().heartbeat.clone().unwrap_or_default();
         let now = self.inner.world.clock.now();
-        heard.into_iter().map(|(id, at)| (id, at.map(|at| now.since(at.into_inner().0)))).collect()
+        // openraft knows when the answered message was sent. For a distant server that is long before the answer.
+        let silence = |id: &Uuid, sent| now.since(self.inner.links.answered(id).max(sent));
+        heard.into_iter().map(|(id, at)| (id, at.map(|at| silence(&id, at.into_inner().0)))).collect()
     }
 
     /// Whether a majority of the voters answers this leader's heartbeats.
@@ -130,7 +132,7 @@ impl Raft {
             }
             let to = (server.id, &server.member);
             match self.inner.links.ask::<call::Role>(to, &Nothing, limits::MEMBERS_WAIT).await {
-                Ok(Role { read_replica }) => Some((server.id, read_replica)),
+                Ok(Role { read_replica, .. }) => Some((server.id, read_replica)),
                 // Older versions have no read replicas.
                 Err(failed) => CallKind::Role.is_refused_as_unknown(&failed.error).then_some((server.id, false)),
             }

@@ -2,6 +2,8 @@
 //!
 //! Each server has a disk in memory. Tests wait for conditions, and [`run`] limits their time.
 
+mod stuck;
+
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -21,11 +23,13 @@ struct Server {
     raft: Raft,
     id: Uuid,
     member: Member,
+    disk: Arc<stuck::StickingDisk>,
     _rpc: rpc::Server,
 }
 
 async fn start(world: &World, number: u128, join: Option<&Server>) -> Server {
-    let world = World { disk: Arc::new(MemoryDisk::default()), ..world.clone() };
+    let disk = Arc::<stuck::StickingDisk>::default();
+    let world = World { disk: disk.clone(), ..world.clone() };
     let id = Uuid::from_u128(number);
     let cluster = Cluster::open(&world, Path::new(""), id).await.unwrap();
     let service = Service::default();
@@ -47,7 +51,7 @@ async fn start(world: &World, number: u128, join: Option<&Server>) -> Server {
     let wal = Wal::open(&world, Path::new("wal"), limits::SEGMENT_BYTES).await.unwrap();
     let raft = Raft::start(&world, options, wal, Arc::new(MemoryCheckpoint::new()), Vec::new()).await.unwrap();
     service.open(raft.clone());
-    Server { raft, id, member, _rpc: rpc }
+    Server { raft, id, member, disk, _rpc: rpc }
 }
 
 /// Servers with such numbers are read replicas.

@@ -64,6 +64,7 @@
 //! has no room waits until there is some.
 
 mod frame;
+mod latency;
 mod ledger;
 mod record;
 mod recover;
@@ -76,11 +77,13 @@ mod writer;
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use tokio::sync::mpsc;
 
+use self::latency::Latency;
 use self::ledger::Ledger;
 use self::record::Record;
 use self::segment::{Keeper, MIN_CAPACITY};
@@ -153,6 +156,7 @@ struct Handle {
     shared: Arc<Shared>,
     segment_bytes: usize,
     max_entry: usize,
+    latency: Arc<Latency>,
     writer: Mutex<Option<Task<()>>>,
 }
 
@@ -218,14 +222,17 @@ impl Wal {
         };
         let keeper = world.spawn(keeper.run(ordered, shared.clone()));
         let batch_bytes = world.entropy.portion(limits::BATCH_BYTES);
+        let latency = Arc::new(Latency::new(world.clock.clone()));
+        let measured = latency.clone();
         let writer = world.spawn(async move {
-            writer.run(batch_bytes).await;
+            writer.run(batch_bytes, &measured).await;
             // The keeper ends when nobody can send it orders. After that, the directory is free.
             let _ = keeper.await;
         });
         let max_entry = writer::max_record(capacity);
         let segment_bytes = usize::try_from(capacity).unwrap_or(usize::MAX);
-        Ok(Wal { handle: Arc::new(Handle { shared, segment_bytes, max_entry, writer: Mutex::new(Some(writer)) }) })
+        let writer = Mutex::new(Some(writer));
+        Ok(Wal { handle: Arc::new(Handle { shared, segment_bytes, max_entry, latency, writer }) })
     }
 
     pub fn segment_bytes(&self) -> usize {
@@ -311,6 +318,32 @@ impl Wal {
     /// The number of writes with a sync since the log was opened, and their time.
     pub fn syncs(&self) -> Measured {
         self.shared().syncs.read()
+    }
+
+    /// How long the current write has waited for the disk, or for room on it.
+    pub(crate) fn stall(&self) -> Duration {
+        self.handle.latency.stall()
+    }
+
+    /// The same, or the time of the last write if that was longer and is recent.
+    pub(crate) fn latency(&self) -> Duration {
+        self.handle.latency.recent()
+    }
+
+    /// Whether this entry is on disk, or is purged.
+    pub(crate) fn has_durable(&self, at: Position) -> bool {
+        let state = self.shared().lock();
+        let held =
+            || state.tail.range(at.index, at.index.saturating_add(1)).first().is_some_and(|entry| entry.at == at);
+        state.durable.last >= Some(at.index)
+            && (state.tail.purged.is_some_and(|purged| purged.index >= at.index) || held())
+    }
+
+    /// Waits until all changes so far are on disk.
+    pub(crate) async fn flush(&self) -> Result<()> {
+        let (send, flushed) = tokio::sync::oneshot::channel();
+        self.shared().change([], Box::new(move |result| drop(send.send(result))));
+        flushed.await.unwrap_or_else(|_| Err(Error::Bug("the log dropped an operation".into())))
     }
 
     /// Where to purge so that at most `bytes` bytes stay. `None` if all entries together are not larger.

@@ -9,6 +9,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::Position;
 use super::frame::{self, ALIGN, FIRST_FRAME, FRAME_HEADER};
+use super::latency::Latency;
 use super::ledger::{HEAD_BYTES, Ledger};
 use super::record::Record;
 use super::segment::{Order, Segment};
@@ -70,10 +71,12 @@ impl Writer {
     }
 
     /// Writes until the log is closed and everything is written, or until it fails.
-    pub(super) async fn run(mut self, batch_bytes: usize) {
+    pub(super) async fn run(mut self, batch_bytes: usize, latency: &Latency) {
         let limit = max_record(self.segment.header.capacity).min(batch_bytes);
         while let Some(Batch { records, committed, dones }) = self.shared.next_batch(limit).await {
+            latency.begin();
             let written = self.write(&records, committed).await;
+            latency.end();
             if let Err(error) = &written {
                 tracing::error!("{error}");
                 // First make sure that no more changes are accepted.

@@ -1,0 +1,107 @@
+//! Servers whose disks do not finish a sync (R9).
+
+use std::io;
+
+use async_trait::async_trait;
+use tokio::sync::watch;
+
+use super::*;
+use crate::world::{Disk, File, Lock, OpenMode};
+
+/// A disk in memory whose syncs can be held.
+#[derive(Default)]
+pub(super) struct StickingDisk {
+    disk: MemoryDisk,
+    stuck: watch::Sender<bool>,
+}
+
+struct StickingFile(Arc<dyn File>, watch::Receiver<bool>);
+
+#[async_trait]
+impl Disk for StickingDisk {
+    async fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
+        Ok(Arc::new(StickingFile(self.disk.open(path, mode).await?, self.stuck.subscribe())))
+    }
+    async fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
+        self.disk.list(dir).await
+    }
+    async fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
+        self.disk.create_dir_all(dir).await
+    }
+    async fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.disk.rename(from, to).await
+    }
+    async fn remove(&self, path: &Path) -> io::Result<()> {
+        self.disk.remove(path).await
+    }
+    async fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.disk.sync_dir(dir).await
+    }
+    async fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
+        self.disk.lock(path).await
+    }
+}
+
+#[async_trait]
+impl File for StickingFile {
+    async fn size(&self) -> io::Result<u64> {
+        self.0.size().await
+    }
+    async fn read_at(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        self.0.read_at(offset, len).await
+    }
+    async fn write_at(&self, offset: u64, bytes: Vec<u8>) -> io::Result<()> {
+        self.0.write_at(offset, bytes).await
+    }
+    async fn sync(&self) -> io::Result<()> {
+        let _ = self.1.clone().wait_for(|stuck| !stuck).await;
+        self.0.sync().await
+    }
+    async fn write_and_sync(&self, offset: u64, bytes: Vec<u8>) -> io::Result<Vec<u8>> {
+        self.sync().await?;
+        self.0.write_and_sync(offset, bytes).await
+    }
+}
+
+/// Waits until the first server leads, and all have its entries on disk.
+async fn settle(world: &World, servers: &[Server]) {
+    let leader = &servers[0].raft;
+    let is_settled = |server: &Server| server.raft.inner.wal.durable().last == leader.view().applied_index();
+    until(world, || leader.is_leader() && leader.roster().is_some() && servers.iter().all(is_settled)).await;
+}
+
+#[test]
+fn a_leader_with_a_stuck_disk_hands_over() {
+    run(3, |world, servers| async move {
+        let [one, two, three] = &servers[..] else { unreachable!() };
+        settle(&world, &servers).await;
+        one.disk.stuck.send_replace(true);
+        one.raft.propose(None, set("a", "1")).await.unwrap();
+        until(&world, || two.raft.is_leader() || three.raft.is_leader()).await;
+        assert_eq!(one.raft.resignations(), 1);
+        two.raft.propose(None, set("a", "2")).await.unwrap();
+        until(&world, || one.raft.lags()).await;
+        one.disk.stuck.send_replace(false);
+        until(&world, || !one.raft.lags()).await;
+        assert_eq!(get(&one.raft, "a").await.as_deref(), Some("2"));
+    });
+}
+
+#[test]
+fn while_all_disks_are_stuck_the_leader_stays_answers_reads_and_names_the_cause() {
+    run(3, |world, servers| async move {
+        let leader = &servers[0].raft;
+        leader.propose(None, set("a", "1")).await.unwrap();
+        settle(&world, &servers).await;
+        let term = leader.leads_in();
+        servers.iter().for_each(|server| _ = server.disk.stuck.send_replace(true));
+        // A write that stays open keeps the followers' logs busy.
+        let writer = leader.clone();
+        world.spawn(async move { writer.propose(None, set("a", "2")).await });
+        until(&world, || servers.iter().all(|server| server.raft.inner.appendable().is_err())).await;
+        assert_eq!(get(leader, "a").await.as_deref(), Some("1"));
+        let refusal = leader.propose(None, set("a", "3")).await.unwrap_err();
+        assert!(refusal.to_string().contains("has not finished a write"), "{refusal}");
+        assert_eq!((leader.leads_in(), leader.resignations()), (term, 0));
+    });
+}
