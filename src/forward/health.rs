@@ -183,7 +183,7 @@ pub(crate) fn probe_response(store: &Store, request: &Request<Body>) -> Option<R
         return None;
     }
     let raft = store.figures().raft;
-    let leader = store.leader().filter(|_| store.knows_leader()).unwrap_or_default();
+    let leader = store.leader().filter(|_| raft.knows_leader && !super::relay::is_needed(store)).unwrap_or_default();
     let mut response = Response::new(Body::from(serde_json::Value::from(leader).to_string()));
     if raft.last_contact.is_some_and(|age| age <= limits::ENTRIES_MAX_AGE) {
         response.headers_mut().insert(ENTRIES, store.entries().into());

@@ -123,7 +123,7 @@ impl Servers {
     fn are_needed(&self) -> bool {
         match self {
             Servers::Gossip(_) => true,
-            Servers::Raft(store) => store.raft().lags(),
+            Servers::Raft(store) => relay::is_needed(store),
         }
     }
 

@@ -1,6 +1,6 @@
 //! The way from a server that lags to one that does not (R9).
 //!
-//! A server with a full disk, a slow link, or no link to the leader cannot answer reads from its own state. So it acts
+//! A server with a full disk, a slow link, or no link to the leader cannot serve its clients itself. So it acts
 //! as a client agent of the other servers until it has caught up. It probes them only while it lags. If none of them is
 //! better off, it answers itself.
 
@@ -19,6 +19,11 @@ pub(crate) struct Relay {
     forwarder: Forwarder,
 }
 
+/// Whether a server lags, or its writes hardly reach the leader.
+pub(super) fn is_needed(store: &Store) -> bool {
+    store.raft().lags() || store.raft().has_stalled_writes()
+}
+
 impl Relay {
     pub fn new(world: &World, store: &Store) -> Relay {
         let (identity, name) = (store.raft().rpc_identity(), &store.identity().name);
@@ -30,7 +35,7 @@ impl Relay {
 
     /// The forwarder, if another server should answer a request with these headers.
     pub fn route(&self, headers: &HeaderMap) -> Option<&Forwarder> {
-        let is_better = self.forwarder.inner.health.has(Status::Healthy) && self.store.raft().lags();
+        let is_better = self.forwarder.inner.health.has(Status::Healthy) && is_needed(&self.store);
         (is_better && !headers.contains_key(RELAYED)).then_some(&self.forwarder)
     }
 

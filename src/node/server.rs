@@ -146,6 +146,8 @@ impl Server {
             let most = limits::SHUTDOWN_GRACE + limits::RPC_LINGER;
             self.store.world().timeout(most, self.service.streams.finish(rpc)).await;
         }
+        // It may have become the leader while it stopped.
+        self.raft.step_down().await;
         self.leader.shutdown();
         self.raft.shutdown().await;
         if let Some(rpc) = self.rpc {

@@ -181,8 +181,14 @@ pub(crate) const DISK_STALL: Duration = Duration::from_secs(5);
 pub(crate) const DISK_HALT: Duration = Duration::from_secs(60);
 /// A leader hands over if an entry is not committed in this time, because its own network may be the cause.
 pub(crate) const COMMIT_STALL: Duration = Duration::from_secs(5);
-/// It does so at most once in this time, because all servers may be equally slow.
-pub(crate) const COMMIT_STALL_PAUSE: Duration = Duration::from_secs(60);
+/// A forwarded write has stalled after this time. Far above two round trips and a sync.
+pub(crate) const FORWARD_STALL: Duration = Duration::from_secs(3);
+/// How long a server then avoids its link to that leader.
+pub(crate) const FORWARD_STALL_MEMORY: Duration = Duration::from_secs(15);
+/// How often a leader asks the voters whether their writes stall.
+pub(crate) const FITNESS_SURVEY: Duration = Duration::from_secs(2);
+/// A server hands over because of its network at most once in this time, because all servers may be equally slow.
+pub(crate) const RESIGNATION_PAUSE: Duration = Duration::from_secs(60);
 /// Consul's range for `performance.raft_multiplier`.
 pub const RAFT_MULTIPLIER: std::ops::RangeInclusive<u32> = 1..=10;
 /// Servers of one cluster. It limits how much we remember from a list of servers.

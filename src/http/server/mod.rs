@@ -211,9 +211,14 @@ impl Server {
 pub struct Carried(Weak<router::Router>);
 
 impl Carried {
+    /// A server that stops waits for the requests that hold its router. Those of a busy agent would overlap for ever.
+    fn router(&self) -> Option<Arc<router::Router>> {
+        self.0.upgrade().filter(|router| !*router.edge.stopping.borrow())
+    }
+
     /// Answers one request.
     pub async fn answer(self, request: hyper::Request<Body>) -> Response {
-        match self.0.upgrade() {
+        match self.router() {
             Some(router) => router.route(request, None).await,
             None => Failure::from(no_router()).into_response(),
         }
@@ -239,7 +244,7 @@ impl Carried {
 
     /// The store of this server, for the calls of agents.
     pub(crate) fn store(&self) -> Result<AuthorizedStore> {
-        match &self.0.upgrade().ok_or_else(no_router)?.edge.backend {
+        match &self.router().ok_or_else(no_router)?.edge.backend {
             Backend::Server(store) => Ok(store.clone()),
             Backend::Client(_) => Err(Error::Request("This agent is no server".into())),
         }

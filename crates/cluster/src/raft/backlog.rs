@@ -31,6 +31,11 @@ impl Backlog {
         world.timeout(limits::ADMISSION_WAIT, turn).await.ok_or_else(busy)
     }
 
+    /// Whether any write waits.
+    pub fn is_waiting(&self) -> bool {
+        !self.lock().is_empty()
+    }
+
     fn join(&self, now: Instant) -> Option<Waiting<'_>> {
         let mut waiting = self.lock();
         if waiting.first_key_value().is_some_and(|(_, oldest)| now.since(*oldest) >= limits::BACKLOG_AGE) {

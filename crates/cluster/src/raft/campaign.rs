@@ -1,4 +1,7 @@
-//! Breaks the tie between two servers that begin an election at the same time.
+//! What elections need beyond openraft's timers.
+//!
+//! No follower begins an election while it hears a leader. So a leader that has lost its majority, or has handed over,
+//! must be silent for a while ([`is_paused`]).
 //!
 //! Random timeouts separate candidates only if they differ by more than a message takes. Between distant servers, most
 //! elections would end in a split vote. So when the pre-votes of two servers cross, only the better candidate gets one:
@@ -10,13 +13,25 @@ use std::time::Duration;
 use openraft::raft::VoteRequest;
 use uuid::Uuid;
 
-use super::types::{LogId, TypeConfig};
+use super::types::{LogId, TypeConfig, Vote};
+use crate::limits;
 use crate::sync::{Mutex, MutexGuard, PoisonError};
 use crate::world::Instant;
 
-/// The pre-votes of this server that have no answer yet, by their receivers.
+/// Whether a leader that has not worked for so long is silent. The others may also need its log, which can be the
+/// newest. So it pauses and continues in turn.
+pub(super) fn is_paused(idle: Duration, multiplier: u32) -> bool {
+    let turn = (limits::QUORUM_LOSS_PAUSE * multiplier).as_millis();
+    idle.checked_sub(limits::QUORUM_LOSS * multiplier).is_some_and(|lost| (lost.as_millis() / turn).is_multiple_of(2))
+}
+
 #[derive(Default)]
-pub(super) struct Campaign(Mutex<BTreeMap<Uuid, Open>>);
+pub(super) struct Campaign {
+    /// The pre-votes of this server that have no answer yet, by their receivers.
+    open: Mutex<BTreeMap<Uuid, Open>>,
+    /// The last leader that has announced its successor, and when.
+    transfer: Mutex<Option<(Vote, Instant)>>,
+}
 
 #[derive(Clone, Copy, PartialEq)]
 struct Open {
@@ -37,7 +52,18 @@ pub(super) struct Sent<'a>(&'a Campaign, Uuid, Open);
 
 impl Campaign {
     fn open(&self) -> MutexGuard<'_, BTreeMap<Uuid, Open>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn note_transfer(&self, from: Vote, now: Instant) {
+        *self.transfer.lock().unwrap_or_else(PoisonError::into_inner) = Some((from, now));
+    }
+
+    /// Whether to refuse the entries of a leader whose successor has not taken over. On a slow link they can arrive
+    /// for minutes.
+    pub(super) fn ignores(&self, leader: &Vote, now: Instant, multiplier: u32) -> bool {
+        let transfer = *self.transfer.lock().unwrap_or_else(PoisonError::into_inner);
+        transfer.is_some_and(|(from, at)| from == *leader && is_paused(now.since(at), multiplier))
     }
 
     /// Notes a pre-vote of this server. It counts for at most `time`.
@@ -67,7 +93,24 @@ impl Drop for Sent<'_> {
 mod tests {
     use super::*;
     use crate::raft::message::log_id;
-    use crate::raft::types::Vote;
+
+    #[test]
+    fn a_leader_that_does_not_work_pauses_and_continues_in_turn() {
+        let paused = |millis, multiplier| is_paused(Duration::from_millis(millis), multiplier);
+        let turns = [0, 1_400, 1_600, 3_900, 4_100, 6_600].map(|idle| paused(idle, 1));
+        assert_eq!(turns, [false, false, true, true, false, true]);
+        assert_eq!([1_600, 3_100].map(|idle| paused(idle, 2)), [false, true]);
+    }
+
+    #[test]
+    fn only_the_leader_that_has_handed_over_is_ignored() {
+        let [old, new] = [1, 2].map(|term| Vote::new_committed(term, Uuid::from_u128(1)));
+        let (campaign, now) = (Campaign::default(), Instant::default());
+        campaign.note_transfer(old, now);
+        let later = now + limits::QUORUM_LOSS;
+        assert!(!campaign.ignores(&old, now, 1), "its successor may need its last entries");
+        assert!(campaign.ignores(&old, later, 1) && !campaign.ignores(&new, later, 1));
+    }
 
     #[test]
     fn of_two_crossing_pre_votes_the_better_candidate_gets_one() {

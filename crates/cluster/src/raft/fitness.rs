@@ -5,18 +5,20 @@
 //! answer reads and tell writers the cause. A server with such a disk also lets the others begin elections first.
 
 use std::fmt;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
+use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver;
 use uuid::Uuid;
 
-use super::message::{Nothing, call};
+use super::forward::Leader;
+use super::message::{Nothing, Role, call};
 use super::{Inner, Raft, Server, no_leader};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::sync::{Mutex, MutexGuard, PoisonError};
 use crate::world::Instant;
 
 #[derive(Default)]
@@ -24,6 +26,14 @@ pub(super) struct Fitness {
     /// Whether this server leads although it is not fit, because no other one can.
     stays: AtomicBool,
     resignations: AtomicU64,
+    /// The last time that a forwarded write has stalled, and its leader.
+    stalled: Mutex<Option<(Uuid, Instant)>>,
+}
+
+impl Fitness {
+    fn stalled(&self) -> MutexGuard<'_, Option<(Uuid, Instant)>> {
+        self.stalled.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// Why a server should not lead.
@@ -32,6 +42,7 @@ pub(super) enum Unfit {
     Unwritable(Error),
     SlowDisk(Duration),
     SlowCommits,
+    SlowForwarding,
 }
 
 impl fmt::Display for Unfit {
@@ -40,6 +51,7 @@ impl fmt::Display for Unfit {
             Unfit::Unwritable(error) => error.fmt(f),
             Unfit::SlowDisk(time) => write!(f, "a write of its log takes {} s", time.as_secs()),
             Unfit::SlowCommits => write!(f, "an entry was not committed within {} s", limits::COMMIT_STALL.as_secs()),
+            Unfit::SlowForwarding => f.write_str("the writes of most servers take seconds to reach it"),
         }
     }
 }
@@ -97,29 +109,56 @@ impl Raft {
         self.inner.writable().map_err(|error| if is_last() { error } else { no_leader() })
     }
 
-    /// The best of the other voters, if those that are fit to lead are a majority.
-    async fn successor(&self) -> Option<Uuid> {
-        let (own, alive) = (self.inner.joining.id, self.alive());
-        let voters: Vec<Server> = self.servers_here().into_iter().filter(|server| server.voter).collect();
-        let others = voters.iter().filter(|server| server.id != own && alive.contains(&server.id));
-        let ask = |server| self.is_fit(server);
-        let (mut answers, mut fit): (FuturesUnordered<_>, _) = (others.map(ask).collect(), Vec::new());
-        while fit.len() <= voters.len() / 2 {
-            fit.extend(answers.next().await?);
-        }
-        fit.into_iter().max_by_key(|server| server.last_index).map(|server| server.id)
+    /// Whether a write that this server forwarded to the leader has stalled recently. Then its link may be too slow.
+    pub fn has_stalled_writes(&self) -> bool {
+        let stalled = *self.inner.fitness.stalled();
+        stalled.is_some_and(|(leader, at)| {
+            self.inner.world.clock.now().since(at) < limits::FORWARD_STALL_MEMORY
+                && matches!(self.whereabouts(), Some(Leader::There(id, _)) if id == leader)
+        })
     }
 
-    /// Returns another server if it says that it is fit.
-    async fn is_fit<'a>(&self, server: &'a Server) -> Option<&'a Server> {
-        let role = self.inner.links.ask::<call::Role>((server.id, &server.member), &Nothing, limits::GREETING_WAIT);
-        role.await.is_ok_and(|role| !role.unfit && !role.read_replica).then_some(server)
+    /// Waits for a forwarded write, and notes if it stalls.
+    pub(super) async fn forwarded<T>(&self, leader: Uuid, mut write: Pin<&mut impl Future<Output = T>>) -> T {
+        let world = &self.inner.world;
+        if let Some(answer) = world.timeout(limits::FORWARD_STALL, &mut write).await {
+            return answer;
+        }
+        *self.inner.fitness.stalled() = Some((leader, world.clock.now()));
+        write.await
+    }
+
+    /// What this server tells a leader about itself.
+    pub(super) fn role(&self) -> Role {
+        let (read_replica, unfit) = (self.inner.read_replica, self.inner.disk_fault().is_some());
+        Role { read_replica, unfit, stalled: self.has_stalled_writes() }
+    }
+
+    /// The term in which this server leads, also before it is ready. With a slow network it may never be.
+    fn elected_in(&self) -> Option<u64> {
+        let metrics = self.inner.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        metrics.state.is_leader().then_some(metrics.vote.leader_id.term)
+    }
+
+    /// Asks the other voters that answer heartbeats.
+    async fn survey(&self) -> Survey {
+        let (own, alive) = (self.inner.joining.id, self.alive());
+        let mut voters: Vec<Server> = self.servers_here().into_iter().filter(|server| server.voter).collect();
+        let majority = voters.len() / 2 + 1;
+        voters.retain(|server| server.id != own && alive.contains(&server.id));
+        let timeout = limits::HEARTBEAT_TIMEOUT * 2 * self.inner.multiplier;
+        let ask = async |server: Server| {
+            let role = self.inner.links.ask::<call::Role>((server.id, &server.member), &Nothing, timeout).await;
+            Some((server, role.ok()?))
+        };
+        Survey { majority, answers: join_all(voters.into_iter().map(ask)).await.into_iter().flatten().collect() }
     }
 
     /// Hands over the lead. Returns whether there was a successor.
     async fn resign(&self, term: u64, why: &Unfit) -> bool {
         let fitness = &self.inner.fitness;
-        let Some(to) = self.successor().await.filter(|_| self.leads_in() == Some(term)) else {
+        let Some(to) = self.survey().await.successor().filter(|_| self.elected_in() == Some(term)) else {
             if !fitness.stays.swap(true, Relaxed) {
                 tracing::warn!(%why, "this server is not fit to lead, but the others cannot work without it");
             }
@@ -134,7 +173,27 @@ impl Raft {
     }
 }
 
-/// Notices entries that wait too long for their commit.
+/// What the other voters say about themselves.
+struct Survey {
+    majority: usize,
+    answers: Vec<(Server, Role)>,
+}
+
+impl Survey {
+    /// The one with most of the log, if those that are fit to lead are a majority.
+    fn successor(&self) -> Option<Uuid> {
+        let fit = self.answers.iter().filter(|(_, role)| !role.unfit && !role.read_replica).map(|(server, _)| server);
+        let best = fit.clone().max_by_key(|server| server.last_index)?;
+        (fit.count() >= self.majority).then_some(best.id)
+    }
+
+    /// One server with stalled writes may have a slow network itself.
+    fn blames_the_leader(&self) -> bool {
+        self.answers.iter().filter(|(_, role)| role.stalled).count() >= self.majority
+    }
+}
+
+/// Notices entries that wait for their commit.
 #[derive(Default)]
 struct Commits {
     /// An entry that was not committed when it was first seen, and that time.
@@ -142,44 +201,81 @@ struct Commits {
 }
 
 impl Commits {
-    fn is_stalled(&mut self, last: Option<u64>, committed: Option<u64>, now: Instant) -> bool {
+    /// How long this entry has waited.
+    fn wait(&mut self, last: Option<u64>, committed: Option<u64>, now: Instant) -> Duration {
         self.awaited.take_if(|(index, _)| committed >= Some(*index));
         self.awaited = self.awaited.or(last.filter(|_| last > committed).map(|last| (last, now)));
-        self.awaited.is_some_and(|(_, since)| now.since(since) >= limits::COMMIT_STALL)
+        self.awaited.map_or(Duration::ZERO, |(_, since)| now.since(since))
+    }
+}
+
+/// Looks for signs that the network of a leader is slow.
+#[derive(Default)]
+struct NetworkMonitor {
+    commits: Commits,
+    /// When to ask the followers next.
+    next_survey: Instant,
+    /// Until then this server does not resign for its network again.
+    paused: Instant,
+}
+
+impl NetworkMonitor {
+    async fn check(&mut self, raft: &Raft, now: Instant) -> Option<Unfit> {
+        let (last, committed) = {
+            let metrics = raft.inner.raft.data_metrics();
+            let metrics = metrics.borrow_watched();
+            (metrics.last_log.map(|last| last.index), metrics.cluster_committed.map(|last| last.index))
+        };
+        let (wait, has_majority) = (self.commits.wait(last, committed, now), raft.hears_majority());
+        if !has_majority {
+            self.commits = Commits::default();
+        }
+        // Then forwarded writes have another reason to stall.
+        if !has_majority || wait >= limits::FORWARD_STALL / 2 || raft.inner.backlog.is_waiting() {
+            self.next_survey = now + limits::FORWARD_STALL + limits::FORWARD_STALL_MEMORY;
+        }
+        if now < self.paused {
+            return None;
+        }
+        if wait >= limits::COMMIT_STALL {
+            return Some(Unfit::SlowCommits);
+        }
+        if now < self.next_survey {
+            return None;
+        }
+        self.next_survey = now + limits::FITNESS_SURVEY;
+        raft.survey().await.blames_the_leader().then_some(Unfit::SlowForwarding)
     }
 }
 
 /// Runs until the node stops.
 pub(super) async fn run(raft: Raft) {
     let inner = &*raft.inner;
-    let (mut commits, mut resigned_in, mut next_slow) = (Commits::default(), None, Instant::default());
+    let (mut network, mut resigned_in) = (NetworkMonitor::default(), None);
     loop {
         inner.world.sleep(limits::FITNESS_POLL).await;
-        let (fault, now) = (inner.disk_fault(), inner.world.clock.now());
+        let (disk, now) = (inner.disk_fault(), inner.world.clock.now());
         let leaderless = inner.links.contact.heard().unwrap_or_else(|| now.since(inner.started));
         // If all servers have a full disk, one of them must still lead, for the reads.
-        inner.raft.runtime_config().elect(fault.is_none() || leaderless >= limits::LOST);
+        inner.raft.runtime_config().elect(disk.is_none() || leaderless >= limits::LOST);
         inner.raft.runtime_config().tick(!inner.is_halted());
 
-        let term = raft.leads_in().filter(|term| resigned_in != Some(*term));
-        // A leader that has lost its majority for a while has not been slow.
-        if term.is_none() || !raft.hears_majority() {
-            commits = Commits::default();
-        }
-        let (last, committed) = {
-            let metrics = inner.raft.data_metrics();
-            let metrics = metrics.borrow_watched();
-            (metrics.last_log.map(|last| last.index), metrics.cluster_committed.map(|last| last.index))
+        let term = raft.elected_in().filter(|term| resigned_in != Some(*term));
+        let fault = match term {
+            Some(_) if disk.is_none() => network.check(&raft, now).await,
+            _ => {
+                network.commits = Commits::default();
+                disk
+            }
         };
-        let is_slow = commits.is_stalled(last, committed, now) && now >= next_slow;
-        match (term, fault.or(is_slow.then_some(Unfit::SlowCommits))) {
-            (Some(term), Some(why)) => {
+        match term.zip(fault) {
+            Some((term, why)) => {
                 if raft.resign(term, &why).await {
                     resigned_in = Some(term);
-                    next_slow = now + limits::COMMIT_STALL_PAUSE;
+                    network.paused = now + limits::RESIGNATION_PAUSE;
                 }
             }
-            _ => inner.fitness.stays.store(false, Relaxed),
+            None => inner.fitness.stays.store(false, Relaxed),
         }
     }
 }
@@ -189,14 +285,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commits_stall_only_if_one_entry_waits_for_the_whole_time() {
-        let (mut commits, step) = (Commits::default(), limits::COMMIT_STALL / 2);
-        let mut is_stalled =
-            |steps, last, committed| commits.is_stalled(Some(last), Some(committed), Instant::default() + step * steps);
-        assert!(!is_stalled(0, 10, 10) && !is_stalled(5, 10, 10), "nothing waits");
-        assert!(!is_stalled(6, 20, 10) && !is_stalled(7, 30, 20) && !is_stalled(8, 40, 30), "always some, but others");
-        assert!(!is_stalled(9, 50, 35));
-        assert!(is_stalled(10, 60, 39));
-        assert!(!is_stalled(11, 60, 40));
+    fn the_wait_for_a_commit_is_that_of_one_entry() {
+        let mut commits = Commits::default();
+        let mut wait = |second, last, committed| {
+            commits.wait(Some(last), Some(committed), Instant::default() + Duration::from_secs(second)).as_secs()
+        };
+        assert_eq!([wait(0, 10, 10), wait(5, 10, 10)], [0, 0], "nothing waits");
+        assert_eq!([wait(6, 20, 10), wait(7, 30, 20), wait(8, 40, 30)], [0, 0, 0], "always some, but others");
+        assert_eq!([wait(9, 50, 35), wait(10, 60, 39), wait(11, 60, 40)], [1, 2, 0]);
+    }
+
+    #[test]
+    fn it_takes_a_majority_of_other_voters_to_succeed_a_leader_or_to_blame_it() {
+        let survey = |roles: &[(bool, bool)]| {
+            let answer = |(number, &(unfit, stalled)): (u64, &(bool, bool))| {
+                let (id, member) = (Uuid::from_u128(number.into()), Default::default());
+                let server = Server { id, member, leader: false, voter: true, last_index: number };
+                (server, Role { read_replica: false, unfit, stalled })
+            };
+            let survey = Survey { majority: 3, answers: (1..).zip(roles).map(answer).collect() };
+            (survey.successor().map(|id| id.as_u128()), survey.blames_the_leader())
+        };
+        let [well, unfit, stalled] = [(false, false), (true, false), (false, true)];
+        assert_eq!(survey(&[well, stalled, stalled, unfit]), (Some(3), false));
+        assert_eq!(survey(&[well, well, unfit, unfit]), (None, false));
+        assert_eq!(survey(&[stalled, stalled, stalled]), (Some(3), true));
     }
 }

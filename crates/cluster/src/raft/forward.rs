@@ -228,7 +228,8 @@ impl Carrying<'_> {
                     None => self.own.insert(self.raft.inner.numbers.open(self.raft).await?).id,
                 };
                 let write = Write { request: Some(request), command: command.clone(), rights: self.origin.rights };
-                self.raft.ask_leader::<call::Write>((*node, member), &write).await
+                let asking = std::pin::pin!(self.raft.ask_leader::<call::Write>((*node, member), &write));
+                self.raft.forwarded(*node, asking).await
             }
         }
         .inspect(|_| self.copies += 1)

@@ -526,6 +526,9 @@ pub(super) struct Role {
     /// Whether its disk keeps it from leading. An older leader cannot read such an answer, and so gives it no vote.
     #[serde(default)]
     pub unfit: bool,
+    /// Whether the writes that it forwards take seconds.
+    #[serde(default)]
+    pub stalled: bool,
 }
 
 impl Stored for Role {
@@ -610,7 +613,7 @@ mod tests {
 
     #[test]
     fn a_fit_server_tells_its_role_as_earlier_releases_do() {
-        let version = |unfit| codec::version(&seal(&Role { read_replica: true, unfit }).unwrap());
+        let version = |unfit| codec::version(&seal(&Role { read_replica: true, unfit, stalled: false }).unwrap());
         assert_eq!((version(false), version(true)), (1, 2));
     }
 

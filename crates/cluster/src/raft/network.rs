@@ -29,6 +29,7 @@ use uuid::Uuid;
 #[cfg(test)]
 mod tests;
 
+use super::campaign;
 use super::contact::Contact;
 use super::integrity::recall::Recall;
 use super::links::Links;
@@ -76,14 +77,6 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 }
 
-/// Whether a leader that has been without a majority for so long sends no heartbeats. Followers that hear it would
-/// never elect another leader, although their answers do not reach it in time. But they may also need it, because its
-/// log is the newest. So it pauses and tries in turn.
-fn pauses_heartbeats(alone: Duration, multiplier: u32) -> bool {
-    let turn = (limits::QUORUM_LOSS_PAUSE * multiplier).as_millis();
-    alone.checked_sub(limits::QUORUM_LOSS * multiplier).is_some_and(|lost| (lost.as_millis() / turn).is_multiple_of(2))
-}
-
 fn is_small(request: &AppendEntriesRequest<TypeConfig>) -> bool {
     let bytes = |entry: &RaftEntry| match &entry.payload {
         EntryPayload::Normal(proposal) => proposal.0.len(),
@@ -111,7 +104,8 @@ impl Connection {
     /// Sends one request as a call.
     async fn append(&self, request: AppendEntriesRequest<TypeConfig>) -> Result<StreamAppendResult<TypeConfig>, Fault> {
         let deadline = match self.heartbeats {
-            Some(began) if pauses_heartbeats(self.alone(began), self.multiplier) => {
+            // Followers that hear this leader would elect no other, although their answers come too late.
+            Some(began) if campaign::is_paused(self.alone(began), self.multiplier) => {
                 return Err(fault("no majority answers this leader"));
             }
             Some(_) => limits::HEARTBEAT_TIMEOUT * self.multiplier,

@@ -14,9 +14,9 @@ use uuid::Uuid;
 
 use super::contact::News;
 use super::message::{self, Answered, Append, Appended, Joined, Nothing, Question, ReadIndex, Servers, Target};
-use super::message::{ClusterVersionResponse, Role, Transferred, Version, Voted, Write, call};
+use super::message::{ClusterVersionResponse, Transferred, Version, Voted, Write, call};
 use super::recovery::RecoveryResponse;
-use super::types::{Member, TypeConfig, to_position, to_vote};
+use super::types::{Member, TypeConfig, Vote, to_position, to_vote};
 use super::{Raft, snapshot};
 use crate::error::{Error, Result};
 use crate::identity::VERSION;
@@ -92,6 +92,7 @@ impl rpc::Service for Service {
                 let inner = &self.in_agreement(&peer).await?.inner;
                 let request = call::Transfer::decode_request(&body)?.check(peer.node)?;
                 inner.links.terms.believe(request.from_leader())?;
+                inner.links.campaign.note_transfer(*request.from_leader(), inner.world.clock.now());
                 let result = inner.raft.handle_transfer_leader(request).await.map_err(stopped)?;
                 call::Transfer::encode_response(&Transferred::of(&result))
             }
@@ -130,13 +131,7 @@ impl rpc::Service for Service {
                 call::Ask::encode_response(&Question(self.raft()?.lead()?.answer(question).await?))
             }
             Some(CallKind::Version) => call::Version::encode_response(&Version(VERSION.into())),
-            Some(CallKind::Role) => {
-                let inner = &self.raft()?.inner;
-                call::Role::encode_response(&Role {
-                    read_replica: inner.read_replica,
-                    unfit: inner.disk_fault().is_some(),
-                })
-            }
+            Some(CallKind::Role) => call::Role::encode_response(&self.raft()?.role()),
             Some(CallKind::ClusterVersion) => {
                 call::ClusterVersion::encode_response(&ClusterVersionResponse(STATE_FORMAT))
             }
@@ -177,7 +172,7 @@ impl Raft {
         let (raft, wal) = (&self.inner.raft, &self.inner.wal);
         let (vote, prev, last) = (request.vote, request.prev_log_id, request.entries.last().map(|entry| entry.log_id));
         if last.is_some() {
-            self.inner.appendable()?;
+            self.accepts_entries(&vote)?;
         }
         let durable = wal.durable();
         let skips_sync = last.is_none()
@@ -208,6 +203,14 @@ impl Raft {
         Ok(outgoing.end().await?)
     }
 
+    fn accepts_entries(&self, leader: &Vote) -> Result<()> {
+        let inner = &*self.inner;
+        if inner.links.campaign.ignores(leader, inner.world.clock.now(), inner.multiplier) {
+            return Err(stopped("it waits for the successor of this leader"));
+        }
+        inner.appendable()
+    }
+
     fn answered(&self, appended: Appended, (term, news): (u64, News)) -> Answered {
         let contact = &self.inner.links.contact;
         if !matches!(appended, Appended::HigherVote(_)) {
@@ -217,7 +220,7 @@ impl Raft {
     }
 }
 
-/// The requests of a leader, until the stream ends or contains an invalid one, or the log has no room.
+/// The requests of a leader, until the stream ends or contains one that is invalid or refused.
 fn requests(
     peer: Uuid,
     raft: Raft,
@@ -227,13 +230,12 @@ fn requests(
     futures_util::stream::unfold((incoming, raft, news), move |(mut incoming, raft, news)| async move {
         // The leader notices a lost stream and opens a new one.
         let body = incoming.receive().await.ok().flatten()?;
-        raft.inner.appendable().ok()?;
         let request = message::open::<Append>(&body).and_then(|append| {
             news.lock().unwrap_or_else(PoisonError::into_inner).push_back(append.news());
             append.check(peer)
         });
         match request.and_then(|request| raft.inner.links.terms.believe(&request.vote).map(|()| request)) {
-            Ok(request) => Some((request, (incoming, raft, news))),
+            Ok(request) => raft.accepts_entries(&request.vote).is_ok().then_some((request, (incoming, raft, news))),
             Err(error) => {
                 tracing::error!(%peer, %error, "refused a leader's entries");
                 None

@@ -159,13 +159,3 @@ fn nothing_is_asked_while_an_answer_waits_to_be_taken() {
         }
     });
 }
-
-#[test]
-fn a_leader_without_a_majority_pauses_its_heartbeats_and_tries_again() {
-    let pauses = |millis, multiplier| pauses_heartbeats(Duration::from_millis(millis), multiplier);
-    assert_eq!(
-        [0, 1_400, 1_600, 3_900, 4_100, 6_600].map(|alone| pauses(alone, 1)),
-        [false, false, true, true, false, true]
-    );
-    assert_eq!([1_600, 3_100].map(|alone| pauses(alone, 2)), [false, true]);
-}
