@@ -29,7 +29,7 @@ use quorate_sim::run::cluster::Hosts;
 use quorate_sim::run::engine::Engine;
 use quorate_sim::run::stage::Stage;
 use quorate_sim::scene::scenario::{JEPSEN, Scenario};
-use quorate_sim::scene::{Options, Scene};
+use quorate_sim::scene::{Options, Scene, lasting};
 use quorate_sim::trace;
 use quorate_sim::world::primitives::{Primitives, Time};
 use quorate_sim::world::wires::Wires;
@@ -108,7 +108,11 @@ impl Engine for Real {
         options.scenario = options.scenario.or_else(|| Scenario::find(JEPSEN).ok());
         options.span.get_or_insert(SPAN);
         // If the scenario has none of them, the command that repeats the run is shorter without a list.
-        if options.scenario.is_some_and(|scenario| scenario.faults.iter().any(|kind| IMPOSSIBLE.contains(kind))) {
+        let may_draw = |scenario: &Scenario| {
+            scenario.features.contains(&lasting::FEATURE)
+                || scenario.faults.iter().any(|kind| IMPOSSIBLE.contains(kind))
+        };
+        if options.scenario.is_some_and(may_draw) {
             options.faults.retain(|kind| !IMPOSSIBLE.contains(kind));
         }
     }

@@ -166,7 +166,7 @@ impl Carrier {
         while let Ok(len) = (&port.device).read(&mut buffer) {
             let Some((from, to)) = ends(&buffer[..len]) else { continue };
             let now = self.time.elapsed();
-            for late in self.wires.arrivals(from, to) {
+            for late in self.wires.arrivals(from, to, len, now) {
                 if self.under_way.len() < UNDER_WAY {
                     self.sent += 1;
                     self.under_way.insert((now + late, self.sent), Packet { from, to, bytes: buffer[..len].to_vec() });

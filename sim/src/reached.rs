@@ -31,6 +31,7 @@ situations! {
     NewAddress "a server returns at a new address", "a server has a new address";
     TornWrite "a server finds a torn write in its log", "a crash has interrupted the last batch";
     CheckpointRetry "a checkpoint succeeds after failures", "checkpoint written after all";
+    Resignation "a leader hands over because of its disk or its network", "is not fit to lead, and hands over";
     DamageRefused "a server refuses damaged or old data";
     Upgrade "a server of an earlier release is upgraded";
     Restore "a backup is restored", "a backup was restored";

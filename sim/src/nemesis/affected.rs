@@ -15,7 +15,8 @@ impl Fault {
             Kind::Trickle | Kind::Freeze => BTreeSet::new(),
             Kind::Latency | Kind::Outage => (0..size.nodes).collect(),
             Kind::Hold if decides_alone(self.place) => (0..size.nodes).collect(),
-            Kind::Partition => {
+            Kind::Delay if 2 * self.time() <= super::ROUND_TRIP => BTreeSet::new(),
+            Kind::Partition | Kind::Delay | Kind::Bandwidth => {
                 let ends: BTreeSet<usize> = (0..size.nodes).filter(|node| !self.cut_from(*node).is_empty()).collect();
                 let isolated = ends.iter().copied().find(|node| {
                     let others = self.cut_from(*node);

@@ -19,6 +19,10 @@ impl fmt::Display for Fault {
             Kind::Late => format!("new tasks of {node} start up to {ms} ms late"),
             Kind::Partition => partition(&self.cuts),
             Kind::Latency => format!("messages take up to {ms} ms"),
+            Kind::Delay => format!("messages take {ms} ms longer: {}", links(&self.cuts, ["with", "to", "from"])),
+            Kind::Bandwidth => {
+                format!("{} kB pass in a second: {}", self.size, links(&self.cuts, ["with", "to", "from"]))
+            }
             Kind::Loss => format!("{percent} % of all datagrams are lost"),
             Kind::Reset => format!("the connections of {node} are reset"),
             Kind::Hold if self.is_among_servers() => format!("traffic between {node} and the servers is held back"),
@@ -54,17 +58,21 @@ impl fmt::Display for Fault {
     }
 }
 
-/// Names each broken link once, at the host with the most of them.
 fn partition(cuts: &[(Host, Host)]) -> String {
+    links(cuts, ["is cut off from", "cannot send to", "cannot receive from"])
+}
+
+/// Names each link once, at the host with the most of them.
+fn links(cuts: &[(Host, Host)], [both, out, back]: [&str; 3]) -> String {
     let degree = |host: Host| cuts.iter().filter(|(from, to)| *from == host || *to == host).count();
     let mut groups: BTreeMap<(Host, &str), Vec<String>> = BTreeMap::new();
     for &(from, to) in cuts {
         let first = (degree(from), to) > (degree(to), from);
         let (host, verb, other) = match (cuts.contains(&(to, from)), first) {
             (true, false) => continue,
-            (true, true) => (from, "is cut off from", to),
-            (false, true) => (from, "cannot send to", to),
-            (false, false) => (to, "cannot receive from", from),
+            (true, true) => (from, both, to),
+            (false, true) => (from, out, to),
+            (false, false) => (to, back, from),
         };
         groups.entry((host, verb)).or_default().push(other.to_string());
     }

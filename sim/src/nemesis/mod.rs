@@ -18,6 +18,9 @@ use clap::ValueEnum;
 
 use crate::rng::Rng;
 
+/// The longest round trip between servers that count as connected (R9).
+pub const ROUND_TRIP: Duration = Duration::from_millis(300);
+
 /// A kind of fault, as `--faults` names it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Kind {
@@ -95,6 +98,10 @@ pub enum Kind {
     Installing,
     /// A process of an older version is told to stop, and the current version starts in its place
     Upgrade,
+    /// Every message on some links takes the same long time
+    Delay,
+    /// Some links carry few bytes a second
+    Bandwidth,
 }
 
 /// Whom a kind of fault strikes.
@@ -151,6 +158,9 @@ impl Kind {
             Kind::Partition => spec(Everyone, 12_000, (0, 0)),
             Kind::Latency => spec(Everyone, 8_000, (50, 800)),
             Kind::Loss => spec(Everyone, 8_000, (50, 900)),
+            // Milliseconds, and kilobytes a second.
+            Kind::Delay => spec(Everyone, 8_000, (50, 2_000)),
+            Kind::Bandwidth => spec(Everyone, 8_000, (10, 200)),
             Kind::Trickle => spec(Site, 8_000, (1, 30)),
             Kind::Freeze => spec(Site, 8_000, (0, 0)),
         }
@@ -215,7 +225,7 @@ pub struct Fault {
     pub place: usize,
     /// How bad it is. `describe.rs` shows what the number means for each kind.
     pub size: i64,
-    /// Of a partition: who no longer reaches whom. None: whoever leads when it begins is alone.
+    /// The links that it strikes, each in one direction. Of a partition, none: whoever leads when it begins is alone.
     pub cuts: Vec<(Host, Host)>,
 }
 
@@ -244,6 +254,11 @@ impl Fault {
     /// So many nodes form pairs, and the link within each pair breaks. All other links work.
     pub fn broken_links(nodes: usize) -> Self {
         Fault { cuts: pairs(nodes, &|a, b| a / 2 == b / 2), ..Fault::leader_alone() }
+    }
+
+    /// A fault of the links between those of so many nodes for which it is so.
+    pub fn of_links(kind: Kind, size: i64, nodes: usize, struck: &dyn Fn(usize, usize) -> bool) -> Self {
+        Fault { kind, place: 0, size, cuts: pairs(nodes, struck) }
     }
 
     /// This server's syncs take so long.

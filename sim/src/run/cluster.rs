@@ -382,6 +382,7 @@ impl Cluster {
     fn set(&self, fault: &Fault, on: bool) {
         let node = || &self.nodes[fault.place];
         let disk = |change: &dyn Fn(&mut DiskFaults)| node().machine.disk.set_faults(|faults| change(faults));
+        let links = || fault.cuts.iter().map(|(from, to)| (self.ip(*from), self.ip(*to)));
         let (size, time) = (if on { fault.size } else { 0 }, on.then(|| fault.time()));
         match fault.kind {
             Kind::Pause => node().machine.gate.set_paused(on),
@@ -394,6 +395,10 @@ impl Cluster {
             Kind::Checkpoint => node().machine.checkpoint.set_errors(size.unsigned_abs()),
             Kind::Clock => node().machine.drift.set_wall(size),
             Kind::Loss => self.wires.lose(on.then_some(fault.size.unsigned_abs())),
+            Kind::Delay => links().for_each(|(from, to)| self.wires.delay(from, to, fault.time(), on)),
+            Kind::Bandwidth => {
+                links().for_each(|(from, to)| self.wires.throttle(from, to, on.then_some(size.unsigned_abs() * 1_000)));
+            }
             Kind::Trickle => self.wires.trickle(self.sites[fault.place].ip, time),
             Kind::Freeze => {
                 self.sites[fault.place].players.iter().for_each(|(machine, _)| machine.gate.set_paused(on));

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use super::Scene;
+use super::{Options, Scene, lasting};
 use crate::nemesis::{Fault, Host, Kind, Planned};
 use crate::node::{Autopilot, Timeouts};
 use crate::rng::Rng;
@@ -43,9 +43,19 @@ pub const FEATURES: &[Feature] = &[
     row("session-limit", 20, "a client has at most 40 sessions", |scene, _| scene.setup.sessions_per_client = Some(40)),
     row("read-replica", 20, "a server that joins later gets no vote", |scene, _| scene.setup.read_replica = true),
     row("datacenters", 25, "one or two other datacenters, whose links fail", datacenters),
+    row(lasting::FEATURE, 33, "faults outside a majority never end, and this majority must serve", lasting::enable),
 ];
 
 impl Feature {
+    /// Whether a run has it, and the random stream for its settings.
+    pub fn draw(&self, seed: u64, options: &Options) -> (bool, Rng) {
+        let mut rng = Rng::named(seed, &format!("feature/{}", self.name));
+        let drawn = rng.chance(self.percent * 10);
+        let usual = options.scenario.map_or(drawn, |scenario| scenario.features.contains(&self.name));
+        let needs_gossip = self.name == "agents" && options.features.get("gossip") == Some(&false);
+        (options.features.get(self.name).copied().unwrap_or(usual && !needs_gossip), rng)
+    }
+
     /// The name of a feature.
     ///
     /// # Errors

@@ -4,6 +4,7 @@
 //! it is its [cast](Scene::cast). Start with [`Scene::draw`].
 
 pub mod features;
+pub mod lasting;
 mod patterns;
 pub mod scenario;
 
@@ -23,11 +24,11 @@ use crate::node::Setup;
 use crate::record::player::{OBSERVER, OPERATOR, Player};
 use crate::rng::Rng;
 use crate::workload::registers::Registers;
-use crate::workload::{WORKLOADS, Workload, datacenters};
+use crate::workload::{WORKLOADS, Workload, datacenters, majority};
 
 /// Cluster sizes, as often as they are to be drawn.
 const DRAWN_NODES: &[usize] = &[1, 3, 3, 5];
-/// Of a thousand seeds, so many draw a scenario.
+/// Of a thousand seeds without lasting faults, so many draw a scenario.
 const WITH_SCENARIO: u64 = 550;
 /// Of a thousand workloads that such a scenario does not name, so many play all the same.
 const BESIDE_SCENARIO: u64 = 350;
@@ -164,9 +165,12 @@ impl Scene {
         let mut rng = Rng::named(seed, "scene");
         let (drawn_nodes, drawn_span) = (*rng.pick(DRAWN_NODES), rng.between(15, 35));
         let mut swarm = Rng::named(seed, "scenarios");
-        let scenario = options.scenario.or(swarm.chance(WITH_SCENARIO).then(|| Scenario::draw(&mut swarm)));
+        // Lasting faults take the place of a scenario, and need servers that a majority can do without.
+        let lasts = FEATURES.iter().any(|feature| feature.name == lasting::FEATURE && feature.draw(seed, options).0);
+        let scenario = options.scenario.or((swarm.chance(WITH_SCENARIO) && !lasts).then(|| Scenario::draw(&mut swarm)));
+        let drawn_nodes = if lasts { drawn_nodes.max(3) } else { drawn_nodes };
         let founders = options.nodes.or(scenario.and_then(|scenario| scenario.nodes)).unwrap_or(drawn_nodes);
-        let span = Duration::from_secs(drawn_span);
+        let span = if lasts { lasting::STORM } else { Duration::from_secs(drawn_span) };
         let mut logs = Rng::named(seed, "logs");
         let often = logs.chance(700);
         let spare = logs.below(2) as usize;
@@ -221,11 +225,7 @@ impl Scene {
 
     fn enable_features(&mut self, options: &Options) {
         for feature in FEATURES {
-            let mut rng = Rng::named(self.seed, &format!("feature/{}", feature.name));
-            let drawn = rng.chance(feature.percent * 10);
-            let usual = options.scenario.map_or(drawn, |scenario| scenario.features.contains(&feature.name));
-            let needs_gossip = feature.name == "agents" && options.features.get("gossip") == Some(&false);
-            if options.features.get(feature.name).copied().unwrap_or(usual && !needs_gossip) {
+            if let (true, mut rng) = feature.draw(self.seed, options) {
                 (feature.enable)(self, &mut rng);
                 self.features.push(feature.name);
             }
@@ -245,7 +245,7 @@ impl Scene {
             let name = workload.about().name;
             let drawn = Rng::named(self.seed, &format!("beside/{name}")).chance(BESIDE_SCENARIO);
             let beside = options.scenario.is_none() && (drawn || ALWAYS.contains(&name));
-            (only.is_empty() || only.contains(&name) || beside || name == datacenters::NAME)
+            (only.is_empty() || only.contains(&name) || beside || [datacenters::NAME, majority::NAME].contains(&name))
                 && workload.fits(&self.setup)
                 && workload.clients() > 0
         });
@@ -256,8 +256,8 @@ impl Scene {
         let (scenario, of_features) = (self.scenario, std::mem::take(&mut self.draw.plan));
         let mut faults = options.faults.clone();
         // Only the other servers notice that a disk was turned back: one that knows must be left, which a scenario sees to.
-        // An upgrade needs an old node.
-        let usual = |kind: &Kind| ![Kind::Rollback, Kind::Upgrade].contains(kind);
+        // An upgrade needs an old node. Delays and bandwidths are among the faults that last.
+        let usual = |kind: &Kind| ![Kind::Rollback, Kind::Upgrade, Kind::Delay, Kind::Bandwidth].contains(kind);
         faults.retain(|kind| scenario.map_or(usual(kind), |scenario| scenario.faults.contains(kind)));
         self.draw = Draw::new(self.seed, &self.size(), self.span, &faults, scenario.is_some_and(Scenario::is_focused));
         if let Some(scenario) = scenario {
@@ -271,6 +271,9 @@ impl Scene {
         if self.agents > 1 && Rng::named(self.seed, "spared").chance(400) {
             let (spared, size) = (self.nodes() - 1, self.size());
             self.draw.plan.retain(|planned| !planned.fault.affected(&size).contains(&spared));
+        }
+        if self.features.contains(&lasting::FEATURE) {
+            lasting::plan(self, &options.faults);
         }
         if options.faults.is_empty() {
             self.draw.plan.clear();

@@ -1,13 +1,13 @@
 //! Scenarios: few kinds of faults, often or in a pattern, and the clients that they matter most for.
 //!
-//! Half of all seeds draw one, and draw their features and further clients as all seeds do. A scenario that is asked for by
+//! A third of all seeds draw one, and draw their features and further clients as all seeds do. A scenario that is asked for by
 //! its name has only its own features and clients.
 
 use std::time::Duration;
 
 use quorate::limits;
 
-use super::{Scene, patterns};
+use super::{Scene, lasting, patterns};
 use crate::nemesis::Kind;
 use crate::rng::Rng;
 use crate::workload::counters::Counters;
@@ -80,6 +80,7 @@ pub const JEPSEN: &str = "jepsen";
 const REPAIRS: &str = "repairs";
 const UPGRADES: &str = "upgrades";
 const TWO_DATACENTERS: &str = "two-datacenters";
+const HEALTHY_MAJORITY: &str = "healthy-majority";
 
 /// Who plays where many nodes gossip: as few others as possible.
 const CROWD: &[&str] = &["registers", "crowd"];
@@ -640,6 +641,17 @@ pub const SCENARIOS: &[Scenario] = &[
         weight: 0,
     },
     Scenario {
+        name: HEALTHY_MAJORITY,
+        about: "also for `cargo jepsen`: one server has a fault that never ends, and the other two must serve",
+        nodes: Some(3),
+        features: &["agents", lasting::FEATURE],
+        faults: &[Kind::Kill],
+        only: &["registers", "locks"],
+        shape: real_processes,
+        aim: AS_DRAWN,
+        weight: 0,
+    },
+    Scenario {
         name: "encrypted",
         about: "servers share a key, and encrypt what they say to each other",
         nodes: Some(3),
@@ -721,7 +733,7 @@ impl Scenario {
 
     /// Whether its faults come more often than in a run without a name.
     pub fn is_focused(&self) -> bool {
-        ![SPEED, JEPSEN, REPAIRS, UPGRADES, TWO_DATACENTERS].contains(&self.name)
+        ![SPEED, JEPSEN, REPAIRS, UPGRADES, TWO_DATACENTERS, HEALTHY_MAJORITY].contains(&self.name)
     }
 
     /// The one of this name.

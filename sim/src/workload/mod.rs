@@ -23,6 +23,7 @@ pub mod lists;
 pub mod locks;
 pub mod logins;
 pub mod machines;
+pub mod majority;
 pub mod members;
 pub mod mesh;
 pub mod minority;
@@ -83,6 +84,7 @@ pub const WORKLOADS: &[Drawn] = &[
     draw::<logins::Logins>,
     draw::<mesh::Mesh>,
     draw::<etcd::Etcd>,
+    draw::<majority::Majority>,
 ];
 
 fn draw<W: Workload>(seed: u64) -> Arc<dyn Workload> {

@@ -1,6 +1,7 @@
 //! Connections that can be reset, held up and slowed down, on engines whose own cannot; and datagrams.
 
 mod datagrams;
+mod link;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -15,6 +16,7 @@ use quorate::world::{BoxStream, Sleep, Stream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use self::datagrams::Post;
+use self::link::Inbound;
 use super::hold;
 use super::primitives::Time;
 use crate::rng::Rng;
@@ -119,7 +121,8 @@ impl Wires {
         // Those that only this list knows are closed.
         wires[side].retain(|wire| Arc::strong_count(wire) > 1);
         wires[side].push(wire.clone());
-        Box::new(End { stream, wire, time: time.clone(), rest: None, written: false })
+        let inbound = Inbound::new(hold(&self.post).link(peer, host), opened);
+        Box::new(End { stream, inbound, wire, time: time.clone(), rest: None, written: false })
     }
 
     /// Resets every connection of a host: both ends fail at their next use.
@@ -217,6 +220,7 @@ impl Wire {
 /// One end of a connection.
 struct End<S> {
     stream: S,
+    inbound: Inbound,
     wire: Arc<Wire>,
     time: Arc<dyn Time>,
     rest: Option<Sleep>,
@@ -232,10 +236,11 @@ impl<S: Stream> AsyncRead for End<S> {
             ready!(rest.as_mut().poll(cx));
             self.rest = None;
         }
-        let Some(rest) = slow else { return Pin::new(&mut self.stream).poll_read(cx, buffer) };
+        let End { stream, inbound, time, .. } = &mut *self;
+        let Some(rest) = slow else { return inbound.poll_read(stream, &**time, cx, buffer) };
         let mut sip = vec![0; buffer.remaining().min(SIP)];
         let mut part = ReadBuf::new(&mut sip);
-        ready!(Pin::new(&mut self.stream).poll_read(cx, &mut part))?;
+        ready!(inbound.poll_read(stream, &**time, cx, &mut part))?;
         buffer.put_slice(part.filled());
         self.rest = Some(self.time.sleep(rest));
         Poll::Ready(Ok(()))

@@ -15,6 +15,7 @@ use quorate::limits::MAX_DATAGRAM;
 use quorate::world::{Sleep, Socket};
 
 use super::Wires;
+use super::link::Link;
 use crate::rng::Rng;
 use crate::world::hold;
 use crate::world::primitives::Time;
@@ -23,6 +24,8 @@ use crate::world::primitives::Time;
 const QUEUE: usize = 256;
 /// Of a thousand datagrams, so many come twice while the storm lasts, and so many are lost if nothing else is wrong.
 const MISHAPS: u64 = 10;
+/// A link with a bandwidth loses a packet that would wait for longer.
+const BUFFER: Duration = Duration::from_millis(200);
 /// Ports that are given for port 0.
 const GIVEN: std::ops::RangeInclusive<u16> = 49_152..=65_535;
 
@@ -32,6 +35,7 @@ pub(super) struct Post {
     inboxes: BTreeMap<Place, Arc<Mutex<Inbox>>>,
     /// Who no longer reaches whom.
     cuts: BTreeSet<(IpAddr, IpAddr)>,
+    links: BTreeMap<(IpAddr, IpAddr), Arc<Mutex<Link>>>,
     /// Longest latency.
     latency: Duration,
     lost_per_mille: u64,
@@ -64,11 +68,16 @@ impl Post {
             rng,
             inboxes: BTreeMap::new(),
             cuts: BTreeSet::new(),
+            links: BTreeMap::new(),
             latency: Duration::ZERO,
             lost_per_mille: MISHAPS,
             twice_per_mille: MISHAPS,
             sent: 0,
         }
+    }
+
+    pub fn link(&mut self, from: IpAddr, to: IpAddr) -> Arc<Mutex<Link>> {
+        self.links.entry((from, to)).or_default().clone()
     }
 
     fn bind(&mut self, host: IpAddr, mut addr: SocketAddr) -> io::Result<(SocketAddr, Arc<Mutex<Inbox>>)> {
@@ -101,15 +110,14 @@ impl Post {
         }
         let any = SocketAddr::new(if to.is_ipv4() { [0; 4].into() } else { [0; 16].into() }, to.port());
         let inbox = self.inboxes.get(&(target, to)).or_else(|| self.inboxes.get(&(target, any))).cloned();
-        let copies = match inbox {
-            None => 0,
-            _ if target == host => 1,
-            _ => self.copies(host, target),
+        let arrivals = match inbox {
+            None => Vec::new(),
+            _ if target == host => vec![Duration::ZERO],
+            _ => self.arrivals(host, target, bytes.len(), now),
         };
         let mut waker = None;
-        for inbox in inbox.iter().cycle().take(copies) {
+        for (inbox, late) in inbox.iter().cycle().zip(arrivals) {
             self.sent += 1;
-            let late = if target == host { Duration::ZERO } else { self.delay() };
             let mut inbox = hold(inbox);
             if inbox.letters.len() < QUEUE {
                 let (due, from) = ((now + late, self.sent), SocketAddr::new(ip, bound.port()));
@@ -118,6 +126,17 @@ impl Post {
             }
         }
         Ok(waker)
+    }
+
+    /// How long each copy of a packet takes.
+    fn arrivals(&mut self, from: IpAddr, to: IpAddr, bytes: usize, now: Duration) -> Vec<Duration> {
+        let link = self.link(from, to);
+        let mut link = hold(&link);
+        if link.bandwidth.is_some() && link.free > now + BUFFER {
+            return Vec::new();
+        }
+        let way = link.send(bytes, now) - now + link.delay;
+        (0..self.copies(from, to)).map(|_| way + self.delay()).collect()
     }
 
     /// How many copies of a datagram arrive.
@@ -137,9 +156,21 @@ impl Post {
 
 impl Wires {
     /// When each copy of a packet arrives, for an engine that moves real packets.
-    pub fn arrivals(&self, from: IpAddr, to: IpAddr) -> Vec<Duration> {
-        let mut post = hold(&self.post);
-        (0..post.copies(from, to)).map(|_| post.delay()).collect()
+    pub fn arrivals(&self, from: IpAddr, to: IpAddr, bytes: usize, now: Duration) -> Vec<Duration> {
+        hold(&self.post).arrivals(from, to, bytes, now)
+    }
+
+    /// Adds a delay to one direction of a link, or takes it away again.
+    pub fn delay(&self, from: IpAddr, to: IpAddr, delay: Duration, on: bool) {
+        let link = hold(&self.post).link(from, to);
+        let own = &mut hold(&link).delay;
+        *own = if on { *own + delay } else { own.saturating_sub(delay) };
+    }
+
+    /// Limits one direction of a link to so many bytes a second.
+    pub fn throttle(&self, from: IpAddr, to: IpAddr, bandwidth: Option<u64>) {
+        let link = hold(&self.post).link(from, to);
+        hold(&link).bandwidth = bandwidth;
     }
 
     /// Binds a socket of a host.

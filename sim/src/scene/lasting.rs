@@ -1,0 +1,182 @@
+//! Faults that last. The seed draws a majority of the servers, and a moment from which nothing happens to it. From then
+//! on the other servers have faults that do not end while the clients work, and the majority must serve (R9).
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::Scene;
+use crate::nemesis::{Fault, Kind, Planned, ROUND_TRIP};
+use crate::rng::Rng;
+use crate::workload::majority::{BOUND, Majority};
+
+/// The name of the feature.
+pub const FEATURE: &str = "lasting-faults";
+/// The time before the faults, the time that a disk or a log takes to fill, and the bound of the guarantee.
+pub(super) const STORM: Duration = BOUND.saturating_add(Duration::from_secs(20));
+
+/// Draws the majority.
+pub(super) fn enable(scene: &mut Scene, rng: &mut Rng) {
+    let mut founders: Vec<usize> = (0..scene.founders).collect();
+    founders.sort_by_cached_key(|_| rng.u64());
+    let mut faulty: BTreeSet<usize> = founders.into_iter().take((scene.founders - 1) / 2).collect();
+    // A read replica is part of no majority.
+    faulty.extend((scene.founders..scene.servers()).filter(|_| scene.setup.read_replica));
+    let from = Duration::from_millis(rng.between(6_000, 10_000));
+    let agent = (scene.servers()..scene.nodes()).next();
+    let nodes = (0..scene.founders).filter(|place| !faulty.contains(place)).chain(agent).collect();
+    let is_small = scene.small_portions;
+    scene.the::<Majority>().set(nodes, faulty, from, is_small);
+}
+
+/// Ends the faults of the plan where they would strike the majority, and adds those that last.
+pub(super) fn plan(scene: &mut Scene, allowed: &BTreeSet<Kind>) {
+    let majority = scene.the::<Majority>();
+    let (faulty, from) = (majority.faulty.clone(), majority.from);
+    spare_the_majority(scene, &faulty, from);
+    let mut lasting = Lasting { rng: Rng::named(scene.seed, "lasting"), from, until: scene.span, plan: Vec::new() };
+    lasting.add_distance(scene);
+    if let Some(place) = faulty.first().filter(|place| **place < scene.founders && lasting.rng.chance(650)) {
+        let at = from.saturating_sub(Duration::from_secs(2));
+        lasting.plan.push(Planned { at, until: at, fault: Fault { size: 1, ..Fault::of(Kind::Transfer, *place) } });
+    }
+    if faulty.iter().any(|place| *place >= scene.founders) {
+        let at = Duration::from_secs(2);
+        lasting.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Grow, 0) });
+    }
+    faulty.iter().for_each(|place| lasting.strike(*place, scene));
+    lasting.plan.retain(|planned| allowed.contains(&planned.fault.kind));
+    // The end of a fault would also end a lasting one of its kind.
+    let repeats = |short: &Planned| {
+        let twin = |long: &Planned| (long.fault.kind, long.fault.place) == (short.fault.kind, short.fault.place);
+        short.until >= from && short.fault.cuts.is_empty() && lasting.plan.iter().any(twin)
+    };
+    scene
+        .draw
+        .plan
+        .retain(|planned| !repeats(planned) && !(planned.until >= from && planned.fault.kind == Kind::Brownout));
+    scene.draw.plan.extend(lasting.plan);
+}
+
+fn spare_the_majority(scene: &mut Scene, faulty: &BTreeSet<usize>, from: Duration) {
+    let size = scene.size();
+    // A process needs some time to stop and to start.
+    let end = from.saturating_sub(Duration::from_secs(3));
+    scene.draw.plan.retain_mut(|planned| {
+        let Planned { at, until, fault } = planned;
+        let affected = fault.affected(&size);
+        match fault.kind {
+            // Nobody knows when these end, or whom they strike.
+            kind if kind.is_errand() || kind.is_aimed() => return false,
+            Kind::Upgrade => (*at, *until) = ((*at).min(end), (*at).min(end)),
+            // Of a partition, the plan says only roughly whom it affects.
+            _ if fault.kind != Kind::Partition
+                && !affected.is_empty()
+                && affected.is_subset(faulty)
+                && !fault.is_for_leader() => {}
+            _ if *at < end => *until = (*until).min(end),
+            _ => return false,
+        }
+        true
+    });
+}
+
+struct Lasting {
+    rng: Rng,
+    from: Duration,
+    until: Duration,
+    plan: Vec<Planned>,
+}
+
+impl Lasting {
+    fn add(&mut self, fault: Fault) {
+        self.plan.push(Planned { at: self.from, until: self.until, fault });
+    }
+
+    /// In some runs all servers are far apart, also those of the majority.
+    fn add_distance(&mut self, scene: &Scene) {
+        // With small portions, too few entries would be under way.
+        if scene.small_portions || !self.rng.chance(500) {
+            return;
+        }
+        let most = (ROUND_TRIP / 2).saturating_sub(scene.latency + scene.tick).as_millis() as u64;
+        let delay = if self.rng.chance(500) { most } else { self.rng.between(most / 4, most) };
+        let at = if self.rng.chance(500) { Duration::ZERO } else { self.rng.within(self.from) };
+        let fault = Fault::of_links(Kind::Delay, delay.cast_signed(), scene.servers(), &|_, _| true);
+        self.plan.push(Planned { at, until: self.until, fault });
+    }
+
+    /// Gives a server one or two faults.
+    fn strike(&mut self, place: usize, scene: &Scene) {
+        let first = self.rng.below(16);
+        let second = self.rng.chance(250).then(|| self.rng.below(16));
+        let mut kinds = BTreeSet::new();
+        for choice in [first].into_iter().chain(second) {
+            let sized = |kind, size: u64| Fault { size: size.cast_signed(), ..Fault::of(kind, place) };
+            let fault = match choice {
+                0..3 => Fault::of(Kind::Full, place),
+                3 => Fault::of(Kind::Stuck, place),
+                4 => sized(Kind::Sync, self.rng.between(300, 6_000)),
+                5 => sized(Kind::Checkpoint, 1_000),
+                6..8 => self.links(Kind::Delay, (160, 1_500), place, scene),
+                8..11 => self.links(Kind::Bandwidth, (10, 200), place, scene),
+                11..14 => self.links(Kind::Partition, (0, 0), place, scene),
+                14 => Fault::of(*self.rng.pick(&[Kind::Pause, Kind::Power, Kind::Hold]), place),
+                _ => sized(Kind::Slow, self.rng.between(20, 200)),
+            };
+            if !kinds.insert(fault.kind) {
+                continue;
+            }
+            let flaps = [Kind::Partition, Kind::Hold, Kind::Pause, Kind::Stuck].contains(&fault.kind);
+            if flaps && self.rng.chance(400) { self.flap(&fault) } else { self.add(fault) }
+        }
+    }
+
+    /// A fault of the links between a server and all other nodes or some, in both directions or in one.
+    fn links(&mut self, kind: Kind, (least, most): (u64, u64), place: usize, scene: &Scene) -> Fault {
+        let (all, one) = (self.rng.chance(600), (place + 1) % scene.founders);
+        let others: Vec<bool> = (0..scene.nodes()).map(|other| all || other == one || self.rng.chance(300)).collect();
+        let (out, back) = *self.rng.pick(&[(true, true), (true, true), (true, false), (false, true)]);
+        let struck = |from, to: usize| (out && from == place && others[to]) || (back && to == place && others[from]);
+        Fault::of_links(kind, self.rng.between(least, most).cast_signed(), scene.nodes(), &struck)
+    }
+
+    /// The fault comes and goes.
+    fn flap(&mut self, fault: &Fault) {
+        let [on, off] = [(); 2].map(|()| Duration::from_millis(self.rng.between(300, 5_000)));
+        let mut at = self.from;
+        while at < self.until {
+            self.plan.push(Planned { at, until: at + on, fault: fault.clone() });
+            at += on + off;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::nemesis::Host;
+    use crate::scene::Options;
+
+    #[test]
+    fn in_a_third_of_the_seeds_faults_last_and_spare_a_majority() {
+        let mut scenes: Vec<Scene> = (1..=600).map(|seed| Scene::draw(seed, &Options::of_everything())).collect();
+        scenes.retain(|scene| scene.features.contains(&FEATURE));
+        assert!((170..230).contains(&scenes.len()), "{}", scenes.len());
+        for mut scene in scenes {
+            let majority = scene.the::<Majority>();
+            let (faulty, from) = (majority.faulty.clone(), majority.from);
+            assert!(faulty.iter().filter(|place| **place < scene.founders).count() * 2 < scene.founders);
+            let is_faulty = |host: &Host| matches!(host, Host::Node(place) if faulty.contains(place));
+            let late: Vec<&Planned> = scene.draw.plan.iter().filter(|planned| planned.until > from).collect();
+            assert!(!late.is_empty(), "seed {}", scene.seed);
+            for Planned { fault, .. } in late {
+                let spares = match fault.kind {
+                    Kind::Delay if 2 * fault.time() <= ROUND_TRIP => true,
+                    _ if fault.cuts.is_empty() => faulty.contains(&fault.place),
+                    _ => fault.cuts.iter().all(|(from, to)| is_faulty(from) || is_faulty(to)),
+                };
+                assert!(spares, "seed {}: {fault}", scene.seed);
+            }
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! A healthy majority serves, whatever the other servers do (R9).
+//!
+//! Each server of the majority, and one client agent, has a client that writes, reads and renews there. It repeats a
+//! failed request at the same node, and must succeed within [`BOUND`]. While a server of the majority leads, no request
+//! to a server may fail at all. One more client writes large values, so that disks and logs fill up.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use hyper::Method;
+use serde_json::json;
+
+use super::http::Reply;
+use super::{About, Client, Shared, Workload};
+use crate::rng::Rng;
+use crate::trace;
+use crate::world::hold;
+
+/// The name of the workload.
+pub const NAME: &str = "majority";
+/// How long a fault of another server can keep a request from succeeding.
+pub const BOUND: Duration = Duration::from_secs(20);
+/// How long a client waits for an answer.
+const TIMEOUT: Duration = Duration::from_secs(6);
+/// A leader has reached all of its majority after this time, and the connections from before have ended.
+const SETTLED: Duration = Duration::from_secs(10);
+/// The large values are twice what fits into the segments of the log that a server has prepared.
+const LOAD: usize = 32 << 20;
+
+/// What the seed drew, and what came of it.
+#[derive(Debug, Default)]
+pub struct Majority {
+    /// The places of the servers that are outside of it.
+    pub faulty: BTreeSet<usize>,
+    /// From when on it is healthy.
+    pub from: Duration,
+    /// The places of the nodes that must serve.
+    nodes: Vec<usize>,
+    /// The size of the large values, if there are any.
+    value_bytes: usize,
+    served: AtomicU64,
+    repeated: AtomicU64,
+}
+
+impl Majority {
+    /// Lets the clients play. With `small_portions`, a small load fills the log.
+    pub fn set(&mut self, nodes: Vec<usize>, faulty: BTreeSet<usize>, from: Duration, small_portions: bool) {
+        (self.nodes, self.faulty, self.from) = (nodes, faulty, from);
+        if small_portions {
+            self.value_bytes = 50_000;
+        }
+    }
+}
+
+#[async_trait]
+impl Workload for Majority {
+    fn draw(seed: u64) -> Self {
+        Majority { value_bytes: if Rng::named(seed, NAME).chance(400) { 400_000 } else { 0 }, ..Majority::default() }
+    }
+
+    fn about(&self) -> About {
+        let what = "write, read and renew at each server of a healthy majority, while faults of the others last";
+        About { name: NAME, letter: "h", what, verdict: "a healthy majority has served", checkers: &[] }
+    }
+
+    fn clients(&self) -> u32 {
+        self.nodes.len() as u32 + u32::from(self.value_bytes > 0 && !self.nodes.is_empty())
+    }
+
+    fn drawn(&self) -> String {
+        let names: Vec<String> = self.nodes.iter().map(|place| format!("n{}", place + 1)).collect();
+        format!("for whom {} must serve after {:.1} s", names.join(", "), self.from.as_secs_f64())
+    }
+
+    async fn play(&self, mut client: Client) {
+        let own = self.nodes.get(client.player.nth as usize - 1);
+        client.http.turn_to(client.shared.nodes[*own.unwrap_or(&self.nodes[0])]);
+        client.world.sleep(self.from.saturating_sub(trace::now())).await;
+        if own.is_some() { self.probe(client).await } else { self.load(client).await }
+    }
+
+    fn counts(&self) -> Vec<(&'static str, u64)> {
+        vec![
+            ("requests that a majority served beside lasting faults", self.served.load(Relaxed)),
+            ("repeats that these needed", self.repeated.load(Relaxed)),
+        ]
+    }
+}
+
+impl Majority {
+    async fn probe(&self, mut client: Client) {
+        let key = format!("/v1/kv/majority/{}", client.player);
+        let mut session = None;
+        while client.goes_on() {
+            self.request(&mut client, Method::PUT, &key).await;
+            self.request(&mut client, Method::GET, &key).await;
+            if session.is_none() {
+                // The node may not be in the catalog yet.
+                let created =
+                    client.put("/v1/session/create", json!({"Name": NAME, "TTL": "600s", "NodeChecks": []})).await;
+                session = created.ok().and_then(|created| Some(created["ID"].as_str()?.to_owned()));
+            }
+            if let Some(id) = &session {
+                self.request(&mut client, Method::PUT, &format!("/v1/session/renew/{id}")).await;
+            }
+            client.pause(100, 600).await;
+        }
+        if let Some(id) = session {
+            let _ = client.put(&format!("/v1/session/destroy/{id}"), serde_json::Value::Null).await;
+        }
+    }
+
+    /// A comparison that fails fills the log, and leaves the state as small as it is.
+    async fn load(&self, mut client: Client) {
+        let value = Bytes::from(vec![b'x'; self.value_bytes]);
+        for _ in 0..LOAD / self.value_bytes {
+            if !client.goes_on() {
+                return;
+            }
+            client.send(Method::PUT, "/v1/kv/majority/load?cas=1", value.clone(), TIMEOUT).await;
+            client.pause(20, 100).await;
+        }
+    }
+
+    /// Repeats a request until it succeeds, or the faults are over.
+    async fn request(&self, client: &mut Client, method: Method, path: &str) {
+        let (began, node) = (trace::now(), client.http.server());
+        while client.shared.storms() {
+            let sent = trace::now();
+            let timeout = TIMEOUT.min((began + BOUND).saturating_sub(sent));
+            let failure = match client.send(method.clone(), path, "", timeout).await {
+                Reply::Answer { status: 200, .. } => {
+                    self.served.fetch_add(1, Relaxed);
+                    return;
+                }
+                // The majority has committed these attempts. Other clients have revoked rights in the meantime.
+                Reply::Answer { body, .. } if body.starts_with(b"Nothing was written: rights change") => return,
+                Reply::Answer { status, body, .. } => format!("{status} {}", String::from_utf8_lossy(&body)),
+                Reply::Lost | Reply::NotSent => format!("no answer within {timeout:?}"),
+            };
+            let why = match trace::now() - began {
+                waited if waited >= BOUND => format!("for {BOUND:?}"),
+                _ if !client.shared.is_agent(node) && self.has_led(&client.shared, sent) => {
+                    "although one of them leads".into()
+                }
+                _ => {
+                    self.repeated.fetch_add(1, Relaxed);
+                    client.pause(100, 300).await;
+                    continue;
+                }
+            };
+            let sentence = format!("a majority is healthy, but {method} {path} fails at {node} {why}: {failure}");
+            return client.shared.contradict("R9", sentence);
+        }
+    }
+
+    /// Whether all servers of the majority have followed one of them since well before a moment.
+    fn has_led(&self, shared: &Shared, moment: Duration) -> bool {
+        let Some(since) = moment.checked_sub(SETTLED).filter(|since| *since >= self.from) else { return false };
+        let is_healthy = |ip: &String| self.nodes.iter().any(|place| shared.hosts[*place].ip.to_string() == *ip);
+        let observations = hold(&shared.observations);
+        let mut views = observations.views.iter().rev().filter(|view| is_healthy(&view.node)).peekable();
+        let Some(last) = views.peek().copied().filter(|last| last.leader.as_ref().is_some_and(is_healthy)) else {
+            return false;
+        };
+        let mut same = views.take_while(|view| (view.term, &view.leader) == (last.term, &last.leader));
+        shared.storms() && same.any(|view| Duration::from_millis(view.time) <= since)
+    }
+}
