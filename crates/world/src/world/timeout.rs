@@ -7,6 +7,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use tokio::task::coop;
+
 use super::{Clock, Sleep};
 
 pin_project_lite::pin_project! {
@@ -31,10 +33,16 @@ impl<F: Future> Future for Timeout<'_, F> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
+        let had_budget = coop::has_budget_remaining();
         if let Poll::Ready(output) = this.future.poll(cx) {
             return Poll::Ready(Some(output));
         }
         let sleep = this.sleep.get_or_insert_with(|| this.clock.sleep(*this.duration));
+        // Without budget, tokio's timer is never ready. If the budget was gone before this poll, the future has not had
+        // its turn, and may be ready.
+        if had_budget && !coop::has_budget_remaining() {
+            return Pin::new(&mut coop::unconstrained(sleep)).poll(cx).map(|()| None);
+        }
         sleep.as_mut().poll(cx).map(|()| None)
     }
 }
@@ -45,6 +53,22 @@ mod tests {
 
     use super::*;
     use crate::world::World;
+    use crate::world::real::block_on;
+
+    #[test]
+    fn a_future_that_uses_up_the_budget_of_every_poll_times_out() {
+        let outcome = block_on(async |world| {
+            let began = world.clock.now();
+            // Only a failing test runs that long.
+            let greedy = async {
+                while world.clock.now().since(began) < Duration::from_secs(20) {
+                    coop::consume_budget().await;
+                }
+            };
+            world.timeout(Duration::from_millis(1), greedy).await
+        });
+        assert_eq!(outcome.unwrap(), None);
+    }
 
     #[test]
     fn a_time_limit_holds_its_future_once() {
