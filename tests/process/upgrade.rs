@@ -2,15 +2,16 @@
 //! `tests/upgrade/make` has created them.
 
 use std::fs::{self, File};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use quorate::state::STATE_FORMAT;
 use serde_json::Value;
 
-use crate::support::{Agent, stderr, stdout, wait_until};
+use crate::support::{Agent, free_port, request, stderr, stdout, wait_until};
 
-/// The versions with stored data. After each of them, a stored format has changed.
-const VERSIONS: &[&str] = &["d675fcd", "6d5a829"];
+/// The releases, each with the format of its state.
+const VERSIONS: &[(&str, u8)] = &[("d675fcd", 6), ("6d5a829", 7), ("58f2a5b", 8)];
 
 /// Access control as in `tests/upgrade/make`.
 const ACL: &str = r#"-hcl=acl { enabled = true, tokens {
@@ -20,6 +21,20 @@ const ACL: &str = r#"-hcl=acl { enabled = true, tokens {
 fn settings(agent: &Agent) -> (Value, Value) {
     let status = agent.get("/v1/operator/cluster").json();
     (status["Version"].clone(), status["EnforceAgentTokens"].clone())
+}
+
+/// Starts an agent with a port for etcd.
+fn start(args: &[&str]) -> (Agent, SocketAddr) {
+    let port = free_port();
+    (Agent::start(&[args, &[ACL, &format!("-hcl=ports {{ etcd = {port} }}")]].concat()), ([127, 0, 0, 1], port).into())
+}
+
+/// A path of Consul's API, or a path of etcd's gateway with its request.
+fn call(agent: &Agent, etcd: SocketAddr, path: &str) -> Value {
+    match path.split_once(' ') {
+        Some((path, body)) => request(etcd, "POST", path, &[], body.as_bytes()).unwrap().json(),
+        None => agent.get(&format!("/v1/{path}")).json(),
+    }
 }
 
 fn kept(version: &str, ending: &str) -> PathBuf {
@@ -56,7 +71,7 @@ fn still_says(now: &Value, then: &Value) -> bool {
 
 #[test]
 fn a_data_directory_of_an_earlier_version_is_read_whole() {
-    for version in VERSIONS {
+    for &(version, format) in VERSIONS {
         let dir = tempfile::tempdir().unwrap();
         let unpacked = flate2::read::GzDecoder::new(File::open(kept(version, "tar.gz")).unwrap());
         tar::Archive::new(unpacked).unpack(dir.path()).unwrap();
@@ -65,21 +80,30 @@ fn a_data_directory_of_an_earlier_version_is_read_whole() {
         if mark.exists() {
             fs::remove_file(mark).unwrap();
         }
-        let agent =
-            Agent::start(&["-server", "-bootstrap", "-node=old", ACL, "-data-dir", dir.path().to_str().unwrap()]);
+        if format >= 8 {
+            // The source of its replica is gone, and anybody may have that port.
+            fs::remove_file(dir.path().join("gossip-wan")).unwrap();
+        }
+        let (agent, etcd) = start(&["-server", "-bootstrap", "-node=old", "-data-dir", dir.path().to_str().unwrap()]);
         for (path, then) in answers(version) {
-            let now = agent.get(&format!("/v1/{path}")).json();
+            let now = call(&agent, etcd, &path);
             assert!(still_says(&now, &then), "{version} {path}\nthen {then:#}\nnow {now:#}");
         }
         assert_eq!(agent.put("/v1/kv/new", "x").text().trim(), "true");
-        wait_until("the upgrade, with the old defaults", || settings(&agent) == (STATE_FORMAT.into(), false.into()));
+        wait_until("the upgrade, with the old defaults", || {
+            settings(&agent) == (STATE_FORMAT.into(), (format >= 8).into())
+        });
+        if format >= 8 {
+            assert_eq!(agent.get("/v1/operator/cluster").json()["QuotaBytes"], 3_000_000_000u64);
+            assert_eq!(agent.put("/v1/kv/replica/log", "x").status, 400, "it is still a replica");
+        }
     }
 }
 
 #[test]
 fn a_backup_of_an_earlier_version_is_restored() {
-    for version in VERSIONS {
-        let agent = Agent::start(&["-dev", ACL]);
+    for &(version, format) in VERSIONS {
+        let (agent, etcd) = start(&["-dev"]);
         assert_eq!(settings(&agent), (STATE_FORMAT.into(), true.into()));
         let restore = agent.run(&["snapshot", "restore", kept(version, "snap").to_str().unwrap()]);
         assert_eq!(stdout(&restore), "Restored snapshot\n", "{}", stderr(&restore));
@@ -89,6 +113,20 @@ fn a_backup_of_an_earlier_version_is_restored() {
         assert_eq!(node["Services"]["checkpoint-1"]["Weights"]["Passing"], 3);
         let has_tokens = answers(version).contains_key("acl/tokens");
         assert_eq!(agent.get("/v1/acl/role/name/checkpoint").status == 200, has_tokens);
-        assert_eq!(settings(&agent), (STATE_FORMAT.into(), (!has_tokens).into()), "its agents may have no tokens");
+        assert_eq!(settings(&agent), (STATE_FORMAT.into(), (format != 7).into()), "its agents may have no tokens");
+        if format >= 8 {
+            assert_eq!(agent.get("/v1/config/service-defaults/checkpoint").json()["Protocol"], "http");
+            assert_eq!(agent.get("/v1/connect/intentions").json()[0]["Action"], "deny");
+            assert_eq!(agent.get("/v1/acl/tokens?authmethod=checkpoint").json()[0]["AuthMethod"], "checkpoint");
+            let roots = |answer: &Value| Vec::from_iter((0..2).map(|root| answer["Roots"][root]["ID"].to_string()));
+            let then = answers(version)["agent/connect/ca/roots"].to_string();
+            assert!(
+                roots(&agent.get("/v1/agent/connect/ca/roots").json())
+                    .iter()
+                    .all(|id| id != "null" && then.contains(id))
+            );
+            let changed = call(&agent, etcd, r#"/v3/kv/range {"key": "Y2hlY2twb2ludC9jaGFuZ2Vk"}"#);
+            assert_eq!(changed["kvs"][0]["value"], "c2Vjb25k", "checkpoint/changed is second");
+        }
     }
 }

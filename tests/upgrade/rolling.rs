@@ -11,11 +11,12 @@ mod witness;
 
 use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
 
 use cluster::Cluster;
 use quorate::state::STATE_FORMAT;
 use serde_json::Value;
-use support::{Agent, program, request, stderr, wait_until};
+use support::{Agent, free_port, program, request, stderr, wait_until};
 use witness::Witness;
 
 const FLAGS: &[&str] = &[
@@ -32,12 +33,20 @@ fn release() -> PathBuf {
     std::env::var_os("QUORATE_RELEASE").expect("run tests/upgrade/run").into()
 }
 
+/// The cluster version that a server reports. Release 6d5a829 has no route for it.
+fn version(server: &Agent) -> u64 {
+    let status = server.get("/v1/operator/cluster");
+    if status.status == 200 { status.json()["Version"].as_u64().unwrap() } else { 7 }
+}
+
 struct Upgrade {
     cluster: Cluster,
     hosts: Vec<Agent>,
     witness: Witness,
     /// The locked keys, with their sessions and indexes.
     locks: Value,
+    /// The cluster version of the release.
+    from: u64,
 }
 
 impl Upgrade {
@@ -53,9 +62,14 @@ impl Upgrade {
             }
         }
         let (witness, locks) = (Witness::start(cluster.all(), 2), hosts[0].get("/v1/kv/locks/?recurse").json());
-        let upgrade = Upgrade { cluster, hosts, witness, locks };
+        let mut upgrade = Upgrade { cluster, hosts, witness, locks, from: 0 };
         upgrade.check();
+        upgrade.from = version(&upgrade.cluster.agents[&0]);
         upgrade
+    }
+
+    fn raises_the_version(&self) -> bool {
+        self.from < STATE_FORMAT.into()
     }
 
     /// Writes flow through all agents, and every lock has its first holder.
@@ -109,7 +123,7 @@ impl Upgrade {
     fn wait_for_version(&self) {
         let status = || self.cluster.agents[&0].get("/v1/operator/cluster").json();
         wait_until("the new cluster version", || status()["Version"] == STATE_FORMAT);
-        assert_eq!(status()["EnforceAgentTokens"], false);
+        assert_eq!(status()["EnforceAgentTokens"], self.from >= 8, "the default of the release stays");
     }
 
     fn finish(self) -> Cluster {
@@ -134,12 +148,29 @@ fn servers_first_with_a_rollback_on_the_way() {
     for leader in [1, 0] {
         upgrade.lead(leader);
         let refusal = stderr(&upgrade.cluster.agents[&0].run(ENFORCE));
-        assert!(refusal.contains("upgrade all servers"), "{refusal}");
+        assert!(
+            if upgrade.from < 8 { refusal.contains("upgrade all servers") } else { refusal.is_empty() },
+            "{refusal}"
+        );
     }
     let new = Agent::start(&["-dev"]);
-    wait_until("its version", || new.get("/v1/operator/cluster").json()["Version"] == STATE_FORMAT);
-    let refusal = upgrade.cluster.agents[&0].put("/v1/snapshot", new.get("/v1/snapshot").body).text();
-    assert!(refusal.contains("upgrade all servers"), "{refusal}");
+    wait_until("its version", || version(&new) == u64::from(STATE_FORMAT));
+    assert_eq!(new.put("/v1/kv/new", "value").status, 200);
+    let backup = new.get("/v1/snapshot").body;
+    if upgrade.raises_the_version() {
+        let refusal = upgrade.cluster.agents[&0].put("/v1/snapshot", backup).text();
+        assert!(refusal.contains("upgrade all servers"), "{refusal}");
+    } else {
+        let port = free_port();
+        let old = Agent::spawn_by(
+            Command::new(release()),
+            &["agent".into(), "-dev".into(), format!("-http-port={port}")],
+            port,
+        );
+        old.wait_for_leader();
+        assert_eq!(old.put("/v1/snapshot", backup).status, 200);
+        assert_eq!(old.get("/v1/kv/new?raw").text(), "value");
+    }
 
     // The release reads the data directory, the entries and the snapshots of this version.
     upgrade.restart_server(1, program());
@@ -156,7 +187,7 @@ fn servers_first_with_a_rollback_on_the_way() {
 }
 
 #[test]
-fn client_agents_first_and_no_old_server_afterwards() {
+fn client_agents_first_and_an_old_server_afterwards() {
     let mut upgrade = Upgrade::begin();
     (0..2).for_each(|number| upgrade.upgrade_host(number));
     upgrade.check_anti_entropy();
@@ -164,6 +195,14 @@ fn client_agents_first_and_no_old_server_afterwards() {
         upgrade.lead(number);
         upgrade.restart_server(number, program());
     }
+    if !upgrade.raises_the_version() {
+        // The way back stays open.
+        upgrade.restart_server(2, release());
+        upgrade.lead(2);
+        upgrade.finish();
+        return;
+    }
+    let refusal = format!("supports only {}: upgrade it", upgrade.from);
     let mut cluster = upgrade.finish();
 
     cluster.kill(2);
@@ -174,5 +213,5 @@ fn client_agents_first_and_no_old_server_afterwards() {
     drop(old);
     fs::remove_dir_all(cluster.data(2)).unwrap();
     cluster.start(2);
-    wait_until("the refusal", || cluster.agents[&2].log().contains("supports only 7: upgrade it"));
+    wait_until("the refusal", || cluster.agents[&2].log().contains(&refusal));
 }
