@@ -45,6 +45,21 @@ pub const LOCK_TICK: Duration = Duration::from_millis(20);
 
 /// How often process 1 looks for orphans without a signal. The kernel's list of children can miss one while it changes.
 pub const ORPHAN_SWEEP: Duration = Duration::from_secs(5);
+/// Blocking calls that run at once for one file, directory or program. Further ones wait without a thread.
+pub(crate) const CALLS_PER_PATH: usize = 8;
+
+// --- Host names ------------------------------------------------------------------------------------------------------
+
+/// Lookups that run at once for health checks. Each has a thread and a socket. Further ones wait.
+pub(crate) const CHECK_LOOKUPS: usize = 256;
+/// The same for all other purposes, such as joins.
+pub(crate) const NODE_LOOKUPS: usize = 64;
+/// The same for names whose last lookup was slow, once beside each of these two.
+pub(crate) const SLOW_LOOKUPS: usize = 32;
+/// From this time on a lookup is slow. It is the shortest timeout that the resolver of a system can have.
+pub(crate) const SLOW_LOOKUP: Duration = Duration::from_secs(1);
+/// Slow names that are remembered: one for each check that an agent can have.
+pub(crate) const SLOW_NAMES: usize = 100_000;
 
 // --- Gossip ----------------------------------------------------------------------------------------------------------
 

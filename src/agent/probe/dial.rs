@@ -47,7 +47,7 @@ pub async fn first(world: &World, address: &str) -> io::Result<SocketAddr> {
 async fn resolve(world: &World, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     let addresses = match host.parse::<IpAddr>() {
         Ok(address) => vec![address],
-        Err(_) => world.net.resolve(host).await?,
+        Err(_) => world.net.resolve_for_check(host).await?,
     };
     Ok(addresses.into_iter().map(|address| SocketAddr::new(address, port)).collect())
 }

@@ -134,6 +134,10 @@ pub trait Network: Send + Sync {
     }
     /// The addresses of a host name, in the order of the resolver.
     async fn resolve(&self, host: &str) -> io::Result<Vec<IpAddr>>;
+    /// The same for a health check. An agent can have thousands, and they must not hold up its other lookups.
+    async fn resolve_for_check(&self, host: &str) -> io::Result<Vec<IpAddr>> {
+        self.resolve(host).await
+    }
     /// The addresses of all network cards.
     fn interfaces(&self) -> io::Result<Vec<Interface>>;
     fn host_name(&self) -> String;

@@ -12,6 +12,7 @@ use std::time::UNIX_EPOCH;
 use async_trait::async_trait;
 use tokio::sync::oneshot;
 
+use super::blocking::on_path;
 use super::platform;
 use crate::world::disk::too_large;
 use crate::world::{Disk, File, Lock, OpenMode, WallTime};
@@ -67,11 +68,11 @@ async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Se
 #[async_trait]
 impl Disk for RealDisk {
     async fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
-        let (path, syncer) = (path.to_path_buf(), self.syncer.clone());
-        off_thread(move || {
+        let syncer = self.syncer.clone();
+        on_path(path, move |path| {
             // Logs and backups contain all values, so only their owner may read them.
             let file = Arc::new(match mode {
-                OpenMode::Create => platform::create_private(&path)?,
+                OpenMode::Create => platform::create_private(path)?,
                 _ => fs::File::options().read(true).write(mode == OpenMode::Write).open(path)?,
             });
             Ok(Arc::new(RealFile { file, syncer }) as Arc<dyn File>)
@@ -86,8 +87,7 @@ impl Disk for RealDisk {
     }
 
     async fn read_all(&self, path: &Path, most: usize) -> io::Result<Vec<u8>> {
-        let path = path.to_path_buf();
-        off_thread(move || {
+        on_path(path, move |path| {
             let (file, mut bytes) = (fs::File::open(path)?, Vec::new());
             // A pipe has no size.
             if file.metadata()?.len() > most as u64 || file.take(most as u64 + 1).read_to_end(&mut bytes)? > most {
@@ -99,8 +99,7 @@ impl Disk for RealDisk {
     }
 
     async fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        let dir = dir.to_path_buf();
-        off_thread(move || {
+        on_path(dir, |dir| {
             let mut names = Vec::new();
             for entry in fs::read_dir(dir)? {
                 names.push(entry?.file_name().to_string_lossy().into_owned());

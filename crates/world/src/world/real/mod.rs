@@ -6,6 +6,7 @@
 // Clippy denies these calls in all other modules.
 #![allow(clippy::disallowed_methods)]
 
+mod blocking;
 pub mod child;
 mod clock;
 mod disk;
@@ -13,6 +14,7 @@ mod net;
 pub mod owner;
 mod platform;
 pub mod process;
+mod resolver;
 pub mod shell;
 mod stream;
 pub mod supervise;
@@ -21,7 +23,7 @@ mod wake;
 
 use std::future::Future;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -80,12 +82,12 @@ impl Spawn for RealSpawn {
     async fn program(&self, words: &[String], given: &Given) -> io::Result<Box<dyn Program>> {
         // Starting a program can block the thread for a millisecond.
         let (words, given) = (words.to_vec(), given.clone());
-        Ok(Box::new(tokio::task::spawn_blocking(move || platform::Running::start(&words, &given)).await??))
+        let program = PathBuf::from(words.first().map_or("", String::as_str));
+        Ok(Box::new(blocking::on_path(&program, move |_| platform::Running::start(&words, &given)).await?))
     }
 
     async fn machine(&self, dir: &Path) -> io::Result<Machine> {
-        let dir = dir.to_owned();
-        tokio::task::spawn_blocking(move || platform::describe(&dir)).await?
+        blocking::on_path(dir, platform::describe).await
     }
 
     fn processors(&self) -> usize {

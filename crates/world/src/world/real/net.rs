@@ -9,10 +9,11 @@ use std::task::{Context, Poll, ready};
 use async_trait::async_trait;
 use rustls::RootCertStore;
 use tokio::io::{Interest, ReadBuf};
-use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket, lookup_host};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 
-use super::platform;
+use super::resolver::{self, Purpose};
 use super::stream::MovableStream;
+use super::{blocking, platform};
 use crate::world::{BoxListener, BoxStream, Interface, Link, Listener, Network, Requester, Socket, SocketOwner};
 
 /// The length of the kernel's queue for new connections. A burst of clients must fit.
@@ -73,12 +74,16 @@ impl Network for RealNetwork {
         };
         match TRUSTED.get() {
             Some(store) => Ok(store.clone()),
-            None => Ok(tokio::task::spawn_blocking(move || TRUSTED.get_or_init(read).clone()).await?),
+            None => blocking::on_path(Path::new("authorities"), move |_| Ok(TRUSTED.get_or_init(read).clone())).await,
         }
     }
 
     async fn resolve(&self, host: &str) -> io::Result<Vec<IpAddr>> {
-        Ok(lookup_host((host, 0)).await?.map(|addr| addr.ip()).collect())
+        resolver::SYSTEM.resolve(host, Purpose::Node).await
+    }
+
+    async fn resolve_for_check(&self, host: &str) -> io::Result<Vec<IpAddr>> {
+        resolver::SYSTEM.resolve(host, Purpose::Check).await
     }
 
     fn interfaces(&self) -> io::Result<Vec<Interface>> {

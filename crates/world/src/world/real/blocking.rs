@@ -1,0 +1,98 @@
+//! System calls that can hang, such as those on a network file system whose server is gone.
+//!
+//! Nobody can cancel such a call. A caller that gives up and tries again would leave one more thread behind each time,
+//! until no thread is left for any file. So only a few calls run for one path, and the others wait without a thread.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::Semaphore;
+
+use crate::limits;
+
+/// The paths with calls that run or wait, and the number of these calls.
+type Paths = BTreeMap<PathBuf, (Arc<Semaphore>, usize)>;
+
+fn paths() -> MutexGuard<'static, Paths> {
+    static PATHS: Mutex<Paths> = Mutex::new(BTreeMap::new());
+    PATHS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Keeps the semaphore of a path.
+struct Call(PathBuf);
+
+impl Call {
+    fn begin(path: &Path) -> (Call, Arc<Semaphore>) {
+        let mut paths = paths();
+        let new = || (Arc::new(Semaphore::new(limits::CALLS_PER_PATH)), 0);
+        let (permits, calls) = paths.entry(path.into()).or_insert_with(new);
+        *calls += 1;
+        (Call(path.into()), permits.clone())
+    }
+}
+
+impl Drop for Call {
+    fn drop(&mut self) {
+        let mut paths = paths();
+        match paths.get_mut(&self.0) {
+            Some((_, calls)) if *calls > 1 => *calls -= 1,
+            _ => drop(paths.remove(&self.0)),
+        }
+    }
+}
+
+/// Runs `work` with `path` on a thread for blocking work.
+pub(super) async fn on_path<T: Send + 'static>(
+    path: &Path,
+    work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    let (call, permits) = Call::begin(path);
+    let permit = permits.acquire_owned().await.map_err(io::Error::other)?;
+    tokio::task::spawn_blocking(move || {
+        let (call, _permit) = (call, permit);
+        work(&call.0)
+    })
+    .await?
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::RwLock;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::time::Duration;
+
+    use futures_util::FutureExt;
+
+    use super::*;
+    use crate::world::real::block_on;
+
+    #[test]
+    fn abandoned_calls_on_a_path_that_hangs_leave_threads_for_other_paths() {
+        static GATE: RwLock<()> = RwLock::new(());
+        static STARTED: AtomicUsize = AtomicUsize::new(0);
+        let (hung, closed) = (Path::new("a path that hangs"), GATE.write().unwrap());
+        let run = block_on(async |world| {
+            // More than tokio has threads.
+            for _ in 0..600 {
+                let hang = |_: &Path| {
+                    STARTED.fetch_add(1, Ordering::Relaxed);
+                    drop(GATE.read());
+                    Ok(())
+                };
+                assert!(on_path(hung, hang).now_or_never().is_none());
+                tokio::task::yield_now().await;
+            }
+            let other = world.timeout(Duration::from_secs(60), on_path(Path::new("another path"), |_| Ok(7))).await;
+            assert_eq!(other.unwrap().unwrap(), 7);
+            drop(closed);
+            while paths().contains_key(hung) {
+                world.sleep(Duration::from_millis(1)).await;
+            }
+            assert_eq!(STARTED.load(Ordering::Relaxed), limits::CALLS_PER_PATH);
+            on_path(hung, |_| Ok(())).await.unwrap();
+        });
+        run.unwrap();
+    }
+}
