@@ -50,6 +50,7 @@ use crate::state::catalog;
 use crate::storage::checkpoint::{CheckpointStore, FjallCheckpoint, MemoryCheckpoint};
 use crate::store::Store;
 use crate::telemetry::audit::Audit;
+use crate::telemetry::metrics;
 use crate::tls::Certificates;
 use crate::wan::Wan;
 use crate::world::{Lock, MemoryDisk, Pool, Task, World};
@@ -329,6 +330,9 @@ async fn edges(
         let node = etcd::Node { store: carried.store()?, tokens: tokens.clone(), audit: audit.clone(), opened };
         let started = Box::pin(etcd::start(world, node, config, protection.for_etcd(config).await?)).await?;
         http.report(started.metrics());
+        // Weak, so that the checkpoint closes with its server.
+        let checkpoint = Arc::downgrade(&server.checkpoint);
+        http.report(move || Vec::from_iter(checkpoint.upgrade().map(|store| metrics::server::checkpoint(&*store))));
         etcd = Some(started);
         let sync = Arc::new(SyncService::new(carried.store()?, audit, config));
         sync_started.send_replace(Some(sync.clone()));

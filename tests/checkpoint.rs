@@ -310,24 +310,20 @@ fn files(dir: &Path) -> Vec<(PathBuf, u64, std::time::SystemTime)> {
     found
 }
 
-/// Copies a directory as it is at one moment. Copies again if the merging thread has changed it in the meantime.
+/// Copies a directory as it is at one moment.
 fn crash_image(dir: &Path) -> TempDir {
-    loop {
-        let image = tempfile::tempdir().unwrap();
-        let before = files(dir);
-        let copied = before.iter().all(|(path, len, _)| {
-            let to = image.path().join(path.strip_prefix(dir).unwrap());
-            fs::create_dir_all(to.parent().unwrap()).unwrap();
-            // The journal has 64 MiB of zeros.
-            if path.extension().is_some_and(|extension| extension == "jnl") {
-                return fs::File::create(&to).and_then(|file| file.set_len(*len)).is_ok();
-            }
-            fs::copy(path, &to).is_ok()
-        });
-        if copied && files(dir) == before {
-            return image;
+    let image = tempfile::tempdir().unwrap();
+    for (path, len, _) in files(dir) {
+        let to = image.path().join(path.strip_prefix(dir).unwrap());
+        fs::create_dir_all(to.parent().unwrap()).unwrap();
+        // The journal has 64 MiB of zeros.
+        if path.extension().is_some_and(|extension| extension == "jnl") {
+            fs::File::create(&to).unwrap().set_len(len).unwrap();
+        } else {
+            fs::copy(path, &to).unwrap();
         }
     }
+    image
 }
 
 #[expect(clippy::box_collection, reason = "the store takes boxed rows, and some tests change them first")]
@@ -380,6 +376,8 @@ fn a_full_disk_fails_writes_and_is_recovered_from_once_space_is_freed() {
             operator_says(store.write(b"new".to_vec(), rows(0..10_000, 2)).await, "free some space");
             operator_says(store.install(b"new".to_vec(), rows(0..10_000, 2)).await, "free some space");
             assert_eq!(load(&store).await.unwrap(), old);
+            operator_says(store.write(b"new".to_vec(), rows(0..10_000, 2)).await, "free some space");
+            assert!(store.disk_bytes().await.unwrap() < 1 << 20, "a failed write gives its room back at once");
         }
         fs::remove_file(&ballast).unwrap();
         store.write(b"new".to_vec(), rows(0..10_000, 2)).await.unwrap();
@@ -390,32 +388,69 @@ fn a_full_disk_fails_writes_and_is_recovered_from_once_space_is_freed() {
 }
 
 #[test]
-fn a_changed_byte_is_refused_or_harmless_and_never_wrong_data() {
+fn failed_merges_are_counted_and_stop_checkpoints_before_the_limit_of_the_format_until_one_succeeds() {
+    run(async |world| {
+        let mut subject = FjallSubject::new(world).await;
+        subject.store().install(b"first".to_vec(), rows(0..300, 1)).await.unwrap();
+        // Only a merge reads the rows of this table.
+        let table = entries(&subject.path("1/keyspaces/1/tables")).remove(0);
+        let sound = fs::read(&table).unwrap();
+        fs::write(&table, [&[0; 100], &sound[100..]].concat()).unwrap();
+        for key in 0..128 {
+            subject.store().write(b"later".to_vec(), rows(key..key + 1, 2)).await.unwrap();
+        }
+        assert_eq!(subject.store().failures(), 8);
+        operator_says(subject.store().write(b"refused".to_vec(), rows(0..1, 3)).await, "cannot merge");
+        assert_eq!(subject.store().failures(), 9);
+
+        fs::write(&table, sound).unwrap();
+        subject.store().write(b"last".to_vec(), rows(0..1, 4)).await.unwrap();
+        assert_eq!(entries(&subject.path("1/keyspaces/1/tables")).len(), 2, "the merged tables are gone");
+        subject.crash().await;
+        let loaded = load(subject.store()).await.unwrap().unwrap();
+        let fills = Vec::from_iter(loaded.rows.values().map(|row| row[0]));
+        assert_eq!((loaded.meta.as_slice(), fills), (b"last".as_slice(), [&[4][..], &[2; 127], &[1; 172]].concat()));
+    });
+}
+
+#[test]
+fn damage_is_harmless_or_refused_without_a_change_of_any_file() {
     run(async |world| {
         let mut subject = FjallSubject::new(world.clone()).await;
         subject.store().install(b"meta".to_vec(), rows(0..200, 1)).await.unwrap();
         subject.store().write(b"meta".to_vec(), rows(100..300, 2)).await.unwrap();
         let whole = load(subject.store()).await.unwrap();
         drop(subject.store.take());
+        // A sound checkpoint would lose these.
+        fs::write(subject.path("1/keyspaces/1/tables/99"), "of an interrupted write").unwrap();
+        fs::create_dir(subject.path("2.new")).unwrap();
+        fs::write(subject.path("2.new/lock"), []).unwrap();
         let mut refused = 0;
         for (path, len, _) in files(subject.dir.path()) {
-            for at in (0..len).step_by((len as usize / 8).max(1)).take(if len < 1 << 20 { 9 } else { 1 }) {
+            let spread = (0..len).step_by((len as usize / 8).max(1)).take(if len < 1 << 20 { 9 } else { 1 });
+            // A byte changes, or the file is missing.
+            for at in spread.map(Some).chain([None]) {
                 let image = crash_image(subject.dir.path());
                 let path = image.path().join(path.strip_prefix(subject.dir.path()).unwrap());
                 let mut bytes = fs::read(&path).unwrap();
-                bytes[at as usize] ^= 0x20;
-                fs::write(&path, bytes).unwrap();
+                fs::remove_file(&path).unwrap();
+                if let Some(at) = at {
+                    bytes[at as usize] ^= 0x20;
+                    fs::write(&path, bytes).unwrap();
+                }
+                let before = files(image.path());
                 let found = match FjallCheckpoint::open(&world, image.path()).await {
                     Ok(store) => load(&store).await,
                     Err(refusal) => Err(refusal),
                 };
                 match found {
-                    Ok(found) => assert_eq!(found, whole, "{} at {at}", path.display()),
+                    Ok(found) => assert_eq!(found, whole, "{} at {at:?}", path.display()),
                     Err(Error::Operator(why)) => {
                         assert!(why.contains(CURE) || why.contains("another format"), "{why}");
+                        assert_eq!(files(image.path()), before, "{} at {at:?}", path.display());
                         refused += 1;
                     }
-                    Err(other) => panic!("{other:?} for {} at {at}", path.display()),
+                    Err(other) => panic!("{other:?} for {} at {at:?}", path.display()),
                 }
             }
         }
@@ -430,7 +465,7 @@ fn a_generation_without_its_rows_is_refused() {
         subject.store().install(b"meta".to_vec(), rows(0..10, 1)).await.unwrap();
         drop(subject.store.take());
         fs::remove_dir_all(subject.path("1/keyspaces/1")).unwrap();
-        operator_says(FjallCheckpoint::open(&world, subject.dir.path()).await, "generation 1 has no rows");
+        operator_says(FjallCheckpoint::open(&world, subject.dir.path()).await, CURE);
     });
 }
 

@@ -51,7 +51,8 @@ const PRODUCT: [&str; 2] = ["src", "crates"];
 const MAX_LINES: usize = 800;
 
 /// fjall opens files and starts threads itself, so the code around it may do so, too.
-const OPENS_FILES: &[&str] = &["crates/cluster/src/storage/checkpoint/fjall.rs"];
+const OPENS_FILES: &[&str] =
+    &["crates/cluster/src/storage/checkpoint/fjall.rs", "crates/cluster/src/storage/checkpoint/verify.rs"];
 
 /// Files that may contain the forbidden words.
 const OUTSIDE_WORDS: &[&str] = &["tests/tidy.rs"];

@@ -40,6 +40,7 @@ pub(super) struct Server {
     _quota: Stopping,
     pub(super) store: Store,
     pub(super) service: Service,
+    pub(super) checkpoint: Arc<dyn CheckpointStore>,
     rpc: Option<rpc::Server>,
 }
 
@@ -111,7 +112,7 @@ impl Bound {
             discovery: discovery(config, nodes.as_ref().map(|nodes| nodes.members.clone())),
             copied: copied.clone(),
         };
-        let raft = Raft::start(world, options, wal, checkpoint, vec![watch.clone(), news.clone()]).await?;
+        let raft = Raft::start(world, options, wal, checkpoint.clone(), vec![watch.clone(), news.clone()]).await?;
         self.service.raft.open(raft.clone());
         if copied.is_some() {
             raft.go_on_with_copy().await?;
@@ -125,7 +126,7 @@ impl Bound {
         let leader = Leader::start(world, identity.clone(), leading(config, world), nodes, raft.clone(), &news);
         let store = Store::new(world, identity.clone(), settings, (raft.clone(), leader.clone()), watch);
         let _quota = Stopping(world.spawn(warn_about_quota(store.clone())));
-        Ok(Server { raft, leader, store, _quota, service: self.service, rpc: self.rpc })
+        Ok(Server { raft, leader, store, _quota, checkpoint, service: self.service, rpc: self.rpc })
     }
 }
 

@@ -41,6 +41,7 @@ fn figures_follow_what_the_agent_does() {
     assert_eq!(grown("quorate_agent_checks{status=\"critical\"}"), 1.0);
     assert!(grown("quorate_log_sync_seconds_count") >= 9.0 && grown("quorate_log_sync_seconds_sum") > 0.0);
     assert!(grown("quorate_log_bytes") > 0.0 && grown("quorate_raft_applied_index") >= 9.0);
+    assert_eq!(after["quorate_checkpoint_failures_total"], 0.0);
     let put = r#"method="PUT",path="/v1/kv/:key""#;
     assert_eq!(after[&format!("quorate_http_requests_total{{{put},status=\"2xx\"}}")], 7.0);
     assert_eq!(after[&format!("quorate_http_requests_total{{{put},status=\"5xx\"}}")], 1.0);

@@ -138,8 +138,22 @@ pub(crate) const FOLLOWER_LOG_BYTES: u64 = 48 * MIB as u64;
 pub const MAX_LOG_BYTES: u64 = 256 * MIB as u64;
 /// Cache of the checkpoint's database, in bytes. A checkpoint is read once, from start to end, so more would not help.
 pub const CHECKPOINT_CACHE_BYTES: u64 = MIB as u64;
-/// Files that the checkpoint's database keeps open. Each has 64 MiB, so any state that fits in memory needs fewer.
+/// Files that the checkpoint's database keeps open. It opens further ones for each read.
 pub const CHECKPOINT_OPEN_FILES: usize = 64;
+/// Each checkpoint adds a run of sorted files, and this many runs are merged. A merge delays its checkpoint, so it is
+/// rare: a server under full load has written as much as the default quota by then.
+pub(crate) const CHECKPOINT_MERGE_RUNS: usize = 64;
+/// A failed merge is repeated after this many checkpoints, because each attempt can fill the disk for a moment.
+pub(crate) const CHECKPOINT_MERGE_RETRY_RUNS: usize = 8;
+/// With this many runs, a checkpoint fails unless they can be merged. fjall's format ends at 255, and a merge opens a
+/// file of each run.
+pub(crate) const CHECKPOINT_MAX_RUNS: usize = 128;
+/// Size of the files that a merge of all runs writes, in bytes. fjall's size for all other files.
+pub(crate) const CHECKPOINT_TABLE_BYTES: u64 = 64 * MIB as u64;
+/// How often the lock of the checkpoint's database is tried. Its last user may be about to close it.
+pub(crate) const CHECKPOINT_LOCK_RETRIES: usize = 3;
+/// Pause between these attempts.
+pub(crate) const CHECKPOINT_LOCK_PAUSE: Duration = Duration::from_millis(100);
 /// Block size of the checkpoint's files, in bytes. Large, because loading reads all blocks in order.
 pub const CHECKPOINT_BLOCK_BYTES: u32 = 32 * KIB as u32;
 /// How often the server compares the length of the log with [`CHECKPOINT_LOG_BYTES`].

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::Value::{Counter, Gauge, Seconds, Timer};
 use super::{Metric, Value};
 use crate::raft::{Activity, Raft};
+use crate::storage::CheckpointStore;
 use crate::store::Figures;
 
 pub fn collect(figures: &Figures) -> Vec<Metric> {
@@ -85,6 +86,11 @@ pub(crate) fn fitness(raft: &Raft, relayed: u64) -> [Metric; 3] {
         ),
     ]
     .map(|(name, help, value)| Metric::one(name, help, value))
+}
+
+pub fn checkpoint(store: &dyn CheckpointStore) -> Metric {
+    let help = "Failures to write the checkpoint, or to merge its files. The agent logs why.";
+    Metric::one("quorate_checkpoint_failures_total", help, Counter(store.failures()))
 }
 
 pub fn storage(state: &crate::state::State) -> impl Iterator<Item = Metric> + use<> {

@@ -1,4 +1,4 @@
-//! A checkpoint store in fjall, an LSM tree. Changed rows are written as one sorted file and merged in the background.
+//! A checkpoint store in fjall, an LSM tree. Changed rows are written as one sorted file and merged later.
 //!
 //! **Layout.** Each generation of the checkpoint is a database of its own, in a directory with the generation's number.
 //! It has one keyspace: first the row with the meta bytes, then the rows of the state. `install` builds the next
@@ -11,29 +11,34 @@
 //! - holds one block in memory, not the whole batch,
 //! - writes a row once, not twice, and leaves no journals of 64 MiB,
 //! - leaves no torn journal, which fjall would take for damage,
-//! - never trusts bytes whose sync failed, because a retry writes a new file,
-//! - does not hang when fjall's worker has died on a full disk.
+//! - never trusts bytes whose sync failed, because a retry writes a new file.
+//!
+//! **Merges.** Each ingestion adds a *run* to level 0, and fjall's format has room for 255. fjall's worker would merge
+//! them, but no ingestion waits for it or learns of its errors. So fjall gets no worker, and `write` merges first when
+//! there are many runs. If the merge fails, the checkpoint is still written, up to a limit far below that of the format.
 //!
 //! **Why not one keyspace for each generation?** When fjall 3.1 opens a database, it ignores the sequence numbers in
 //! its list of keyspaces. A new keyspace can get the id of a removed one, and a number below that of the removal. Then
 //! it is gone at the next start. The contract test found this.
 //!
-//! This module never uses a database after an error. It closes the database, and the next call opens it again. That
-//! removes what the failed call has left behind.
+//! This module never uses a database after an error. It closes the database and opens it again. That removes
+//! what the failed call has left behind, which may have filled the disk. `verify.rs` looks at the files before fjall does.
 //!
-//! fjall opens files and starts a thread (`fjall:worker`). So this is the only place outside `world::real` that uses
-//! the operating system directly. It does so on [`World::blocking`] threads.
+//! fjall opens files itself. So this file and `verify.rs` are the only ones outside `world::real` that use the
+//! operating system directly. They do so on [`World::blocking`] threads.
 
 use std::fmt::Display;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
 use fjall::config::{BlockSizePolicy, FilterPolicy};
-use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode};
+use fjall::{AbstractTree, Database, Keyspace, KeyspaceCreateOptions, SeqNo};
 use serde::{Deserialize, Serialize};
 
+use super::verify::{self, Depth};
 use super::{CheckpointRow, CheckpointStore, Rows};
 use crate::codec::{self, CodecError, Stored};
 use crate::error::{Error, Result};
@@ -62,27 +67,30 @@ impl Stored for Meta {
     const VERSION: u8 = 1;
 }
 
-/// A checkpoint in its own directory. Only one process at a time can use it. Dropping it closes the database, which
-/// waits some milliseconds for a running merge to stop.
+/// A checkpoint in its own directory. Only one process at a time can use it. Dropping it closes the database.
 pub struct FjallCheckpoint {
     world: World,
     dir: Arc<PathBuf>,
     /// Empty after a failure, and while a call uses the database.
     slot: Arc<Mutex<Option<Generations>>>,
+    failures: AtomicU64,
 }
 
 impl FjallCheckpoint {
     /// Opens the checkpoint in `dir`, or creates it. Removes what an interrupted install has left behind.
     ///
     /// # Errors
-    /// [`Error::Operator`] if the directory cannot be written, is locked by another process, or is damaged.
+    /// [`Error::Operator`] if the directory cannot be written, is locked by another process, or is damaged. A damaged
+    /// checkpoint stays as it is.
     pub async fn open(world: &World, dir: &Path) -> Result<Self> {
-        let store = Self { world: world.clone(), dir: Arc::new(dir.to_path_buf()), slot: Arc::default() };
-        store.with_open("open", |_| Ok(())).await?;
-        Ok(store)
+        let path = dir.to_path_buf();
+        let open = world.blocking(move || Generations::open(&path, Depth::Blocks)).await;
+        let open = open.unwrap_or(Err(Failure::Lost)).map_err(|failure| failure.explain("open", dir))?;
+        let (dir, slot) = (Arc::new(dir.to_path_buf()), Arc::new(Mutex::new(Some(open))));
+        Ok(Self { world: world.clone(), dir, slot, failures: AtomicU64::new(0) })
     }
 
-    /// Runs `work` with the open database on a blocking thread. Only successful work gives the database back.
+    /// Runs `work` with the open database on a blocking thread.
     async fn with_open<T: Send + 'static>(
         &self,
         doing: &'static str,
@@ -90,17 +98,44 @@ impl FjallCheckpoint {
     ) -> Result<T> {
         let (slot, dir) = (self.slot.clone(), self.dir.clone());
         let done = self.world.blocking(move || {
-            // After a panic the slot is empty, as after any other failure.
+            // After a panic the slot is empty.
             let mut slot = slot.lock().unwrap_or_else(PoisonError::into_inner);
-            let mut open = match slot.take().filter(Generations::is_healthy) {
+            let mut open = match slot.take() {
                 Some(open) => open,
-                None => Generations::open(&dir)?,
+                None => Generations::open(&dir, Depth::Manifests)?,
             };
-            let output = work(&mut open)?;
-            *slot = Some(open);
-            Ok(output)
+            let output = work(&mut open);
+            *slot = if output.is_ok() {
+                Some(open)
+            } else {
+                drop(open);
+                // If this fails too, the next call tries again and reports it.
+                Generations::open(&dir, Depth::Manifests).ok()
+            };
+            output
         });
-        done.await.unwrap_or(Err(Failure::Lost)).map_err(|failure| failure.explain(doing, &self.dir))
+        done.await.unwrap_or(Err(Failure::Lost)).map_err(|failure| {
+            self.failures.fetch_add(1, Ordering::Relaxed);
+            failure.explain(doing, &self.dir)
+        })
+    }
+
+    /// Merges the runs if that is due. Fails only if there must not be another run.
+    async fn limit_runs(&self) -> Result<()> {
+        let runs = self.with_open("write", |open| Ok(open.current.as_ref().map_or(0, Generation::runs))).await?;
+        let is_required = runs >= limits::CHECKPOINT_MAX_RUNS;
+        let is_due = runs >= limits::CHECKPOINT_MERGE_RUNS && runs.is_multiple_of(limits::CHECKPOINT_MERGE_RETRY_RUNS);
+        if !is_required && !is_due {
+            return Ok(());
+        }
+        match self.with_open("merge the files of", Generations::merge).await {
+            Err(error) if !is_required => {
+                let remaining = limits::CHECKPOINT_MAX_RUNS - runs;
+                tracing::warn!(%error, remaining, "without a merge, only a limited number of checkpoints can follow");
+                Ok(())
+            }
+            merged => merged,
+        }
     }
 }
 
@@ -111,6 +146,7 @@ impl CheckpointStore for FjallCheckpoint {
     }
 
     async fn write(&self, meta: Vec<u8>, changes: Box<dyn Rows>) -> Result<()> {
+        self.limit_runs().await?;
         self.with_open("write", move |open| match &open.current {
             Some(current) => current.ingest(meta, changes.as_ref()),
             None => open.install(meta, changes.as_ref()),
@@ -119,21 +155,31 @@ impl CheckpointStore for FjallCheckpoint {
     }
 
     async fn install(&self, meta: Vec<u8>, rows: Box<dyn Rows>) -> Result<()> {
-        let installed = self.with_open("install", move |open| open.install(meta, rows.as_ref())).await;
-        if installed.is_err() {
-            // Opening removes the incomplete generation, which may have filled the disk.
-            let _ = self.with_open("open", |_| Ok(())).await;
-        }
-        installed
+        self.with_open("install", move |open| open.install(meta, rows.as_ref())).await
     }
 
     async fn disk_bytes(&self) -> Option<u64> {
         let dir = self.dir.clone();
         self.world.blocking(move || size_of_dir(&dir)).await.ok()
     }
+
+    fn failures(&self) -> u64 {
+        self.failures.load(Ordering::Relaxed)
+    }
 }
 
-/// fjall counts only the files that it still reads. A merge can remove a file meanwhile.
+/// Syncs a directory and all directories in it. fjall leaves out some of them, and on Windows all.
+fn sync_dirs(dir: &Path) -> io::Result<()> {
+    for entry in std::fs::read_dir(dir)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            sync_dirs(&entry.path())?;
+        }
+    }
+    sync_dir(dir)
+}
+
+/// fjall counts only the files that it still reads.
 fn size_of_dir(dir: &Path) -> u64 {
     let size = |entry: std::fs::DirEntry| match entry.metadata() {
         Ok(meta) if meta.is_dir() => size_of_dir(&entry.path()),
@@ -157,7 +203,7 @@ struct Generation {
 }
 
 impl Generations {
-    fn open(dir: &Path) -> Result<Self, Failure> {
+    fn open(dir: &Path, depth: Depth) -> Result<Self, Failure> {
         std::fs::create_dir_all(dir)?;
         // Otherwise a power loss can take the whole directory, after the log before its checkpoint was deleted.
         sync_dir(&dir.join(".."))?;
@@ -172,7 +218,7 @@ impl Generations {
         }
         let number = complete.iter().copied().max();
         // Opening locks the database. So nothing is removed that another process uses.
-        let current = number.map(|number| Generation::open(dir, number)).transpose()?;
+        let current = number.map(|number| Generation::open(dir, number, depth)).transpose()?;
         let old = complete.into_iter().filter(|other| Some(*other) != number);
         // The last rename may not be on disk yet, and the old generation is removed next.
         sync_dir(dir)?;
@@ -182,10 +228,14 @@ impl Generations {
         Ok(Generations { dir: dir.to_path_buf(), current })
     }
 
-    /// `false` if the worker has failed. It has stopped then, and nothing would be merged any more.
-    fn is_healthy(&self) -> bool {
-        // The journal is always empty, so this call only asks fjall whether it has failed.
-        self.current.as_ref().is_none_or(|current| current.db.persist(PersistMode::Buffer).is_ok())
+    fn merge(&mut self) -> Result<(), Failure> {
+        let Some(current) = self.current.take() else { return Ok(()) };
+        current.merge()?;
+        // fjall ignores it if it cannot delete a merged table. When it opens the database, that is an error.
+        let number = current.number;
+        drop(current);
+        self.current = Some(Generation::open(&self.dir, number, Depth::Manifests)?);
+        Ok(())
     }
 
     fn load(&self, sink: &mut dyn FnMut(CheckpointRow)) -> Result<Option<Vec<u8>>, Failure> {
@@ -209,12 +259,16 @@ impl Generations {
     fn install(&mut self, meta: Vec<u8>, rows: &dyn Rows) -> Result<(), Failure> {
         let number = self.current.as_ref().map_or(1, |current| current.number + 1);
         let new = self.dir.join(format!("{number}{NEW}"));
+        let created = Generation::create(number, &new)?;
+        created.ingest(meta, rows)?;
+        // Only moves the one run to the last level, where later merges need not rewrite all of it.
+        created.merge()?;
         // fjall remembers its paths, so the database must be closed before it is renamed.
-        Generation::create(number, &new)?.ingest(meta, rows)?;
+        drop(created);
         std::fs::rename(&new, self.dir.join(number.to_string()))?;
         sync_dir(&self.dir)?;
         // From here on this generation is the checkpoint, also after a power loss.
-        let next = Generation::open(&self.dir, number)?;
+        let next = Generation::open(&self.dir, number, Depth::Manifests)?;
         if let Some(old) = self.current.replace(next) {
             let path = self.dir.join(old.number.to_string());
             drop(old);
@@ -225,14 +279,17 @@ impl Generations {
 }
 
 impl Generation {
-    fn open(dir: &Path, number: u64) -> Result<Self, Failure> {
-        let db = open_database(&dir.join(number.to_string()))?;
+    fn open(dir: &Path, number: u64, depth: Depth) -> Result<Self, Failure> {
+        let path = dir.join(number.to_string());
+        verify::prepare(&path, depth)?;
+        // A manifest can be visible but not on disk, after a kill or a failed sync. fjall deletes what the one before it
+        // needs.
+        sync_dirs(&path)?;
+        let db = open_database(&path)?;
         if !db.keyspace_exists(ROWS) {
             return Err(Failure::Damaged(format!("generation {number} has no rows")));
         }
         let rows = db.keyspace(ROWS, keyspace_options)?;
-        // A process that was killed can have left a checkpoint that is visible, but not on disk yet.
-        sync_dir(rows.path())?;
         Ok(Generation { number, db, rows })
     }
 
@@ -240,12 +297,37 @@ impl Generation {
     fn create(number: u64, path: &Path) -> Result<Self, Failure> {
         let db = open_database(path)?;
         let rows = db.keyspace(ROWS, keyspace_options)?;
-        if let Some(parent) = rows.path().parent() {
-            // fjall syncs the content of a keyspace's directory, but not its name.
-            sync_dir(parent)?;
-        }
-        sync_dir(path)?;
+        sync_dirs(path)?;
         Ok(Generation { number, db, rows })
+    }
+
+    fn runs(&self) -> usize {
+        self.rows.tree.l0_run_count()
+    }
+
+    /// Merges until fjall's strategy finds nothing to do.
+    fn merge(&self) -> Result<(), Failure> {
+        let tree = &self.rows.tree;
+        loop {
+            let before = tree.current_version();
+            // Nobody reads old values. The manifest before this step and its tables stay.
+            let watermark = self.db.seqno();
+            // The strategy expects one run in each lower level. A repaired manifest can have more.
+            if before.iter_levels().skip(1).any(|level| level.run_count() > 1) {
+                tree.major_compact(limits::CHECKPOINT_TABLE_BYTES, watermark)?;
+            } else {
+                tree.compact(self.rows.config.compaction_strategy.clone(), watermark)?;
+            }
+            if tree.current_version().id() == before.id() {
+                break;
+            }
+            sync_dirs(self.rows.path())?;
+            tree.get_version_history_lock().maintenance(self.rows.path(), SeqNo::MAX)?;
+        }
+        match self.runs() {
+            runs if runs < limits::CHECKPOINT_MERGE_RUNS => Ok(()),
+            runs => Err(Failure::Bug(format!("fjall has left {runs} runs"))),
+        }
     }
 
     /// Writes the meta bytes and ascending rows. They become visible together, and are on disk when this returns.
@@ -265,14 +347,15 @@ impl Generation {
             }
         });
         result?;
-        Ok(ingestion.finish()?)
+        ingestion.finish()?;
+        Ok(sync_dirs(self.rows.path())?)
     }
 }
 
 /// With small caches: the database is read once, at the start, and its only writer keeps the rows in memory.
 fn open_database(path: &Path) -> fjall::Result<Database> {
     Database::builder(path)
-        .worker_threads(1)
+        .worker_threads_unchecked(0)
         .cache_size(limits::CHECKPOINT_CACHE_BYTES)
         .max_cached_files(Some(limits::CHECKPOINT_OPEN_FILES))
         .open()
@@ -317,9 +400,15 @@ impl From<fjall::Error> for Failure {
     }
 }
 
+impl From<fjall::LsmError> for Failure {
+    fn from(error: fjall::LsmError) -> Self {
+        Failure::Fjall(error.into())
+    }
+}
+
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Self {
-        Failure::Fjall(error.into())
+        Failure::Fjall(if error.kind() == io::ErrorKind::WouldBlock { fjall::Error::Locked } else { error.into() })
     }
 }
 
@@ -380,6 +469,41 @@ fn explain_io(error: &io::Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn succeeds<T>(result: Result<T, Failure>) -> T {
+        result.map_err(|failure| failure.explain("use", Path::new("the test"))).unwrap()
+    }
+
+    /// Ingests without a limit, as earlier releases did while their merges failed.
+    #[test]
+    fn a_checkpoint_with_more_runs_than_its_format_counts_is_loaded_and_merged() {
+        let row = |key: u16, value: u16| CheckpointRow {
+            table: 1,
+            key: key.to_be_bytes().into(),
+            row: Some(value.to_be_bytes().into()),
+        };
+        for runs in [255, 256, 260] {
+            let dir = tempfile::tempdir().unwrap();
+            let mut open = succeeds(Generations::open(dir.path(), Depth::Blocks));
+            succeeds(open.install(Vec::new(), &vec![row(999, 999)]));
+            for run in 1..=runs {
+                // Each run replaces a row of the one before.
+                let rows = vec![row(run, run), row(run + 1, 0)];
+                succeeds(open.current.as_ref().unwrap().ingest(run.to_be_bytes().into(), &rows));
+            }
+            assert_eq!(open.current.as_ref().unwrap().runs(), usize::from(runs));
+            drop(open);
+            let expected = Vec::from_iter((1..=runs).map(|run| row(run, run)).chain([row(runs + 1, 0), row(999, 999)]));
+            let mut open = succeeds(Generations::open(dir.path(), Depth::Blocks));
+            for _ in ["before the merge", "after it"] {
+                let mut rows = Vec::new();
+                assert_eq!(succeeds(open.load(&mut |row| rows.push(row))), Some(runs.to_be_bytes().into()));
+                assert_eq!(rows, expected);
+                succeeds(open.merge());
+                assert_eq!(open.current.as_ref().unwrap().runs(), 0);
+            }
+        }
+    }
 
     #[test]
     fn nobody_is_told_to_remove_what_a_newer_version_wrote() {

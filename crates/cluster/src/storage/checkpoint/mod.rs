@@ -20,6 +20,7 @@
 
 mod fjall;
 mod memory;
+mod verify;
 
 use async_trait::async_trait;
 
@@ -72,5 +73,9 @@ pub trait CheckpointStore: Send + Sync {
     /// certain. `None` if the store has no such rows, or does not know.
     async fn disk_bytes(&self) -> Option<u64> {
         None
+    }
+    /// How often the store has failed since it was opened, also in work of its own that no call has reported.
+    fn failures(&self) -> u64 {
+        0
     }
 }
