@@ -85,8 +85,14 @@ fn a_data_directory_of_an_earlier_version_is_read_whole() {
             fs::remove_file(dir.path().join("gossip-wan")).unwrap();
         }
         let (agent, etcd) = start(&["-server", "-bootstrap", "-node=old", "-data-dir", dir.path().to_str().unwrap()]);
-        for (path, then) in answers(version) {
+        for (path, mut then) in answers(version) {
             let now = call(&agent, etcd, &path);
+            if format < 8 && path == "agent/connect/ca/roots" {
+                // The leader adds a root as soon as it has raised the cluster version.
+                let old = &then["Roots"][0]["RootCert"];
+                assert!(now["Roots"].as_array().unwrap().iter().any(|root| root["RootCert"] == *old), "{now:#}");
+                then.as_object_mut().unwrap().retain(|name, _| name == "TrustDomain");
+            }
             assert!(still_says(&now, &then), "{version} {path}\nthen {then:#}\nnow {now:#}");
         }
         assert_eq!(agent.put("/v1/kv/new", "x").text().trim(), "true");
