@@ -15,6 +15,7 @@ use serde_json::json;
 
 use super::http::Reply;
 use super::{About, Client, Shared, Workload};
+use crate::record::views::NodeView;
 use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;
@@ -50,7 +51,7 @@ impl Majority {
     pub fn set(&mut self, nodes: Vec<usize>, faulty: BTreeSet<usize>, from: Duration, small_portions: bool) {
         (self.nodes, self.faulty, self.from) = (nodes, faulty, from);
         if small_portions {
-            self.value_bytes = 50_000;
+            self.value_bytes = 35_000;
         }
     }
 }
@@ -142,6 +143,7 @@ impl Majority {
                 Reply::Lost | Reply::NotSent => format!("no answer within {timeout:?}"),
             };
             let why = match trace::now() - began {
+                waited if waited >= BOUND && !self.is_founded(&client.shared) => return,
                 waited if waited >= BOUND => format!("for {BOUND:?}"),
                 _ if !client.shared.is_agent(node) && self.has_led(&client.shared, sent) => {
                     "although one of them leads".into()
@@ -157,10 +159,20 @@ impl Majority {
         }
     }
 
+    fn is_healthy(&self, shared: &Shared, ip: &str) -> bool {
+        self.nodes.iter().any(|place| shared.hosts[*place].ip.to_string() == ip)
+    }
+
+    /// Founding a cluster takes all of its first servers. So a fault can come before the majority has heard of one.
+    fn is_founded(&self, shared: &Shared) -> bool {
+        let has_heard = |view: &NodeView| view.term > 0 && self.is_healthy(shared, &view.node);
+        self.faulty.is_empty() || hold(&shared.observations).views.iter().any(has_heard)
+    }
+
     /// Whether all servers of the majority have followed one of them since well before a moment.
     fn has_led(&self, shared: &Shared, moment: Duration) -> bool {
         let Some(since) = moment.checked_sub(SETTLED).filter(|since| *since >= self.from) else { return false };
-        let is_healthy = |ip: &String| self.nodes.iter().any(|place| shared.hosts[*place].ip.to_string() == *ip);
+        let is_healthy = |ip: &String| self.is_healthy(shared, ip);
         let observations = hold(&shared.observations);
         let mut views = observations.views.iter().rev().filter(|view| is_healthy(&view.node)).peekable();
         let Some(last) = views.peek().copied().filter(|last| last.leader.as_ref().is_some_and(is_healthy)) else {

@@ -26,10 +26,10 @@ pub(super) struct LogLimits {
 }
 
 impl LogLimits {
-    /// A simulated world makes all of them smaller by one factor.
+    /// A simulated world makes all of them smaller by one factor, but leaves room for the writes during a checkpoint.
     fn new(world: &World) -> Self {
         const WHOLE: usize = 1024;
-        let share = world.entropy.portion(WHOLE) as u64;
+        let share = world.entropy.portion(WHOLE).max(WHOLE / 64) as u64;
         let scaled = |bytes: u64| bytes / WHOLE as u64 * share;
         LogLimits {
             keep: scaled(limits::KEEP_LOG_BYTES),
