@@ -114,10 +114,18 @@ pub const MIN_SEGMENT_BYTES: usize = 8 * MIB;
 
 // --- Backups ---------------------------------------------------------------------------------------------------------
 
-/// Largest backup after compression. Saving and restoring both need it in memory. Saving fails already if it is larger.
+/// Largest backup after compression that earlier releases save and restore. Here the quota bounds a restore.
 pub const MAX_SNAPSHOT_UPLOAD: usize = 1024 * MIB;
-/// Bytes per second that the upload of a backup needs on average. Half of what the largest one needs to arrive in time.
+/// Bytes per second that the upload of a backup needs on average. A slower download gives way to one that waits.
 pub const UPLOAD_RATE: u64 = 150_000;
+/// A transfer that was faster may be slower for this long.
+pub(crate) const TRANSFER_CREDIT: Duration = Duration::from_secs(300);
+/// How often a slow download looks whether another one waits.
+pub(crate) const SLOW_DOWNLOAD_CHECK: Duration = Duration::from_secs(1);
+/// Backups that a server sends at a time. Each keeps the rows in memory that are replaced meanwhile.
+pub(crate) const SNAPSHOT_DOWNLOADS: usize = 2;
+/// Bytes of a backup's file that are read at once.
+pub(crate) const BACKUP_READ: usize = 256 * KIB;
 /// How long a backup or a restore waits until this node has finished another one.
 pub const SNAPSHOT_TURN: Duration = Duration::from_secs(60);
 /// The default of `backup.interval`, as in Consul's snapshot agent, and its least value.
@@ -129,7 +137,7 @@ pub(crate) const MAX_BACKUPS_RETAINED: i64 = 100_000;
 /// The pause after a failed scheduled backup doubles from the first value to the second.
 pub(crate) const BACKUP_RETRY: Duration = Duration::from_secs(1);
 pub(crate) const MAX_BACKUP_RETRY: Duration = Duration::from_secs(10 * 60);
-/// A scheduled backup that takes longer has failed, for example on a network disk that hangs.
+/// A scheduled backup that stands still for this long has failed, for example on a network disk that hangs.
 pub(crate) const BACKUP_TIME: Duration = Duration::from_secs(3600);
 
 // --- Configuration ---------------------------------------------------------------------------------------------------
@@ -386,6 +394,10 @@ pub(crate) const REPLICA_BEHIND: Duration = Duration::from_secs(10);
 pub(crate) const REPLICA_CATCH_UP: Duration = Duration::from_secs(3);
 /// The pause before the leader subscribes again.
 pub(crate) const REPLICA_RETRY: Duration = Duration::from_millis(500);
+/// The pause doubles up to this while attempts fetch much and apply nothing.
+pub(crate) const MAX_REPLICA_RETRY: Duration = Duration::from_secs(5 * 60);
+/// What a copy of tokens or of config entries may have above the storage quota.
+pub(crate) const REPLICA_RIGHTS_MARGIN: u64 = 64 * MIB as u64;
 /// How often a server compares its replicas with the state and with its role.
 pub(crate) const REPLICA_UPKEEP: Duration = Duration::from_millis(250);
 

@@ -8,7 +8,8 @@ use std::sync::LazyLock;
 use bytes::Bytes;
 use flate2::read::GzDecoder;
 use libfuzzer_sys::fuzz_target;
-use quorate::archive::{self, Origin};
+use quorate::archive::{self, Capacity, Origin, Purpose};
+use quorate::import::Decoder;
 use quorate::state::{Command, Key};
 use quorate_fuzz::{edit, packed, sealed, state};
 use uuid::Uuid;
@@ -56,7 +57,19 @@ fuzz_target!(|data: &[u8]| {
             packed(&files)
         }
     };
-    if let Ok(archive) = archive::read(&mut &bytes[..]) {
+    let whole = quorate::import::read(&mut &bytes[..], 0).ok();
+    // The server reads pieces, and drops the rows of each part. What it accepts so, the restore must be able to load.
+    let mut decoder = Decoder::new(Purpose::Restore(Capacity::default()));
+    let fed = bytes.chunks(rest.len() % 600 + 1).try_for_each(|mut piece| {
+        while !piece.is_empty() {
+            piece = &piece[decoder.feed(piece)?..];
+        }
+        Ok(())
+    });
+    if let Ok(streamed) = fed.and_then(|()| decoder.finish(0)) {
+        assert_eq!(Some(&streamed.archive.chunks), whole.as_ref().map(|(archive, _)| &archive.chunks));
+    }
+    if let Some((archive, _)) = whole {
         archive.state.pack(&mut drop);
     }
 });

@@ -3,6 +3,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
+use quorate::archive::Purpose;
+use quorate::import::Decoder;
 use quorate_fuzz::packed;
 use serde_json::json;
 
@@ -15,4 +17,15 @@ fuzz_target!(|records: &[u8]| {
     let archive = packed(&[("meta.json".into(), meta.to_string().into()), ("state.bin".into(), content)]);
     let imported = quorate::import::read(&mut &archive[..], 0);
     assert!(imported.is_ok() || !records.is_empty(), "the target does not reach the records");
+
+    // Where the pieces end must not matter.
+    let mut decoder = Decoder::new(Purpose::Load);
+    let fed = archive.chunks(records.len() % 16 + 1).try_for_each(|mut piece| {
+        while !piece.is_empty() {
+            piece = &piece[decoder.feed(piece)?..];
+        }
+        Ok(())
+    });
+    let streamed = fed.and_then(|()| decoder.finish(0));
+    assert_eq!(streamed.ok().map(|decoded| decoded.archive.chunks), imported.ok().map(|(archive, _)| archive.chunks));
 });

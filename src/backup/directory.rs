@@ -12,15 +12,18 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Iso8601;
 use uuid::Uuid;
 
-use crate::archive;
+use super::{Decoder, Encoder, Reader};
+use crate::archive::Purpose;
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::store::Backup;
 use crate::telemetry::log;
-use crate::world::{OpenMode, TaskLost, WallTime, World};
+use crate::world::{OpenMode, WallTime, World};
 
 /// The name of a node can have any printable character, such as `/`.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+
+/// Is called after each step of a backup.
+pub(super) type Progress<'a> = &'a (dyn Fn() + Sync);
 
 pub(super) struct Directory {
     world: World,
@@ -78,15 +81,15 @@ impl Directory {
         Ok(Listing { entries, interrupted: names.contains(&self.unverified()) })
     }
 
-    /// Writes a backup under another name, reads it back, loads it, and then renames it. Returns it with its size.
+    /// Writes a backup under another name, reads it back, checks it, and then renames it. Returns it with its size.
     ///
     /// The directory is never created: if it is missing, its disk may not be mounted.
-    pub async fn write(&self, backup: Box<Backup>, time: WallTime) -> Result<(Entry, usize)> {
+    pub async fn write(&self, backup: Box<Backup>, time: WallTime, progress: Progress<'_>) -> Result<(Entry, u64)> {
         let entry = Entry { revision: backup.state.revision(), time: WallTime(time.0 / 1000 * 1000) };
         let (disk, unverified, path) = (&self.world.disk, self.dir.join(self.unverified()), self.path(entry));
         self.remove(&unverified).await?;
         let writing = async {
-            let bytes = self.write_verified(&unverified, backup).await?;
+            let bytes = self.write_verified(&unverified, backup, progress).await?;
             disk.rename(&unverified, &path).await.map_err(|error| self.failed("rename", &unverified, &error))?;
             disk.sync_dir(&self.dir).await.map_err(|error| self.failed("sync", &self.dir, &error))?;
             Ok((entry, bytes))
@@ -99,22 +102,33 @@ impl Directory {
         written
     }
 
-    async fn write_verified(&self, path: &Path, backup: Box<Backup>) -> Result<usize> {
-        let (world, lost) = (&self.world, |lost: TaskLost| Error::Retry(lost.to_string()));
+    async fn write_verified(&self, path: &Path, backup: Box<Backup>, progress: Progress<'_>) -> Result<u64> {
         let unwritten = |error: io::Error| self.failed("write", path, &error);
         // The file comes first, so that the next process finds it if the work ends this one.
-        let file = world.disk.open(path, OpenMode::Create).await.map_err(unwritten)?;
-        let packed = world.blocking(move || super::pack(&backup)).await.map_err(lost)??;
-        let size = packed.len();
-        file.write_at(0, packed).await.map_err(unwritten)?;
+        let file = self.world.disk.open(path, OpenMode::Create).await.map_err(unwritten)?;
+        let (mut encoder, mut size) = (Encoder::new(&self.world, backup, progress).await?, 0);
+        while let Some(piece) = encoder.next().await? {
+            let len = piece.len() as u64;
+            file.write_at(size, piece).await.map_err(unwritten)?;
+            size += len;
+            progress();
+        }
         file.sync().await.map_err(unwritten)?;
-        drop(file);
-        let read = world.disk.read_all(path, limits::MAX_SNAPSHOT_UPLOAD).await;
-        let read = read.map_err(|error| self.failed("read", path, &error))?;
-        let loaded = world.blocking(move || archive::read(&mut &read[..]).map(drop)).await.map_err(lost)?;
+        drop((file, encoder));
+        self.verify(path, progress).await.map(|()| size)
+    }
+
+    async fn verify(&self, path: &Path, progress: Progress<'_>) -> Result<()> {
+        let unread = |error: io::Error| self.failed("read", path, &error);
         let damaged =
             |why| Error::Operator(format!("{} was damaged when read back; check the disk: {why}", path.display()));
-        loaded.map(|()| size).map_err(damaged)
+        let mut reader = Reader::open(&self.world, path).await.map_err(unread)?;
+        let mut decoder = Decoder::new(&self.world, Purpose::Verify);
+        while let Some(piece) = reader.next().await.map_err(unread)? {
+            decoder.feed(piece).await.map_err(damaged)?;
+            progress();
+        }
+        decoder.finish().await.map(drop).map_err(damaged)
     }
 
     /// Removes the oldest backups until `retain` are left, but never `newest`. It goes on after a file that it cannot

@@ -4,14 +4,16 @@
 //! broken directory shows at once, not when its server becomes the leader. Each backup is a linearizable read, so a
 //! server that is cut off cannot replace good backups with stale ones. A failure never stops the server.
 //!
-//! Start with [`start`]. `directory.rs` has the files.
+//! Start with [`start`]. `directory.rs` has the files. `steps.rs` also serves the API and the command line.
 
 mod directory;
-mod pack;
+mod steps;
 #[cfg(test)]
 mod tests;
 
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -27,8 +29,8 @@ use crate::telemetry::metrics::Metric;
 use crate::telemetry::metrics::Value::{Counter, Gauge, Seconds};
 use crate::world::{Instant, Pool, WallTime, World};
 
-use directory::{Directory, Listing};
-pub(crate) use pack::pack;
+use directory::{Directory, Listing, Progress};
+pub(crate) use steps::{Decoder, Encoder, Reader};
 
 /// The scheduled backups of one server.
 pub(crate) struct Backups {
@@ -44,7 +46,7 @@ struct Status {
     /// A moment, and the age of the last backup at this moment.
     last: Option<(Instant, Duration)>,
     /// The size of the last backup, if this process has written it.
-    bytes: Option<usize>,
+    bytes: Option<u64>,
     failures: u64,
 }
 
@@ -69,7 +71,7 @@ impl Backups {
         let all = [
             ("quorate_backup_age_seconds", "Age of this server's last verified backup.", age.map(Seconds)),
             ("quorate_backup_interval_seconds", "backup.interval.", Some(Seconds(self.schedule.interval))),
-            ("quorate_backup_bytes", "Size of the last backup.", status.bytes.map(|bytes| Gauge(bytes as u64))),
+            ("quorate_backup_bytes", "Size of the last backup.", status.bytes.map(Gauge)),
             (
                 "quorate_backup_failures_total",
                 "Failed attempts to write a backup, or to remove an old one.",
@@ -85,8 +87,7 @@ impl Backups {
         let mut retry = limits::BACKUP_RETRY;
         loop {
             world.sleep(pause).await;
-            let late = || Err(Error::Operator(format!("the disk has not answered within {:?}", limits::BACKUP_TIME)));
-            match world.timeout(limits::BACKUP_TIME, self.save()).await.unwrap_or_else(late) {
+            match self.save_while_it_moves().await {
                 // Servers that started together drift apart, and do not need the memory at the same time.
                 Ok(()) => {
                     let early = interval / 1000 * u32::try_from(world.entropy.below(100)).unwrap_or_default();
@@ -122,13 +123,28 @@ impl Backups {
         pause
     }
 
-    async fn save(&self) -> Result<()> {
+    async fn save_while_it_moves(&self) -> Result<()> {
+        let moved = AtomicBool::new(false);
+        let progress = || moved.store(true, Relaxed);
+        let mut saving = pin!(self.save(&progress));
+        loop {
+            match self.world.timeout(limits::BACKUP_TIME, &mut saving).await {
+                Some(outcome) => return outcome,
+                None if moved.swap(false, Relaxed) => {}
+                None => {
+                    return Err(Error::Operator(format!("the disk has not answered for {:?}", limits::BACKUP_TIME)));
+                }
+            }
+        }
+    }
+
+    async fn save(&self, progress: Progress<'_>) -> Result<()> {
         let (began, time) = (self.world.clock.now(), self.world.clock.wall());
         let backup = self.read(Consistency::Consistent).await?;
         let directory = self.directory(backup.origin.cluster);
         // A lower `retain` must make room also on a full disk. An error comes again below.
         let _ = directory.prune(self.schedule.retain, None).await;
-        let (entry, bytes) = directory.write(backup, time).await?;
+        let (entry, bytes) = directory.write(backup, time, progress).await?;
         {
             let mut status = self.status();
             (status.last, status.bytes) = (Some((began, Duration::ZERO)), Some(bytes));

@@ -105,14 +105,15 @@ impl Disk for Faulty<MemoryDisk> {
 fn a_backup_that_fails_leaves_the_old_ones_and_no_other_file() {
     let run = real::block_on(async |world| {
         let disk = MemoryDisk::default();
-        directory(&world, disk.clone()).write(backup(1), WallTime(MORNING)).await.unwrap();
+        directory(&world, disk.clone()).write(backup(1), WallTime(MORNING), &|| {}).await.unwrap();
         let before = names(&disk).await;
         for (fault, told) in [
             (Fault::Full, "make room, or lower backup.retain"),
             (Fault::FailedSync, "the sync failed"),
             (Fault::FlippedBit, "was damaged when read back"),
         ] {
-            let failed = directory(&world, Faulty(disk.clone(), fault)).write(backup(2), WallTime(MORNING)).await;
+            let failed =
+                directory(&world, Faulty(disk.clone(), fault)).write(backup(2), WallTime(MORNING), &|| {}).await;
             assert!(failed.as_ref().is_err_and(|error| error.to_string().contains(told)), "{told}: {failed:?}");
             assert_eq!(names(&disk).await, before, "{told}");
         }
@@ -130,11 +131,11 @@ fn the_file_of_an_interrupted_backup_is_noticed_and_replaced() {
         let listing = directory.list().await.unwrap();
         assert!(listing.interrupted && listing.entries.is_empty());
 
-        let (entry, size) = directory.write(backup(3), WallTime(MORNING + 999)).await.unwrap();
+        let (entry, size) = directory.write(backup(3), WallTime(MORNING + 999), &|| {}).await.unwrap();
         assert_eq!(names(&disk).await, [format!("dc1-s1-c1000000-20270115T080000Z-{}.snap", entry.revision)]);
         let listing = directory.list().await.unwrap();
         assert_eq!((listing.entries, listing.interrupted), (vec![entry], false));
-        let bytes = disk.read_all(&directory.path(entry), size).await.unwrap();
+        let bytes = disk.read_all(&directory.path(entry), size as usize).await.unwrap();
         assert_eq!(archive::read(&mut &bytes[..]).unwrap().meta.own.revision, backup(3).state.revision());
     });
     run.unwrap();
@@ -159,14 +160,14 @@ fn retention_removes_only_the_oldest_backups_of_this_server_and_cluster() {
         let (directory, mut written) = (directory(&world, disk.clone()), Vec::new());
         // The clock goes back all the time.
         for writes in 6..=12 {
-            let (entry, _) = directory.write(backup(writes), WallTime(MORNING - writes * 1000)).await.unwrap();
+            let (entry, _) = directory.write(backup(writes), WallTime(MORNING - writes * 1000), &|| {}).await.unwrap();
             directory.prune(3, Some(entry)).await.unwrap();
             written.push(entry);
         }
         assert_eq!(directory.list().await.unwrap().entries, written[4..]);
 
         // The disk of the only server was reset to an older state.
-        let (entry, _) = directory.write(backup(1), WallTime(MORNING)).await.unwrap();
+        let (entry, _) = directory.write(backup(1), WallTime(MORNING), &|| {}).await.unwrap();
         directory.prune(1, Some(entry)).await.unwrap();
         assert_eq!(directory.list().await.unwrap().entries, [entry]);
         let mut left = names(&disk).await;

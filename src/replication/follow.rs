@@ -1,6 +1,7 @@
 //! The leader follows the source of a replica, and writes each of its batches to the log.
 
 use std::convert::Infallible;
+use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
@@ -11,20 +12,82 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::StreamKind;
 use crate::state::State;
-use crate::state::replica::{Cursor, Position, ReplicaChange, Staged, Update};
+use crate::state::replica::{Cursor, Dataset, Position, ReplicaChange, Staged, Update};
 use crate::store::ReadOptions;
+
+/// What an attempt to follow the source has achieved.
+#[derive(Default)]
+struct Attempt {
+    /// Whether a batch was applied.
+    advanced: bool,
+    /// The bytes of the batch that is not handed to the log yet.
+    fetched: u64,
+    /// The quota that this batch exceeds.
+    exceeded: Option<u64>,
+}
+
+/// The pauses between attempts. Most failures cost nothing, and their cure must take effect soon. But an attempt that
+/// fetches much and fails would do the same again.
+struct Backoff(Duration);
+
+impl Backoff {
+    fn pause_after(&mut self, attempt: &Attempt) -> Duration {
+        if attempt.advanced {
+            self.0 = limits::REPLICA_RETRY;
+        }
+        if attempt.exceeded.is_none() && attempt.fetched <= limits::REPLICA_PART as u64 {
+            return limits::REPLICA_RETRY;
+        }
+        self.0 = (self.0 * 2).min(limits::MAX_REPLICA_RETRY);
+        self.0
+    }
+}
+
+/// The most bytes of a batch, which is in memory until it is complete. `None` without a quota.
+fn capacity(state: &State, dataset: &Dataset) -> Option<u64> {
+    // A copy that has grown above the quota can be fetched again.
+    let quota = state.storage_quota()?.max(state.stored_bytes());
+    Some(quota.saturating_add(match dataset {
+        // The last write that a source with the same quota lets in can end above it.
+        Dataset::Prefix(_) => quota.min(limits::MAX_ENTRY as u64),
+        // A small quota must not keep a deleted token alive.
+        Dataset::Acl | Dataset::Config => limits::REPLICA_RIGHTS_MARGIN,
+    }))
+}
 
 impl Replica {
     /// Runs until it is dropped.
     pub(super) async fn follow(&self) -> Infallible {
+        let (store, mut backoff) = (&self.node.store, Backoff(limits::REPLICA_RETRY));
         loop {
-            let Err(error) = self.follow_stream().await;
+            let mut attempt = Attempt::default();
+            let Err(error) = self.follow_stream(&mut attempt).await;
             self.monitor.fail(self, &error);
-            self.node.store.world().sleep(limits::REPLICA_RETRY).await;
+            self.monitor.set_obstacle(attempt.exceeded.map(|_| error.to_string()));
+            let end = store.world().clock.now() + backoff.pause_after(&attempt);
+            // Another quota ends the pause.
+            while store.world().clock.now() < end
+                && attempt.exceeded.is_none_or(|quota| store.here(State::storage_quota) == Some(quota))
+            {
+                store.world().sleep(limits::REPLICA_RETRY).await;
+            }
         }
     }
 
-    async fn follow_stream(&self) -> Result<Infallible> {
+    /// Refuses a batch as soon as it is too large for this datacenter.
+    fn check_size(&self, attempt: &mut Attempt) -> Result<()> {
+        attempt.exceeded = self.node.store.here(|state| {
+            capacity(state, &self.dataset).filter(|most| attempt.fetched > *most).and(state.storage_quota())
+        });
+        let Some(quota) = attempt.exceeded else { return Ok(()) };
+        Err(Error::Operator(format!(
+            "the copy from {} is larger than the storage quota of this datacenter, {quota} bytes: raise it with quorate \
+             operator cluster set -quota-bytes, or copy less",
+            self.source.datacenter
+        )))
+    }
+
+    async fn follow_stream(&self, attempt: &mut Attempt) -> Result<Infallible> {
         let state = self.newest().await?;
         let row = state.replicas().get(&self.dataset).filter(|row| row.source == self.source);
         let mut cursor = row.ok_or_else(outdated)?.cursor;
@@ -33,37 +96,45 @@ impl Replica {
         send(&outgoing, &self.subscription(cursor.position)).await?;
         // Batches do not wait for each other, so that a replica can take as many writes as its source.
         let mut proposed = FuturesOrdered::new();
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
         loop {
             let message = tokio::select! {
-                biased;
-                Some(applied) = proposed.next() => match applied {
-                    Ok(()) => continue,
-                    Err(error) => return Err(error),
-                },
-                message = receive(&mut incoming), if proposed.len() < limits::REPLICA_PIPELINE => message?,
-            };
+                            biased;
+                            Some(applied) = proposed.next() => match applied {
+                                Ok(()) => {
+             self.advanced(attempt);
+             continue;
+            }
+                                Err(error) => return Err(error),
+                            },
+                            message = receive(&mut incoming), if proposed.len() < limits::REPLICA_PIPELINE => message?,
+                        };
             let (updates, end) = match message {
                 Message::Part(updates) => (updates, None),
                 Message::Batch { updates, position, complete } => (updates, Some((position, complete))),
                 Message::Failed(why) => return Err(Error::Operator(why)),
             };
-            bytes += updates.iter().map(Update::size).sum::<usize>();
-            if bytes as u64 > limits::MAX_RESTORE {
-                return Err(Error::TooLarge(format!("it has more than {} bytes: copy less", limits::MAX_RESTORE)));
-            }
+            attempt.fetched += updates.iter().map(|update| update.size() as u64).sum::<u64>();
+            self.check_size(attempt)?;
             batch.extend(updates);
             let Some((position, complete)) = end else { continue };
             self.check_cluster(cursor.position, position)?;
-            let (updates, large) = (std::mem::take(&mut batch), std::mem::take(&mut bytes) > self.part_size);
+            let (updates, large) = (std::mem::take(&mut batch), attempt.fetched > self.part_size as u64);
             if complete || large {
                 while proposed.next().await.transpose()?.is_some() {}
                 let updates = if complete { self.differences(updates).await? } else { updates };
                 self.apply(cursor, position, updates).await?;
+                self.advanced(attempt);
             } else {
                 proposed.push_back(self.apply(cursor, position, updates));
             }
-            cursor.position = Some(position);
+            (cursor.position, attempt.fetched) = (Some(position), 0);
+        }
+    }
+
+    fn advanced(&self, attempt: &mut Attempt) {
+        if !std::mem::replace(&mut attempt.advanced, true) {
+            self.monitor.set_obstacle(None);
         }
     }
 
@@ -98,4 +169,21 @@ impl Replica {
 
 fn outdated() -> Error {
     Error::Retry("a restore or another leader has changed the replica".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_attempts_that_fetch_in_vain_make_the_pause_longer() {
+        let mut backoff = Backoff(limits::REPLICA_RETRY);
+        let mut pause =
+            |advanced, fetched, exceeded| backoff.pause_after(&Attempt { advanced, fetched, exceeded }).as_secs_f64();
+        let refused = [(); 11].map(|()| pause(false, 2_000, Some(1_000)));
+        assert_eq!(refused, [1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 300.0, 300.0]);
+        assert_eq!(pause(false, 0, None), 0.5, "the link is down");
+        assert_eq!(pause(false, 5_000_000, None), 300.0, "a large copy broke off");
+        assert_eq!(pause(true, 5_000_000, None), 1.0, "it has applied a batch since");
+    }
 }

@@ -41,6 +41,8 @@ pub(crate) struct Health {
     pub last_error: Option<(WallTime, String)>,
     /// Whether no confirmation has come since that error.
     pub failing: bool,
+    /// Why this server, as the leader, does not take the copy.
+    obstacle: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -66,6 +68,11 @@ impl Monitor {
     /// The copy has all changes that are older than this. `None` before the first confirmation.
     pub fn lag(&self) -> Option<Duration> {
         self.health.borrow().confirmed.map(|at| self.world.clock.now().since(at))
+    }
+
+    /// Names the reason to report while the copy is behind its source.
+    pub fn set_obstacle(&self, obstacle: Option<String>) {
+        self.health.send_modify(|health| health.obstacle = obstacle);
     }
 
     pub fn fail(&self, Replica { dataset, source, .. }: &Replica, error: &Error) {
@@ -149,7 +156,10 @@ impl Replica {
         let (world, deadline) = (store.world(), store.world().clock.now() + limits::REPLICA_BEHIND);
         while !store.here(has_it) {
             if world.clock.now() >= deadline {
-                return Err(Error::Retry("the copy is behind its source: the log of the leader has the reason".into()));
+                let obstacle = self.monitor.health().obstacle.filter(|_| store.figures().raft.leads);
+                let behind =
+                    || Error::Retry("the copy is behind its source: the log of the leader has the reason".into());
+                return Err(obstacle.map_or_else(behind, Error::Operator));
             }
             world.sleep(limits::REPLICA_POLL).await;
         }

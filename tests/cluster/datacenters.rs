@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::support::{Agent, free_port, request, stderr, stdout, wait_until};
+use crate::support::{Agent, free_port, noise, request, stderr, stdout, wait_until};
 
 const ROOT: &str = "10000000-0000-4000-8000-000000000001";
 
@@ -229,4 +229,48 @@ fn a_refused_replication_token_does_not_open_a_secondary() {
         assert_eq!(refused.status, 403);
         refused.text().contains("acl.down_policy")
     });
+}
+
+#[test]
+fn a_backup_of_several_parts_passes_a_client_agent_and_another_datacenter_both_ways() {
+    let (one, dir) = (server("dc1", ""), tempfile::tempdir().unwrap());
+    let two = server("dc2", &format!(r#"retry_join_wan = ["{}"]"#, wan_address(&one)));
+    let lan = format!("-retry-join=127.0.0.1:{}", one.get("/v1/agent/members").json()[0]["Port"]);
+    let data = format!("-data-dir={}", dir.path().join("client").display());
+    let client = Agent::spawn(&["-node=c1", "-bind=127.0.0.1", &data, &lan]);
+    client.wait_for_leader();
+    wait_until("the link", || client.put("/v1/kv/k?dc=dc2", "v").status == 200);
+    (0..6).for_each(|key| assert_eq!(two.put(&format!("/v1/kv/{key}"), noise(key, 500_000)).status, 200));
+    let answer = client.get("/v1/snapshot?dc=dc2");
+    assert_eq!(answer.header("Content-Length"), Some(&*answer.body.len().to_string()));
+
+    let file = dir.path().join("backup.snap");
+    let run = |verb| client.run(&["snapshot", verb, "-datacenter=dc2", file.to_str().unwrap()]);
+    let saved = run("save");
+    assert!(saved.status.success(), "{}", stderr(&saved));
+    assert_eq!(two.request("DELETE", "/v1/kv/?recurse", b"").status, 200);
+    let restored = run("restore");
+    assert!(restored.status.success(), "{}", stderr(&restored));
+    (0..6).for_each(|key| assert!(two.get(&format!("/v1/kv/{key}?raw")).body == noise(key, 500_000)));
+}
+
+#[test]
+fn a_copy_above_the_quota_is_refused_with_its_cure_and_one_of_a_full_source_fits() {
+    let set_quota = |agent: &Agent, bytes: u64| {
+        let set = || agent.run(&["operator", "cluster", "set", &format!("-quota-bytes={bytes}")]);
+        wait_until("the quota", || set().status.success());
+    };
+    let (source, copy) = (server("dc1", ""), server("dc2", r#"replication { prefixes = { "global/" = "dc1" } }"#));
+    set_quota(&source, 1_000_000);
+    set_quota(&copy, 100_000);
+    let written = (0..).take_while(|key| source.put(&format!("/v1/kv/global/{key}"), vec![1; 300_000]).status == 200);
+    assert_eq!(written.count(), 4, "the last write ends above the quota");
+    assert!(copy.run(&["join", "-wan", &wan_address(&source)]).status.success());
+
+    let cause = "larger than the storage quota of this datacenter, 100000 bytes";
+    wait_until("the refusal", || copy.get("/v1/operator/datacenters").text().contains(cause));
+    assert!(copy.log().contains(cause));
+    assert_eq!(copy.get("/v1/kv/global/?keys").status, 404);
+    set_quota(&copy, 1_000_000);
+    wait_until("the copy", || copy.get("/v1/kv/global/3").status == 200);
 }

@@ -3,6 +3,7 @@
 
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "tests drive real processes from outside")]
 
+mod backup;
 mod checkpoint;
 #[path = "../support/cluster.rs"]
 mod cluster;

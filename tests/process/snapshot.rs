@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::thread;
 
-use crate::support::{Agent, Connection, quorate, stderr, stdout, wait_until};
+use crate::support::{Agent, Connection, noise, quorate, stderr, stdout, wait_until};
 
 fn text(path: &Path) -> &str {
     path.to_str().unwrap()
@@ -169,15 +169,15 @@ fn a_backup_that_is_not_whole_changes_nothing() {
     let index = agent.get("/v1/kv/?keys").index();
 
     let mut damaged = whole.clone();
-    damaged[whole.len() / 2] ^= 1;
+    // Some bits of compressed data mean nothing. The checksums are not compressed.
+    damaged[whole.windows(11).position(|text| text == b"  meta.json").unwrap() - 1] ^= 1;
     for (content, says) in [
-        // The bit can also be in the name of a part.
-        (&damaged[..], "the backup is damaged|not a whole backup"),
+        (&damaged[..], "the backup is damaged"),
         (&whole[..whole.len() / 2], "the backup is damaged: it ends early"),
         (b"[]", "it does not begin as gzip does"),
         (b"", "it is empty"),
     ] {
-        let says = |text: String| says.split('|').any(|words| text.contains(words));
+        let says = |text: String| text.contains(says);
         fs::write(&file, content).unwrap();
         let refused = agent.run(&["snapshot", "restore", text(&file)]);
         assert_eq!(refused.status.code(), Some(1));
@@ -237,6 +237,68 @@ fn a_good_file_is_never_replaced_by_a_bad_one() {
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
     let nowhere = agent.run(&["snapshot", "save", text(&dir.path().join("none/backup.snap"))]);
     assert!(stderr(&nowhere).contains("cannot write"), "{}", stderr(&nowhere));
+}
+
+#[test]
+fn a_download_that_breaks_off_is_an_error_at_every_call() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let agent = thread::spawn(move || {
+        let (mut stream, _) = listener.accept().unwrap();
+        assert!(stream.read(&mut [0; 4096]).unwrap() > 0, "a request");
+        stream.write_all(b"HTTP/1.1 200 OK\r\nX-Consul-Index: 9\r\nContent-Length: 8\r\n\r\nhalf").unwrap();
+    });
+    let run = quorate::world::real::block_on(async |world| {
+        let client = quorate::client::http::Http::new(world, address.parse().unwrap(), None).unwrap();
+        let mut download = client.snapshot_download(false, None).await.unwrap();
+        assert_eq!((download.index(), download.size()), (9, Some(8)));
+        assert_eq!(download.next().await.unwrap().unwrap(), "half");
+        for _ in 0..2 {
+            assert!(download.next().await.unwrap_err().to_string().contains("broke off"));
+        }
+    });
+    run.unwrap();
+    agent.join().unwrap();
+}
+
+#[test]
+fn an_upload_is_refused_by_its_token_and_by_the_quota_before_its_body() {
+    let acl = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" } }"#;
+    let agent = Agent::start(&["-dev", acl]);
+    wait_until("the quota", || {
+        agent.run(&["operator", "cluster", "set", "-token=root", "-quota-bytes=1000000"]).status.success()
+    });
+    let announce = |token: &str| {
+        let head = format!("PUT /v1/snapshot?token={token} HTTP/1.1\r\nHost: x\r\nContent-Length: 100000000\r\n\r\n");
+        crate::support::raw_request(agent.http, head.as_bytes()).unwrap()
+    };
+    assert_eq!(announce("").status, 403);
+    let refused = announce("root");
+    assert!(refused.status == 413 && refused.text().contains("-quota-bytes"), "{}", refused.text());
+
+    let run = quorate::world::real::block_on(async |world| {
+        let client = quorate::client::http::Http::new(world, agent.http.to_string().parse().unwrap(), Some("root"));
+        let mut upload = client.unwrap().snapshot_upload(100_000_000, None).await.unwrap();
+        loop {
+            if let Err(error) = upload.send(vec![0; 100_000].into()).await {
+                return error.to_string();
+            }
+        }
+    });
+    let refusal = run.unwrap();
+    assert!(refusal.contains("-quota-bytes"), "{refusal}");
+}
+
+#[test]
+fn a_backup_in_a_pipe_is_inspected_and_restored() {
+    let agent = Agent::start(&["-dev"]);
+    agent.put("/v1/kv/a", noise(1, 400_000));
+    let backup = agent.get("/v1/snapshot").body;
+    agent.put("/v1/kv/a", "later");
+    assert!(stdout(&agent.run_with(&["snapshot", "inspect", "/dev/stdin"], &backup)).contains("KVS"));
+    let restore = agent.run_with(&["snapshot", "restore", "/dev/stdin"], &backup);
+    assert_eq!(stdout(&restore), "Restored snapshot\n", "{}", stderr(&restore));
+    assert!(agent.get("/v1/kv/a?raw").body == noise(1, 400_000));
 }
 
 #[test]

@@ -317,6 +317,16 @@ impl Connection {
     }
 }
 
+/// Bytes that do not compress, the same for the same seed.
+pub fn noise(seed: u64, len: usize) -> Vec<u8> {
+    let mut state = seed;
+    let mut next = || {
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        (state >> 56) as u8
+    };
+    (0..len).map(|_| next()).collect()
+}
+
 /// The size of a directory on the disk.
 pub fn disk_use(dir: &Path) -> u64 {
     use std::os::unix::fs::MetadataExt;

@@ -9,7 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use http_body_util::{BodyExt, Full};
+use http_body_util::{BodyExt, Either, Full};
 use hyper::body::{Body, Incoming};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::{HOST, HeaderName, HeaderValue};
@@ -19,6 +19,7 @@ use tokio::sync::Mutex;
 
 use super::address::Address;
 use super::path;
+use super::snapshot::Pieces;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::tls;
@@ -35,8 +36,10 @@ pub struct Http {
     connection: Mutex<Option<Connection>>,
 }
 
+type Outgoing = Either<Full<Bytes>, Pieces>;
+
 struct Connection {
-    sender: SendRequest<Full<Bytes>>,
+    sender: SendRequest<Outgoing>,
     /// The task that reads and writes. Its result says why the connection has ended.
     task: Task<hyper::Result<()>>,
 }
@@ -214,7 +217,7 @@ impl Http {
     pub(super) async fn open(&self, request: &Request) -> Result<Opened> {
         let mut connection = self.connect().await?;
         let opening = async {
-            let response = self.begin(&mut connection, request).await?;
+            let response = self.begin(&mut connection, self.message(request).map_err(Failure::Known)?).await?;
             let (head, body) = response.into_parts();
             if head.status == StatusCode::OK {
                 return Ok(Opened::Stream(head.headers, body));
@@ -228,8 +231,33 @@ impl Http {
         opened.map_err(|failure| self.explain(failure, &request.method))
     }
 
+    /// Begins a request with a body in pieces, on a new connection. The result sends it and waits for the answer, without
+    /// a timeout.
+    ///
+    /// # Errors
+    /// As [`Http::send`].
+    pub(super) async fn upload(
+        &self,
+        request: &Request,
+        body: Pieces,
+    ) -> Result<impl Future<Output = Result<Reply>> + Send + use<>> {
+        let (message, method) = (self.message(request)?.map(|_| Either::Right(body)), request.method.clone());
+        let (client, mut connection) = (self.another(), self.connect().await?);
+        Ok(async move {
+            client.exchange_message(&mut connection, message).await.map_err(|failure| client.explain(failure, &method))
+        })
+    }
+
     async fn exchange(&self, connection: &mut Connection, request: &Request) -> std::result::Result<Reply, Failure> {
-        let (head, body) = self.begin(connection, request).await?.into_parts();
+        self.exchange_message(connection, self.message(request).map_err(Failure::Known)?).await
+    }
+
+    async fn exchange_message(
+        &self,
+        connection: &mut Connection,
+        message: hyper::Request<Outgoing>,
+    ) -> std::result::Result<Reply, Failure> {
+        let (head, body) = self.begin(connection, message).await?.into_parts();
         let body = self.body(body).await?;
         Ok(Reply { status: head.status, headers: head.headers, body })
     }
@@ -238,12 +266,11 @@ impl Http {
     async fn begin(
         &self,
         connection: &mut Connection,
-        request: &Request,
+        message: hyper::Request<Outgoing>,
     ) -> std::result::Result<hyper::Response<Incoming>, Failure> {
         if let Err(error) = connection.sender.ready().await {
             return Err(Failure::Unsent(connection.cause(&self.world, error).await));
         }
-        let message = self.message(request).map_err(Failure::Known)?;
         let mut error = match connection.sender.try_send_request(message).await {
             Ok(response) => return Ok(response),
             Err(error) => error,
@@ -274,7 +301,7 @@ impl Http {
         Ok(all.freeze())
     }
 
-    fn message(&self, request: &Request) -> Result<hyper::Request<Full<Bytes>>> {
+    fn message(&self, request: &Request) -> Result<hyper::Request<Outgoing>> {
         let targeted = self.datacenter.as_ref().and_then(|datacenter| path::with_datacenter(&request.path, datacenter));
         let uri: Uri = targeted
             .as_ref()
@@ -289,7 +316,7 @@ impl Http {
         if let Some(headers) = builder.headers_mut() {
             headers.extend(request.headers.clone());
         }
-        let message = builder.body(Full::new(request.body.clone()));
+        let message = builder.body(Either::Left(Full::new(request.body.clone())));
         message.map_err(|e| Error::Request(format!("cannot be sent to {}: {e}", self.address)))
     }
 

@@ -7,8 +7,11 @@ pub use quorate_world::limits::*;
 
 // --- Backups ---------------------------------------------------------------------------------------------------------
 
-/// How long the transfer of a backup may take. The largest one needs this time at 300 KB/s.
+/// How long the client waits for a backup to begin, and for a restore to end. A backup that is not in pieces must also
+/// be transferred in this time.
 pub const SNAPSHOT_TIME: Duration = Duration::from_secs(3600);
+/// How long a backup in pieces may stand still. Longer than a server lets a restore wait for another one.
+pub(crate) const SNAPSHOT_STALL: Duration = Duration::from_secs(120);
 
 // --- The client and the command line ---------------------------------------------------------------------------------
 

@@ -3,14 +3,18 @@
 //! The outside is Consul's format: gzip, around a tar with exactly three files. `meta.json` describes the backup,
 //! `state.bin` is the state, and `SHA256SUMS` has the checksums of both. So tools that know this format can check and
 //! store quorate's backups. The content of `state.bin` is quorate's own format: one line with a version, and then
-//! encoded chunks of rows, each after its length (u32, little-endian). Reading a backup also loads the state, because
-//! only its digest proves that all rows are right.
+//! encoded chunks of rows, each after its length (u32, little-endian). Reading a backup also decodes its rows, because
+//! only their digest proves that all are right.
 //!
 //! This module does no I/O and reads no clock. The same state gives the same bytes. The reader checks every size before
 //! it allocates memory.
 //!
-//! Start with [`write()`] and [`read()`]. `unpacking.rs` does the checks.
+//! Both directions work in bounded steps, which never wait. Start with [`Sizer`] and `unpacking.rs`. [`write()`] and
+//! [`read()`] take all steps at once.
 
+mod capacity;
+mod content;
+mod encoder;
 mod unpacking;
 
 #[cfg(test)]
@@ -20,19 +24,16 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use bytes::Bytes;
-use flate2::Compression;
-use flate2::write::GzEncoder;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-use crate::codec::hex;
 use crate::error::{Error, Result};
-use crate::limits;
-use crate::state::State;
+use crate::state::{State, StoredRow};
 
+pub use capacity::Capacity;
+pub use encoder::{Encoder, Sizer};
 pub use unpacking::read;
-pub(crate) use unpacking::{Unpacked, unpack};
+pub(crate) use unpacking::{Unpacked, Unpacker, pump};
 
 const META: &str = "meta.json";
 const STATE: &str = "state.bin";
@@ -133,10 +134,7 @@ impl Archive {
     /// The size of each kind of rows, the largest first.
     pub fn kinds(&self) -> Vec<Share> {
         let mut shares = Shares::default();
-        self.state.rows(&mut |row| {
-            let size = row.key.len() + row.row.as_ref().map_or(0, Vec::len);
-            shares.add(row.kind().to_string(), size);
-        });
+        shares.add_rows(self.state.rows_after(None));
         shares.sorted()
     }
 
@@ -144,19 +142,90 @@ impl Archive {
     /// first.
     pub fn keys(&self, prefix: &str, depth: usize) -> Vec<Share> {
         let mut shares = Shares::default();
-        for (key, row) in self.state.kv().prefix(prefix.as_bytes()) {
-            let name = String::from_utf8_lossy(key.as_bytes());
-            let parts: Vec<&str> = name.split('/').take(depth.max(1)).collect();
-            shares.add(parts.join("/"), key.as_bytes().len() + row.value.len());
-        }
+        shares.add_keys(&self.state, prefix, depth);
         shares.sorted()
     }
 }
 
-#[derive(Default)]
+/// Why a backup is read. That decides what stays in memory. All of it is checked in any case.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub enum Purpose {
+    /// Keeps only the description.
+    Verify,
+    /// Adds the rows to a summary.
+    Inspect(Summary),
+    /// Keeps [`Archive::chunks`], and of the state only its version and indexes.
+    Restore(Capacity),
+    /// Keeps the chunks and the whole state.
+    Load,
+}
+
+impl Purpose {
+    /// The bound of what is kept. `None` if no chunks are.
+    pub(crate) fn capacity(&self) -> Option<Capacity> {
+        match self {
+            Purpose::Verify | Purpose::Inspect(_) => None,
+            Purpose::Restore(capacity) => Some(*capacity),
+            Purpose::Load => Some(Capacity::default()),
+        }
+    }
+
+    /// The summary, with the rows that are still in this state.
+    pub(crate) fn summarize(self, state: &State) -> Summary {
+        let Purpose::Inspect(mut summary) = self else { return Summary::default() };
+        summary.kinds.add_rows(state.rows_after(None).take(1));
+        summary.add_tables(state);
+        summary
+    }
+}
+
+/// [`Archive::kinds`] and [`Archive::keys`] of a backup that is never in memory as a whole.
+#[derive(Debug, Clone, Default)]
+pub struct Summary {
+    kinds: Shares,
+    /// With the prefix and the depth.
+    keys: Option<(String, usize, Shares)>,
+}
+
+impl Summary {
+    /// A summary that also groups the keys.
+    pub fn with_keys(prefix: &str, depth: usize) -> Summary {
+        Summary { kinds: Shares::default(), keys: Some((prefix.into(), depth, Shares::default())) }
+    }
+
+    /// The kinds of rows, and the groups of keys if they were asked for.
+    pub fn into_shares(self) -> (Vec<Share>, Option<Vec<Share>>) {
+        (self.kinds.sorted(), self.keys.map(|(_, _, shares)| shares.sorted()))
+    }
+
+    /// Adds all rows but the first, which is the header.
+    fn add_tables(&mut self, state: &State) {
+        self.kinds.add_rows(state.rows_after(None).skip(1));
+        if let Some((prefix, depth, shares)) = &mut self.keys {
+            shares.add_keys(state, prefix, *depth);
+        }
+    }
+}
+
+#[derive(Debug, Clone, Default)]
 struct Shares(BTreeMap<String, (u64, u64)>);
 
 impl Shares {
+    fn add_rows(&mut self, rows: impl Iterator<Item = StoredRow>) {
+        for row in rows {
+            self.add(row.kind().to_string(), row.key.len() + row.row.as_ref().map_or(0, Vec::len));
+        }
+    }
+
+    fn add_keys(&mut self, state: &State, prefix: &str, depth: usize) {
+        for (key, row) in state.kv().prefix(prefix.as_bytes()) {
+            let name = String::from_utf8_lossy(key.as_bytes());
+            let parts: Vec<&str> = name.split('/').take(depth.max(1)).collect();
+            self.add(parts.join("/"), key.as_bytes().len() + row.value.len());
+        }
+    }
+
     fn add(&mut self, name: String, size: usize) {
         let (count, total) = self.0.entry(name).or_default();
         *count += 1;
@@ -171,33 +240,14 @@ impl Shares {
     }
 }
 
-/// Writes a backup of a state. It visits all rows twice: first for the size and the checksum, then to write them. So
-/// the uncompressed state is never in memory as a whole.
+/// Writes a backup of a state.
 ///
 /// # Errors
-/// [`Error::Operator`] if `out` fails or the state is too large.
+/// [`Error::Operator`] if `out` fails.
 pub fn write(state: &State, origin: &Origin, out: &mut dyn Write) -> Result<()> {
     let failed = |error: io::Error| Error::io("cannot write the backup", &error);
-    let mut measured = Measured::default();
-    write_state(state, &mut measured).map_err(failed)?;
-    let Measured { size, sum } = measured;
-    // The limit for reading includes the other files.
-    let most = limits::MAX_ARCHIVE - 2 * limits::MAX_ARCHIVE_META;
-    if size > most {
-        return Err(Error::Operator(format!(
-            "the state takes {size} bytes, and a backup at most {most}: delete what is not needed"
-        )));
-    }
-    let meta = serde_json::to_vec(&describe(state, origin, size)).map_err(|error| Error::Bug(error.to_string()))?;
-    let sums = format!("{}  {META}\n{}  {STATE}\n", hex(&Sha256::digest(&meta)), hex(&sum.finalize()));
-
-    let mut tar = GzEncoder::new(out, Compression::fast());
-    write_file(&mut tar, META, meta.len() as u64, |out| out.write_all(&meta)).map_err(failed)?;
-    write_file(&mut tar, STATE, size, |out| write_state(state, out)).map_err(failed)?;
-    write_file(&mut tar, SUMS, sums.len() as u64, |out| out.write_all(sums.as_bytes())).map_err(failed)?;
-    // A tar ends with two empty blocks.
-    tar.write_all(&[0; 2 * BLOCK as usize]).map_err(failed)?;
-    tar.finish().map_err(failed)?.flush().map_err(failed)
+    let mut encoder = Sizer::new(state.clone(), origin.clone()).finish()?;
+    encoder.try_for_each(|piece| out.write_all(&piece)).and_then(|()| out.flush()).map_err(failed)
 }
 
 fn describe(state: &State, origin: &Origin, size: u64) -> Meta {
@@ -217,62 +267,5 @@ fn describe(state: &State, origin: &Origin, size: u64) -> Meta {
             revision: state.revision(),
             epoch: state.epoch(),
         },
-    }
-}
-
-/// Writes one file of the tar.
-fn write_file(
-    out: &mut dyn Write,
-    name: &str,
-    size: u64,
-    content: impl FnOnce(&mut dyn Write) -> io::Result<()>,
-) -> io::Result<()> {
-    let mut header = tar::Header::new_ustar();
-    header.set_path(name)?;
-    header.set_mode(0o600);
-    header.set_size(size);
-    header.set_mtime(0);
-    header.set_uid(0);
-    header.set_gid(0);
-    header.set_entry_type(tar::EntryType::Regular);
-    header.set_cksum();
-    out.write_all(header.as_bytes())?;
-    content(out)?;
-    let padding = usize::try_from(size.next_multiple_of(BLOCK) - size).unwrap_or_default();
-    out.write_all(&[0; BLOCK as usize][..padding])
-}
-
-fn write_state(state: &State, out: &mut dyn Write) -> io::Result<()> {
-    let mut written = out.write_all(format!("{MAGIC}{LAYOUT}\n").as_bytes());
-    state.pack(&mut |chunk| {
-        if written.is_ok() {
-            written = write_chunk(&chunk, out);
-        }
-    });
-    written
-}
-
-fn write_chunk(chunk: &Bytes, out: &mut dyn Write) -> io::Result<()> {
-    let len = u32::try_from(chunk.len()).map_err(io::Error::other)?;
-    out.write_all(&len.to_le_bytes())?;
-    out.write_all(chunk)
-}
-
-/// Measures the checksum and the size of what is written.
-#[derive(Default)]
-struct Measured {
-    sum: Sha256,
-    size: u64,
-}
-
-impl Write for Measured {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.sum.update(bytes);
-        self.size += bytes.len() as u64;
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
     }
 }

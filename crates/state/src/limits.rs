@@ -35,7 +35,10 @@ pub const HISTORY_BYTES: u64 = 64 * MIB as u64;
 pub const HISTORY_OVERHEAD: usize = 768;
 /// Bytes of one part of a backup in the log. Less than the smallest log admits at once.
 pub const RESTORE_PART: usize = MIB;
-/// Most bytes of rows in a restore. They stay in memory beside the old content until they replace it.
+/// No part has more rows, because the version and the checksum of a row take five bytes.
+pub(crate) const RESTORE_PART_ROWS: usize = RESTORE_PART / 5;
+/// Most bytes of rows in a restore. They stay in memory beside the old content until they replace it. Every server
+/// checks this when it applies a part, so only a new cluster version can raise it.
 pub const MAX_RESTORE: u64 = 4096 * MIB as u64;
 /// A restore is cancelled after this time without progress, in log time.
 pub const RESTORE_PATIENCE: Duration = Duration::from_secs(60);
@@ -135,10 +138,18 @@ pub const MAX_CHECKPOINT_KEY: usize = 32 * KIB;
 
 // --- Backups ---------------------------------------------------------------------------------------------------------
 
-/// Largest backup before compression. A restore accepts as much.
+/// Largest backup before compression that a restore accepts.
 pub const MAX_ARCHIVE: u64 = MAX_RESTORE;
 /// Largest of the small files in a backup. The description of `MAX_SERVERS` servers takes some tens of KiB.
 pub const MAX_ARCHIVE_META: u64 = MIB as u64;
+/// The same as a quota counts it. That counts up to three times as much for a small row.
+pub(crate) const MAX_ARCHIVE_DATA: u64 = 4 * MAX_ARCHIVE;
+/// What a restore accepts beside twice the quota, so that a small quota leaves room for tokens and the catalog.
+pub(crate) const RESTORE_MARGIN: u64 = 64 * MIB as u64;
+/// Bytes that one step of reading a backup unpacks.
+pub(crate) const ARCHIVE_STEP: usize = MIB;
+/// A part of a backup is compressed if this much of it shrinks. Deflate looks no further back.
+pub(crate) const COMPRESSION_SAMPLE: usize = 32 * KIB;
 
 // --- Recovery from a lost majority -----------------------------------------------------------------------------------
 
@@ -153,8 +164,14 @@ pub(crate) const RECOVERY_TICK: Duration = Duration::from_secs(1);
 /// Copies of data of other datacenters. Each has a connection to its source, and every write is compared with all.
 pub const MAX_REPLICAS: usize = 24;
 
-/// The largest record of a snapshot of Consul. Its own writes are far smaller.
-pub(crate) const IMPORT_RECORD: u64 = 64 * MIB as u64;
+/// The largest record of a snapshot of Consul: four times the largest value.
+pub(crate) const IMPORT_RECORD: u64 = 4 * MAX_VALUE_CEILING as u64;
+/// The values in it, with the names of fields. The 4,000 intentions of a full config entry have half as many.
+pub(crate) const IMPORT_VALUES: u64 = 1 << 18;
+/// The values of all config entries, which stay in memory as JSON. Enough for 200,000 intentions.
+pub(crate) const IMPORT_CONFIG_VALUES: u64 = 1 << 22;
+/// A snapshot can be this many times larger than its data, because each record names all fields.
+pub(crate) const IMPORT_VERBOSITY: u64 = 16;
 /// How deep its values may be nested.
 pub(crate) const IMPORT_DEPTH: usize = 128;
 /// The report of an import names this many kinds of problems, and for each this many examples.

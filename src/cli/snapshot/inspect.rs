@@ -8,10 +8,11 @@ use serde::Serialize;
 use serde_json::ser::{PrettyFormatter, Serializer};
 use uuid::Uuid;
 
-use crate::archive::{Archive, Share};
+use super::Input;
+use crate::archive::{Purpose, Share, Summary};
 use crate::cli::context::Context;
 use crate::cli::table::columns;
-use crate::import::Report;
+use crate::import::{Decoded, Report};
 
 /// Shows the content of a backup
 ///
@@ -86,10 +87,9 @@ struct Kind {
 }
 
 pub async fn run(cx: &mut Context, inspect: Inspect) -> anyhow::Result<ExitCode> {
-    let bytes = cx.file(&inspect.file).await?;
-    let (archive, report) = super::read(cx, &inspect.file, bytes).await?;
-    let keys = inspect.kvdetails.then(|| archive.keys(&inspect.kvfilter, inspect.kvdepth));
-    let shown = Shown { import: report, ..shown(&archive, keys) };
+    let summary = inspect.kvdetails.then(|| Summary::with_keys(&inspect.kvfilter, inspect.kvdepth));
+    let mut input = Input::open(cx, &inspect.file).await?;
+    let shown = shown(input.check(cx, Purpose::Inspect(summary.unwrap_or_default()), |_| Ok(())).await?);
     match inspect.format {
         Format::Pretty => write!(cx.out, "{}", pretty(&shown))?,
         Format::Json => {
@@ -102,9 +102,9 @@ pub async fn run(cx: &mut Context, inspect: Inspect) -> anyhow::Result<ExitCode>
     Ok(ExitCode::SUCCESS)
 }
 
-fn shown(archive: &Archive, keys: Option<Vec<Share>>) -> Shown {
+fn shown(Decoded { archive, summary, report, .. }: Decoded) -> Shown {
     let (meta, own) = (&archive.meta, &archive.meta.own);
-    let kinds = archive.kinds();
+    let (kinds, keys) = summary.into_shares();
     let size = |shares: &[Share]| shares.iter().map(|share| share.size).sum();
     Shown {
         meta: Description {
@@ -117,7 +117,7 @@ fn shown(archive: &Archive, keys: Option<Vec<Share>>) -> Shown {
             revision: own.revision,
             epoch: own.epoch,
         },
-        import: None,
+        import: report,
         total_size: size(&kinds),
         stats: kinds.into_iter().map(Kind::from).collect(),
         keys_size: keys.as_deref().map_or(0, size),

@@ -1,22 +1,29 @@
 //! `quorate snapshot …`: backups, with Consul's output and exit codes.
 //!
-//! `save` reports success only after it has read the file back and loaded it, as a restore does.
+//! `save` reports success only after it has read the file back and checked it, as a restore does.
 
 mod inspect;
 mod restore;
 mod save;
 
 use std::path::Path;
+use std::pin::pin;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::Context as _;
+use bytes::Bytes;
 use clap::Subcommand;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
 use super::context::Context;
-use crate::archive::Archive;
-use crate::import::{self, Report};
+use crate::archive::Purpose;
+use crate::backup::{Decoder, Reader};
+use crate::import::Decoded;
 use crate::limits;
+
+/// Between two pictures of the spinner.
+const TICK: Duration = Duration::from_millis(100);
 
 /// Saves, inspects and restores backups
 ///
@@ -44,20 +51,59 @@ pub async fn run(cx: &mut Context, snapshot: Snapshot) -> anyhow::Result<ExitCod
     }
 }
 
-/// Reads and checks the content of a backup. A snapshot of Consul comes with the report of its import.
-async fn read(
-    cx: &Context,
-    path: &Path,
-    bytes: impl AsRef<[u8]> + Send + 'static,
-) -> anyhow::Result<(Archive, Option<Report>)> {
-    let (size, now) = (bytes.as_ref().len(), cx.world.clock.wall().0);
-    let bar = progress(cx, size, "Checking {wide_bar} {bytes}/{total_bytes}")?;
-    let read = cx.world.blocking(move || import::read(&mut bar.wrap_read(bytes.as_ref()), now)).await?;
-    read.with_context(|| path.display().to_string())
+/// A file that a user has named.
+struct Input<'a> {
+    path: &'a Path,
+    reader: Reader,
 }
 
-/// A bar for the work on a file of this size. It disappears when it is dropped.
-fn progress(cx: &Context, size: usize, template: &str) -> anyhow::Result<ProgressBar> {
-    let bar = if cx.watched && size >= limits::MIB { ProgressBar::new(size as u64) } else { ProgressBar::hidden() };
+impl<'a> Input<'a> {
+    async fn open(cx: &Context, path: &'a Path) -> anyhow::Result<Input<'a>> {
+        let reader = Reader::open(&cx.world, path).await.with_context(|| format!("cannot read {}", path.display()))?;
+        Ok(Input { path, reader })
+    }
+
+    async fn next(&mut self) -> anyhow::Result<Option<Bytes>> {
+        self.reader.next().await.with_context(|| format!("cannot read {}", self.path.display()))
+    }
+
+    /// Reads and checks a backup or a snapshot of Consul. `visit` gets each piece of the file.
+    async fn check(
+        &mut self,
+        cx: &Context,
+        purpose: Purpose,
+        mut visit: impl FnMut(Bytes) -> crate::error::Result<()>,
+    ) -> anyhow::Result<Decoded> {
+        let (bar, name) = (progress(cx, "Checking", self.reader.size)?, self.path.display().to_string());
+        let mut decoder = Decoder::new(&cx.world, purpose);
+        while let Some(piece) = self.next().await? {
+            bar.inc(piece.len() as u64);
+            decoder.feed(piece.clone()).await.and_then(|()| visit(piece)).with_context(|| name.clone())?;
+        }
+        decoder.finish().await.context(name)
+    }
+}
+
+/// A bar for the bytes of a file, whose size may be unknown.
+fn progress(cx: &Context, verb: &str, size: Option<u64>) -> anyhow::Result<ProgressBar> {
+    let rest = if size.is_some() { "{wide_bar} {bytes}/{total_bytes}" } else { "{bytes}" };
+    bar(cx, size, &format!("{verb} {rest}"))
+}
+
+/// Shows the work on a file of this size, unless it is small. It disappears when it is dropped.
+fn bar(cx: &Context, size: Option<u64>, template: &str) -> anyhow::Result<ProgressBar> {
+    let is_shown = cx.watched && size.is_none_or(|size| size >= limits::MIB as u64);
+    let bar = if is_shown { ProgressBar::new(size.unwrap_or_default()) } else { ProgressBar::hidden() };
     Ok(bar.with_style(ProgressStyle::with_template(template)?).with_finish(ProgressFinish::AndClear))
+}
+
+/// Shows a spinner while the servers work.
+async fn waiting<T>(cx: &Context, text: &str, size: Option<u64>, work: impl Future<Output = T>) -> anyhow::Result<T> {
+    let (bar, mut work) = (bar(cx, size, &format!("{{spinner}} {text} ({{elapsed}})"))?, pin!(work));
+    loop {
+        match cx.world.timeout(TICK, &mut work).await {
+            Some(outcome) => return Ok(outcome),
+            None => bar.tick(),
+        }
+    }
 }

@@ -1,18 +1,14 @@
 //! `quorate snapshot restore`: checks a backup before it sends it to an agent.
 
 use std::path::PathBuf;
-use std::pin::pin;
 use std::process::ExitCode;
-use std::time::Duration;
 
-use bytes::Bytes;
 use clap::Args;
 
+use super::Input;
+use crate::archive::{Capacity, Purpose};
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
-
-/// Between two pictures of the spinner.
-const TICK: Duration = Duration::from_millis(100);
 
 /// Replaces the content of the cluster with a backup
 ///
@@ -34,16 +30,27 @@ pub struct Restore {
 
 pub async fn run(cx: &mut Context, restore: Restore) -> anyhow::Result<ExitCode> {
     let client = restore.http.client(cx).await?;
-    let archive = Bytes::from(cx.file(&restore.file).await?);
-    if let (_, Some(report)) = super::read(cx, &restore.file, archive.clone()).await? {
+    let mut input = Input::open(cx, &restore.file).await?;
+    // A pipe can be read only once, so it stays in memory.
+    let (is_pipe, mut piped, mut size) = (input.reader.size.is_none(), Vec::new(), 0);
+    let checked = input.check(cx, Purpose::Verify, |piece| {
+        size += piece.len() as u64;
+        piped.extend(is_pipe.then_some(piece));
+        Capacity::default().check_file(size)
+    });
+    if let Some(report) = checked.await?.report {
         write!(cx.err, "{report}")?;
     }
-    let bar = super::progress(cx, archive.len(), "{spinner} The servers restore it ({elapsed})")?;
-    let mut restoring = pin!(client.snapshot_restore(archive, restore.http.datacenter.as_deref()));
-    while cx.world.timeout(TICK, &mut restoring).await.transpose()?.is_none() {
-        bar.tick();
+    let bar = super::progress(cx, "Sending", Some(size))?;
+    let mut upload = client.snapshot_upload(size, restore.http.datacenter.as_deref()).await?;
+    let mut piped = piped.into_iter();
+    input.reader.rewind();
+    while let Some(piece) = if is_pipe { piped.next() } else { input.next().await? } {
+        bar.inc(piece.len() as u64);
+        upload.send(piece).await?;
     }
     drop(bar);
+    super::waiting(cx, "The servers restore it", Some(size), upload.finish()).await??;
     writeln!(cx.out, "Restored snapshot")?;
     Ok(ExitCode::SUCCESS)
 }

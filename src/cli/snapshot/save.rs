@@ -5,18 +5,20 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
-use bytes::Bytes;
 use clap::{Args, ValueEnum};
 
-use crate::archive::Meta;
+use super::Input;
+use crate::archive::{Meta, Purpose};
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::http::Http;
+use crate::client::snapshot::Download;
+use crate::limits;
 use crate::world::OpenMode;
 
 /// Saves a backup to a file
 ///
-/// The backup is first written to FILE.unverified, read back and loaded. Then it is renamed to FILE. So a bad backup
+/// The backup is first written to FILE.unverified, read back and checked. Then it is renamed to FILE. So a bad backup
 /// never replaces an old one.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
@@ -44,8 +46,13 @@ enum Fact {
 pub async fn run(cx: &mut Context, save: Save) -> anyhow::Result<ExitCode> {
     let client = save.http.client(cx).await?;
     let path = place(&save, &client).await?;
-    let saved = client.snapshot_save(save.http.stale, save.http.datacenter.as_deref()).await?;
-    let meta = keep(cx, &path, saved.archive).await?;
+    let download = client.snapshot_download(save.http.stale, save.http.datacenter.as_deref());
+    let download = super::waiting(cx, "The server measures the backup", None, download).await??;
+    let meta = keep(cx, &path, download).await?;
+    if meta.size > limits::MAX_ARCHIVE {
+        let (size, most) = (meta.size, limits::MAX_ARCHIVE);
+        writeln!(cx.err, "Warning: the data takes {size} bytes, and a restore accepts {most}. Delete data.")?;
+    }
     writeln!(cx.out, "Saved and verified snapshot to index {}", meta.index)?;
     Ok(ExitCode::SUCCESS)
 }
@@ -81,7 +88,7 @@ fn extended(path: &Path, facts: &[String]) -> PathBuf {
 }
 
 /// Writes a backup, checks it, and renames it.
-async fn keep(cx: &Context, path: &Path, archive: Bytes) -> anyhow::Result<Meta> {
+async fn keep(cx: &Context, path: &Path, download: Download) -> anyhow::Result<Meta> {
     let disk = &cx.world.disk;
     let mut unverified = path.as_os_str().to_os_string();
     unverified.push(".unverified");
@@ -94,9 +101,8 @@ async fn keep(cx: &Context, path: &Path, archive: Bytes) -> anyhow::Result<Meta>
         _ => {}
     }
     let keeping = async {
-        let written = write(cx, &unverified, archive).await;
-        let written = written.with_context(|| format!("cannot write {}", unverified.display()))?;
-        let meta = super::read(cx, &unverified, written).await?.0.meta;
+        write(cx, &unverified, download).await?;
+        let meta = Input::open(cx, &unverified).await?.check(cx, Purpose::Verify, |_| Ok(())).await?.archive.meta;
         let renaming = async {
             disk.rename(&unverified, path).await?;
             let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
@@ -113,13 +119,17 @@ async fn keep(cx: &Context, path: &Path, archive: Bytes) -> anyhow::Result<Meta>
     kept
 }
 
-/// Writes a new file, and returns what the disk contains then.
-async fn write(cx: &Context, path: &Path, archive: Bytes) -> io::Result<Vec<u8>> {
-    let file = cx.world.disk.open(path, OpenMode::Create).await?;
-    file.write_at(0, archive.into()).await?;
-    file.sync().await?;
-    let len = usize::try_from(file.size().await?).map_err(io::Error::other)?;
-    file.read_at(0, len).await
+/// Writes a new file.
+async fn write(cx: &Context, path: &Path, mut download: Download) -> anyhow::Result<()> {
+    let unwritten = || format!("cannot write {}", path.display());
+    let file = cx.world.disk.open(path, OpenMode::Create).await.with_context(unwritten)?;
+    let (bar, mut size) = (super::progress(cx, "Saving", download.size())?, 0);
+    while let Some(piece) = download.next().await? {
+        file.write_at(size, piece.to_vec()).await.with_context(unwritten)?;
+        size += piece.len() as u64;
+        bar.set_position(size);
+    }
+    file.sync().await.with_context(unwritten)
 }
 
 #[cfg(test)]

@@ -27,33 +27,34 @@ pub struct Limit {
     pub bytes: usize,
     /// The configuration key of the limit.
     pub key: &'static str,
-    /// The longest time for the whole body.
-    pub time: Duration,
 }
 
 impl Limit {
     /// The limit of a body that the client sends at once.
     pub fn new(name: &'static str, bytes: usize, key: &'static str) -> Limit {
-        Limit { name, bytes, key, time: limits::BODY_TIMEOUT }
+        Limit { name, bytes, key }
     }
 }
 
 /// Reads the whole body into memory of exactly its size.
 ///
 /// # Errors
-/// 413 if it is too large: at once if its length is declared, else at the first byte too many. 408 if it takes too
-/// long, or if nothing comes for [`limits::BODY_TIMEOUT`]. 400 if it ends early.
+/// 413 if it is too large: at once if its length is declared, else at the first byte too many. 408 if it takes
+/// longer than [`limits::BODY_TIMEOUT`]. 400 if it ends early.
 pub async fn read(world: &World, headers: &HeaderMap, body: Body, limit: &Limit) -> Result<Bytes, Failure> {
     let mut body = pin!(body);
     let declared = body.size_hint().lower();
     let result = if declared > limit.bytes as u64 {
         Err(too_large(limit, &format!("{declared} bytes")))
     } else {
-        let mut reading = pin!(collect(world, body.as_mut(), limit));
+        let mut reading = pin!(collect(body.as_mut(), limit));
         // A small body has usually arrived with the head, and then needs no timer.
         match poll_immediate(&mut reading).await {
             Some(result) => result,
-            None => world.timeout(limit.time, reading).await.unwrap_or_else(|| Err(too_late(limit, limit.time))),
+            None => world
+                .timeout(limits::BODY_TIMEOUT, reading)
+                .await
+                .unwrap_or_else(|| Err(too_late(limit, limits::BODY_TIMEOUT))),
         }
     };
     if result.as_ref().is_err_and(|failure| failure.is_too_large()) && !headers.contains_key(EXPECT) {
@@ -84,17 +85,9 @@ fn too_late(limit: &Limit, time: Duration) -> Failure {
     Failure::new(StatusCode::REQUEST_TIMEOUT, text)
 }
 
-async fn collect(world: &World, mut body: Pin<&mut Body>, limit: &Limit) -> Result<Bytes, Failure> {
+async fn collect(mut body: Pin<&mut Body>, limit: &Limit) -> Result<Bytes, Failure> {
     let mut collected = Vec::new();
-    let begun = world.clock.now();
-    loop {
-        let frame = if limit.time > limits::BODY_TIMEOUT {
-            let frame = world.timeout(limits::BODY_TIMEOUT, body.frame()).await;
-            frame.ok_or_else(|| too_late(limit, limits::BODY_TIMEOUT))?
-        } else {
-            body.frame().await
-        };
-        let Some(frame) = frame else { break };
+    while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|_| Failure::bad_request(format!("{} ended early or is malformed", limit.name)))?;
         // Trailers are ignored.
         let Ok(data) = frame.into_data() else { continue };
@@ -107,11 +100,6 @@ async fn collect(world: &World, mut body: Pin<&mut Body>, limit: &Limit) -> Resu
         }
         // The vector grows with the received bytes, not with the declared length, which costs the client nothing.
         collected.extend_from_slice(&data);
-        // A client that sends a byte now and then would make other clients wait for their turn.
-        let taken = world.clock.now().since(begun);
-        if taken > limits::BODY_TIMEOUT && (collected.len() as u64) < taken.as_secs() * limits::UPLOAD_RATE {
-            return Err(too_late(limit, taken));
-        }
     }
     Ok(collected.into_boxed_slice().into())
 }
@@ -142,7 +130,7 @@ mod tests {
     use super::*;
     use crate::http::testing::test_world;
 
-    const LIMIT: Limit = Limit { name: "Value", bytes: 4, key: "limits.x", time: limits::BODY_TIMEOUT };
+    const LIMIT: Limit = Limit { name: "Value", bytes: 4, key: "limits.x" };
 
     fn chunks(chunks: &'static [&'static str]) -> Body {
         Body::from_stream(stream::iter(chunks.iter().copied().map(Ok::<_, Infallible>)))
@@ -194,32 +182,6 @@ mod tests {
         clock.advance(std::time::Duration::from_nanos(1));
         let failure = reading.now_or_never().unwrap().unwrap_err();
         assert_eq!(failure.to_string(), "408 Value not received in 30 s");
-    }
-
-    #[test]
-    fn a_large_body_may_take_longer_as_long_as_something_comes() {
-        let (world, clock) = test_world();
-        let limit = Limit { time: 4 * limits::BODY_TIMEOUT, bytes: 100 * limits::MIB, ..LIMIT };
-        let enough: &'static str = "1".repeat(30 * limits::UPLOAD_RATE as usize).leak();
-        let pieces = tokio::sync::mpsc::channel(4);
-        let (send, pieces) = pieces;
-        let body = Body::from_stream(stream::unfold(pieces, |mut pieces| async {
-            let piece: &str = pieces.recv().await?;
-            Some((Ok::<_, Infallible>(piece), pieces))
-        }));
-        let headers = HeaderMap::new();
-        let mut reading = Box::pin(read(&world, &headers, body, &limit));
-        let almost = limits::BODY_TIMEOUT - std::time::Duration::from_nanos(1);
-        for _ in 0..2 {
-            assert!(reading.as_mut().now_or_never().is_none());
-            clock.advance(almost);
-            send.try_send(enough).unwrap();
-        }
-        assert!(reading.as_mut().now_or_never().is_none(), "it takes longer than a small one may");
-        clock.advance(almost);
-        send.try_send("1").unwrap();
-        let failure = reading.now_or_never().expect("a byte now and then is not enough").unwrap_err();
-        assert_eq!(failure.to_string(), "408 Value not received in 89 s");
     }
 
     #[test]

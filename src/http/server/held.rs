@@ -62,15 +62,6 @@ impl Held {
         sent(make().await?, room).await
     }
 
-    /// Keeps an answer in memory until there is room for it. Only one such answer can wait at a time.
-    ///
-    /// # Errors
-    /// As [`Held::make`].
-    pub async fn keep(&self, world: &World, response: Response) -> Result<Response, Failure> {
-        let room = self.room(world, units(&response)).await?;
-        sent(response, room).await
-    }
-
     /// Waits for room for an answer of this size. The room is free again when the result is dropped.
     ///
     /// # Errors

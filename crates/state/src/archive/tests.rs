@@ -2,10 +2,16 @@
 
 use std::io::Read;
 
+use flate2::Compression;
 use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
+use sha2::{Digest, Sha256};
 
+use super::encoder::{header, padding};
 use super::*;
-use crate::state::{Command, Entry, Key, LogTime};
+use crate::codec::hex;
+use crate::limits::{ARCHIVE_STEP, KIB, MIB, RESTORE_MARGIN};
+use crate::state::{ClusterChange, Command, Entry, Key, LogTime};
 
 fn state(keys: usize, len: usize) -> State {
     let mut state = State::default();
@@ -35,7 +41,7 @@ fn packed(state: &State) -> Vec<u8> {
 
 fn refusal(bytes: &[u8]) -> String {
     match read(&mut &bytes[..]) {
-        Err(Error::Request(text)) => text,
+        Err(Error::Request(text) | Error::TooLarge(text)) => text,
         other => panic!("not refused: {other:?}"),
     }
 }
@@ -50,6 +56,17 @@ fn unzip(bytes: &[u8]) -> Vec<(String, Vec<u8>)> {
         (entry.path().unwrap().to_string_lossy().into_owned(), content)
     };
     tar.entries().unwrap().map(file).collect()
+}
+
+fn write_file(
+    out: &mut dyn Write,
+    name: &str,
+    size: u64,
+    content: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+) -> io::Result<()> {
+    out.write_all(header(name, size).as_bytes())?;
+    content(out)?;
+    out.write_all(padding(size))
 }
 
 fn zip(files: &[(String, Vec<u8>)]) -> Vec<u8> {
@@ -224,13 +241,128 @@ fn what_unpacks_to_too_much_is_refused() {
     assert!(refusal(&zeros(STATE, 8 << 20, &claims)).contains("a part of it claims to have 4294967295 bytes"));
     assert!(refusal(&zeros(SUMS, 8 << 20, b"")).contains("its description is too long"));
     assert!(refusal(&zeros("././@LongLink", 8 << 20, b"")).contains("@LongLink"));
-    assert!(refusal(&zeros(STATE, 1 << 40, b"")).contains("it ends early"));
+    assert!(refusal(&zeros(STATE, 1 << 30, b"")).contains("it ends early"));
+    for begin in [&b""[..], b"quorate state 1\n"] {
+        assert!(refusal(&zeros(STATE, 1 << 40, begin)).contains("a restore takes at most 4294967296 bytes"));
+    }
+    let mut endless = GzEncoder::new(Vec::new(), Compression::fast());
+    endless.write_all(&vec![0; 2 * MIB]).unwrap();
+    assert!(refusal(&endless.finish().unwrap()).contains("something follows the end of its tar"));
 
-    let mut bounded = unpacking::bounded(std::io::repeat(0), 10_000);
-    let mut taken = Vec::new();
-    let error = bounded.read_to_end(&mut taken).unwrap_err();
-    assert!(error.to_string().contains("it unpacks to more than"), "{error}");
-    assert!(taken.len() <= 10_000);
+    #[derive(Serialize, Deserialize)]
+    struct Empty(Vec<(u8, u8, u8)>);
+    impl crate::codec::Stored for Empty {
+        const NAME: &'static str = "empty rows";
+        const VERSION: u8 = 1;
+    }
+    let part = crate::codec::seal(&Empty(vec![(0, 0, 0); 210_000])).unwrap();
+    let error = crate::state::restore::unpack(&part, &mut State::loader()).unwrap_err();
+    assert!(error.to_string().contains("at most 209715 rows"), "{error}");
+}
+
+fn decode(file: &[u8], piece: usize, purpose: Purpose) -> Result<(Archive, Summary)> {
+    let mut unpacker = Unpacker::new(purpose);
+    for mut rest in file.chunks(piece) {
+        while !rest.is_empty() {
+            rest = &rest[unpacker.feed(rest, &mut |_| Ok(()))?..];
+        }
+    }
+    let Unpacked::Ours(archive, summary) = unpacker.finish(&mut |_| Ok(()))? else { panic!("it is foreign") };
+    Ok((*archive, summary))
+}
+
+fn apply(state: &mut State, command: Command) {
+    state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
+}
+
+fn with_quota(quota: u64) -> Capacity {
+    let mut state = State::default();
+    apply(&mut state, Command::Cluster(ClusterChange::Upgrade { version: 8, new: true }));
+    let change = ClusterChange::Configure { enforce_agent_tokens: None, lock_delay: None, quota: Some(quota) };
+    apply(&mut state, Command::Cluster(change));
+    Capacity::of(&state)
+}
+
+#[test]
+fn the_size_is_known_before_the_first_byte_and_only_what_shrinks_is_compressed() {
+    let mut state = state(8, 400_000);
+    for number in 0..6_u8 {
+        let mut value = vec![0; 400_000];
+        let mut random = u64::from(number);
+        value.fill_with(|| {
+            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            (random >> 56) as u8
+        });
+        apply(
+            &mut state,
+            Command::KvSet { key: Key::from(&[b'z', number][..]), value: value.into(), flags: 0, cas: None },
+        );
+    }
+    let encoder = Sizer::new(state.backup(), origin()).finish().unwrap();
+    let (size, pieces) = (encoder.size(), Vec::from_iter(encoder));
+    assert!(pieces.iter().all(|piece| piece.len() < MIB + KIB));
+    let file = pieces.concat();
+    assert_eq!(file.len() as u64, size);
+    assert!((2_400_000..2_450_000).contains(&size), "{size}");
+    assert_eq!(unzip(&file).len(), 3);
+    assert_eq!(read(&mut &file[..]).unwrap().state.digest(), state.backup().digest());
+}
+
+#[test]
+fn each_purpose_checks_all_rows_and_keeps_only_what_it_needs() {
+    for (state, piece) in [(state(9, 100), 1), (state(25, 100_000), 1_000)] {
+        let file = packed(&state);
+        let whole = read(&mut &file[..]).unwrap();
+        let verified = decode(&file, piece, Purpose::Verify).unwrap().0;
+        assert_eq!((&verified.meta, verified.chunks.len(), verified.state.stored_bytes()), (&whole.meta, 0, 0));
+        let restored = decode(&file, piece, Purpose::Restore(Capacity::default())).unwrap().0;
+        assert_eq!((&restored.chunks, restored.state.stored_bytes()), (&whole.chunks, 0));
+        let summary = decode(&file, piece, Purpose::Inspect(Summary::with_keys("web/", 2))).unwrap().1;
+        assert_eq!(summary.into_shares(), (whole.kinds(), Some(whole.keys("web/", 2))));
+    }
+    let (meta, content) = files(&state(25, 100_000));
+    let first = 20 + u32::from_le_bytes(content[16..20].try_into().unwrap()) as usize;
+    let error = decode(&summed(&meta, &content[..first]), MIB, Purpose::Verify).unwrap_err();
+    assert!(error.to_string().contains("the digest of its rows is wrong"), "{error}");
+}
+
+#[test]
+fn one_step_unpacks_a_bounded_part_of_its_input() {
+    let file = packed(&state(10, 4 * ARCHIVE_STEP / 10));
+    let taken = Unpacker::new(Purpose::Verify).feed(&file, &mut |_| Ok(())).unwrap();
+    assert!(taken < file.len() / 2, "{taken} of {}", file.len());
+}
+
+#[test]
+fn the_quota_bounds_a_restore_before_its_rows_are_read() {
+    let announced = |size: u64, quota: u64| {
+        let mut gz = GzEncoder::new(Vec::new(), Compression::fast());
+        gz.write_all(&[header(STATE, size).as_bytes(), &b"quorate state 1\n\0\0\x01\0"[..], &[0; 99]].concat())
+            .unwrap();
+        decode(&gz.finish().unwrap(), MIB, Purpose::Restore(with_quota(quota))).unwrap_err().to_string()
+    };
+    assert!(announced(RESTORE_MARGIN + 2_000, 1_000).contains("it ends early"));
+    assert!(announced(RESTORE_MARGIN + 2_001, 1_000).contains("Raise the quota"));
+    for quota in [0, 3 << 30] {
+        assert!(announced(4 << 30, quota).contains("it ends early"));
+        assert!(announced((4 << 30) + 1, quota).contains("whatever the quota is"));
+    }
+}
+
+/// Go writes the size of a file of 8 GiB so.
+#[test]
+fn a_size_in_a_pax_header_counts() {
+    let files = unzip(&packed(&state(5, 10)));
+    let mut tar = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::fast()));
+    for (name, content) in &files {
+        let mut size = content.len() as u64;
+        if name == STATE {
+            tar.append_pax_extensions([("size", std::mem::take(&mut size).to_string().as_bytes())]).unwrap();
+        }
+        tar.append(&header(name, size), &content[..]).unwrap();
+    }
+    let file = tar.into_inner().unwrap().finish().unwrap();
+    assert_eq!(read(&mut &file[..]).unwrap().state.digest(), state(5, 10).digest());
 }
 
 #[test]

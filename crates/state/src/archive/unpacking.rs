@@ -1,151 +1,273 @@
 //! Reads a backup that can be incomplete, damaged, from another program, or made to use up the memory.
+//!
+//! The caller pushes the bytes as they arrive, and nothing here waits for more. They pass gzip, the tar, and then
+//! `content.rs`.
 
 use std::collections::BTreeMap;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, Read, Write};
+use std::mem;
 
-use bytes::Bytes;
-use flate2::bufread::GzDecoder;
+use flate2::write::GzDecoder;
 use sha2::{Digest, Sha256};
 
-use super::{Archive, LAYOUT, MAGIC, META, Meta, Own, STATE, SUMS, hex};
-use crate::codec;
+use super::content::{Content, Foreign};
+use super::encoder::padding;
+use super::{Archive, BLOCK, META, Meta, Purpose, STATE, SUMS, Summary};
+use crate::codec::hex;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::state::{self, Loader, STATE_FORMAT, State};
 
-/// In the first line of `state.bin`.
-const MAX_DIGITS: usize = 10;
+const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
+/// Stands for the entry before a file of 8 GiB or more, in which Go writes its size.
+const PAX: &str = "a PAX header";
 
 /// Reads a backup, and loads its state to check it.
 ///
 /// # Errors
 /// [`Error::Request`] with the cause and the cure, if it is not a complete backup that this program can read.
+/// [`Error::TooLarge`] if no cluster could restore it.
 pub fn read(input: &mut dyn Read) -> Result<Archive> {
-    match unpack(input, &mut |_| {})? {
-        Unpacked::Ours(archive) => Ok(*archive),
-        Unpacked::Foreign(_) => Err(refused("it is a snapshot of Consul or of another program")),
+    let mut unpacker = Unpacker::new(Purpose::Load);
+    pump(input, &mut |bytes| unpacker.feed(bytes, &mut |_| Ok(())))?;
+    match unpacker.finish(&mut |_| Ok(()))? {
+        Unpacked::Ours(archive, _) => Ok(*archive),
+        Unpacked::Foreign(..) => Err(refused("it is a snapshot of Consul or of another program")),
+    }
+}
+
+/// Passes all bytes of a reader to `feed`, which returns how many it has taken.
+pub(crate) fn pump(input: &mut dyn Read, feed: &mut dyn FnMut(&[u8]) -> Result<usize>) -> Result<()> {
+    let mut buffer = vec![0; 32 * limits::KIB];
+    loop {
+        let mut rest = match input.read(&mut buffer) {
+            Ok(0) => return Ok(()),
+            Ok(len) => &buffer[..len],
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+            Err(error) => return Err(broken(error)),
+        };
+        while !rest.is_empty() {
+            rest = &rest[feed(rest)?..];
+        }
     }
 }
 
 /// A file whose checksums are right.
 pub(crate) enum Unpacked {
-    Ours(Box<Archive>),
-    Foreign(Box<Meta>),
+    Ours(Box<Archive>, Summary),
+    Foreign(Box<Meta>, Purpose),
 }
 
-/// Reads the `state.bin` of another program, before its checksum is known.
-type Foreign<'a> = &'a mut dyn FnMut(&mut dyn Read);
-
-/// [`read`] for the files of other programs, too.
-pub(crate) fn unpack(input: &mut dyn Read, foreign: Foreign<'_>) -> Result<Unpacked> {
-    let mut input = BufReader::new(input);
-    match input.fill_buf().map_err(|error| damaged(&error))? {
-        [] => return Err(refused("it is empty")),
-        [0x1f, 0x8b, ..] => {}
-        _ => return Err(refused("it does not begin as gzip does")),
-    }
-    let mut plain = bounded(GzDecoder::new(input), limits::MAX_ARCHIVE);
-    let mut parts = Parts::default();
-    // In raw mode, long names are separate entries, and nobody reads them into memory.
-    let mut tar = tar::Archive::new(&mut plain);
-    for entry in tar.entries().map_err(|error| damaged(&error))?.raw(true) {
-        parts.take(entry.map_err(|error| damaged(&error))?, foreign)?;
-    }
-    at_end(&mut plain)?;
-    if !plain.inner.into_inner().fill_buf().map_err(|error| damaged(&error))?.is_empty() {
-        return Err(refused("something follows its end"));
-    }
-    parts.whole()
+pub(crate) struct Unpacker {
+    gzip: GzDecoder<Vec<u8>>,
+    /// The bytes of the file so far.
+    taken: u64,
+    tar: Tar,
 }
 
-/// Reads to the end, where gzip has its own checksum.
-fn at_end(plain: &mut impl Read) -> Result<()> {
-    let mut block = [0; 4096];
-    loop {
-        match plain.read(&mut block).map_err(|error| damaged(&error))? {
-            0 => return Ok(()),
-            len if block[..len].iter().all(|byte| *byte == 0) => {}
-            _ => return Err(refused("something follows the end of its tar")),
+impl Unpacker {
+    pub fn new(purpose: Purpose) -> Unpacker {
+        let tar = Tar {
+            position: Position::Header,
+            pending: Vec::new(),
+            next_size: None,
+            meta: None,
+            listed: None,
+            content: Content::new(purpose),
+            sums: BTreeMap::new(),
+        };
+        Unpacker { gzip: GzDecoder::new(Vec::new()), taken: 0, tar }
+    }
+
+    /// Takes bytes until they have unpacked to about [`limits::ARCHIVE_STEP`]. Returns how many.
+    pub fn feed(&mut self, input: &[u8], foreign: Foreign<'_>) -> Result<usize> {
+        if GZIP_MAGIC.iter().skip(self.taken.min(2) as usize).zip(input).any(|(magic, byte)| magic != byte) {
+            return Err(refused("it does not begin as gzip does"));
+        }
+        let (mut rest, mut unpacked) = (input, 0);
+        while !rest.is_empty() && unpacked < limits::ARCHIVE_STEP {
+            // One write unpacks at most the 32 KiB of the decoder's buffer.
+            let taken = self.gzip.write(rest).map_err(broken)?;
+            if taken == 0 {
+                return Err(refused("something follows its end"));
+            }
+            (rest, self.taken) = (&rest[taken..], self.taken + taken as u64);
+            unpacked += self.pass_on(foreign)?;
+        }
+        self.tar.content.capacity().map_or(Ok(()), |capacity| capacity.check_file(self.taken))?;
+        Ok(input.len() - rest.len())
+    }
+
+    /// Call it at the end of the file.
+    pub fn finish(mut self, foreign: Foreign<'_>) -> Result<Unpacked> {
+        if self.taken == 0 {
+            return Err(refused("it is empty"));
+        }
+        let ended = self.gzip.try_finish();
+        self.pass_on(foreign)?;
+        match (&self.tar.position, ended) {
+            (Position::End(_), Err(error)) => Err(broken(error)),
+            (Position::End(_) | Position::Header, Ok(())) if self.tar.pending.is_empty() => self.tar.finish(),
+            _ => Err(broken("it ends early")),
         }
     }
+
+    /// Gives the tar what gzip has unpacked, and returns its size.
+    fn pass_on(&mut self, foreign: Foreign<'_>) -> Result<usize> {
+        let plain = self.gzip.get_mut();
+        let (mut rest, len) = (&plain[..], plain.len());
+        while !rest.is_empty() {
+            self.tar.advance(&mut rest, foreign)?;
+        }
+        plain.clear();
+        Ok(len)
+    }
 }
 
-fn refused(why: &str) -> Error {
+pub(super) fn refused(why: &str) -> Error {
     Error::Request(format!(
         "this is not a whole backup of quorate: {why}. Give a file that `quorate snapshot save` wrote"
     ))
 }
 
-fn broken(why: impl std::fmt::Display) -> Error {
+pub(super) fn broken(why: impl std::fmt::Display) -> Error {
     Error::Request(format!("the backup is damaged: {why}. Fetch it again, or use another one"))
 }
 
-fn damaged(error: &io::Error) -> Error {
-    match error.kind() {
-        io::ErrorKind::UnexpectedEof => broken("it ends early"),
-        _ => broken(error),
-    }
+/// Takes up to `most` bytes from the front of `input`.
+fn take<'a>(input: &mut &'a [u8], most: u64) -> &'a [u8] {
+    let (taken, rest) = input.split_at(most.min(input.len() as u64) as usize);
+    *input = rest;
+    taken
 }
 
-/// The parts that were found so far.
-#[derive(Default)]
-struct Parts {
+/// Moves bytes from `input` until `buffer` has at least `len`. Returns whether it has.
+pub(super) fn fill(buffer: &mut Vec<u8>, len: usize, input: &mut &[u8]) -> bool {
+    buffer.extend_from_slice(take(input, len.saturating_sub(buffer.len()) as u64));
+    buffer.len() >= len
+}
+
+/// The files that were found so far.
+struct Tar {
+    position: Position,
+    /// What has arrived of a header or of a small file.
+    pending: Vec<u8>,
+    /// The size of the next file, if [`PAX`] has named it.
+    next_size: Option<u64>,
     meta: Option<Meta>,
     /// The lines of `SHA256SUMS`.
     listed: Option<String>,
-    state: Option<Content>,
+    content: Content,
     /// The computed checksums.
     sums: BTreeMap<&'static str, String>,
 }
 
-/// The content of `state.bin`.
-enum Content {
-    /// An error in a chunk is kept until everything else was checked. For example, a newer format is not damage.
-    Ours {
-        chunks: Vec<Bytes>,
-        loader: Box<Loader>,
-        loaded: Result<()>,
+enum Position {
+    Header,
+    File {
+        name: &'static str,
         size: u64,
+        left: u64,
+        sum: Sha256,
     },
-    Foreign,
+    /// With the bytes that are left of it.
+    Padding(u64),
+    /// With the bytes that have followed.
+    End(u64),
 }
 
-impl Parts {
-    /// Reads one entry of the tar.
-    fn take<R: Read>(&mut self, entry: tar::Entry<'_, R>, foreign: Foreign<'_>) -> Result<()> {
-        let name = entry.path_bytes().into_owned();
-        let known = [META, STATE, SUMS].into_iter().find(|known| known.as_bytes() == name);
-        let (Some(name), true) = (known, entry.header().entry_type().is_file()) else {
-            let name = String::from_utf8_lossy(&name).chars().take(100).collect::<String>();
+impl Tar {
+    /// Takes bytes up to the next change of the position.
+    fn advance(&mut self, input: &mut &[u8], foreign: Foreign<'_>) -> Result<()> {
+        match &mut self.position {
+            Position::Header => {
+                if fill(&mut self.pending, BLOCK as usize, input) {
+                    let block = mem::take(&mut self.pending);
+                    self.position = self.begin(&block)?;
+                }
+            }
+            Position::File { name, size, left, sum } => {
+                let bytes = take(input, *left);
+                sum.update(bytes);
+                *left -= bytes.len() as u64;
+                match *name {
+                    STATE => self.content.feed(bytes, *size, foreign)?,
+                    _ => self.pending.extend_from_slice(bytes),
+                }
+                if *left == 0 {
+                    let (name, size) = (*name, *size);
+                    self.sums.insert(name, hex(&mem::take(sum).finalize()));
+                    self.end(name)?;
+                    self.position = Position::Padding(padding(size).len() as u64);
+                }
+            }
+            Position::Padding(left) => {
+                *left -= take(input, *left).len() as u64;
+                if *left == 0 {
+                    self.position = Position::Header;
+                }
+            }
+            Position::End(followed) => {
+                let bytes = take(input, u64::MAX);
+                *followed += bytes.len() as u64;
+                if *followed > limits::MAX_ARCHIVE_META || bytes.iter().any(|byte| *byte != 0) {
+                    return Err(refused("something follows the end of its tar"));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads a header.
+    fn begin(&mut self, block: &[u8]) -> Result<Position> {
+        if block.iter().all(|byte| *byte == 0) {
+            return Ok(Position::End(0));
+        }
+        let header = tar::Header::from_byte_slice(block);
+        let mut expected = header.clone();
+        expected.set_cksum();
+        if header.cksum().ok() != expected.cksum().ok() {
+            return Err(broken("a header of its tar has a wrong checksum"));
+        }
+        let (path, kind) = (header.path_bytes(), header.entry_type());
+        let file = [META, STATE, SUMS].into_iter().find(|name| kind.is_file() && name.as_bytes() == &*path);
+        let Some(name) = file.or(kind.is_pax_local_extensions().then_some(PAX)) else {
+            let name = String::from_utf8_lossy(&path).chars().take(100).collect::<String>();
             return Err(refused(&format!("it contains {name:?}")));
         };
         if self.sums.contains_key(name) {
             return Err(refused(&format!("{name} is there twice")));
         }
-        let size = entry.header().size().map_err(|error| damaged(&error))?;
-        let mut content = Summed { inner: entry, sum: Sha256::new(), count: 0 };
+        let size = self.next_size.take().map_or_else(|| header.entry_size(), Ok).map_err(broken)?;
+        if name != STATE && size > limits::MAX_ARCHIVE_META {
+            return Err(refused("its description is too long"));
+        }
+        Ok(Position::File { name, size, left: size, sum: Sha256::new() })
+    }
+
+    /// Reads a small file that has arrived.
+    fn end(&mut self, name: &'static str) -> Result<()> {
+        let text = mem::take(&mut self.pending);
         match name {
             META => {
-                let text = small(&mut content)?;
                 let meta = serde_json::from_slice(&text);
                 self.meta = Some(meta.map_err(|error| broken(format!("{META} is invalid: {error}")))?);
             }
-            SUMS => self.listed = Some(String::from_utf8_lossy(&small(&mut content)?).into_owned()),
-            _ => self.state = Some(take_state(&mut content, foreign)?),
+            SUMS => self.listed = Some(String::from_utf8_lossy(&text).into_owned()),
+            PAX => {
+                let mut fields = tar::PaxExtensions::new(&text).map_while(io::Result::ok);
+                let size = fields.find(|field| field.key_bytes() == b"size");
+                self.next_size = size.and_then(|field| field.value().ok()?.parse().ok());
+            }
+            _ => {}
         }
-        let Summed { sum, count, .. } = content;
-        if count != size {
-            return Err(broken("it ends early"));
-        }
-        self.sums.insert(name, hex(&sum.finalize()));
         Ok(())
     }
 
-    /// Checks that all parts exist and fit together.
-    fn whole(self) -> Result<Unpacked> {
+    /// Checks that all files exist and fit together.
+    fn finish(self) -> Result<Unpacked> {
         let missing = |name| move || refused(&format!("{name} is not in it"));
         let meta = self.meta.ok_or_else(missing(META))?;
-        let state = self.state.ok_or_else(missing(STATE))?;
+        self.sums.get(STATE).ok_or_else(missing(STATE))?;
         let listed = self.listed.ok_or_else(missing(SUMS))?;
         let lines = listed.lines().map(|line| line.split_once("  ").unwrap_or_default());
         let mut lines: Vec<(&str, &str)> = lines.map(|(sum, name)| (name, sum)).collect();
@@ -154,140 +276,6 @@ impl Parts {
         if lines != [actual(META), actual(STATE)] {
             return Err(broken("its checksums are wrong"));
         }
-        let Content::Ours { chunks, loader, loaded, size } = state else {
-            return Ok(Unpacked::Foreign(meta.into()));
-        };
-        check_format(meta.own.format)?;
-        loaded.map_err(broken)?;
-        let state = loader.finish().map_err(|_| broken("the digest of its rows is wrong"))?;
-        check_meta(&meta, &state, size)?;
-        Ok(Unpacked::Ours(Archive { meta, chunks, state }.into()))
-    }
-}
-
-fn check_format(format: u8) -> Result<()> {
-    if format <= STATE_FORMAT {
-        return Ok(());
-    }
-    Err(Error::Request(format!(
-        "the backup has state format {format}, and this quorate reads up to {STATE_FORMAT}: use the version that wrote it, or a \
-         newer one"
-    )))
-}
-
-/// Checks the description against the state, because a restore relies on it.
-fn check_meta(meta: &Meta, state: &State, size: u64) -> Result<()> {
-    let Own { format: _, cluster, revision, epoch } = meta.own;
-    if cluster.is_nil() || (revision, epoch, meta.size) != (state.revision(), state.epoch(), size) {
-        return Err(broken(format!("{META} does not describe the state")));
-    }
-    Ok(())
-}
-
-/// Reads a small file into memory.
-fn small(content: &mut impl Read) -> Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    content.take(limits::MAX_ARCHIVE_META + 1).read_to_end(&mut bytes).map_err(|error| damaged(&error))?;
-    if bytes.len() as u64 > limits::MAX_ARCHIVE_META {
-        return Err(refused("its description is too long"));
-    }
-    Ok(bytes)
-}
-
-/// Reads `state.bin` to its end.
-fn take_state<R: Read>(content: &mut Summed<R>, foreign: Foreign<'_>) -> Result<Content> {
-    let failed = |error: io::Error| damaged(&error);
-    let mut magic = Vec::new();
-    content.take(MAGIC.len() as u64).read_to_end(&mut magic).map_err(failed)?;
-    let layout = if magic == MAGIC.as_bytes() { layout(content).map_err(failed)? } else { None };
-    let Some(layout) = layout else {
-        foreign(&mut magic.chain(&mut *content));
-        io::copy(content, &mut io::sink()).map_err(failed)?;
-        return Ok(Content::Foreign);
-    };
-    if layout != LAYOUT {
-        return Err(Error::Request(format!(
-            "the backup has layout {layout}, and this quorate reads {LAYOUT}: use the version that wrote it, or a newer one"
-        )));
-    }
-    let (mut chunks, mut loader, mut loaded) = (Vec::new(), Box::new(State::loader()), Ok(()));
-    while let Some(len) = length(content).map_err(failed)? {
-        if u64::from(len) > codec::MAX_SEALED as u64 {
-            return Err(broken(format!("a part of it claims to have {len} bytes")));
-        }
-        let mut chunk = Vec::new();
-        content.take(len.into()).read_to_end(&mut chunk).map_err(failed)?;
-        if chunk.len() as u64 != u64::from(len) {
-            return Err(broken("it ends early"));
-        }
-        let chunk = Bytes::from(chunk);
-        loaded = loaded.and_then(|()| state::restore::unpack(&chunk, &mut loader));
-        if loaded.is_ok() {
-            chunks.push(chunk);
-        }
-    }
-    Ok(Content::Ours { chunks, loader, loaded, size: content.count })
-}
-
-/// The rest of the first line. `None` if it is no number.
-fn layout(content: &mut impl Read) -> io::Result<Option<u32>> {
-    let mut number = String::new();
-    loop {
-        let mut byte = [0];
-        content.read_exact(&mut byte)?;
-        match char::from(byte[0]) {
-            '\n' => return Ok(number.parse().ok()),
-            digit if number.len() < MAX_DIGITS => number.push(digit),
-            _ => return Ok(None),
-        }
-    }
-}
-
-/// The length of the next chunk. `None` at the end.
-fn length(content: &mut impl Read) -> io::Result<Option<u32>> {
-    let mut len = Vec::with_capacity(4);
-    content.take(4).read_to_end(&mut len)?;
-    match <[u8; 4]>::try_from(len) {
-        Ok(len) => Ok(Some(u32::from_le_bytes(len))),
-        Err(rest) if rest.is_empty() => Ok(None),
-        Err(_) => Err(io::ErrorKind::UnexpectedEof.into()),
-    }
-}
-
-/// Limits a reader to this many bytes.
-pub(super) fn bounded<R>(inner: R, left: u64) -> Bounded<R> {
-    Bounded { inner, left }
-}
-
-/// Returns an error after the limit, because a small file can unpack to any size.
-pub(super) struct Bounded<R> {
-    inner: R,
-    left: u64,
-}
-
-impl<R: Read> Read for Bounded<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.inner.read(buffer)?;
-        let Some(left) = self.left.checked_sub(count as u64) else {
-            return Err(io::Error::other(format!("it unpacks to more than {} bytes", limits::MAX_ARCHIVE)));
-        };
-        self.left = left;
-        Ok(count)
-    }
-}
-
-/// Computes the checksum of what is read through it.
-struct Summed<R> {
-    inner: R,
-    sum: Sha256,
-    count: u64,
-}
-
-impl<R: Read> Read for Summed<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.inner.read(buffer)?;
-        self.sum.update(&buffer[..count]);
-        self.count += count as u64;
-        Ok(count)
+        self.content.finish(meta)
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-use super::record::Record;
+use super::record::{Deferred, Record};
 use super::report::Report;
 use crate::acl::{self, Rules};
 use crate::api::acl as api;
@@ -23,11 +23,11 @@ use crate::state::{Builder, Command};
 
 #[derive(Default)]
 pub struct Records {
-    pub policies: Vec<Record>,
-    pub roles: Vec<Record>,
-    pub auth_methods: Vec<Record>,
-    pub binding_rules: Vec<Record>,
-    pub tokens: Vec<Record>,
+    pub policies: Deferred,
+    pub roles: Deferred,
+    pub auth_methods: Deferred,
+    pub binding_rules: Deferred,
+    pub tokens: Deferred,
     /// Whether the first token was created.
     pub bootstrapped: bool,
 }
@@ -51,7 +51,7 @@ impl Records {
         if let Change::Found { policies, .. } = acl::founded(None, now) {
             import.change(Change::Found { policies, tokens: Vec::new() })?;
         }
-        let steps: [(&'static str, &[Record], Step<'a>); 5] = [
+        let steps: [(&'static str, &Deferred, Step<'a>); 5] = [
             ("policies", &self.policies, Import::policy),
             ("roles", &self.roles, Import::role),
             ("auth methods", &self.auth_methods, Import::auth_method),
@@ -59,8 +59,9 @@ impl Records {
             ("tokens", &self.tokens, Import::token),
         ];
         for (what, records, step) in steps {
-            for record in records {
-                let outcome = step(&mut import, record);
+            for record in records.iter() {
+                let record = record?;
+                let outcome = step(&mut import, &record);
                 import.refused.extend(outcome.is_err().then(|| record.text("ID")));
                 import.report.count(what, &|| record.label(), outcome);
             }

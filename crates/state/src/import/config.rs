@@ -20,6 +20,8 @@ pub struct Entries {
     entries: BTreeMap<(String, String), ConfigEntry>,
     /// By destination.
     sources: BTreeMap<String, Vec<Source>>,
+    /// The JSON values that all of this holds.
+    pub values: u64,
 }
 
 impl Entries {
@@ -41,9 +43,11 @@ impl Entries {
             let needs_jwt = fields.contains_key("JWT");
             entry.list("Sources").for_each(|source| self.add_source(&name, &source, names, needs_jwt, report));
             let fields = Map::from_iter(fields.shift_remove_entry("Meta"));
+            self.values += values_of(&fields);
             self.entries.insert((kind.clone(), name.clone()), ConfigEntry { kind, name, fields });
             return Ok(());
         }
+        self.values += values_of(&fields);
         let read = ConfigEntry::read(fields.into()).map_err(|invalid| invalid.to_string());
         let added = read.map(|entry| drop(self.entries.insert((entry.kind.clone(), entry.name.clone()), entry)));
         report.count("config entries", &|| format!("{kind}/{name}"), added);
@@ -80,6 +84,7 @@ impl Entries {
             ("LegacyCreateTime".into(), time(created).into()),
             ("LegacyUpdateTime".into(), time(updated).into()),
         ]);
+        self.values += values_of(&fields);
         let read = |source: Value| {
             let entry = serde_json::json!({"Kind": SERVICE_INTENTIONS, "Name": destination, "Sources": [source]});
             ConfigEntry::read(entry).map(|entry| entry.sources()).map_err(|invalid| invalid.to_string())
@@ -127,4 +132,16 @@ fn without_empty(value: Value) -> Map<String, Value> {
         (_, value) => Some((name, value)),
     };
     fields.into_iter().filter_map(clean).collect()
+}
+
+/// The values in an object. A list or an object counts as four, because it has an allocation of its own.
+fn values_of(fields: &Map<String, Value>) -> u64 {
+    fn count(value: &Value) -> u64 {
+        match value {
+            Value::Array(list) => 4 + list.iter().map(count).sum::<u64>(),
+            Value::Object(fields) => values_of(fields),
+            _ => 1,
+        }
+    }
+    4 + fields.values().map(count).sum::<u64>()
 }

@@ -4,91 +4,194 @@
 //! the catalog go into the state as they come. Access control and prepared queries wait for the end, because they refer
 //! to later records. All of it passes the rules of the state, as a write would.
 //!
-//! This module reads no clock. Start with [`read`].
+//! This module reads no clock. Start with [`Decoder`].
 
 mod acl;
 mod config;
+mod framing;
 mod record;
 mod report;
 #[cfg(test)]
 mod tests;
 
-use std::io::{BufReader, Read};
+use std::io::Read;
 use std::time::Duration;
 
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-use self::record::Record;
+use self::framing::Framing;
+use self::record::{Deferred, Record};
 pub use self::report::{Note, Report};
 use crate::api::duration::GoDuration;
 use crate::api::query::Query;
 use crate::api::register::Registration;
-use crate::archive::{self, Archive, Meta, Own, Unpacked};
+use crate::archive::{self, Archive, Capacity, Meta, Own, Purpose, Summary, Unpacked, Unpacker};
 use crate::convert::to_state;
 use crate::error::{Error, Result};
-use crate::limits::{MAX_LOCK_DELAY, MAX_REVISION, MAX_SESSION_TTL};
+use crate::limits::{IMPORT_CONFIG_VALUES, MAX_LOCK_DELAY, MAX_REVISION, MAX_SESSION_TTL};
 use crate::prepared_query;
 use crate::state::session::Behavior;
-use crate::state::{self, AutopilotConfig, Builder, Command, Key, Session};
+use crate::state::{self, AutopilotConfig, Builder, Command, Key, Session, State};
 
 /// Reads a backup of quorate, or a snapshot of Consul with its report. `now` is in milliseconds since 1970, and decides
 /// which tokens have expired.
 ///
 /// # Errors
 /// [`Error::Request`] with the cause and the cure, if it is neither or is damaged.
+/// [`Error::TooLarge`] if no cluster could restore it.
 pub fn read(input: &mut dyn Read, now: u64) -> Result<(Archive, Option<Report>)> {
-    let mut import = Err(String::new());
-    let meta = match archive::unpack(input, &mut |content| import = Import::read(content))? {
-        Unpacked::Ours(archive) => return Ok((*archive, None)),
-        Unpacked::Foreign(meta) => *meta,
-    };
-    let unreadable = |why| {
-        Error::Request(format!(
-            "this is neither a backup of quorate nor a snapshot of Consul: {why}. Give a file that `snapshot save` wrote"
-        ))
-    };
-    let (archive, report) = import.and_then(|import| import.finish(meta, now)).map_err(unreadable)?;
-    Ok((archive, Some(report)))
+    let mut decoder = Decoder::new(Purpose::Load);
+    archive::pump(input, &mut |bytes| decoder.feed(bytes))?;
+    decoder.finish(now).map(|Decoded { archive, report, .. }| (archive, report))
+}
+
+/// [`read`] in bounded steps, for a file that arrives in pieces. After an error it is of no use.
+///
+/// A backup of quorate takes only the memory that its [`Purpose`] needs. A snapshot of Consul is built as a whole state.
+pub struct Decoder {
+    unpacker: Unpacker,
+    foreign: Foreign,
+}
+
+/// A file that was read and checked.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Decoded {
+    /// With as much of the content as the [`Purpose`] says.
+    pub archive: Archive,
+    /// Empty but for [`Purpose::Inspect`].
+    pub summary: Summary,
+    /// Only for a snapshot of Consul.
+    pub report: Option<Report>,
+}
+
+impl Decoder {
+    /// Begins a file.
+    pub fn new(purpose: Purpose) -> Decoder {
+        let foreign = Foreign { capacity: purpose.capacity().unwrap_or_default(), import: Ok(Box::default()) };
+        Decoder { unpacker: Unpacker::new(purpose), foreign }
+    }
+
+    /// Takes the next bytes of the file, at least one, and returns how many. It stops when they have unpacked to about
+    /// a megabyte.
+    ///
+    /// # Errors
+    /// As [`read`]. [`Error::TooLarge`] as soon as the file exceeds its [`Capacity`].
+    pub fn feed(&mut self, input: &[u8]) -> Result<usize> {
+        self.unpacker.feed(input, &mut |content| self.foreign.feed(content))
+    }
+
+    /// Checks that the file is complete. `now` is as for [`read`].
+    ///
+    /// # Errors
+    /// As [`Decoder::feed`].
+    pub fn finish(mut self, now: u64) -> Result<Decoded> {
+        let (mut meta, purpose) = match self.unpacker.finish(&mut |content| self.foreign.feed(content))? {
+            Unpacked::Ours(archive, summary) => return Ok(Decoded { archive: *archive, summary, report: None }),
+            Unpacked::Foreign(meta, purpose) => (*meta, purpose),
+        };
+        let unreadable = |why| {
+            Error::Request(format!(
+                "this is neither a backup of quorate nor a snapshot of Consul: {why}. Give a file that `snapshot save` \
+                 wrote"
+            ))
+        };
+        let Foreign { capacity, import } = self.foreign;
+        let (state, report) = import.and_then(|import| import.finish(&mut meta, now)).map_err(unreadable)?;
+        capacity.check_data(state.stored_bytes())?;
+        let mut chunks = Vec::new();
+        if purpose.capacity().is_some() {
+            state.pack(&mut |chunk| chunks.push(chunk));
+            capacity.check_parts(chunks.iter().map(|chunk| chunk.len() as u64).sum())?;
+        }
+        let summary = purpose.summarize(&state);
+        Ok(Decoded { archive: Archive { meta, chunks, state }, summary, report: Some(report) })
+    }
+}
+
+/// The `state.bin` of another program.
+struct Foreign {
+    capacity: Capacity,
+    /// An error is kept until the checksums are known, because damage is its likelier cause.
+    import: Result<Box<Import>, String>,
+}
+
+impl Foreign {
+    fn feed(&mut self, content: &[u8]) -> Result<()> {
+        let Ok(import) = &mut self.import else { return Ok(()) };
+        if let Err(why) = import.feed(content) {
+            self.import = Err(why);
+            return Ok(());
+        }
+        if import.config.values > IMPORT_CONFIG_VALUES {
+            return Err(Error::TooLarge(format!(
+                "the config entries and intentions of the snapshot have more than {IMPORT_CONFIG_VALUES} values. Delete \
+                 some in Consul, save another snapshot, and write them after the restore"
+            )));
+        }
+        self.capacity.check_data(import.builder.state().stored_bytes() + import.deferred)
+    }
 }
 
 #[derive(Default)]
 struct Import {
     builder: Builder,
     report: Report,
-    /// The highest index of the header.
-    index: u64,
+    /// What has arrived of the next record.
+    pending: Vec<u8>,
+    framing: Framing,
+    /// The highest index of the header, once that is read.
+    index: Option<u64>,
     acl: acl::Records,
-    queries: Vec<Record>,
+    queries: Deferred,
     config: config::Entries,
+    /// The bytes of the records that are not in the state yet.
+    deferred: u64,
 }
 
 impl Import {
-    fn read(content: &mut dyn Read) -> Result<Import, String> {
-        let mut content = BufReader::new(content);
-        let header = Record::read(&mut content)?;
-        let index = header.get("LastIndex").and_then(rmpv::Value::as_u64).ok_or("it does not begin with LastIndex")?;
-        let mut import = Import { index, ..Import::default() };
-        while let Some(kind) = content.by_ref().bytes().next().transpose().map_err(|error| error.to_string())? {
-            import.take(kind, Record::read(&mut content)?)?;
+    /// Takes the next bytes, and the records that they complete.
+    fn feed(&mut self, content: &[u8]) -> Result<(), String> {
+        let mut pending = std::mem::take(&mut self.pending);
+        pending.extend_from_slice(content);
+        let mut rest = &pending[..];
+        // The header has no type before it.
+        while let Some((kind, value)) = rest.split_at_checked(self.index.is_some().into())
+            && let Some(len) = self.framing.length(value)?
+        {
+            match kind.first() {
+                Some(kind) => self.take(*kind, &value[..len])?,
+                None => {
+                    let index = Record::read(&mut &value[..len])?.get("LastIndex").and_then(rmpv::Value::as_u64);
+                    self.index = Some(index.ok_or("it does not begin with LastIndex")?);
+                }
+            }
+            (self.framing, rest) = (Framing::default(), &value[len..]);
         }
-        Ok(import)
+        pending.drain(..pending.len() - rest.len());
+        self.pending = pending;
+        Ok(())
     }
 
     /// `kind` is the type of the record.
-    fn take(&mut self, kind: u8, record: Record) -> Result<(), String> {
+    fn take(&mut self, kind: u8, encoded: &[u8]) -> Result<(), String> {
+        let record = Record::read(&mut &*encoded)?;
+        if matches!(kind, 7 | 12 | 17 | 19 | 22 | 23 | 25 | 27) {
+            self.deferred += encoded.len() as u64;
+        }
         let mut skip = |what: &str, why: &str| self.report.note(&format!("{what} not imported: {why}"), None);
         match kind {
             0 => self.registration(&record),
             2 => self.key(record),
             3 => self.session(&record)?,
-            7 => self.queries.push(record),
+            7 => self.queries.push(encoded),
             9 => self.autopilot(&record),
-            17 => self.acl.tokens.push(record),
-            19 => self.acl.policies.push(record),
-            23 => self.acl.roles.push(record),
-            25 => self.acl.binding_rules.push(record),
-            27 => self.acl.auth_methods.push(record),
+            17 => self.acl.tokens.push(encoded),
+            19 => self.acl.policies.push(encoded),
+            23 => self.acl.roles.push(encoded),
+            25 => self.acl.binding_rules.push(encoded),
+            27 => self.acl.auth_methods.push(encoded),
             16 => self.acl.bootstrapped |= record.text("Key") == "acl-token-bootstrap",
             4 => skip("tokens from before Consul 1.4", "start Consul 1.4 or later once, and save another snapshot"),
             12 => self.config.intention(&record, &mut self.report),
@@ -181,13 +284,15 @@ impl Import {
         self.report.count("prepared queries", &|| record.label(), store(&mut self.builder));
     }
 
-    fn finish(mut self, mut meta: Meta, now: u64) -> Result<(Archive, Report), String> {
-        let index = self.index.max(meta.index);
+    fn finish(mut self, meta: &mut Meta, now: u64) -> Result<(State, Report), String> {
+        let index = self.index.filter(|_| self.pending.is_empty()).ok_or("a record ends early")?.max(meta.index);
         if index >= MAX_REVISION / 2 {
             return Err(format!("its index {index} is too high"));
         }
         std::mem::take(&mut self.acl).import(&mut self.builder, &mut self.report, now)?;
-        std::mem::take(&mut self.queries).iter().for_each(|record| self.query(record));
+        for record in std::mem::take(&mut self.queries).iter() {
+            self.query(&record?);
+        }
         std::mem::take(&mut self.config).import(&mut self.builder)?;
         let (state, mut report) = (self.builder.finish(index), self.report);
         for (id, key) in state.kv().holds() {
@@ -202,8 +307,6 @@ impl Import {
         // No cluster has this id, so every restore lets the indexes jump.
         let cluster = Uuid::from_slice(&Sha256::digest(&meta.id)[..16]).unwrap_or_default();
         meta.own = Own { format: state.cluster_version(), cluster, revision: state.revision(), epoch: 0 };
-        let mut chunks = Vec::new();
-        state.pack(&mut |chunk| chunks.push(chunk));
-        Ok((Archive { meta, chunks, state }, report))
+        Ok((state, report))
     }
 }

@@ -1,23 +1,42 @@
 //! One MessagePack value of a snapshot. Texts and bytes have the same type there, and Go leaves an empty field nil.
 
-use std::io::Read;
-
 use rmpv::Value;
 use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 
+use super::framing::Framing;
 use crate::api::decode::{self, Unknown};
 use crate::api::duration::GoDuration;
-use crate::limits::{IMPORT_DEPTH, IMPORT_RECORD};
+use crate::limits::IMPORT_DEPTH;
 
 /// The seconds from the year 1 to 1970.
 const UNIX_EPOCH: u64 = 62_135_596_800;
 
 pub struct Record(Value);
 
+/// Records that wait for the end of the snapshot. They stay encoded, which takes far less memory.
+#[derive(Default)]
+pub struct Deferred(Vec<u8>);
+
+impl Deferred {
+    pub fn push(&mut self, record: &[u8]) {
+        self.0.extend_from_slice(record);
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = Result<Record, String>> {
+        let mut rest = &self.0[..];
+        std::iter::from_fn(move || (!rest.is_empty()).then(|| Record::read(&mut rest)))
+    }
+}
+
 impl Record {
-    pub fn read(input: &mut impl Read) -> Result<Record, String> {
-        let value = rmpv::decode::read_value_with_max_depth(&mut input.take(IMPORT_RECORD), IMPORT_DEPTH);
+    pub fn read(input: &mut &[u8]) -> Result<Record, String> {
+        Framing::default().length(input)?.ok_or("a record ends early")?;
+        let value = rmpv::decode::read_value_with_max_depth(input, IMPORT_DEPTH);
         value.map(Record).map_err(|error| format!("a record cannot be read: {error}"))
     }
 

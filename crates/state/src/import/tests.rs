@@ -184,3 +184,67 @@ fn a_damaged_snapshot_is_refused_as_a_whole() {
     let enterprise = read(&mut &packed(&content(&[(64, json!({}))]))[..], NOW).unwrap_err();
     assert!(enterprise.to_string().contains("Enterprise"), "{enterprise}");
 }
+
+#[test]
+fn a_record_is_refused_by_what_it_announces() {
+    let many = [&[0xdd][..], &12_000_000_u32.to_be_bytes()].concat();
+    let long = [&[0xdb][..], &u32::MAX.to_be_bytes()].concat();
+    let nested = [&[0xdc, 0xff, 0xff][..]; 5].concat();
+    // Consul encodes a config entry twice.
+    let twice = [&[0xa5][..], &many].concat();
+    for (kind, record) in [(2, &many), (2, &long), (17, &nested), (22, &twice)] {
+        let error = read(&mut &packed(&[&content(&[]), &[kind][..], record].concat())[..], NOW).unwrap_err();
+        assert!(error.to_string().contains("a record has more than 16777216 bytes or 262144 values"), "{error}");
+    }
+}
+
+#[test]
+fn records_count_against_the_capacity_while_they_arrive() {
+    let capacity = {
+        let (mut state, quota) = (State::default(), Some(1));
+        apply(&mut state, 0, Command::Cluster(state::ClusterChange::Upgrade { version: 8, new: true }));
+        let change = state::ClusterChange::Configure { enforce_agent_tokens: None, lock_delay: None, quota };
+        apply(&mut state, 0, Command::Cluster(change));
+        Capacity::of(&state)
+    };
+    // Keys go into the state at once, and tokens wait.
+    for kind in [2, 17] {
+        let mut foreign = Foreign { capacity, import: Ok(Box::default()) };
+        foreign.feed(&content(&[])).unwrap();
+        let refused = (0..100).find_map(|number| {
+            let fields = [("Key", Value::from(number.to_string())), ("Value", Value::Binary(vec![0; 4_000_000]))];
+            let mut record = vec![kind];
+            let fields = fields.map(|(name, value)| (name.into(), value));
+            rmpv::encode::write_value(&mut record, &Value::Map(fields.into())).unwrap();
+            Some((number, foreign.feed(&record).err()?))
+        });
+        assert!(matches!(&refused, Some((16, Error::TooLarge(why))) if why.contains("Raise the quota")), "{refused:?}");
+    }
+}
+
+#[test]
+fn the_values_of_config_entries_are_bounded() {
+    let mut import = Box::<Import>::default();
+    import.config.values = IMPORT_CONFIG_VALUES - 1_000;
+    let mut foreign = Foreign { capacity: Capacity::default(), import: Ok(import) };
+    let intention = |permissions| (12, json!({"SourceName": "a", "DestinationName": "b", "Permissions": permissions}));
+    let (small, large) = (content(&[intention(vec![1; 900])]), content(&[intention(vec![1; 100])]));
+    foreign.feed(&small).unwrap();
+    let error = foreign.feed(&large[content(&[]).len()..]).unwrap_err();
+    assert!(error.to_string().contains("config entries and intentions of the snapshot have more than"), "{error}");
+}
+
+#[test]
+fn a_snapshot_that_arrives_byte_by_byte_gives_the_same_backup() {
+    let policy = json!({"ID": id(1), "Name": "p", "Rules": ""});
+    let file = packed(&content(&[(2, json!({"Key": "a", "Value": "one"})), (19, policy), (2, json!({"Key": "b"}))]));
+    let mut foreign = Foreign { capacity: Capacity::default(), import: Ok(Box::default()) };
+    let (whole, report) = read(&mut &file[..], NOW).unwrap();
+    let mut tar = tar::Archive::new(flate2::read::GzDecoder::new(&file[..]));
+    let mut plain = Vec::new();
+    tar.entries().unwrap().nth(1).unwrap().unwrap().read_to_end(&mut plain).unwrap();
+    plain.chunks(1).try_for_each(|byte| foreign.feed(byte)).unwrap();
+    let (state, own) = foreign.import.unwrap().finish(&mut whole.meta.clone(), NOW).unwrap();
+    assert_eq!((state.digest(), own.imported["keys"], own.imported["policies"]), (whole.state.digest(), 2, 1));
+    assert_eq!(Some(own), report);
+}

@@ -12,10 +12,11 @@
 //!
 //! Start at [`Stage`], then read `State::switch`.
 
+use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de};
 use uuid::Uuid;
 
 use super::catalog::Catalog;
@@ -29,7 +30,8 @@ use super::{Key, Loader, LogTime, Reply, State, Step, StoredRow, Subject};
 use crate::codec::{self, Stored};
 use crate::error::{Error, Result};
 use crate::limits::{
-    FOREIGN_JUMP, MAX_CHECKPOINT_KEY, MAX_RESTORE, MAX_REVISION, RESTORE_PART, RESTORE_PATIENCE, SEAL_PATIENCE,
+    FOREIGN_JUMP, MAX_CHECKPOINT_KEY, MAX_RESTORE, MAX_REVISION, RESTORE_PART, RESTORE_PART_ROWS, RESTORE_PATIENCE,
+    SEAL_PATIENCE,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -131,7 +133,29 @@ impl Staging {
 
 /// A part of a backup: table, key and encoded row.
 #[derive(Serialize, Deserialize)]
-struct Rows(Vec<(u8, Bytes, Bytes)>);
+struct Rows(#[serde(deserialize_with = "bounded_rows")] Vec<(u8, Bytes, Bytes)>);
+
+/// An empty row takes three bytes in a part, and 72 in memory.
+fn bounded_rows<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<(u8, Bytes, Bytes)>, D::Error> {
+    struct Bounded;
+
+    impl<'de> de::Visitor<'de> for Bounded {
+        type Value = Vec<(u8, Bytes, Bytes)>;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            write!(f, "at most {RESTORE_PART_ROWS} rows")
+        }
+
+        fn visit_seq<A: de::SeqAccess<'de>>(self, mut rows: A) -> Result<Self::Value, A::Error> {
+            match rows.size_hint().unwrap_or(usize::MAX) {
+                ..=RESTORE_PART_ROWS => std::iter::from_fn(|| rows.next_element().transpose()).collect(),
+                len => Err(de::Error::invalid_length(len, &self)),
+            }
+        }
+    }
+
+    deserializer.deserialize_seq(Bounded)
+}
 
 impl Stored for Rows {
     const NAME: &'static str = "rows of a backup";
@@ -142,24 +166,40 @@ impl Stored for Rows {
 impl State {
     /// Passes all rows to `visit`, in parts of about [`RESTORE_PART`]. A larger row is a part of its own.
     pub fn pack(&self, visit: &mut dyn FnMut(Bytes)) {
+        Parts::new(self.clone()).for_each(visit);
+    }
+}
+
+/// The parts of [`State::pack`], each made when it is asked for.
+pub(crate) struct Parts {
+    state: State,
+    /// The first row of the next part.
+    next: Option<StoredRow>,
+}
+
+impl Parts {
+    pub fn new(state: State) -> Parts {
+        let next = state.rows_after(None).next();
+        Parts { state, next }
+    }
+}
+
+impl Iterator for Parts {
+    type Item = Bytes;
+
+    fn next(&mut self) -> Option<Bytes> {
+        let first = self.next.take()?;
+        let (table, key) = (first.table, first.key.clone());
         let (mut rows, mut size) = (Rows(Vec::new()), 0);
-        let mut flush = |rows: &mut Rows| {
-            if !rows.0.is_empty() {
-                visit(table::seal(rows).into());
-                rows.0.clear();
+        for row in [first].into_iter().chain(self.state.rows_after(Some((table, &key)))) {
+            size += row.key.len() + row.row.as_ref().map_or(0, Vec::len);
+            if size > RESTORE_PART && !rows.0.is_empty() {
+                self.next = Some(row);
+                break;
             }
-        };
-        self.rows(&mut |row| {
-            let content = row.row.unwrap_or_default();
-            let own = row.key.len() + content.len();
-            if size + own > RESTORE_PART {
-                flush(&mut rows);
-                size = 0;
-            }
-            rows.0.push((row.table, row.key.into(), content.into()));
-            size += own;
-        });
-        flush(&mut rows);
+            rows.0.push((row.table, row.key.into(), row.row.unwrap_or_default().into()));
+        }
+        Some(table::seal(&rows).into())
     }
 }
 

@@ -514,7 +514,8 @@ pub struct Loader {
     /// The changes are linked with the keys when all keys are loaded.
     history: BTreeMap<history::Place, Replaced>,
     etcd_history: BTreeMap<history::Place, Replaced<etcd::KeyRow>>,
-    /// The difference between this version's digest and that of the version that stored the rows.
+    /// The difference between this version's digest and that of the version that stored the rows, and the digest of the
+    /// rows that were taken out.
     since: Digest,
 }
 
@@ -541,6 +542,18 @@ impl Loader {
             ))
         })?;
         declared.load(self, key, &bytes)
+    }
+
+    /// [`State::total_bytes`] of the rows that it holds.
+    pub(crate) fn total_bytes(&self) -> u64 {
+        self.state.total_bytes()
+    }
+
+    /// Takes the rows out. They still count for the digest that [`Loader::finish`] checks.
+    pub(crate) fn take_rows(&mut self) -> State {
+        let rows = std::mem::take(&mut self.state);
+        self.since.add(TABLES.iter().map(|table| table.digest(&rows)).sum());
+        rows
     }
 
     /// Computes the digest of the rows and compares it with the stored one.

@@ -29,6 +29,10 @@ pub trait File: Send + Sync {
     async fn size(&self) -> io::Result<u64>;
     /// Reads `len` bytes at `offset`, or fewer at the end of the file.
     async fn read_at(&self, offset: u64, len: usize) -> io::Result<Vec<u8>>;
+    /// Reads the next `len` bytes of a pipe, or fewer at its end. `None` for a file that has offsets.
+    async fn read_pipe(&self, _len: usize) -> io::Result<Option<Vec<u8>>> {
+        Ok(None)
+    }
     /// Writes all bytes at `offset`, and extends the file if necessary.
     async fn write_at(&self, offset: u64, bytes: Vec<u8>) -> io::Result<()>;
     /// Writes all earlier changes to the disk (`fdatasync`).

@@ -201,6 +201,19 @@ impl File for RealFile {
         .await
     }
 
+    async fn read_pipe(&self, len: usize) -> io::Result<Option<Vec<u8>>> {
+        let file = self.file.clone();
+        off_thread(move || {
+            if file.metadata()?.is_file() {
+                return Ok(None);
+            }
+            let mut bytes = Vec::with_capacity(len);
+            (&*file).take(len as u64).read_to_end(&mut bytes)?;
+            Ok(Some(bytes))
+        })
+        .await
+    }
+
     async fn write_at(&self, offset: u64, bytes: Vec<u8>) -> io::Result<()> {
         let file = self.file.clone();
         off_thread(move || platform::write_all_at(&file, &bytes, offset)).await

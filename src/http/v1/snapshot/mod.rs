@@ -1,0 +1,109 @@
+//! `/v1/snapshot`: saves and restores a backup of everything (guarantees.md R4).
+//!
+//! The file is never in memory as a whole. A download names its length first, so a client can tell if it breaks off. An
+//! upload is checked as it arrives, and nothing is written before its end. `transfer.rs` deals with slow clients.
+
+mod transfer;
+
+use axum::body::Body;
+use http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, EXPECT};
+use http::{HeaderMap, HeaderValue, Method, StatusCode};
+use hyper::body::Body as _;
+
+use crate::archive::{Capacity, Purpose};
+use crate::backup::{Decoder, Encoder};
+use crate::error::Error;
+use crate::http::parameters::FRESH;
+use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::server::reply;
+use crate::http::{Outcome, ServerCall};
+use crate::import::{Decoded, Note};
+use crate::limits;
+
+use transfer::Permits;
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/snapshot",
+        docs: "Returns a backup of the whole cluster, as one file.",
+        parameters: &[FRESH],
+        body: Content::Nothing,
+        needs: &[Right::Everything],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(save(call))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/snapshot",
+        docs: "Replaces the content of the cluster with a backup, ends all sessions, and lets no index go back.",
+        parameters: &[],
+        body: Content::Bytes("A backup, or a snapshot of Consul."),
+        needs: &[Right::Everything],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(restore(call, body))),
+    },
+];
+
+/// Bounds the backups and the restores that run at a time.
+pub(crate) struct Turns {
+    save: Permits,
+    restore: Permits,
+}
+
+impl Default for Turns {
+    fn default() -> Turns {
+        Turns { save: Permits::new(limits::SNAPSHOT_DOWNLOADS), restore: Permits::new(1) }
+    }
+}
+
+/// `GET /v1/snapshot`
+pub async fn save(call: ServerCall) -> Outcome {
+    let options = call.query.freshness()?;
+    let (store, permits) = (call.store.unchecked(), &call.edge.backups.save);
+    // The state is read after the wait, so it is not older than needed.
+    let permit = permits.acquire(store.world()).await?;
+    let answer = store.backup(&options).await?;
+    // Rights can have been removed during the wait.
+    call.store.authorizer_here(&call.caller)?;
+    let mut headers = reply::indexed(&answer);
+    let backup = answer.value.map(Box::new).ok_or_else(|| Error::Bug("a backup without a state".into()))?;
+    let encoder = Encoder::new(store.world(), backup, || {}).await?;
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-gzip"));
+    headers.insert(CONTENT_LENGTH, encoder.size.into());
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    Ok(reply::streamed(headers, transfer::send(store.world(), encoder, permits, permit)))
+}
+
+/// `PUT /v1/snapshot`. The gate has checked the token.
+pub async fn restore(call: ServerCall, mut body: Body) -> Outcome {
+    let store = call.store.unchecked();
+    let (world, capacity) = (store.world(), store.here(Capacity::of));
+    let declared = body.size_hint().lower();
+    let admitted = async {
+        capacity.check_file(declared)?;
+        call.edge.backups.restore.acquire(world).await
+    };
+    let _permit = match admitted.await {
+        Ok(permit) => permit,
+        Err(refusal) => {
+            // Reading would tell this client to send its body.
+            if !call.head.headers.contains_key(EXPECT) {
+                transfer::discard(world, body);
+            }
+            return Err(refusal.into());
+        }
+    };
+    let mut decoder = Decoder::new(world, Purpose::Restore(capacity));
+    if let Err(refusal) = transfer::receive(world, &mut body, &mut decoder).await {
+        transfer::discard(world, body);
+        return Err(refusal);
+    }
+    let Decoded { archive, report, .. } = decoder.finish().await?;
+    let revision = store.restore(archive).await?;
+    for (note, Note { count, .. }) in report.iter().flat_map(|report| &report.notes) {
+        tracing::warn!("the snapshot was Consul's: {count} {note}");
+    }
+    let headers = HeaderMap::from_iter([(reply::INDEX, revision.into())]);
+    Ok(reply::empty(StatusCode::OK, headers))
+}
