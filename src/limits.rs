@@ -433,6 +433,11 @@ pub(crate) const ENROLLMENT_READY: Duration = Duration::from_secs(30);
 
 /// The open requests on one HTTP/2 connection of a client, as in Go. A client then opens another one.
 pub(crate) const HTTP2_STREAMS: u32 = 250;
+/// Bytes of one request that its client may send before the server reads them.
+pub(crate) const HTTP2_STREAM_WINDOW: u32 = 128 * KIB as u32;
+/// The same for all requests of a connection. h2 counts 256 bytes for each small frame that is unread, and ends the
+/// connection at half of this. So it is 128 times [`ETCD_STREAM_WINDOW`]: a window full of the smallest messages fits.
+pub(crate) const HTTP2_CONNECTION_WINDOW: u32 = 8 * MIB as u32;
 /// The frames that such a connection collects for one write, and how long the answer to a ping waits for others.
 pub(crate) const HTTP2_WRITE_BUFFER: usize = 64 * KIB;
 pub(crate) const HTTP2_DELAYED_ACK: Duration = Duration::from_millis(20);
@@ -492,6 +497,9 @@ pub(crate) const PROXY_THREADS: usize = 8;
 
 /// Open calls on one connection. etcd's client sends all its calls over one.
 pub(crate) const ETCD_STREAMS: u32 = 4096;
+/// [`HTTP2_STREAM_WINDOW`] for a call. It is the least that HTTP/2 can rely on, and makes a burst of messages wait at its
+/// client.
+pub(crate) const ETCD_STREAM_WINDOW: u32 = 64 * KIB as u32;
 /// Connections from one address. One kube-apiserver holds about 60, and one more for each custom resource.
 pub(crate) const ETCD_CONNECTIONS_PER_CLIENT: usize = 2048;
 /// Eighths of the open files that its connections may take. They are part of [`HTTP_FILES`].

@@ -110,6 +110,7 @@ pub(super) struct Router {
 
 impl Answers for Router {
     const STREAMS: u32 = limits::ETCD_STREAMS;
+    const STREAM_WINDOW: u32 = limits::ETCD_STREAM_WINDOW;
     const PLAIN_HTTP2: bool = true;
 
     fn is_silent(uri: &Uri) -> bool {

@@ -1,7 +1,8 @@
 //! The service Watch: many watches on one stream, and reports of their progress (E2, E3).
 //!
 //! A report promises that all events up to its revision were sent. So it is made from the same state as those events,
-//! and joins the same queue behind them.
+//! and joins the same queue behind them. Some clients resume after the last header that they have seen, so every header
+//! of an open watch promises the same.
 //!
 //! Start with [`Watches::next`].
 
@@ -169,7 +170,9 @@ impl Watches {
         let options =
             Options { progress_notify: *progress_notify, prev_kv: *prev_kv, fragment: *fragment, is_filtered };
         self.open.insert(id, Open { watch, options, is_quiet: true, wakes, _counted: service.counters.open_watch() });
-        Ok(WatchResponse { header: service.header(revision), watch_id: id, ..WatchResponse::default() })
+        // The first change has revision 2.
+        let covered = start.map_or(revision, |start| revision.min((start - 1).max(1)));
+        Ok(WatchResponse { header: service.header(covered), watch_id: id, ..WatchResponse::default() })
     }
 
     /// Queues the next events of a watch, or its end. Returns whether it has nothing more in this state.
@@ -181,7 +184,14 @@ impl Watches {
                 for (events, fragment) in open.shown(&events) {
                     open.is_quiet = false;
                     service.counters.sent(events.len());
-                    let header = service.header(revision);
+                    let last = events.last().and_then(|event| event.kv.as_ref());
+                    let last = last.map_or(revision, |kv| kv.mod_revision.cast_unsigned());
+                    let header = service.header(match (fragment, is_complete) {
+                        // The next fragment can have more of the same revision.
+                        (true, _) => last - 1,
+                        (false, false) => last,
+                        (false, true) => revision,
+                    });
                     self.queue.push_back(WatchResponse {
                         header,
                         watch_id: id,

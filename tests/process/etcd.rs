@@ -102,7 +102,7 @@ fn a_watch_gets_the_compacted_revision_then_progress_then_the_end_of_a_lease() {
     let late = Vec::from_iter(etcd.watch(&[from(2)]).take(2));
     assert_eq!(
         late,
-        [json!({"header": "3", "created": true}), json!({"header": "3", "canceled": true, "compact_revision": "3"})]
+        [json!({"header": "1", "created": true}), json!({"header": "3", "canceled": true, "compact_revision": "3"})]
     );
     let mut watch = etcd.watch(&[from(3), json!({"progress_request": {}})]).skip(1);
     assert_eq!(

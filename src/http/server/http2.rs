@@ -125,6 +125,8 @@ async fn run_connection<R: Answers>(
     builder
         .auto_date_header(false)
         .max_concurrent_streams(R::STREAMS)
+        .initial_stream_window_size(R::STREAM_WINDOW)
+        .initial_connection_window_size(limits::HTTP2_CONNECTION_WINDOW)
         // A client that gives up its calls while the server stalls must keep its connection.
         .max_pending_accept_reset_streams(R::STREAMS as usize)
         .max_header_list_size(limits::MAX_HEAD as u32);

@@ -35,6 +35,8 @@ use crate::world::{BoxListener, BoxStream, World};
 pub(crate) trait Answers: Send + Sync + 'static {
     /// The open requests of one connection with HTTP/2.
     const STREAMS: u32 = limits::HTTP2_STREAMS;
+    /// The bytes of one of them that may be unread.
+    const STREAM_WINDOW: u32 = limits::HTTP2_STREAM_WINDOW;
     /// Whether clients may speak HTTP/2 without TLS.
     const PLAIN_HTTP2: bool = false;
 
