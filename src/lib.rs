@@ -30,6 +30,7 @@ pub use quorate_base::error;
 pub use quorate_client as client;
 pub use quorate_world::world;
 
+use quorate_cluster::budget;
 use quorate_state::{acl, convert, prepared_query};
 
 #[doc(hidden)]

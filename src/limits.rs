@@ -11,6 +11,12 @@ pub use quorate_cluster::limits::*;
 pub const MAX_VALUE: usize = 512 * KIB;
 /// Largest body of a transaction and of other JSON requests. `limits.txn_max_req_len` changes it.
 pub const MAX_BODY: usize = 512 * KIB;
+/// The memory that the objects and values of a body of up to [`MAX_BODY`] may take. More than 15,000 small objects fit.
+pub(crate) const MAX_DECODED_REQUEST: usize = 48 * MIB;
+/// The copies of a request's bytes on its way to the log: the command, its entry, and the frames of that.
+pub(crate) const REQUEST_COPIES: usize = 4;
+/// A wait counts once more for this many bytes of its keys or its URL, which it keeps several times.
+pub(crate) const WAIT_BYTES: usize = KIB;
 /// Longest request head (request line and headers). hyper answers a longer one with 431.
 pub const MAX_HEAD: usize = 32 * KIB;
 /// A client must send its whole request head within this time. Otherwise it is disconnected.
@@ -262,9 +268,9 @@ pub const DNS_FILES: usize = 1;
 /// Bytes of keys and values in the answer of one transaction.
 pub const MAX_TXN_ANSWER: usize = 32 * MIB;
 /// Bytes of complete answers that clients have not read yet, over all clients.
-pub const HELD_ANSWERS: usize = 256 * MIB;
+pub const HELD_ANSWERS: usize = ANSWER_BYTES;
 /// How long a large answer waits for room.
-pub const HELD_WAIT: Duration = Duration::from_secs(10);
+pub const HELD_WAIT: Duration = BUDGET_WAIT;
 
 // --- Tokens ----------------------------------------------------------------------------------------------------------
 
@@ -288,6 +294,9 @@ pub(crate) const ENFORCEMENT_RETRY: Duration = Duration::from_secs(1);
 pub const CARRIED_AT_ONCE: u32 = 16_384;
 /// Bytes of an answer that a client agent receives before its client has read the previous ones.
 pub const CARRIED_WINDOW: u32 = 1024 * 1024;
+/// The same for all requests and answers between an agent and a server. So much that those of stalled clients, and those
+/// that wait for their share, do not hold up the others.
+pub(crate) const CARRIED_CONNECTION_WINDOW: u32 = 1024 * CARRIED_WINDOW;
 /// Largest answer about one node that its agent reads. Enough for ten thousand checks with their output.
 pub const MAX_NODE_ANSWER: usize = 64 * MIB;
 /// A page of such an answer ends with the row that reaches this size. Small, because other calls wait behind it.
@@ -438,6 +447,8 @@ pub(crate) const HTTP2_STREAM_WINDOW: u32 = 128 * KIB as u32;
 /// The same for all requests of a connection. h2 counts 256 bytes for each small frame that is unread, and ends the
 /// connection at half of this. So it is 128 times [`ETCD_STREAM_WINDOW`]: a window full of the smallest messages fits.
 pub(crate) const HTTP2_CONNECTION_WINDOW: u32 = 8 * MIB as u32;
+/// How often in [`IDLE_TIMEOUT`] such a connection looks whether its client still reads.
+pub(crate) const HTTP2_IDLE_CHECKS: u32 = 20;
 /// The frames that such a connection collects for one write, and how long the answer to a ping waits for others.
 pub(crate) const HTTP2_WRITE_BUFFER: usize = 64 * KIB;
 pub(crate) const HTTP2_DELAYED_ACK: Duration = Duration::from_millis(20);
@@ -508,17 +519,18 @@ pub(crate) const ETCD_FILES: usize = 1;
 pub(crate) const MIN_ETCD_HISTORY_BYTES: i64 = 16 * MIB as i64;
 /// A request in JSON, whose bytes are in base64.
 pub(crate) const ETCD_JSON_REQUEST: usize = 3 * MIB;
-/// Large requests that have not arrived whole, all together. Each counts in units of [`ETCD_REQUEST_UNIT`].
-pub(crate) const ETCD_REQUEST_BYTES: usize = 512 * MIB;
-pub(crate) const ETCD_REQUEST_UNIT: usize = 16 * KIB;
+/// The memory of a decoded comparison or operation, with its copies and its result.
+pub(crate) const ETCD_OPERATION_BYTES: usize = KIB;
+/// The memory of a key in an answer or of an event before it is sent, beside the bytes of its key and its value.
+pub(crate) const ETCD_ROW_BYTES: usize = 320;
 /// Largest answer. etcd's client accepts no more.
 pub(crate) const ETCD_ANSWER: usize = i32::MAX as usize;
 /// An answer above this size is encoded on another thread.
 pub(crate) const ETCD_LONG_ANSWER: usize = 2 * MIB;
 /// Renewals of one stream that are under way.
 pub(crate) const ETCD_RENEWALS: usize = 64;
-/// Events that a stream of watches prepares ahead, to catch up for a report of progress.
-pub(crate) const ETCD_PREPARED_EVENTS: usize = 100_000;
+/// Bytes of the events that a stream of watches prepares ahead, to catch up for a report of progress.
+pub(crate) const ETCD_PREPARED_BYTES: usize = 32 * MIB;
 /// How often a quiet watch with `progress_notify` hears of progress, and how soon it notices a lost right.
 pub(crate) const ETCD_PROGRESS: Duration = Duration::from_secs(5);
 /// How often the port looks at its leader, its cache and its settings in the state.

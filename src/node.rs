@@ -327,7 +327,8 @@ async fn edges(
     });
     let mut etcd = None;
     if let Some(server) = &server {
-        let node = etcd::Node { store: carried.store()?, tokens: tokens.clone(), audit: audit.clone(), opened };
+        let (store, budgets) = (carried.store()?, carried.budgets()?);
+        let node = etcd::Node { store, budgets, tokens: tokens.clone(), audit: audit.clone(), opened };
         let started = Box::pin(etcd::start(world, node, config, protection.for_etcd(config).await?)).await?;
         http.report(started.metrics());
         // Weak, so that the checkpoint closes with its server.

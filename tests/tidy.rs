@@ -16,7 +16,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("crates/world", &["limits", "world", "tls"]),
     ("crates/api", &["limits", "text", "pattern", "hcl", "api", "filter"]),
     ("crates/state", &["limits", "state", "archive", "convert", "prepared_query", "acl", "import"]),
-    ("crates/cluster", &["limits", "storage", "rpc", "gossip", "raft", "leader", "store"]),
+    ("crates/cluster", &["limits", "budget", "storage", "rpc", "gossip", "raft", "leader", "store"]),
     (
         ".",
         &[

@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::alphabet::STANDARD;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use bytes::Bytes;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use crate::limits::MAX_ETCD_NESTED_OPERATIONS;
 
@@ -17,15 +17,49 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 
 /// A message, or a field of one. `names` are those of an enum, by their numbers.
 pub(crate) trait Json: Default + PartialEq {
-    fn to_json(&self, names: &[&str]) -> Value;
+    fn write_json(&self, sink: &mut dyn Sink, names: &[&str]);
     /// The error says what was expected.
     fn from_json(value: &Value, names: &[&str]) -> Result<Self, String>;
 }
 
-/// Adds a field to an object.
-pub(super) fn write<T: Json>(object: &mut Map<String, Value>, name: &str, field: &T, names: &[&str]) {
+/// Takes JSON: a text, or a number that only counts its bytes.
+pub(crate) trait Sink {
+    fn text(&mut self, text: &str);
+    fn base64(&mut self, bytes: &[u8]);
+
+    /// A text that needs no escapes.
+    fn quoted(&mut self, text: &str) {
+        ["\"", text, "\""].into_iter().for_each(|part| self.text(part));
+    }
+}
+
+impl Sink for String {
+    fn text(&mut self, text: &str) {
+        self.push_str(text);
+    }
+
+    fn base64(&mut self, bytes: &[u8]) {
+        BASE64.encode_string(bytes, self);
+    }
+}
+
+impl Sink for usize {
+    fn text(&mut self, text: &str) {
+        *self += text.len();
+    }
+
+    fn base64(&mut self, bytes: &[u8]) {
+        *self += bytes.len().div_ceil(3) * 4;
+    }
+}
+
+/// Adds a field to an object. `separator` comes before it, and is a comma afterwards.
+pub(super) fn write<T: Json>(sink: &mut dyn Sink, separator: &mut &str, name: &str, field: &T, names: &[&str]) {
     if *field != T::default() {
-        object.insert(name.into(), field.to_json(names));
+        sink.text(std::mem::replace(separator, ","));
+        sink.quoted(name);
+        sink.text(":");
+        field.write_json(sink, names);
     }
 }
 
@@ -47,8 +81,8 @@ pub(super) fn read<T: Json>(object: &Value, name: &str, names: &[&str]) -> Resul
 macro_rules! numbers {
     ($($number:ty)*) => {$(
         impl Json for $number {
-            fn to_json(&self, _: &[&str]) -> Value {
-                self.to_string().into()
+            fn write_json(&self, sink: &mut dyn Sink, _: &[&str]) {
+                sink.quoted(&self.to_string());
             }
 
             fn from_json(value: &Value, _: &[&str]) -> Result<Self, String> {
@@ -67,8 +101,11 @@ numbers!(i64 u64);
 
 /// Only enums have this type.
 impl Json for i32 {
-    fn to_json(&self, names: &[&str]) -> Value {
-        usize::try_from(*self).ok().and_then(|number| names.get(number)).map_or((*self).into(), |name| (*name).into())
+    fn write_json(&self, sink: &mut dyn Sink, names: &[&str]) {
+        match usize::try_from(*self).ok().and_then(|number| names.get(number)) {
+            Some(name) => sink.quoted(name),
+            None => sink.text(&self.to_string()),
+        }
     }
 
     fn from_json(value: &Value, names: &[&str]) -> Result<Self, String> {
@@ -79,8 +116,8 @@ impl Json for i32 {
 }
 
 impl Json for bool {
-    fn to_json(&self, _: &[&str]) -> Value {
-        (*self).into()
+    fn write_json(&self, sink: &mut dyn Sink, _: &[&str]) {
+        sink.text(if *self { "true" } else { "false" });
     }
 
     fn from_json(value: &Value, _: &[&str]) -> Result<Self, String> {
@@ -89,8 +126,8 @@ impl Json for bool {
 }
 
 impl Json for String {
-    fn to_json(&self, _: &[&str]) -> Value {
-        self.as_str().into()
+    fn write_json(&self, sink: &mut dyn Sink, _: &[&str]) {
+        sink.text(&Value::from(self.as_str()).to_string());
     }
 
     fn from_json(value: &Value, _: &[&str]) -> Result<Self, String> {
@@ -99,8 +136,10 @@ impl Json for String {
 }
 
 impl Json for Bytes {
-    fn to_json(&self, _: &[&str]) -> Value {
-        BASE64.encode(self).into()
+    fn write_json(&self, sink: &mut dyn Sink, _: &[&str]) {
+        sink.text("\"");
+        sink.base64(self);
+        sink.text("\"");
     }
 
     fn from_json(value: &Value, _: &[&str]) -> Result<Self, String> {
@@ -111,8 +150,11 @@ impl Json for Bytes {
 }
 
 impl<T: Json> Json for Option<T> {
-    fn to_json(&self, names: &[&str]) -> Value {
-        self.as_ref().map_or(Value::Null, |field| field.to_json(names))
+    fn write_json(&self, sink: &mut dyn Sink, names: &[&str]) {
+        match self {
+            Some(field) => field.write_json(sink, names),
+            None => sink.text("null"),
+        }
     }
 
     fn from_json(value: &Value, names: &[&str]) -> Result<Self, String> {
@@ -121,8 +163,8 @@ impl<T: Json> Json for Option<T> {
 }
 
 impl<T: Json> Json for Box<T> {
-    fn to_json(&self, names: &[&str]) -> Value {
-        T::to_json(self, names)
+    fn write_json(&self, sink: &mut dyn Sink, names: &[&str]) {
+        T::write_json(self, sink, names);
     }
 
     fn from_json(value: &Value, names: &[&str]) -> Result<Self, String> {
@@ -131,8 +173,13 @@ impl<T: Json> Json for Box<T> {
 }
 
 impl<T: Json> Json for Vec<T> {
-    fn to_json(&self, names: &[&str]) -> Value {
-        self.iter().map(|item| item.to_json(names)).collect()
+    fn write_json(&self, sink: &mut dyn Sink, names: &[&str]) {
+        sink.text("[");
+        for (number, item) in self.iter().enumerate() {
+            sink.text(if number == 0 { "" } else { "," });
+            item.write_json(sink, names);
+        }
+        sink.text("]");
     }
 
     fn from_json(value: &Value, names: &[&str]) -> Result<Self, String> {

@@ -10,44 +10,73 @@ use super::messages::{
     RangeRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
 };
 use super::status::{self, Code, Status};
+use super::transport::Answer;
+use crate::budget::Permit;
 use crate::limits;
 use crate::state::Key;
 use crate::state::etcd::{
-    Block, Change, Compare, KeyRange, KeyRow, Op, OpResult, Put, Query, Relation, Sort, Target, Txn,
+    Block, Change, Compare, KeyRange, KeyRow, Op, OpResult, Page, Put, Query, Relation, Sort, Target, Txn,
 };
 use crate::store::Consistency;
 use crate::store::etcd::Transacted;
 
-pub(super) async fn range(call: &Call, request: RangeRequest) -> Result<RangeResponse, Status> {
-    let (header, done) = one(call, RequestOp { request_range: Some(request.into()), ..RequestOp::default() }).await?;
-    Ok(RangeResponse { header, ..done.response_range.unwrap_or_default() })
+pub(super) async fn range(call: &Call, request: RangeRequest) -> Result<Answer<RangeResponse>, Status> {
+    let (header, done, permit) =
+        one(call, RequestOp { request_range: Some(request.into()), ..RequestOp::default() }).await?;
+    Ok(Answer(RangeResponse { header, ..done.response_range.unwrap_or_default() }, permit))
 }
 
-pub(super) async fn put(call: &Call, request: PutRequest) -> Result<PutResponse, Status> {
-    let (header, done) = one(call, RequestOp { request_put: Some(request.into()), ..RequestOp::default() }).await?;
-    Ok(PutResponse { header, ..done.response_put.unwrap_or_default() })
+pub(super) async fn put(call: &Call, request: PutRequest) -> Result<Answer<PutResponse>, Status> {
+    let (header, done, permit) =
+        one(call, RequestOp { request_put: Some(request.into()), ..RequestOp::default() }).await?;
+    Ok(Answer(PutResponse { header, ..done.response_put.unwrap_or_default() }, permit))
 }
 
-pub(super) async fn delete_range(call: &Call, request: DeleteRangeRequest) -> Result<DeleteRangeResponse, Status> {
-    let (header, done) =
+pub(super) async fn delete_range(
+    call: &Call,
+    request: DeleteRangeRequest,
+) -> Result<Answer<DeleteRangeResponse>, Status> {
+    let (header, done, permit) =
         one(call, RequestOp { request_delete_range: Some(request.into()), ..RequestOp::default() }).await?;
-    Ok(DeleteRangeResponse { header, ..done.response_delete_range.unwrap_or_default() })
+    Ok(Answer(DeleteRangeResponse { header, ..done.response_delete_range.unwrap_or_default() }, permit))
 }
 
-async fn one(call: &Call, operation: RequestOp) -> Result<(Option<ResponseHeader>, ResponseOp), Status> {
-    let mut done = txn(call, TxnRequest { success: vec![operation], ..TxnRequest::default() }).await?;
-    Ok((done.header, done.responses.pop().unwrap_or_default()))
+async fn one(
+    call: &Call,
+    operation: RequestOp,
+) -> Result<(Option<ResponseHeader>, ResponseOp, Option<Permit>), Status> {
+    let Answer(mut done, permit) = txn(call, TxnRequest { success: vec![operation], ..TxnRequest::default() }).await?;
+    Ok((done.header, done.responses.pop().unwrap_or_default(), permit))
 }
 
-pub(super) async fn txn(call: &Call, request: TxnRequest) -> Result<TxnResponse, Status> {
+pub(super) async fn txn(call: &Call, request: TxnRequest) -> Result<Answer<TxnResponse>, Status> {
     let mut txn = Txn::default();
     add_block(&mut txn, &request)?;
     let consistency = consistency(&request);
-    let Transacted { revision, results } = call.service.keys.transact(&call.caller, txn, consistency).await?;
+    let is_keys_only = |own: &RequestOp| own.request_range.as_ref().is_some_and(|range| range.keys_only);
+    let has_values = !request.success.iter().chain(&request.failure).all(is_keys_only);
+    let size = |results: &[OpResult]| results.iter().map(|result| answer_size(result, has_values)).sum();
+    let (Transacted { revision, results }, permit) =
+        call.service.keys.transact_charged((&call.caller, &call.account), txn, consistency, &size).await?;
     let mut results = results.into_iter();
     let done =
         results.next().and_then(|own| response(&RequestOp::default(), Some(&request), own, &mut results).response_txn);
-    Ok(TxnResponse { header: call.service.header(revision), ..done.unwrap_or_default() })
+    Ok(Answer(TxnResponse { header: call.service.header(revision), ..done.unwrap_or_default() }, Some(permit)))
+}
+
+/// The memory of a result until it is sent. Base64 makes bytes larger by a third.
+fn answer_size(result: &OpResult, has_values: bool) -> usize {
+    let size = |key: usize, row: &KeyRow| {
+        limits::ETCD_ROW_BYTES + 3 * key + if has_values { row.value.len() / 3 * 4 } else { 0 }
+    };
+    limits::ETCD_ROW_BYTES
+        + match result {
+            OpResult::Range { page: Page { rows, .. }, .. } | OpResult::Delete { old: rows, .. } => {
+                rows.iter().map(|(key, row)| size(key.as_bytes().len(), row)).sum()
+            }
+            OpResult::Put { old, .. } => old.as_ref().map_or(0, |row| size(0, row)),
+            OpResult::Txn { .. } => 0,
+        }
 }
 
 pub(super) async fn compact(call: &Call, request: CompactionRequest) -> Result<HeaderOnly, Status> {

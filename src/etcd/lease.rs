@@ -10,8 +10,8 @@ use super::messages::{
     Empty, HeaderOnly, LeaseGrantRequest, LeaseId, LeaseLeasesResponse, LeaseResponse, LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse,
 };
+use super::requests::Requests;
 use super::status::{self, Status};
-use super::transport::Requests;
 use crate::limits;
 use crate::state::etcd::Change;
 use crate::store::etcd::LeaseStatus;
@@ -36,8 +36,8 @@ pub(super) async fn revoke(call: &Call, LeaseId { id }: LeaseId) -> Result<Heade
 /// A client renews all its leases on one stream, so several renewals share a round of the majority.
 pub(super) fn keep_alive(call: &Call, requests: Requests) -> Response<Body> {
     let (format, own) = (requests.format, call.clone());
-    let ids = stream::try_unfold(requests, |mut requests| async {
-        Ok::<_, Status>(requests.next::<LeaseId>().await?.map(|LeaseId { id }| (id, requests)))
+    let ids = stream::try_unfold((requests, call.clone()), |(mut requests, call)| async {
+        Ok::<_, Status>(requests.next::<LeaseId>(&call).await?.map(|LeaseId { id }| (id, (requests, call))))
     });
     format.stream(call, ids.map_ok(move |id| renew(own.clone(), id)).try_buffered(limits::ETCD_RENEWALS).boxed())
 }

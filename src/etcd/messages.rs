@@ -4,9 +4,9 @@
 //! are the same. Fields that nothing here reads or writes are left out.
 
 use bytes::Bytes;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
-use super::json::{self, Json};
+use super::json::{self, Json, Sink};
 
 /// A field is `NUMBER name as "name in JSON": Type = (its kind for prost) [the names of an enum]`.
 macro_rules! messages {
@@ -18,10 +18,11 @@ macro_rules! messages {
 
         #[allow(unused_mut, unused_variables, reason = "one message has no fields")]
         impl Json for $name {
-            fn to_json(&self, _: &[&str]) -> Value {
-                let mut object = Map::new();
-                $(json::write(&mut object, [$($json,)? stringify!($field)][0], &self.$field, &[$($(stringify!($variant)),*)?]);)*
-                object.into()
+            fn write_json(&self, sink: &mut dyn Sink, _: &[&str]) {
+                let mut separator = "";
+                sink.text("{");
+                $(json::write(sink, &mut separator, [$($json,)? stringify!($field)][0], &self.$field, &[$($(stringify!($variant)),*)?]);)*
+                sink.text("}");
             }
 
             fn from_json(value: &Value, _: &[&str]) -> Result<Self, String> {

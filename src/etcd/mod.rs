@@ -3,8 +3,8 @@
 //! It holds none of the cluster's data, and decides about no right: [`EtcdStore`] does. Connections are accepted and
 //! limited by the code of the HTTP API.
 //!
-//! Start with the table of calls in `router.rs`. `transport.rs` has what differs between gRPC and JSON. `kv.rs`,
-//! `watch.rs`, `lease.rs` and `cluster.rs` have the handlers.
+//! Start with the table of calls in `router.rs`. `requests.rs` and `transport.rs` have what differs between gRPC and JSON.
+//! `kv.rs`, `watch.rs`, `lease.rs` and `cluster.rs` have the handlers.
 
 pub(crate) mod client;
 mod cluster;
@@ -13,6 +13,7 @@ mod kv;
 mod lease;
 pub(crate) mod messages;
 mod metrics;
+mod requests;
 mod router;
 mod status;
 mod transport;
@@ -24,21 +25,24 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use tokio::sync::{Semaphore, watch as channel};
+use tokio::sync::watch as channel;
 use uuid::Uuid;
 
 use self::messages::ResponseHeader;
 use self::metrics::Counters;
 use self::router::Router;
+use self::status::Status;
+use crate::acl::{Access, Authorizer, Resource};
 use crate::agent::tokens::Tokens;
+use crate::budget::{Account, Budgets};
 use crate::config::{Config, Etcd};
 use crate::error::{Error, Result};
-use crate::http::{Acceptor, Held, Tls};
+use crate::http::{Acceptor, Tls};
 use crate::limits;
 use crate::seats::{Seats, affordable};
 use crate::secret::Secret;
 use crate::store::etcd::EtcdStore;
-use crate::store::{AuthorizedStore, Caller, Store};
+use crate::store::{AuthorizedStore, Caller, Confirm, Store};
 use crate::telemetry::audit::Audit;
 use crate::telemetry::metrics::Metric;
 use crate::tls;
@@ -47,6 +51,7 @@ use crate::world::World;
 /// The server that is served.
 pub(crate) struct Node {
     pub store: AuthorizedStore,
+    pub budgets: Arc<Budgets>,
     pub tokens: Arc<Tokens>,
     pub audit: Option<Audit>,
     /// No connection is accepted until its sender is dropped.
@@ -73,9 +78,6 @@ struct Service {
     allowed_hosts: Vec<String>,
     /// Why streams must end, if they must.
     health: channel::Sender<Health>,
-    /// The room for requests that have not arrived whole, and for answers that clients have not read.
-    requests: Arc<Semaphore>,
-    answers: Held,
     counters: Counters,
 }
 
@@ -91,6 +93,7 @@ enum Health {
 struct Call {
     service: Arc<Service>,
     caller: Caller,
+    account: Account,
     /// The metadata `hasleader`: the client would rather ask another server than wait for a leader.
     requires_leader: bool,
 }
@@ -117,8 +120,6 @@ pub(crate) async fn start(world: &World, node: Node, config: &Config, tls: Optio
         names: (identity.name.into(), identity.datacenter.into()),
         allowed_hosts: config.allowed_hosts.clone(),
         health: channel::Sender::new(Health::Serving),
-        requests: Arc::new(Semaphore::new(limits::ETCD_REQUEST_BYTES / limits::ETCD_REQUEST_UNIT)),
-        answers: Held::default(),
         counters: Counters::default(),
     });
     let addrs = Vec::from_iter(listeners.iter().map(|(addr, _)| *addr));
@@ -143,7 +144,8 @@ pub(crate) async fn start(world: &World, node: Node, config: &Config, tls: Optio
         let (world, router, stopping, seats) = (world.clone(), router.clone(), stopping.clone(), seats.clone());
         // With TLS, a browser has checked the name of the host.
         let loopback = is_loopback && tls.is_none();
-        Acceptor { world, router, stopping, seats, loopback, tls }.spawn(listener, Some(node.opened.clone()));
+        let budgets = node.budgets.clone();
+        Acceptor { world, router, stopping, seats, budgets, loopback, tls }.spawn(listener, Some(node.opened.clone()));
     }
     Ok(Server { addrs, service, acceptor, stop })
 }
@@ -196,6 +198,15 @@ impl Server {
         self.stop.send_replace(true);
         // Every connection's task holds a receiver.
         self.stop.closed().await;
+    }
+}
+
+impl Call {
+    /// Refuses a client that may not even read one key, in the words of any other refusal.
+    async fn demand_any_right(&self) -> Result<(), Status> {
+        let may = |authorizer: &Authorizer| authorizer.rights().demand_any(Resource::EtcdKey, Access::Read);
+        let caller = self.caller.clone().confirming(Confirm::IfPossible);
+        Ok(self.service.keys.authorized().authorize(&caller, &may).await.map(drop)?)
     }
 }
 

@@ -8,11 +8,13 @@ use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::request::Parts;
 use http::{Method, Request, Response, StatusCode, Uri};
 
+use super::requests::{self, DecodedSize, Requests};
 use super::status::{self, Code, Status};
-use super::transport::{Format, GRPC, Requests};
+use super::transport::{Format, GRPC};
 use super::{Call, Service, cluster, kv, lease, watch};
 use crate::acl::{Bearer, Purpose};
-use crate::http::{Answers, Client, refuse_browser};
+use crate::budget::Resource;
+use crate::http::{Answers, Client, holding, refuse_browser};
 use crate::limits;
 use crate::secret::Secret;
 use crate::store::Caller;
@@ -25,6 +27,7 @@ pub(super) struct Route {
     pub name: &'static str,
     /// The paths of the gateway, after `/v3/`.
     gateway: &'static [&'static str],
+    decoded_size: DecodedSize,
     handler: Handler,
 }
 
@@ -37,14 +40,18 @@ enum Handler {
 
 macro_rules! unary {
     ($name:literal, $gateway:expr, $handler:path) => {
+        unary!($name, $gateway, $handler, requests::FLAT)
+    };
+    ($name:literal, $gateway:expr, $handler:path, $decoded_size:expr) => {
         Route {
             name: $name,
             gateway: &$gateway,
-            handler: Handler::Unary(|call, requests| {
-                let format = requests.format;
-                Box::pin(
-                    async move { format.answer(&call.service, $handler(call, requests.one().await?).await?).await },
-                )
+            decoded_size: $decoded_size,
+            handler: Handler::Unary(|call, mut requests| {
+                Box::pin(async move {
+                    let answer = $handler(call, requests.one(call).await?).await?;
+                    requests.format.answer(call, answer.into()).await
+                })
             }),
         }
     };
@@ -53,13 +60,23 @@ macro_rules! unary {
 pub(super) static ROUTES: [Route; 16] = [
     unary!("KV/Range", ["kv/range"], kv::range),
     unary!("KV/Put", ["kv/put"], kv::put),
-    unary!("KV/Txn", ["kv/txn"], kv::txn),
+    unary!("KV/Txn", ["kv/txn"], kv::txn, requests::TXN),
     unary!("KV/DeleteRange", ["kv/deleterange"], kv::delete_range),
     unary!("KV/Compact", ["kv/compaction"], kv::compact),
-    Route { name: "Watch/Watch", gateway: &["watch"], handler: Handler::Stream(watch::serve) },
+    Route {
+        name: "Watch/Watch",
+        gateway: &["watch"],
+        decoded_size: requests::WATCH,
+        handler: Handler::Stream(watch::serve),
+    },
     unary!("Lease/LeaseGrant", ["lease/grant"], lease::grant),
     unary!("Lease/LeaseRevoke", ["lease/revoke", "kv/lease/revoke"], lease::revoke),
-    Route { name: "Lease/LeaseKeepAlive", gateway: &["lease/keepalive"], handler: Handler::Stream(lease::keep_alive) },
+    Route {
+        name: "Lease/LeaseKeepAlive",
+        gateway: &["lease/keepalive"],
+        decoded_size: requests::FLAT,
+        handler: Handler::Stream(lease::keep_alive),
+    },
     unary!("Lease/LeaseTimeToLive", ["lease/timetolive", "kv/lease/timetolive"], lease::time_to_live),
     unary!("Lease/LeaseLeases", ["lease/leases", "kv/lease/leases"], lease::leases),
     unary!("Cluster/MemberList", ["cluster/member/list"], cluster::members),
@@ -136,7 +153,7 @@ impl Answers for Router {
             service.audit.as_ref().map(|audit| (audit, head.uri.path().to_owned(), service.world.clock.now()));
         // A watch would keep the buffer that they are in.
         drop(head);
-        let answer = serve(&call, &ROUTES[place], Requests::new(service.clone(), format, body)).await;
+        let answer = serve(&call, &ROUTES[place], Requests::new(format, ROUTES[place].decoded_size, body)).await;
         service.counters.count(place, answer.is_ok());
         if let Some((audit, path, began)) = audited {
             note(audit, &call, path, began, answer.as_ref().map_or_else(Status::http, |_| StatusCode::OK));
@@ -161,7 +178,9 @@ impl Router {
         let (agent, datacenter) = service.names.clone();
         let requires_leader = metadata("hasleader").or_else(|| metadata("grpc-metadata-hasleader"));
         let requires_leader = requires_leader.is_some_and(|value| value == "true");
-        Call { caller: Caller::client(token, Some(client.address), agent, datacenter), service, requires_leader }
+        let caller = Caller::client(token, Some(client.address), agent, datacenter);
+        let account = client.connection.account(service.keys.authorized().client(&caller));
+        Call { caller, account, service, requires_leader }
     }
 }
 
@@ -169,14 +188,17 @@ async fn serve(call: &Call, route: &Route, requests: Requests) -> Result<Respons
     if call.requires_leader && !call.service.store().knows_leader() {
         return Err(status::NO_LEADER);
     }
+    // A call keeps its token.
+    let open = call.account.acquire_now(Resource::Streams, 1 + call.caller.token().len() / limits::UNCOUNTED_BYTES)?;
     let authorized = call.service.keys.authorized();
     if authorized.access().is_on() {
         Box::pin(authorized.wait_for_token(&call.caller)).await?;
     }
-    match route.handler {
-        Handler::Unary(handler) => handler(call, requests).await,
-        Handler::Stream(handler) => Ok(handler(call, requests)),
-    }
+    let response = match route.handler {
+        Handler::Unary(handler) => handler(call, requests).await?,
+        Handler::Stream(handler) => handler(call, requests),
+    };
+    Ok(holding(response, open).map(Body::new))
 }
 
 /// Answers what is no call.

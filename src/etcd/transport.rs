@@ -1,27 +1,27 @@
-//! Reads requests and writes answers, as gRPC or as JSON. Handlers see only messages.
+//! Writes answers, as gRPC or as JSON. Handlers see only messages.
 //!
 //! gRPC puts five bytes before each message, and the status into trailers. The gateway has one JSON document for each
 //! message, and wraps those of a stream in `{"result": …}`.
 
 use std::convert::Infallible;
-use std::sync::Arc;
 
 use axum::body::Body;
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt};
 use http::header::{CONNECTION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue, Response};
-use http_body_util::{BodyExt, StreamBody};
+use http_body_util::StreamBody;
 use hyper::body::Frame;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
-use serde_json::{Value, json};
-use tokio::sync::OwnedSemaphorePermit;
+use serde_json::json;
 
 use super::json::Json;
 use super::status::{self, Code, Status};
 use super::{Call, Health, Service};
+use crate::budget::{Permit, Resource};
 use crate::error::Error;
+use crate::http::with_permit;
 use crate::limits;
 
 pub(super) const GRPC: &str = "application/grpc";
@@ -39,105 +39,6 @@ pub(super) enum Format {
     Json,
 }
 
-/// The messages that a client sends in one call.
-pub(super) struct Requests {
-    service: Arc<Service>,
-    pub format: Format,
-    body: Body,
-    has_ended: bool,
-    buffer: BytesMut,
-    /// The room that the buffer takes.
-    room: Vec<OwnedSemaphorePermit>,
-}
-
-fn malformed(why: impl std::fmt::Display) -> Status {
-    // The path of a nested field can be long, and the cause comes last.
-    let why = why.to_string();
-    let why = &why[why.ceil_char_boundary(why.len().saturating_sub(200))..];
-    Status::new(Code::InvalidArgument, format!("the request is malformed: {why}"))
-}
-
-impl Requests {
-    pub fn new(service: Arc<Service>, format: Format, body: Body) -> Requests {
-        let (buffer, room) = Default::default();
-        Requests { service, format, body, has_ended: false, buffer, room }
-    }
-
-    /// The only message of a call.
-    pub async fn one<M: Message>(mut self) -> Result<M, Status> {
-        let (service, format) = (self.service.clone(), self.format);
-        match service.world.timeout(limits::BODY_TIMEOUT, self.next()).await {
-            None => Err(Status::new(Code::DeadlineExceeded, "the request has not arrived in time")),
-            Some(Ok(None)) if format == Format::Grpc => Err(malformed("it has no message")),
-            Some(message) => message.map(Option::unwrap_or_default),
-        }
-    }
-
-    /// The next message. `None` when the client has closed its side. Dropping the future loses nothing.
-    pub async fn next<M: Message>(&mut self) -> Result<Option<M>, Status> {
-        match self.format {
-            Format::Grpc => self.next_frame().await?.map(|bytes| M::decode(bytes).map_err(malformed)).transpose(),
-            Format::Json => {
-                let Some(document) = self.next_document().await? else { return Ok(None) };
-                let message = M::from_json(&document, &[]).map_err(malformed)?;
-                if message.encoded_len() > limits::MAX_ETCD_REQUEST {
-                    Err(status::TOO_LARGE)
-                } else {
-                    Ok(Some(message))
-                }
-            }
-        }
-    }
-
-    async fn next_frame(&mut self) -> Result<Option<Bytes>, Status> {
-        loop {
-            if let Some(&[is_compressed, a, b, c, d]) = self.buffer.first_chunk() {
-                let length = u32::from_be_bytes([a, b, c, d]) as usize;
-                if is_compressed != 0 {
-                    return Err(Status::new(Code::Unimplemented, "compressed requests are not supported"));
-                } else if length > limits::MAX_ETCD_REQUEST {
-                    return Err(status::TOO_LARGE);
-                } else if self.buffer.len() >= PREFIX + length {
-                    self.buffer.advance(PREFIX);
-                    let message = self.buffer.split_to(length).freeze();
-                    if self.buffer.is_empty() {
-                        (self.buffer, self.room) = Default::default();
-                    }
-                    return Ok(Some(message));
-                }
-            }
-            if !self.receive().await? {
-                return if self.buffer.is_empty() { Ok(None) } else { Err(malformed("it ends inside a message")) };
-            }
-        }
-    }
-
-    /// The gateway reads the whole body first.
-    async fn next_document(&mut self) -> Result<Option<Value>, Status> {
-        while self.receive().await? {
-            if self.buffer.len() > limits::ETCD_JSON_REQUEST {
-                return Err(status::TOO_LARGE);
-            }
-        }
-        let mut documents = serde_json::Deserializer::from_slice(&self.buffer).into_iter();
-        let (document, length) = (documents.next().transpose().map_err(malformed)?, documents.byte_offset());
-        self.buffer.advance(length);
-        Ok(document)
-    }
-
-    /// Adds to the buffer. `false` at the end of the body.
-    async fn receive(&mut self) -> Result<bool, Status> {
-        let frame = if self.has_ended { None } else { self.body.frame().await };
-        self.has_ended = frame.is_none();
-        let Some(frame) = frame else { return Ok(false) };
-        self.buffer.extend_from_slice(&frame.map_err(|_| malformed("it ends early"))?.into_data().unwrap_or_default());
-        while self.room.len() < self.buffer.len() / limits::ETCD_REQUEST_UNIT {
-            self.room.push(self.service.requests.clone().try_acquire_owned().map_err(|_| status::TOO_MANY_REQUESTS)?);
-        }
-        Ok(true)
-    }
-}
-
 /// A message as gRPC sends it.
 pub(super) fn frame(message: &impl prost::Message, length: usize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(PREFIX + length);
@@ -147,22 +48,32 @@ pub(super) fn frame(message: &impl prost::Message, length: usize) -> Vec<u8> {
     bytes
 }
 
-/// Encoded bytes, which keep their room until they are sent.
-struct Reserved {
-    bytes: Vec<u8>,
-    _room: OwnedSemaphorePermit,
-}
+/// The answer of a call, and its permit if the handler has needed that to make it.
+pub(super) struct Answer<M>(pub M, pub Option<Permit>);
 
-impl AsRef<[u8]> for Reserved {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
+impl<M: Message> From<M> for Answer<M> {
+    fn from(message: M) -> Self {
+        Answer(message, None)
     }
 }
 
+/// What a message of the gateway stands between, in a call with one and in a stream.
+const BARE: [&str; 2] = ["", ""];
+const LINE: [&str; 2] = ["{\"result\":", "}\n"];
+
 impl Format {
     /// The answer of a call with one message.
-    pub async fn answer<M: Message>(self, service: &Service, message: M) -> Result<Response<Body>, Status> {
-        let bytes = self.encode(service, message, |document| document.to_string()).await?;
+    pub async fn answer<M: Message>(
+        self,
+        call: &Call,
+        Answer(message, reserved): Answer<M>,
+    ) -> Result<Response<Body>, Status> {
+        let length = self.length(&message, BARE)?;
+        let permit = match reserved {
+            Some(reserved) => reserved,
+            None => call.account.acquire_queued(Resource::Answers, length).await?,
+        };
+        let bytes = self.encode(&call.service, (message, length), BARE, permit).await?;
         Ok(self.respond(match self {
             Format::Json => Body::from(bytes),
             Format::Grpc => body(stream::iter([Frame::data(bytes), Frame::trailers(trailers(None))])),
@@ -170,19 +81,29 @@ impl Format {
     }
 
     /// The answer of a call with many messages. It ends with the first error, when the server stops, or without a
-    /// leader if the client requires one. A message is made only when the client has room for it.
+    /// leader if the client requires one. A message is made only when the client has room for it, however long that
+    /// takes.
     pub fn stream<M: Message>(self, call: &Call, messages: BoxStream<'static, Result<M, Status>>) -> Response<Body> {
-        let open = Some((call.service.clone(), messages.take_until(Box::pin(interrupted(call)))));
+        let encoded = stream::unfold(
+            (call.service.clone(), call.account.clone(), messages),
+            move |(service, account, mut messages)| async move {
+                let message = messages.next().await?;
+                let bytes = async {
+                    let message = message?;
+                    let length = self.length(&message, LINE)?;
+                    let permit = account.acquire_eventually(Resource::Answers, length).await;
+                    self.encode(&service, (message, length), LINE, permit).await
+                };
+                Some((bytes.await, (service, account, messages)))
+            },
+        );
+        let open = Some(encoded.boxed().take_until(Box::pin(interrupted(call))));
         let frames = stream::unfold(open, move |open| async move {
-            let (service, mut messages) = open?;
-            let line = |document| format!("{}\n", json!({"result": document}));
-            let end = match messages.next().await {
-                Some(Ok(message)) => match self.encode(&service, message, line).await {
-                    Ok(bytes) => return Some((Frame::data(bytes), Some((service, messages)))),
-                    Err(status) => Some(status),
-                },
+            let mut encoded = open?;
+            let end = match encoded.next().await {
+                Some(Ok(bytes)) => return Some((Frame::data(bytes), Some(encoded))),
                 Some(Err(status)) => Some(status),
-                None => messages.take_result(),
+                None => encoded.take_result(),
             };
             Some((self.last_frame(end)?, None))
         });
@@ -222,27 +143,46 @@ impl Format {
         response
     }
 
+    /// The bytes of a message, without the prefix of gRPC.
+    fn length<M: Message>(self, message: &M, [before, after]: [&str; 2]) -> Result<usize, Status> {
+        let length = match self {
+            Format::Grpc => message.encoded_len(),
+            Format::Json => {
+                let mut length = before.len() + after.len();
+                message.write_json(&mut length, &[]);
+                length
+            }
+        };
+        if length > limits::ETCD_ANSWER {
+            return Err(Status::new(Code::ResourceExhausted, "the answer is larger than 2 GiB: read it with a limit"));
+        }
+        Ok(length)
+    }
+
     /// A message shares its values with the state, so it takes their memory only from here on.
     async fn encode<M: Message>(
         self,
         service: &Service,
-        message: M,
-        text: fn(Value) -> String,
+        (message, length): (M, usize),
+        [before, after]: [&'static str; 2],
+        permit: Permit,
     ) -> Result<Bytes, Status> {
-        let length = message.encoded_len();
-        if length > limits::ETCD_ANSWER {
-            return Err(Status::new(Code::ResourceExhausted, "the answer is larger than 2 GiB: read it with a limit"));
+        // The work continues if the client leaves, so it holds the permit.
+        let encode = move || {
+            let bytes = match self {
+                Format::Grpc => frame(&message, length),
+                Format::Json => {
+                    let mut text = String::with_capacity(length) + before;
+                    message.write_json(&mut text, &[]);
+                    (text + after).into_bytes()
+                }
+            };
+            with_permit(bytes.into(), permit)
+        };
+        match length > limits::ETCD_LONG_ANSWER {
+            true => Ok(service.world.blocking(encode).await.map_err(|lost| Error::Retry(lost.to_string()))?),
+            false => Ok(encode()),
         }
-        let encode = move || match self {
-            Format::Grpc => frame(&message, length),
-            Format::Json => text(message.to_json(&[])).into_bytes(),
-        };
-        let Some(room) = service.answers.reserve(&service.world, length).await? else { return Ok(encode().into()) };
-        let bytes = match length > limits::ETCD_LONG_ANSWER {
-            true => service.world.blocking(encode).await.map_err(|lost| Error::Retry(lost.to_string()))?,
-            false => encode(),
-        };
-        Ok(Bytes::from_owner(Reserved { bytes, _room: room }))
     }
 }
 

@@ -21,9 +21,11 @@ use prost::Message;
 use super::kv::key_value;
 use super::messages::{self, KeyValue, WatchCreateRequest, WatchRequest, WatchResponse};
 use super::metrics::OpenWatch;
+use super::requests::Requests;
 use super::status::{self, Code, Status};
-use super::transport::Requests;
+use super::transport::Format;
 use super::{Call, Service};
+use crate::budget::{Permit, Resource};
 use crate::limits;
 use crate::state::State;
 use crate::state::etcd::{Event, KeyRange};
@@ -49,6 +51,9 @@ pub(super) fn serve(call: &Call, requests: Requests) -> Response<Body> {
         next_id: 0,
         tick,
         owes_progress: false,
+        queued: Permit::default(),
+        is_unchecked: format == Format::Grpc && call.service.keys.authorized().access().is_on(),
+        end: None,
     };
     let responses = stream::unfold(Box::new(watches), |mut watches| async { Some((watches.next().await, watches)) });
     format.stream(call, responses.boxed())
@@ -68,6 +73,12 @@ struct Watches {
     tick: Sleep,
     /// Whether a request for progress is not answered yet.
     owes_progress: bool,
+    /// For the events in the queue, and in the last message.
+    queued: Permit,
+    /// Whether the client may have no right at all, and can still send more.
+    is_unchecked: bool,
+    /// What ends the stream once the queue is empty.
+    end: Option<Status>,
 }
 
 struct Open {
@@ -77,6 +88,7 @@ struct Open {
     is_quiet: bool,
     wakes: AbortHandle,
     _counted: OpenWatch,
+    _permit: Permit,
 }
 
 struct Options {
@@ -95,34 +107,61 @@ impl Drop for Open {
 
 impl Watches {
     async fn next(&mut self) -> Result<WatchResponse, Status> {
-        let service = self.call.service.clone();
         loop {
+            if self.queue.is_empty() {
+                self.queued = Permit::default();
+                self.end.take().map_or(Ok(()), Err)?;
+            }
             if self.queue.is_empty() && self.owes_progress {
-                service.store().here(|state| self.report_progress(state));
+                self.prepare(Watches::report_progress).await;
+            }
+            // A stream that is not read stops reading, and its requests pile up. That is not for strangers to cause.
+            if !self.queue.is_empty() && std::mem::take(&mut self.is_unchecked) {
+                self.end = Box::pin(self.call.demand_any_right()).await.err();
+                self.requests.take_if(|_| self.end.is_some());
             }
             if let Some(response) = self.queue.pop_front() {
                 return Ok(response);
             }
             let request = async {
                 match &mut self.requests {
-                    Some(requests) => requests.next::<WatchRequest>().await,
+                    Some(requests) => requests.next::<WatchRequest>(&self.call).await,
                     None => std::future::pending().await,
                 }
             };
             tokio::select! {
                 biased;
-                () = &mut self.tick => service.store().here(|state| self.notify_quiet(state)),
+                () = &mut self.tick => self.prepare(Watches::notify_quiet).await,
                 request = request => match request? {
                     Some(request) => Box::pin(self.handle(request)).await?,
                     None => self.requests = None,
                 },
                 Some(id) = self.wakes.next() => {
-                    if !service.store().here(|state| self.advance(id, state)) {
+                    if !self.prepare(|this, state| this.advance(id, state)).await {
                         yield_now().await;
                     }
                 }
             }
         }
+    }
+
+    /// Fills the empty queue from the newest state, once the client has room for events.
+    async fn prepare<T>(&mut self, fill: impl FnOnce(&mut Watches, &State) -> T) -> T {
+        self.call.account.room(Resource::Decoded).await;
+        let filled = self.call.service.clone().store().here(|state| fill(self, state));
+        self.queued = self.call.account.charge(Resource::Decoded, self.queued_bytes(0));
+        filled
+    }
+
+    /// The memory of the queue from a position on. Events share their values with the history.
+    fn queued_bytes(&self, from: usize) -> usize {
+        let rows = self.queue.range(from..).flat_map(|response| &response.events).flat_map(|event| &event.kv);
+        rows.map(|row| limits::ETCD_ROW_BYTES + 2 * row.key.len()).sum()
+    }
+
+    /// Whether no further watch may add to a queue with so many bytes.
+    fn is_full(&self, prepared: usize) -> bool {
+        prepared > 0 && prepared > self.call.account.available(Resource::Decoded).min(limits::ETCD_PREPARED_BYTES)
     }
 
     async fn handle(&mut self, request: WatchRequest) -> Result<(), Status> {
@@ -154,7 +193,9 @@ impl Watches {
         if request.watch_id != 0 && (request.watch_id == NO_WATCH || self.open.contains_key(&request.watch_id)) {
             return Err(Status::new(Code::InvalidArgument, "mvcc: duplicate watch ID provided on the WatchStream"));
         }
-        let Call { service, caller, .. } = &self.call;
+        let Call { service, caller, account, .. } = &self.call;
+        let kept = request.key.len() + request.range_end.len();
+        let _permit = account.acquire_now(Resource::Waits, 1 + kept / limits::WAIT_BYTES)?;
         let start = Some(request.start_revision).filter(|start| *start != 0);
         let start = start.map(u64::try_from).transpose().map_err(|_| status::COMPACTED)?;
         let (watch, revision) = service.keys.watch(caller, range, start).await?;
@@ -169,7 +210,10 @@ impl Watches {
         let is_filtered = [PUT, DELETE].map(|kind| filters.contains(&kind));
         let options =
             Options { progress_notify: *progress_notify, prev_kv: *prev_kv, fragment: *fragment, is_filtered };
-        self.open.insert(id, Open { watch, options, is_quiet: true, wakes, _counted: service.counters.open_watch() });
+        self.open.insert(
+            id,
+            Open { watch, options, is_quiet: true, wakes, _counted: service.counters.open_watch(), _permit },
+        );
         // The first change has revision 2.
         let covered = start.map_or(revision, |start| revision.min((start - 1).max(1)));
         Ok(WatchResponse { header: service.header(covered), watch_id: id, ..WatchResponse::default() })
@@ -218,10 +262,10 @@ impl Watches {
         let (revision, mut prepared) = (state.etcd().revision(), 0);
         for id in Vec::from_iter(self.open.keys().copied()) {
             let before = self.queue.len();
-            if prepared > limits::ETCD_PREPARED_EVENTS || !self.advance(id, state) {
+            if self.is_full(prepared) || !self.advance(id, state) {
                 return;
             }
-            prepared += self.queue.range(before..).map(|response| response.events.len()).sum::<usize>();
+            prepared += self.queued_bytes(before);
         }
         self.owes_progress = false;
         // The client would resume such a watch too early.
@@ -236,12 +280,19 @@ impl Watches {
         let revision = state.etcd().revision();
         let quiet =
             self.open.iter_mut().filter_map(|(id, open)| std::mem::replace(&mut open.is_quiet, true).then_some(*id));
+        let mut prepared = 0;
         for id in Vec::from_iter(quiet) {
+            // The others get their events when they are woken, and their report with a later tick.
+            if self.is_full(prepared) {
+                return;
+            }
+            let before = self.queue.len();
             let is_due =
                 |open: &Open| open.is_quiet && open.options.progress_notify && !open.watch.is_ahead_of(revision);
             if self.advance(id, state) && self.open.get(&id).is_some_and(is_due) {
                 self.queue.push_back(self.progress(id, revision));
             }
+            prepared += self.queued_bytes(before);
         }
     }
 

@@ -359,7 +359,7 @@ impl Inner {
         let (outgoing, incoming) = self.pool.get(server.0, Some(server.1)).stream(STREAM).await?;
         let shaken = http2::Builder::new(Tasks(self.world.clone()))
             .initial_stream_window_size(limits::CARRIED_WINDOW)
-            .initial_connection_window_size(limits::CARRIED_WINDOW * 4)
+            .initial_connection_window_size(limits::CARRIED_CONNECTION_WINDOW)
             .handshake(TokioIo::new(pipe::pipe(incoming, outgoing)))
             .await;
         let (open, connection) = shaken.map_err(|error| Error::Retry(format!("{}: {error}", server.0)))?;

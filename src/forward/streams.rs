@@ -42,7 +42,7 @@ impl Streams {
                 .max_pending_accept_reset_streams(limits::CARRIED_AT_ONCE as usize)
                 .max_header_list_size(limits::MAX_HEAD as u32)
                 .initial_stream_window_size(limits::CARRIED_WINDOW)
-                .initial_connection_window_size(limits::CARRIED_WINDOW * 4)
+                .initial_connection_window_size(limits::CARRIED_CONNECTION_WINDOW)
                 .serve_connection(TokioIo::new(pipe::pipe(&mut incoming, &outgoing)), service);
             let mut served = pin!(served);
             tokio::select! {

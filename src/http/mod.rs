@@ -10,10 +10,11 @@
 //!    declares.
 //! 3. The handler does the work. Each family of endpoints has a file in `v1`. `extract` reads the path and the
 //!    parameters. A handler for servers gets the store (`server_call`), which decides what the client may see and do.
-//!    `authorize` decides for the others.
+//!    `authorize` decides for the others. `admission` charges the body to its client before it is read.
 //!
 //! All other paths belong to the web page (`ui`).
 
+mod admission;
 mod authorize;
 mod enforcement;
 mod extract;
@@ -35,7 +36,7 @@ mod v1;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -48,6 +49,7 @@ use crate::acl::{AccessControl, DownPolicy};
 use crate::agent::Agent;
 use crate::agent::tokens::Tokens;
 use crate::api::json::Style;
+use crate::budget::{Account, Budgets, Permit, Resource};
 use crate::error::Error;
 use crate::forward::{AnswerCache, Data, Forwarder, SharedQueries};
 use crate::gossip::Gossip;
@@ -63,6 +65,7 @@ use crate::tls;
 use crate::wan::Wan;
 use crate::world::World;
 
+use admission::{BodyPermits, Source};
 use extract::Query;
 pub(crate) use middleware::browser::refused as refuse_browser;
 use middleware::rates;
@@ -70,9 +73,11 @@ pub use middleware::rates::Rates;
 use middleware::traffic::Traffic;
 use routes::Route;
 use server::reply::{Failure, Response};
-pub(crate) use server::{Acceptor, Answers, Client, Tls, held::Held, serve_federated};
+pub(crate) use server::{
+    Acceptor, Answers, Client, Tls, body::refuse as refuse_body, held::with_permit, holding, serve_federated,
+};
 pub use server::{Carried, Server, serve};
-use server::{held, offload, rendered};
+use server::{offload, rendered};
 use server_call::ServerCall;
 use ui::Ui;
 use v1::activity::Activity;
@@ -249,7 +254,7 @@ pub(crate) struct Edge {
     /// Turns true, or loses its sender, when the server stops.
     stopping: watch::Receiver<bool>,
     backups: snapshot::Turns,
-    held: held::Held,
+    budgets: Arc<Budgets>,
     bodies: rendered::Bodies,
     offload: offload::Offload,
     /// On a client agent: the reads that several clients share, and the cache.
@@ -296,6 +301,10 @@ pub(crate) struct Call {
     caller: Caller,
     /// Whether the request may wait: a blocking query, a request for a lock, or a stream.
     waits: bool,
+    account: Account,
+    /// See [`Source::is_charged`].
+    is_charged: bool,
+    body_permits: OnceLock<BodyPermits>,
 }
 
 /// Routes whose answers do not end by themselves.
@@ -316,12 +325,23 @@ impl Call {
         edge: Arc<Edge>,
         route: &'static Route,
         head: Parts,
-        peer: Option<IpAddr>,
+        Source { peer, connection, is_charged }: Source,
         query: Query,
         caller: Caller,
     ) -> Self {
         let waits = may_wait(&head.uri);
-        Call { edge, route, head: if waits { on_its_own(head) } else { head }, peer, query, caller, waits }
+        let (head, account) = (if waits { on_its_own(head) } else { head }, connection.account(edge.client(&caller)));
+        Call { edge, route, head, peer, query, caller, waits, account, is_charged, body_permits: OnceLock::new() }
+    }
+
+    /// Charges a request that may wait to its client.
+    fn wait_permit(&self) -> Result<Permit, Failure> {
+        // The name of a parameter can also be percent-encoded.
+        if !self.waits && self.query.sent("index").all(|index| index == b"0") {
+            return Ok(Permit::default());
+        }
+        let kept = self.head.uri.path_and_query().map_or(0, |target| target.as_str().len());
+        Ok(self.account.acquire_now(Resource::Waits, 1 + kept / limits::WAIT_BYTES)?)
     }
 
     /// Returns a function that tells whether the answer hides something from the client. Clients without a token are

@@ -8,7 +8,6 @@
 use std::convert::Infallible;
 use std::future::ready;
 use std::mem;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -26,9 +25,9 @@ use super::middleware::gate::{self, Admitted, Bound};
 use super::middleware::{browser, datacenter, rules};
 use super::routes::{self, Content, Route};
 use super::server::reply::{self, Response};
-use super::server::{Answers, Client};
+use super::server::{Answers, Client, held};
 use super::ui;
-use super::{Call, Edge};
+use super::{Call, Edge, Source};
 use crate::api::intention;
 use crate::forward::{AGENT, ITSELF, ORIGIN};
 
@@ -40,10 +39,6 @@ pub(crate) struct Router {
     /// The `Date` header of the current second.
     date: ArcSwap<(u64, HeaderValue)>,
 }
-
-/// The address of a client that is connected to this node, as an extension of its request.
-#[derive(Clone)]
-struct Peer(IpAddr);
 
 impl Router {
     /// Creates the router of a node.
@@ -88,18 +83,18 @@ impl Answers for Router {
             .or_else(|| self.edge.clients.refused(&config.rates, method, client.address, now));
         let answer = match refused {
             Some(refused) => ready(refused.into_response()).left_future(),
-            None => self.route(request, Some(client.address)).right_future(),
+            None => self.route(request, Some(client)).right_future(),
         };
         answer.map(|response| self.with_common_headers(response))
     }
 }
 
 impl Router {
-    /// Answers a request that has passed the checks of this node or of another agent. `peer` is the address of the
-    /// client, if it is connected to this node.
-    pub fn route(&self, mut request: Request, peer: Option<IpAddr>) -> impl Future<Output = Response> + Send + use<> {
-        if let Some(peer) = peer {
-            request.extensions_mut().insert(Peer(peer));
+    /// Answers a request that has passed the checks of this node or of another agent. `client` is there if it is
+    /// connected to this node.
+    pub fn route(&self, mut request: Request, client: Option<Client>) -> impl Future<Output = Response> + Send + use<> {
+        if let Some(client) = client {
+            request.extensions_mut().insert(client);
         }
         dispatch(&self.paths, request)
     }
@@ -231,23 +226,27 @@ impl Endpoint {
     fn serve(&self, request: Request) -> BoxFuture<'static, Response> {
         let (mut head, body) = request.into_parts();
         // axum has added a decoded copy of the path, which a waiting query should not hold.
-        let peer = mem::take(&mut head.extensions).get().map(|Peer(address)| *address);
+        let (peer, connection) = match mem::take(&mut head.extensions).remove() {
+            Some(Client { address, connection, .. }) => (Some(address), connection),
+            None => (None, self.edge.budgets.forwarded()),
+        };
+        let source = Source { peer, connection, is_charged: false };
         let Some(&(place, route)) = self.routes.iter().find(|(_, route)| route.method == head.method) else {
             return ready(self.other_method(&head.method)).boxed();
         };
         let body = if route.body == Content::Nothing { Body::empty() } else { body };
         if !datacenter::may_leave(&self.edge, route, &head) {
-            return serve_here(&self.edge, (place, route), head, peer, body);
+            return serve_here(&self.edge, (place, route), head, source, body);
         }
         // An answer of this datacenter counts itself.
         let (edge, count) = (self.edge.clone(), counter(&self.edge, place, true));
         async move {
             let mut is_here = false;
-            let here = Box::new(|head, body| {
+            let here = Box::new(|head, source, body| {
                 is_here = true;
-                serve_here(&edge, (place, route), head, peer, body)
+                serve_here(&edge, (place, route), head, source, body)
             });
-            let answer = datacenter::serve(&edge, route, (head, body), peer, here).await;
+            let answer = datacenter::serve(&edge, route, (head, body), source, here).await;
             let answer = answer.unwrap_or_else(reply::Failure::into_response);
             if !is_here {
                 count(&answer);
@@ -273,17 +272,17 @@ pub(super) fn serve_here(
     edge: &Arc<Edge>,
     (place, route): (usize, &'static Route),
     head: Parts,
-    peer: Option<IpAddr>,
+    source: Source,
     body: Body,
 ) -> BoxFuture<'static, Response> {
-    match gate::admit(edge, route, head, peer) {
+    match gate::admit(edge, route, head, source) {
         Ok(Admitted::Here(call, handler)) => {
             let count = counter(edge, place, call.waits);
             answered(call, handler, body).inspect(count).boxed()
         }
-        Ok(Admitted::Elsewhere(carrier, head)) => {
+        Ok(Admitted::Elsewhere(carrier, head, source)) => {
             let (count, edge, carrier) = (counter(edge, place, true), edge.clone(), carrier.clone());
-            async move { gate::carry(&edge, &carrier, route, head, peer, body).await }.inspect(count).boxed()
+            async move { gate::carry(&edge, &carrier, route, head, source, body).await }.inspect(count).boxed()
         }
         Err(refused) => ready(refused.into_response()).inspect(counter(edge, place, false)).boxed(),
     }
@@ -298,13 +297,14 @@ fn counter(edge: &Arc<Edge>, place: usize, waits: bool) -> impl FnOnce(&Response
 /// Calls the handler if the client has the declared rights. A header says if something was left out of the answer.
 async fn answered(call: Box<Call>, handler: Bound, body: Body) -> Response {
     let record = call.record();
-    let refused = call.admit().await.err();
+    let admitted = call.admit().await.and_then(|()| call.wait_permit());
+    let (account, is_read) = (call.account.clone(), call.route.method == Method::GET);
     let left_out = call.left_out();
     // A server needs no cache, but clients read this header.
     let is_miss = call.peer.is_some() && call.route.declares("cached") && call.query.has("cached");
-    let mut answer = match refused {
-        Some(refused) => refused.into_response(),
-        None => handler.run(call, body).await,
+    let mut answer = match admitted {
+        Err(refused) => refused.into_response(),
+        Ok(wait) => held::metered(handler.run(call, body).await, account, wait, is_read),
     };
     if left_out() {
         answer.headers_mut().insert(reply::FILTERED, HeaderValue::from_static("true"));

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use http::HeaderMap;
 
-use super::server::offload;
 use super::server::rendered::{Question, Rendered};
 use super::server::reply::{self, Encoded, Failure};
+use super::server::{held, offload};
 use super::{Call, Outcome, extract};
 use crate::acl::Authorizer;
 use crate::api::json;
@@ -100,7 +100,7 @@ impl ServerCall {
         let (seen, headers) = self.read_subject(scope, subject).await?;
         let shown =
             || Encoded::new(&self.head.headers, encode(&seen.state, &seen.authorizer).into()).json(headers.clone());
-        self.edge.held.make(&self.edge.world, shown).await
+        held::make(&self.account, shown).await
     }
 
     /// [`ServerCall::answer_subject`] for a list of the catalog, which can be long. It has the index of `subject`.
@@ -139,7 +139,7 @@ impl ServerCall {
             Ok(body.json(headers.clone()))
         };
         // Boxed, because the future of a waiting query would have room for it.
-        Box::pin(self.edge.held.make_with(&self.edge.world, shown)).await
+        Box::pin(held::make_with(&self.account, shown)).await
     }
 
     /// Makes a body here, or in the background if the scope has many rows.

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 
 use super::middleware::gate::TOKEN;
 use super::server::reply::Failure;
-use super::{Call, router, routes};
+use super::{Call, Source, router, routes};
 use crate::limits;
 
 impl Call {
@@ -30,7 +30,8 @@ impl Call {
         let (mut head, ()) = request.map_err(|_| Failure::bad_request("The name is too long"))?.into_parts();
         let token = HeaderValue::try_from(self.caller.token());
         head.headers.insert(TOKEN, token.map_err(|_| Failure::new(StatusCode::FORBIDDEN, "ACL not found"))?);
-        let (head, body) = router::serve_here(&self.edge, route, head, self.peer, Body::from(body)).await.into_parts();
+        let source = Source { peer: self.peer, connection: self.edge.budgets.forwarded(), is_charged: true };
+        let (head, body) = router::serve_here(&self.edge, route, head, source, Body::from(body)).await.into_parts();
         let unreadable =
             |why: &dyn std::fmt::Display| Failure::internal(format!("Cannot read the servers' answer: {why}"));
         let body = axum::body::to_bytes(body, limits::SUBREQUEST_BODY).await.map_err(|error| unreadable(&error))?;

@@ -8,8 +8,11 @@ mod checkpoint;
 #[path = "../support/cluster.rs"]
 mod cluster;
 mod gossip;
+#[path = "../support/grpc.rs"]
+mod grpc;
 #[path = "../locks/holder.rs"]
 mod holder;
+mod memory;
 mod partition;
 mod replication;
 mod scale;

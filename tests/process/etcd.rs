@@ -9,16 +9,16 @@ use serde_json::{Value, json};
 
 use crate::support::{Agent, HANG, free_port, quorate, request, stderr, stdout, wait_until};
 
-const ACL: &str = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" } }"#;
+pub const ACL: &str = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" } }"#;
 
-struct Etcd {
-    agent: Agent,
-    port: SocketAddr,
+pub struct Etcd {
+    pub agent: Agent,
+    pub port: SocketAddr,
     token: String,
 }
 
 impl Etcd {
-    fn start(more: &[&str]) -> Etcd {
+    pub fn start(more: &[&str]) -> Etcd {
         Etcd::start_with(&[&["-dev"], more].concat())
     }
 
@@ -34,13 +34,13 @@ impl Etcd {
         request(self.port, "POST", path, &[("Authorization", &self.token), ("Content-Type", kind)], body).unwrap()
     }
 
-    fn call(&self, path: &str, body: Value) -> Value {
+    pub fn call(&self, path: &str, body: Value) -> Value {
         let mut answer = self.send(&format!("/v3/{path}"), "application/json", body.to_string().as_bytes()).json();
         answer.get_mut("header").into_iter().for_each(|header| *header = header["revision"].take());
         answer
     }
 
-    fn put(&self, key: &str, value: &str) -> Value {
+    pub fn put(&self, key: &str, value: &str) -> Value {
         self.call("kv/put", json!({"key": STANDARD.encode(key), "value": STANDARD.encode(value)}))
     }
 
@@ -88,6 +88,20 @@ fn the_key_space_has_its_own_keys_and_revisions() {
     let deleted = json!({"response_delete_range": {"header": {"revision": "5"}, "deleted": "1"}});
     assert_eq!(etcd.call("kv/txn", txn), json!({"header": "5", "responses": [deleted, nested]}));
     assert_eq!(etcd.agent.get("/v1/etcd/keys?key=a").json()["Keys"][0]["Value"], "MQ==");
+}
+
+#[test]
+fn no_header_of_a_watch_is_ahead_of_its_events() {
+    let etcd = Etcd::start(&[]);
+    // The second value makes a fragment, and ends a batch.
+    for size in [800_000, 800_000, 600_000, 10] {
+        etcd.put(&format!("a{size}"), &"x".repeat(size));
+    }
+    for (fragment, expected) in [(false, &["1", "3", "5"][..]), (true, &["1", "1", "3", "5"])] {
+        let create = json!({"key": "YQ==", "range_end": "Yg==", "start_revision": 2, "fragment": fragment});
+        let messages = etcd.watch(&[json!({"create_request": create})]).take(expected.len());
+        assert_eq!(Vec::from_iter(messages.map(|mut message| message["header"].take())), expected);
+    }
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod support;
 mod access;
 mod agent_tokens;
 mod bad_input;
+mod budgets;
 mod capacity;
 mod certificates;
 mod client;
@@ -21,6 +22,8 @@ mod etcd;
 mod exec;
 mod files;
 mod greed;
+#[path = "../support/grpc.rs"]
+mod grpc;
 mod http_settings;
 mod https;
 mod listeners;

@@ -6,6 +6,10 @@ pub use quorate_base::limits::*;
 
 // --- Requests --------------------------------------------------------------------------------------------------------
 
+/// The memory that a decoded value of JSON takes at most, in a list that doubles as it grows.
+pub(crate) const JSON_VALUE_BYTES: usize = 256;
+/// The same for an object, which can become a large struct even if it is empty.
+pub(crate) const JSON_OBJECT_BYTES: usize = 2 * KIB;
 /// Longest filter expression, in bytes.
 pub const FILTER_TEXT: usize = 4 * KIB;
 /// Nested `not` and parentheses of a filter. Each one is a nested call.

@@ -35,6 +35,8 @@ pub const MAX_ENTRY: usize = MAX_VALUE_CEILING + 2 * MIB;
 
 /// Open files that are reserved for the log, the checkpoint and the other servers.
 pub const FILES_KEPT: usize = 512;
+/// One address may have this many times as many connections to a port as are still free.
+pub(crate) const CONNECTION_SHARE: usize = 7;
 
 // --- Gossip ----------------------------------------------------------------------------------------------------------
 

@@ -52,7 +52,8 @@ impl Seats {
         }
         counts.total += 1;
         let own = counts.clients.get(&client).copied().unwrap_or_default();
-        if own >= self.per_client {
+        // With few open files, `per_client` can be more than the port has.
+        if own >= self.per_client || own / limits::CONNECTION_SHARE > self.most - counts.total {
             return Admission::ClientFull(Seat { seats: self.clone(), client: None });
         }
         counts.clients.insert(client, own + 1);
@@ -95,6 +96,14 @@ mod tests {
         drop(taken);
         let counts = seats.counts.lock().unwrap();
         assert!(counts.total == 0 && counts.clients.is_empty());
+    }
+
+    #[test]
+    fn one_address_never_gets_all_seats() {
+        let seats = Seats::new(80, 1000);
+        let admit = |last| Some(seats.admit([10, 0, 0, last].into())).filter(|it| matches!(it, Admission::Granted(_)));
+        let taken = Vec::from_iter(std::iter::from_fn(|| admit(1)));
+        assert_eq!((taken.len(), admit(2).is_some()), (70, true));
     }
 
     #[test]

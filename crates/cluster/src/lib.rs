@@ -3,6 +3,7 @@
 //! This crate knows no protocol of clients. They all use [`store::AuthorizedStore`], which checks
 //! their rights and calls [`store::Store`]; start there.
 
+pub mod budget;
 pub mod gossip;
 pub mod leader;
 pub mod limits;

@@ -30,8 +30,11 @@ pub(crate) const SYNC_WARNINGS: usize = 10_000;
 
 // --- Blocking queries ------------------------------------------------------------------------------------------------
 
-/// Blocking queries that wait on one node. Each takes a few kilobytes. The node refuses more with 503.
+/// The budget for blocking queries, event streams and watches on one node. Each takes a few kilobytes.
 pub const MAX_WAITS: usize = 100_000;
+/// The waits of a store, also of a program that embeds it without budgets. More than [`MAX_WAITS`] and the allowances of
+/// all connections, so that clients never reach it.
+pub const MAX_STORE_WAITS: usize = 1_000_000;
 /// Recent changes that the watch index remembers. With them, repeating a query of unchanged data costs one comparison.
 pub const WATCH_RECENT: usize = 16_384;
 /// The most of them that a read looks through to save making its answer. The state machine waits meanwhile.
@@ -455,3 +458,30 @@ pub(crate) const ETCD_WATCH_SCAN: usize = 1_000;
 pub(crate) const ETCD_WATCH_BYTES: usize = MIB;
 /// The shortest TTL of a lease, in seconds: an election must fit into it. etcd's number.
 pub(crate) const MIN_ETCD_TTL: u64 = 2;
+
+// --- The budgets of clients ------------------------------------------------------------------------------------------
+
+/// Open calls of etcd's API. Each takes a few kilobytes, and up to [`SMALL_REQUEST`] of its request.
+pub(crate) const MAX_STREAMS: usize = 20_000;
+/// Bytes of requests as they arrive. The three budgets of memory fit into a server with 1 GiB.
+pub(crate) const REQUEST_BYTES: usize = 128 * MIB;
+/// Bytes of decoded requests, and of events that are not encoded yet.
+pub(crate) const DECODED_BYTES: usize = 192 * MIB;
+/// Bytes of answers that clients have not read yet.
+pub const ANSWER_BYTES: usize = 256 * MIB;
+/// A larger request is read only after a look at its token.
+pub const SMALL_REQUEST: usize = 16 * KIB;
+/// Less memory than this counts as a part of its request.
+pub const UNCOUNTED_BYTES: usize = 4 * KIB;
+/// What each connection may hold of each budget, beside its share: of memory, and of streams and waits.
+pub const CONNECTION_ALLOWANCE_BYTES: usize = 64 * KIB;
+pub(crate) const CONNECTION_ALLOWANCE: usize = 16;
+/// Requests of a connection that wait unread. Their windows must leave a part of the connection's window to the others.
+pub const CONNECTION_QUEUE: usize = 48;
+/// How long a request waits for room in its client's share.
+pub const BUDGET_WAIT: Duration = Duration::from_secs(10);
+/// Waiters without room that one release looks at.
+pub(crate) const BUDGET_SCAN: usize = 32;
+/// The pause after which a waiter looks for room itself doubles from the first value to the second.
+pub(crate) const BUDGET_RETRY: Duration = Duration::from_millis(20);
+pub(crate) const MAX_BUDGET_RETRY: Duration = Duration::from_secs(1);

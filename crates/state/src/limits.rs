@@ -128,6 +128,8 @@ pub const ETCD_HISTORY_BYTES: u64 = 256 * MIB as u64;
 pub(crate) const ETCD_COMPACTION_GRACE: u64 = 1_000;
 /// Compacted changes that one entry drops. The others go with the next entries.
 pub(crate) const DUE_ETCD_CHANGES: usize = 4096;
+/// Bytes that a transaction may read beyond the size of all keys.
+pub(crate) const ETCD_REPEATED_READS: usize = 32 * MIB;
 /// What it costs to visit a row, beside its key and value, in the bytes of [`MAX_TXN_RESULTS`].
 pub(crate) const ETCD_ROW_OVERHEAD: usize = 64;
 

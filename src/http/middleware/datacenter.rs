@@ -6,8 +6,6 @@
 //!
 //! Start with [`serve`].
 
-use std::net::IpAddr;
-
 use axum::body::Body;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -24,9 +22,9 @@ use crate::error::Error;
 use crate::forward::{self, AGENT, ELSEWHERE, ORIGIN, OtherDatacenter};
 use crate::http::extract::{self, Query};
 use crate::http::routes::{Access, By, Content, Right, Route};
-use crate::http::server::body::{self, Limit};
+use crate::http::server::body::Limit;
 use crate::http::server::reply::{Failure, Response};
-use crate::http::{Backend, Edge, Outcome};
+use crate::http::{Backend, BodyPermits, Edge, Outcome, Source};
 use crate::limits;
 use crate::state::State;
 use crate::state::replica::Dataset;
@@ -34,7 +32,7 @@ use crate::store::AuthorizedStore;
 use crate::wan::{NO_PATH, Wan};
 
 /// Answers a request in this datacenter.
-pub type Local<'a> = Box<dyn FnOnce(Parts, Body) -> BoxFuture<'static, Response> + Send + 'a>;
+pub type Local<'a> = Box<dyn FnOnce(Parts, Source, Body) -> BoxFuture<'static, Response> + Send + 'a>;
 
 /// Whether a request needs [`serve`]. If this misses one, its target is refused later.
 pub fn may_leave(edge: &Edge, route: &Route, head: &Parts) -> bool {
@@ -55,11 +53,12 @@ pub async fn serve(
     edge: &Edge,
     route: &'static Route,
     (mut head, body): (Parts, Body),
-    peer: Option<IpAddr>,
+    mut source: Source,
     local: Local<'_>,
 ) -> Outcome {
     let query = Query::parse(head.uri.query().unwrap_or_default(), route.parameters)?;
-    let (json, body) = read_json(edge, route, &head, body).await?;
+    let (json, body, permits) = read_json(edge, (route, &head, &source), body).await?;
+    source.is_charged |= permits.is_some();
     let mut named = query.datacenter().map(|name| name.to_ascii_lowercase());
     if let Some(name) = field(&json, "Datacenter").and_then(|name| Some(name.as_str()?.to_ascii_lowercase()))
         && !name.is_empty()
@@ -68,7 +67,7 @@ pub async fn serve(
         named = Some(name);
     }
     let target = named.filter(|name| *name != edge.identity.datacenter);
-    let translates = peer.is_some() && edge.federation.translate && translate::applies(route, target.is_some());
+    let translates = source.peer.is_some() && edge.federation.translate && translate::applies(route, target.is_some());
     let asked = translates.then(|| head.headers.clone());
     if translates {
         head.headers.remove(ACCEPT_ENCODING);
@@ -76,13 +75,13 @@ pub async fn serve(
     let response = match (&edge.backend, target) {
         (Backend::Client(forwarder), Some(_)) => {
             head.extensions.insert(OtherDatacenter);
-            gate::carry(edge, forwarder, route, head, peer, body).await
+            gate::carry(edge, forwarder, route, head, source, body).await
         }
         (Backend::Server(_), Some(_)) if head.headers.contains_key(ORIGIN) => return Err(Failure::internal(NO_PATH)),
-        (Backend::Server(_), Some(target)) => forward(edge, &target, route, (head, body), peer).await?,
+        (Backend::Server(_), Some(target)) => forward(edge, &target, route, (head, body), source).await?,
         (Backend::Server(store), None) if let Some(primary) = primary_for(edge, store, route, &head, &json)? => {
             retarget(&mut head, primary)?;
-            let response = forward(edge, primary, route, (head, body), peer).await?;
+            let response = forward(edge, primary, route, (head, body), source).await?;
             // So the client can use here at once what it has written.
             if route.method != Method::GET && response.status().is_success() {
                 store.catch_up_with_primary().await;
@@ -91,9 +90,9 @@ pub async fn serve(
         }
         (Backend::Server(store), None) if let Some(primary) = config_owner(edge, store, route, &head)? => {
             retarget(&mut head, primary)?;
-            forward(edge, primary, route, (head, body), peer).await?
+            forward(edge, primary, route, (head, body), source).await?
         }
-        (_, None) => local(head, body).await,
+        (_, None) => local(head, source, body).await,
     };
     match asked {
         Some(asked) => translate::response(edge, &asked, query.has("pretty"), response).await,
@@ -102,18 +101,22 @@ pub async fn serve(
 }
 
 /// The bytes of a JSON body, and the body again. A client agent passes a large one on unread.
-async fn read_json(edge: &Edge, route: &Route, head: &Parts, body: Body) -> Result<(Bytes, Body), Failure> {
+async fn read_json(
+    edge: &Edge,
+    (route, head, source): (&Route, &Parts, &Source),
+    body: Body,
+) -> Result<(Bytes, Body, Option<BodyPermits>), Failure> {
     let most = match edge.backend {
-        _ if !matches!(route.body, Content::Json(_)) => return Ok((Bytes::new(), body)),
+        _ if !matches!(route.body, Content::Json(_)) => return Ok((Bytes::new(), body, None)),
         Backend::Server(_) => edge.config.max_body.max(edge.config.max_value),
         Backend::Client(_) if body.size_hint().exact().is_some_and(|size| size <= limits::CARRIED_BODY as u64) => {
             limits::CARRIED_BODY
         }
-        Backend::Client(_) => return Ok((Bytes::new(), body)),
+        Backend::Client(_) => return Ok((Bytes::new(), body, None)),
     };
     let limit = Limit::new("Request body", most, "limits.txn_max_req_len");
-    let bytes = body::read(&edge.world, &head.headers, body, &limit).await?;
-    Ok((bytes.clone(), Body::from(bytes)))
+    let (bytes, permits) = edge.read_in_transit((route, head, source), body, &limit).await?;
+    Ok((bytes.clone(), Body::from(bytes), Some(permits)))
 }
 
 /// A field of a JSON object. The handler reports a malformed one.
@@ -213,17 +216,11 @@ fn check_hops(head: &Parts) -> Result<(), Failure> {
 }
 
 /// Sends a request from this server to another datacenter.
-async fn forward(
-    edge: &Edge,
-    target: &str,
-    route: &Route,
-    (mut head, body): (Parts, Body),
-    peer: Option<IpAddr>,
-) -> Outcome {
+async fn forward(edge: &Edge, target: &str, route: &Route, (mut head, body): (Parts, Body), source: Source) -> Outcome {
     let Some(wan) = edge.federation.wan.as_ref().filter(|wan| wan.pool().is_some()) else {
         // Other servers of this datacenter may be in the WAN pool.
         let mut refusal = Failure::internal(NO_PATH).into_response();
-        refusal.headers_mut().extend(peer.is_none().then_some((ELSEWHERE, forward::ONCE)));
+        refusal.headers_mut().extend(source.peer.is_none().then_some((ELSEWHERE, forward::ONCE)));
         return Ok(refusal);
     };
     let link = wan.link(target).await?;
@@ -235,7 +232,7 @@ async fn forward(
     let text = |text: &str| HeaderValue::from_str(text).map_err(|error| Error::Bug(error.to_string()));
     head.headers.entry(AGENT).or_insert(text(&edge.identity.name)?);
     head.headers.append(ORIGIN, text(&edge.identity.datacenter)?);
-    let mut response = gate::carry(edge, &link, route, head, peer, body).await;
+    let mut response = gate::carry(edge, &link, route, head, source, body).await;
     // This server has tried all of theirs. Another one here helps only if it has a link that this one lacks.
     if !*edge.stopping.borrow() && response.headers_mut().remove(ELSEWHERE).is_some() && link.is_cut_off() {
         response.headers_mut().insert(ELSEWHERE, forward::ONCE);

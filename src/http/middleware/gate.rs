@@ -24,10 +24,10 @@ use crate::error::Error;
 use crate::forward::{self, Age, Content, Data, Forwarder};
 use crate::http::extract::Query;
 use crate::http::routes::{Answering, Handler, NodeHandler, Route, ServerHandler};
-use crate::http::server::body::{self, Limit};
+use crate::http::server::body::Limit;
 use crate::http::server::reply::{Failure, Response};
 use crate::http::v1::near::FORWARDED_FOR;
-use crate::http::{Backend, Call, ENDLESS, Edge, ServerCall, extract, on_its_own};
+use crate::http::{Backend, Call, ENDLESS, Edge, ServerCall, Source, extract, on_its_own};
 use crate::limits;
 use crate::secret::Secret;
 use crate::store::{AuthorizedStore, Caller, Confirm};
@@ -41,7 +41,7 @@ pub enum Admitted<'a> {
     /// The handler of this node answers it. The call is boxed, because each future on its way would hold it twice.
     Here(Box<Call>, Bound),
     /// A server answers it.
-    Elsewhere(&'a Forwarder, Parts),
+    Elsewhere(&'a Forwarder, Parts, Source),
 }
 
 /// A handler, with what it needs of this node.
@@ -68,20 +68,20 @@ pub fn admit<'a>(
     edge: &'a Arc<Edge>,
     route: &'static Route,
     mut head: Parts,
-    peer: Option<IpAddr>,
+    source: Source,
 ) -> Result<Admitted<'a>, Failure> {
     if let Some(forwarder) = relay(edge, route, &head) {
         head.headers.insert(forward::RELAYED, HeaderValue::from_static("true"));
-        return Ok(Admitted::Elsewhere(forwarder, head));
+        return Ok(Admitted::Elsewhere(forwarder, head, source));
     }
     let handler = match (route.handler, &edge.backend) {
         (Handler::Node(handler), _) => Bound::Node(handler),
         (Handler::Server(handler), Backend::Server(store)) => Bound::Server(handler, store.clone()),
-        (Handler::Server(_), Backend::Client(carrier)) => return Ok(Admitted::Elsewhere(carrier, head)),
+        (Handler::Server(_), Backend::Client(carrier)) => return Ok(Admitted::Elsewhere(carrier, head, source)),
     };
     let query = Query::parse(head.uri.query().unwrap_or_default(), route.parameters)?;
     target::check(route, &query, &head.headers, &edge.identity.datacenter)?;
-    let caller = caller(edge.names.clone(), Secret(token(edge, &query, &head.headers)), &head.headers, peer);
+    let caller = caller_of(edge, &query, &head.headers, source.peer);
     let reads = route.method == Method::GET;
     let has = |name: &str| route.declares(name) && query.has(name);
     let confirm = match route.handler {
@@ -90,7 +90,12 @@ pub fn admit<'a>(
         Handler::Server(_) => Confirm::Always,
     };
     let caller = caller.needing(if reads { route.needs } else { &[] }).confirming(confirm);
-    Ok(Admitted::Here(Box::new(Call::new(edge.clone(), route, head, peer, query, caller)), handler))
+    Ok(Admitted::Here(Box::new(Call::new(edge.clone(), route, head, source, query, caller)), handler))
+}
+
+/// Who sends a request to this node.
+pub fn caller_of(edge: &Edge, query: &Query, headers: &HeaderMap, peer: Option<IpAddr>) -> Caller {
+    caller(edge.names.clone(), Secret(token(edge, query, headers)), headers, peer)
 }
 
 /// The way to another server, if this one lags. A client that asks for `stale` data of any age gets that of this server.
@@ -191,11 +196,11 @@ pub async fn carry(
     carrier: &Forwarder,
     route: &Route,
     mut head: Parts,
-    peer: Option<IpAddr>,
+    source: Source,
     body: Body,
 ) -> Response {
     add_default_token(edge, &mut head);
-    if let Some(peer) = peer
+    if let Some(peer) = source.peer
         && let Ok(address) = HeaderValue::try_from(peer.to_canonical().to_string())
     {
         head.headers.insert(forward::CLIENT, address.clone());
@@ -211,12 +216,12 @@ pub async fn carry(
     };
     // Keeps a small body, so that the request can be repeated at another server.
     let small = body.size_hint().exact().is_some_and(|size| size <= limits::CARRIED_BODY as u64);
-    let content = match small {
-        false => Content::Once(body),
+    let (content, _permits) = match small {
+        false => (Content::Once(body), None),
         true => {
             let limit = Limit::new("Request body", limits::CARRIED_BODY, "limits.txn_max_req_len");
-            match body::read(&edge.world, &head.headers, body, &limit).await {
-                Ok(body) => Content::Whole(body),
+            match Box::pin(edge.read_in_transit((route, &head, &source), body, &limit)).await {
+                Ok((body, permits)) => (Content::Whole(body), Some(permits)),
                 Err(refused) => return refused.into_response(),
             }
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use axum::body::Body;
 use bytes::Bytes;
 use futures_util::future::poll_immediate;
+use futures_util::{StreamExt, stream};
 use http::header::EXPECT;
 use http::{HeaderMap, StatusCode};
 use http_body_util::BodyExt;
@@ -61,6 +62,36 @@ pub async fn read(world: &World, headers: &HeaderMap, body: Body, limit: &Limit)
         drain(world, body).await;
     }
     result
+}
+
+/// The same body, which knows its length if it is small. So a small one in chunks is not charged as the largest.
+///
+/// # Errors
+/// 408 if its beginning takes too long.
+pub async fn measured(world: &World, body: Body, limit: &Limit) -> Result<Body, Failure> {
+    if body.size_hint().exact().is_some() || limit.bytes <= limits::SMALL_REQUEST {
+        return Ok(body);
+    }
+    let reading = async {
+        let (mut rest, mut first) = (body.into_data_stream(), Vec::new());
+        while first.len() <= limits::SMALL_REQUEST {
+            match rest.next().await {
+                None => return Body::from(first),
+                Some(Ok(data)) => first.extend_from_slice(&data),
+                Some(Err(error)) => return Body::from_stream(stream::iter([Err::<Bytes, _>(error)])),
+            }
+        }
+        Body::from_stream(stream::iter([Ok(first.into())]).chain(rest))
+    };
+    Box::pin(world.timeout(limits::BODY_TIMEOUT, reading)).await.ok_or_else(|| too_late(limit, limits::BODY_TIMEOUT))
+}
+
+/// Returns the refusal of an unread body, once its client can read that.
+pub async fn refuse<E>(world: &World, headers: &HeaderMap, mut body: Body, refusal: E) -> E {
+    if !headers.contains_key(EXPECT) {
+        Box::pin(drain(world, Pin::new(&mut body))).await;
+    }
+    refusal
 }
 
 /// Parses a JSON body.
@@ -125,7 +156,7 @@ mod tests {
     use std::sync::Arc;
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use futures_util::{FutureExt, StreamExt, stream};
+    use futures_util::FutureExt;
 
     use super::*;
     use crate::http::testing::test_world;

@@ -1,143 +1,157 @@
-//! Limits the memory of large answers that clients have not read yet. All of them together have one bound, because a
-//! thousand slow clients must not use up the memory that the state needs.
+//! Charges answers to their clients until they are sent, because slow clients must not use up the memory that the state
+//! needs.
+//!
+//! An answer that can be very large is made with [`make`]. Every other one passes [`metered`].
 
 use std::pin::Pin;
-use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use axum::body::Body;
 use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use http_body_util::BodyExt;
 use hyper::body::{Body as _, Frame, SizeHint};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::reply::{Failure, Response};
-use crate::error::Error;
-use crate::limits::{self, KIB};
-use crate::world::World;
+use crate::budget::Resource::Answers;
+use crate::budget::{Account, Permit};
+use crate::limits;
 
-/// The free room for such answers, in units of [`UNIT`].
+/// Marks an answer that has its permit.
 #[derive(Clone)]
-pub struct Held(Arc<Semaphore>);
+struct Charged;
 
-/// Answers smaller than this are not counted.
-const UNIT: usize = 256 * KIB;
-const UNITS: usize = limits::HELD_ANSWERS / UNIT;
-
-impl Default for Held {
-    fn default() -> Self {
-        Held(Arc::new(Semaphore::new(UNITS)))
+/// Bytes that keep a permit until the connection has written them.
+pub(crate) fn with_permit(bytes: Bytes, permit: Permit) -> Bytes {
+    struct Owner(Bytes, #[expect(dead_code, reason = "it is dropped with the bytes")] Permit);
+    impl AsRef<[u8]> for Owner {
+        fn as_ref(&self) -> &[u8] {
+            &self.0
+        }
     }
+    if bytes.len() <= limits::UNCOUNTED_BYTES { bytes } else { Bytes::from_owner(Owner(bytes, permit)) }
 }
 
-impl Held {
-    /// Makes an answer that can be made again, as reads can. Its room is free again when the client has read the answer
-    /// or has gone. If there is no room, the answer is dropped, and made again when there is. So waiting answers use no
-    /// memory.
-    ///
-    /// # Errors
-    /// 503 if there is no room for [`limits::HELD_WAIT`].
-    pub async fn make(&self, world: &World, make: impl Fn() -> Response) -> Result<Response, Failure> {
-        self.make_with(world, || std::future::ready(Ok(make()))).await
-    }
+/// Makes an answer that can be made again, as reads can. If the client's share has no room for it, it is dropped, and
+/// made again when there is. So waiting answers use no memory.
+///
+/// # Errors
+/// 503 if there is no room for [`limits::BUDGET_WAIT`].
+pub async fn make(account: &Account, make: impl Fn() -> Response) -> Result<Response, Failure> {
+    make_with(account, || std::future::ready(Ok(make()))).await
+}
 
-    /// [`Held::make`] for an answer that takes time.
-    ///
-    /// # Errors
-    /// The same, and those of `make`.
-    pub async fn make_with<F>(&self, world: &World, make: impl Fn() -> F) -> Result<Response, Failure>
-    where
-        F: Future<Output = Result<Response, Failure>>,
+/// [`make`] for an answer that takes time.
+///
+/// # Errors
+/// The same, and those of `make`.
+pub async fn make_with<F>(account: &Account, make: impl Fn() -> F) -> Result<Response, Failure>
+where
+    F: Future<Output = Result<Response, Failure>>,
+{
+    let size = {
+        let response = make().await?;
+        let size = size(&response);
+        match account.try_acquire(Answers, size) {
+            Some(permit) => return charged(response, permit),
+            None => size,
+        }
+    };
+    let permit = account.acquire(Answers, size).await?;
+    charged(make().await?, permit)
+}
+
+fn size(response: &Response) -> usize {
+    usize::try_from(response.body().size_hint().lower()).unwrap_or(usize::MAX)
+}
+
+fn charged(response: Response, permit: Permit) -> Result<Response, Failure> {
+    if size(&response) <= limits::UNCOUNTED_BYTES {
+        return Ok(response);
+    }
+    let (mut head, body) = response.into_parts();
+    let whole = body.collect().now_or_never().and_then(Result::ok);
+    let whole = whole.ok_or_else(|| Failure::internal("bug: an answer is not in memory"))?;
+    head.extensions.insert(Charged);
+    Ok(Response::from_parts(head, Body::from(with_permit(whole.to_bytes(), permit))))
+}
+
+/// Charges each piece of an answer, and makes the next one only while the share has room. Without room, a large answer
+/// that `is_read` is refused; that of a write is owed. `wait` is kept as long as a stream lasts.
+pub fn metered(response: Response, account: Account, wait: Permit, is_read: bool) -> Response {
+    let exact = response.body().size_hint().exact();
+    if exact.is_some_and(|size| size <= limits::UNCOUNTED_BYTES as u64)
+        || response.extensions().get::<Charged>().is_some()
     {
-        let units = {
-            let response = make().await?;
-            let units = units(&response);
-            match self.0.clone().try_acquire_many_owned(units) {
-                Ok(_) if units == 0 => return Ok(response),
-                Ok(room) => return sent(response, room).await,
-                Err(_) => units,
-            }
-        };
-        let room = self.room(world, units).await?;
-        sent(make().await?, room).await
+        return response;
     }
-
-    /// Waits for room for an answer of this size. The room is free again when the result is dropped.
-    ///
-    /// # Errors
-    /// [`Error::Busy`] if there is none for [`limits::HELD_WAIT`].
-    pub async fn reserve(&self, world: &World, size: usize) -> Result<Option<OwnedSemaphorePermit>, Error> {
-        match u32::try_from(UNITS.min(size / UNIT)).unwrap_or(u32::MAX) {
-            0 => Ok(None),
-            units => self.room(world, units).await.map(Some),
-        }
+    if is_read && size(&response) > limits::CONNECTION_ALLOWANCE_BYTES && !account.has_room(Answers) {
+        return Failure::from(account.refuse(Answers)).into_response();
     }
-
-    /// The approximate number of bytes that clients have not read yet.
-    pub fn bytes(&self) -> usize {
-        UNITS.saturating_sub(self.0.available_permits()) * UNIT
-    }
-
-    async fn room(&self, world: &World, units: u32) -> Result<OwnedSemaphorePermit, Error> {
-        match world.timeout(limits::HELD_WAIT, self.0.clone().acquire_many_owned(units)).await {
-            Some(Ok(room)) => Ok(room),
-            _ => {
-                let text = "Too many large answers wait for clients that read slowly; repeat the request later";
-                Err(Error::Busy(text.into()))
-            }
-        }
-    }
+    response.map(|body| Body::new(Metered { body, account, room: None, _wait: wait }))
 }
 
-/// The room that an answer needs. Even the largest answer fits if no other is there.
-fn units(response: &Response) -> u32 {
-    let size = response.body().size_hint().lower();
-    u32::try_from(UNITS).unwrap_or(u32::MAX).min(u32::try_from(size / UNIT as u64).unwrap_or(u32::MAX))
+struct Metered {
+    body: Body,
+    account: Account,
+    room: Option<BoxFuture<'static, ()>>,
+    _wait: Permit,
 }
 
-async fn sent(response: Response, room: OwnedSemaphorePermit) -> Result<Response, Failure> {
-    let (head, body) = response.into_parts();
-    let rest = body.collect().await.map_err(|error| Failure::internal(error.to_string()))?.to_bytes();
-    Ok(Response::from_parts(head, Body::new(Sent { rest, _room: room })))
-}
-
-/// A body that is sent in pieces. The unsent part stays here and counts.
-struct Sent {
-    rest: Bytes,
-    _room: OwnedSemaphorePermit,
-}
-
-impl hyper::body::Body for Sent {
+impl hyper::body::Body for Metered {
     type Data = Bytes;
-    type Error = std::convert::Infallible;
+    type Error = axum::Error;
 
-    fn poll_frame(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
-        let next = self.rest.len().min(limits::LIST_CHUNK);
-        Poll::Ready((next > 0).then(|| Ok(Frame::data(self.rest.split_to(next)))))
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
+        let Metered { body, account, room, .. } = &mut *self;
+        if let Some(waiting) = room {
+            ready!(waiting.poll_unpin(cx));
+            *room = None;
+        }
+        let frame = ready!(Pin::new(&mut *body).poll_frame(cx));
+        let charge = |bytes: Bytes| {
+            let permit = account.charge(Answers, bytes.len());
+            with_permit(bytes, permit)
+        };
+        let frame = frame.map(|frame| frame.map(|frame| frame.map_data(charge)));
+        if !body.is_end_stream() && !account.has_room(Answers) {
+            let account = account.clone();
+            *room = Some(async move { account.room(Answers).await }.boxed());
+        }
+        Poll::Ready(frame)
     }
 
     fn is_end_stream(&self) -> bool {
-        self.rest.is_empty()
+        self.body.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
-        SizeHint::with_exact(self.rest.len() as u64)
+        self.body.size_hint()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::convert::Infallible;
     use std::pin::pin;
+    use std::sync::Arc;
 
-    use futures_util::FutureExt;
+    use futures_util::stream;
 
     use super::*;
+    use crate::budget::{Budgets, Client, Host};
     use crate::http::testing::test_world;
+
+    fn account(budgets: &Arc<Budgets>) -> Account {
+        budgets.connection().account(Client::Host(Host::new(None, "")))
+    }
 
     #[tokio::test]
     async fn large_answers_wait_for_each_other_and_not_for_ever() {
         let (world, clock) = test_world();
-        let held = Held::default();
+        let budgets = Budgets::new(&world);
+        let (account, held) = (account(&budgets), || budgets.usage(Answers).used);
         let memory = Arc::new(vec![7; limits::HELD_ANSWERS]);
         struct Shared(Arc<Vec<u8>>);
         impl AsRef<[u8]> for Shared {
@@ -146,11 +160,11 @@ mod tests {
             }
         }
         let whole = || Response::new(Body::from(Bytes::from_owner(Shared(memory.clone()))));
-        let first = held.make(&world, whole).await.unwrap();
-        assert_eq!(held.bytes(), limits::HELD_ANSWERS);
-        assert!(held.make(&world, || Response::new(Body::from("small"))).await.is_ok(), "small ones take no room");
+        let first = make(&account, whole).await.unwrap();
+        assert_eq!(held(), limits::HELD_ANSWERS);
+        assert!(make(&account, || Response::new(Body::from("small"))).await.is_ok(), "small ones take no room");
         let in_use = Arc::strong_count(&memory);
-        let (mut second, mut third) = (pin!(held.make(&world, whole)), pin!(held.make(&world, whole)));
+        let (mut second, mut third) = (pin!(make(&account, whole)), pin!(make(&account, whole)));
         assert!(second.as_mut().now_or_never().is_none());
         clock.advance(limits::HELD_WAIT / 2);
         assert!(third.as_mut().now_or_never().is_none());
@@ -159,6 +173,21 @@ mod tests {
         assert!(second.now_or_never().expect("it has waited long enough").is_err());
         assert_eq!(first.into_body().collect().await.unwrap().to_bytes().len(), limits::HELD_ANSWERS);
         assert!(third.now_or_never().expect("the room is free again").is_ok());
-        assert_eq!(held.bytes(), 0);
+        assert_eq!(held(), 0);
+    }
+
+    #[test]
+    fn a_stream_pauses_while_its_unsent_pieces_fill_the_share() {
+        let budgets = Budgets::new(&test_world().0);
+        let (account, piece) = (account(&budgets), Bytes::from(vec![0; limits::MIB]));
+        let large = || Response::new(Body::from(piece.clone()));
+        let endless = Body::from_stream(stream::repeat(Ok::<_, Infallible>(piece.clone())));
+        let mut body = metered(Response::new(endless), account.clone(), Permit::default(), true).into_body();
+        let mut unsent = Vec::from_iter(std::iter::from_fn(|| body.frame().now_or_never()).take(1000));
+        assert_eq!(unsent.len(), 96);
+        let status = |is_read| metered(large(), account.clone(), Permit::default(), is_read).status().as_u16();
+        assert_eq!([status(true), status(false)], [503, 200]);
+        unsent.pop();
+        assert!(body.frame().now_or_never().is_some());
     }
 }

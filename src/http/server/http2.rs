@@ -11,12 +11,14 @@ use std::sync::{Arc, Weak};
 use std::task::Poll;
 
 use axum::body::Body;
+use bytes::{Buf, Bytes};
 use futures_util::future::{BoxFuture, select};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use http::header::HOST;
 use http::{HeaderValue, Request, Uri};
-use hyper::body::Incoming;
+use http_body_util::BodyExt;
+use hyper::body::{Frame, Incoming};
 use hyper::rt::Executor;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
@@ -100,7 +102,31 @@ pub(super) async fn serve<R: Answers>(
     .await;
 }
 
-/// Reads and writes frames until the client leaves, the connection is idle, or the server stops.
+/// A piece of an answer that notes when h2 sends a part of it. The socket cannot tell, because pings go on while flow
+/// control holds all answers back.
+struct Unsent {
+    bytes: Bytes,
+    has_sent: Option<Arc<AtomicBool>>,
+}
+
+impl Buf for Unsent {
+    fn remaining(&self) -> usize {
+        self.bytes.len()
+    }
+
+    fn chunk(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    fn advance(&mut self, sent: usize) {
+        self.bytes.advance(sent);
+        if let Some(has_sent) = self.has_sent.as_ref().filter(|_| sent > 0) {
+            has_sent.store(true, Relaxed);
+        }
+    }
+}
+
+/// Reads and writes frames until the client leaves or stops reading, the connection is idle, or the server stops.
 async fn run_connection<R: Answers>(
     world: World,
     router: Arc<R>,
@@ -111,14 +137,20 @@ async fn run_connection<R: Answers>(
 ) {
     // Each open request holds a reference.
     let was_used = Arc::new(AtomicBool::new(false));
+    // Each unsent piece of an answer holds one.
+    let has_sent = Arc::new(AtomicBool::new(false));
     let service = service_fn(|request: Request<Incoming>| {
-        let (router, open) = (router.clone(), was_used.clone());
+        let (router, client, open, has_sent) =
+            (router.clone(), client.clone(), was_used.clone(), Arc::downgrade(&has_sent));
         open.store(true, Relaxed);
         async move {
             let is_head = request.method() == http::Method::HEAD;
             let answer = router.answer(as_http1(request), client).await;
             // hyper leaves it out only in HTTP/1.
-            Ok::<_, Infallible>(holding(if is_head { answer.map(|_| Body::empty()) } else { answer }, open))
+            let answer = holding(if is_head { answer.map(|_| Body::empty()) } else { answer }, open);
+            let unsent =
+                move |frame: Frame<Bytes>| frame.map_data(|bytes| Unsent { bytes, has_sent: has_sent.upgrade() });
+            Ok::<_, Infallible>(answer.map(|body| body.map_frame(unsent)))
         }
     });
     let mut builder = http2::Builder::new(accepted);
@@ -132,11 +164,14 @@ async fn run_connection<R: Answers>(
         .max_header_list_size(limits::MAX_HEAD as u32);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
     let idle = async {
-        loop {
-            world.sleep(limits::IDLE_TIMEOUT).await;
-            if !was_used.swap(false, Relaxed) && Arc::strong_count(&was_used) == 1 {
-                break;
-            }
+        // The checks in a row that have found no request, and those that have found an answer standing still.
+        let (mut unused, mut stalled) = (0, 0);
+        while unused.max(stalled) < limits::HTTP2_IDLE_CHECKS {
+            world.sleep(limits::IDLE_TIMEOUT / limits::HTTP2_IDLE_CHECKS).await;
+            let (is_sending, is_moving) = (Arc::strong_count(&has_sent) > 1, has_sent.swap(false, Relaxed));
+            let is_used = was_used.swap(false, Relaxed) || Arc::strong_count(&was_used) > 1 || is_sending;
+            unused = if is_used { 0 } else { unused + 1 };
+            stalled = if is_sending && !is_moving { stalled + 1 } else { 0 };
         }
     };
     tokio::select! {
@@ -164,11 +199,10 @@ fn as_http1(request: Request<Incoming>) -> Request<Body> {
 mod tests {
     use std::time::Duration;
 
-    use bytes::Bytes;
-    use http_body_util::BodyExt;
     use tokio::io::AsyncWriteExt;
 
     use super::*;
+    use crate::budget::Budgets;
     use crate::forward::Tasks;
     use crate::http::server::reply::Response;
     use crate::world::real::block_on;
@@ -176,6 +210,10 @@ mod tests {
     const LARGE: usize = 3_000_000;
 
     struct Large;
+
+    fn client(world: &World) -> Client {
+        Client { address: [127, 0, 0, 1].into(), connection: Budgets::new(world).connection(), loopback: true }
+    }
 
     impl Answers for Large {
         async fn answer(&self, request: Request<Body>, _: Client) -> Response {
@@ -194,7 +232,7 @@ mod tests {
             let (get, connect) =
                 (headers(1, b"\x82\x86\x84\x01\x01a"), headers(3, b"\x02\x07CONNECT\x01\x01a\x5c\x011"));
             near.write_all(&[&preface[..], &settings, &get, &connect].concat()).await.unwrap();
-            let (router, client) = (Arc::new(Large), Client { address: [127, 0, 0, 1].into(), loopback: true });
+            let (router, client) = (Arc::new(Large), client(&world));
             let served = Box::pin(serve(world.clone(), router.clone(), stopping, client, Box::new(far)));
             world.timeout(Duration::from_secs(60), served).await.unwrap();
             assert_eq!(Arc::strong_count(&router), 1);
@@ -202,12 +240,41 @@ mod tests {
         run.unwrap();
     }
 
+    #[tokio::test]
+    async fn a_client_keeps_its_answer_only_while_it_reads() {
+        let (world, clock) = crate::http::testing::test_world();
+        let ((near, far), (_stop, stopping)) = (tokio::io::duplex(100_000), watch::channel(false));
+        let router = Arc::new(Large);
+        world.spawn(serve(world.clone(), router.clone(), stopping, client(&world), Box::new(far)));
+        let (mut sender, connection) = h2::client::handshake(near).await.unwrap();
+        world.spawn(connection);
+        let (answer, _) = sender.send_request(Request::get("http://agent/").body(()).unwrap(), true).unwrap();
+        let mut body = answer.await.unwrap().into_body();
+        let pass = async |checks| {
+            for _ in 0..checks {
+                for _ in 0..100 {
+                    tokio::task::yield_now().await;
+                }
+                clock.advance(limits::IDLE_TIMEOUT / limits::HTTP2_IDLE_CHECKS);
+            }
+        };
+        for _ in 0..3 {
+            pass(limits::HTTP2_IDLE_CHECKS - 2).await;
+            while let Some(data) = unconstrained(body.data()).now_or_never() {
+                body.flow_control().release_capacity(data.unwrap().unwrap().len()).unwrap();
+            }
+        }
+        assert!(Arc::strong_count(&router) > 1, "a slow reader is served");
+        pass(limits::HTTP2_IDLE_CHECKS + 4).await;
+        assert_eq!(Arc::strong_count(&router), 1);
+    }
+
     /// The client's windows are so large that it sends nothing while it reads. Only the socket wakes the server.
     #[test]
     fn large_answers_pass_a_full_socket_beside_a_stream_that_panics() {
         let run = block_on(async |world| {
             let ((near, far), (_stop, stopping)) = (tokio::io::duplex(1_000), watch::channel(false));
-            let client = Client { address: [127, 0, 0, 1].into(), loopback: true };
+            let client = client(&world);
             world.spawn(serve(world.clone(), Arc::new(Large), stopping, client, Box::new(far)));
             let mut builder = hyper::client::conn::http2::Builder::new(Tasks(world.clone()));
             builder.initial_stream_window_size(1 << 30).initial_connection_window_size(1 << 30);

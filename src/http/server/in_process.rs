@@ -47,7 +47,7 @@ impl Network for InProcess {
         let router = router.ok_or_else(|| io::Error::other("the agent is stopping"))?;
         let (world, stopping) = (router.edge.world.clone(), router.edge.stopping.clone());
         let (ours, theirs) = tokio::io::duplex(limits::IN_PROCESS_BUFFER);
-        let client = Client { address: self.address, loopback: true };
+        let client = Client { address: self.address, connection: router.edge.budgets.connection(), loopback: true };
         world.spawn(serve_connection(world.clone(), router, stopping, client, Box::new(theirs)));
         Ok(Box::new(ours))
     }

@@ -25,6 +25,7 @@ use tokio::sync::watch;
 use super::http2;
 use super::patience::{Patience, Watched};
 use super::reply::Response;
+use crate::budget::{Budgets, Connection};
 use crate::http::may_wait;
 use crate::limits;
 use crate::seats::{Admission, Seats};
@@ -55,9 +56,10 @@ pub(crate) trait Answers: Send + Sync + 'static {
 }
 
 /// The client of a request.
-#[derive(Debug, Clone, Copy)]
+#[derive(Clone)]
 pub(crate) struct Client {
     pub address: IpAddr,
+    pub connection: Connection,
     /// Whether it connected to a loopback address.
     pub loopback: bool,
 }
@@ -68,6 +70,7 @@ pub(crate) struct Acceptor<R> {
     pub router: Arc<R>,
     pub stopping: watch::Receiver<bool>,
     pub seats: Arc<Seats>,
+    pub budgets: Arc<Budgets>,
     /// Whether the listener has a loopback address.
     pub loopback: bool,
     /// Does the TLS handshakes, if the listener is for HTTPS.
@@ -135,7 +138,8 @@ impl<R: Answers> Acceptor<R> {
         match self.seats.admit(peer.ip()) {
             Admission::Granted(seat) => {
                 let (world, router, stopping) = (self.world.clone(), self.router.clone(), self.stopping.clone());
-                let client = Client { address: peer.ip(), loopback: self.loopback };
+                let client =
+                    Client { address: peer.ip(), connection: self.budgets.connection(), loopback: self.loopback };
                 let tls = self.tls.clone();
                 self.world.spawn(async move {
                     let negotiated = match tls {
@@ -180,7 +184,7 @@ pub(super) async fn serve_connection<R: Answers>(
     let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
         let (patience, is_silent) = (&patience, R::is_silent(request.uri()));
         let answering = patience.busy(is_silent || may_wait(request.uri()));
-        router.answer(request.map(|body| patience.body(body)), client).map(move |answer| {
+        router.answer(request.map(|body| patience.body(body)), client.clone()).map(move |answer| {
             if !is_silent {
                 patience.answered();
             }
@@ -210,7 +214,7 @@ pub(super) async fn serve_connection<R: Answers>(
 }
 
 /// Keeps a value until the body of an answer is sent or dropped.
-pub(super) fn holding<T: Send + 'static>(
+pub(crate) fn holding<T: Send + 'static>(
     answer: Response,
     held: T,
 ) -> hyper::Response<impl HttpBody<Data = Bytes, Error = axum::Error> + Send + 'static> {

@@ -1,7 +1,7 @@
 //! Starts and stops the HTTP API of a node. `listener.rs` accepts its connections, and the other files read bodies and
 //! write answers.
 
-pub(super) mod body;
+pub(crate) mod body;
 mod cork;
 pub(crate) mod held;
 mod http2;
@@ -21,7 +21,7 @@ use axum::body::Body;
 use bytes::Bytes;
 use tokio::sync::watch;
 
-pub(crate) use self::listener::{Acceptor, Answers, Client, Tls};
+pub(crate) use self::listener::{Acceptor, Answers, Client, Tls, holding};
 use self::offload::Offload;
 use self::reply::{Failure, Response};
 use super::enforcement::{self, Enforcement};
@@ -31,6 +31,7 @@ use super::token_cache::TokenCache;
 use super::v1::{activity, metrics};
 use super::{Backend, Edge, Federation, HttpConfig, Options, Served, failover, router};
 use crate::acl::Purpose;
+use crate::budget::Budgets;
 use crate::error::{Error, Result};
 use crate::forward::{AnswerCache, Data, SharedQueries};
 use crate::limits;
@@ -138,7 +139,7 @@ pub(crate) async fn serve_federated(
         stopping: stopping.clone(),
         backups: Default::default(),
         bodies: Default::default(),
-        held: Default::default(),
+        budgets: Budgets::new(&world),
         shared_queries: SharedQueries::default(),
         cache: AnswerCache::new(),
         metrics: Default::default(),
@@ -158,7 +159,8 @@ pub(crate) async fn serve_federated(
     let seats = Seats::new(most, per_client);
     for (listener, loopback, tls) in listeners {
         let (world, router, stopping, seats) = (world.clone(), router.clone(), stopping.clone(), seats.clone());
-        Acceptor { world, router, stopping, seats, loopback, tls }.spawn(listener, opened.clone());
+        let budgets = edge.budgets.clone();
+        Acceptor { world, router, stopping, seats, budgets, loopback, tls }.spawn(listener, opened.clone());
     }
     let carried = Carried(Arc::downgrade(&router));
     Ok((Server { addrs, secure, stop, stop_waits, domain, router: Some(router) }, carried))
@@ -240,6 +242,11 @@ impl Carried {
     /// Executes a prepared query of another datacenter.
     pub(crate) async fn execute_query(&self, request: &[u8]) -> Result<Bytes> {
         failover::answer(&self.store()?, request).await
+    }
+
+    /// The budgets of this node, which its other ports share.
+    pub(crate) fn budgets(&self) -> Result<Arc<Budgets>> {
+        Ok(self.0.upgrade().ok_or_else(no_router)?.edge.budgets.clone())
     }
 
     /// The store of this server, for the calls of agents.

@@ -26,6 +26,8 @@ const RESTING: u8 = 0;
 const HEAD: u8 = 1;
 /// A handler is running. It has its own time limits.
 const BUSY: u8 = 2;
+/// The same, and the client does not read what the handler has written. Only a stream writes so early.
+const STALLED: u8 = 3;
 
 /// No answer is owed to a client that has closed its side of the connection.
 const SETTLED: u8 = 0;
@@ -106,10 +108,15 @@ impl Patience {
     }
 
     /// A client can read a long answer slowly, as long as it reads.
-    fn has_written(&self) {
-        if self.phase.load(Relaxed) == RESTING {
-            self.enter(RESTING, self.world.clock.now() + limits::IDLE_TIMEOUT);
+    fn note_write(&self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+        let idle = || self.world.clock.now() + limits::IDLE_TIMEOUT;
+        match (self.phase.load(Relaxed), written.is_ready()) {
+            (RESTING, true) => self.enter(RESTING, idle()),
+            (BUSY, false) if self.deadline.load(Relaxed) == u64::MAX => self.enter(STALLED, idle()),
+            (STALLED, true) => self.enter(BUSY, Instant(u64::MAX)),
+            _ => {}
         }
+        written
     }
 }
 
@@ -167,9 +174,8 @@ impl AsyncRead for Watched {
 
 impl AsyncWrite for Watched {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let written = ready!(Pin::new(&mut self.stream).poll_write(cx, bytes))?;
-        self.patience.has_written();
-        Poll::Ready(Ok(written))
+        let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
+        self.patience.note_write(written)
     }
 
     fn poll_write_vectored(
@@ -177,9 +183,8 @@ impl AsyncWrite for Watched {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let written = ready!(Pin::new(&mut self.stream).poll_write_vectored(cx, slices))?;
-        self.patience.has_written();
-        Poll::Ready(Ok(written))
+        let written = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
+        self.patience.note_write(written)
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -531,7 +531,7 @@ fn json_of(body: &impl Serialize) -> serde_json::Value {
 
 async fn read_bytes(call: &Call, body: Body) -> Result<bytes::Bytes, Failure> {
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
-    body::read(&call.edge.world, &call.head.headers, body, &limit).await
+    call.read_body(body, &limit).await
 }
 
 async fn read<T: DeserializeOwned>(call: &Call, body: Body) -> Result<T, Failure> {

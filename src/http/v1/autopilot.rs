@@ -89,7 +89,7 @@ pub async fn configure(call: ServerCall, body: Body) -> Outcome {
     let wrong = |text: &str| Failure::bad_request(format!("Invalid cas {text:?}: expected a ModifyIndex"));
     let cas = call.query.text("cas").map(|text| text.parse::<u64>().map_err(|_| wrong(&text))).transpose()?;
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
-    let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
+    let body = call.read_body(body, &limit).await?;
     let config = meant(&body::json(&call, &body, Unknown::Refused)?).map_err(Failure::bad_request)?;
     kv::done(call.write(Command::AutopilotSet { config, cas }).await?)
 }

@@ -286,7 +286,7 @@ pub async fn deregister(call: ServerCall, body: Body) -> Outcome {
 
 async fn read(call: &Call, body: Body) -> Result<bytes::Bytes, Failure> {
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
-    body::read(&call.edge.world, &call.head.headers, body, &limit).await
+    call.read_body(body, &limit).await
 }
 
 async fn write(call: &ServerCall, command: Command) -> Outcome {

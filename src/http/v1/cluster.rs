@@ -67,7 +67,7 @@ pub async fn status(call: ServerCall) -> Outcome {
 /// `PUT /v1/operator/cluster`
 pub async fn configure(call: ServerCall, body: Body) -> Outcome {
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
-    let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
+    let body = call.read_body(body, &limit).await?;
     let ClusterSettings { enforce_agent_tokens, lock_delay, quota_bytes: quota } =
         body::json(&call, &body, Unknown::Refused)?;
     let lock_delay = lock_delay.map(|delay| time("LockDelay", delay)).transpose().map_err(Failure::bad_request)?;

@@ -139,7 +139,7 @@ pub async fn node(call: ServerCall) -> Outcome {
 pub async fn update(call: ServerCall, body: Body) -> Outcome {
     check_on(&call)?;
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
-    let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
+    let body = call.read_body(body, &limit).await?;
     let Update { node, segment, coord, .. } = body::json(&call, &body, Unknown::Refused)?;
     if node.is_empty() {
         return Err(Failure::bad_request("Node is missing"));

@@ -82,7 +82,7 @@ fn entry(key: &Key, row: &KeyRow, with_value: bool) -> Entry {
 /// `PUT /v1/etcd/import`. The answer is the new revision.
 async fn import(call: ServerCall, body: Body) -> Outcome {
     let limit = Limit::new("Request body", limits::ETCD_JSON_REQUEST, "send fewer keys at once");
-    let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
+    let body = call.read_body(body, &limit).await?;
     let Import { revision, leases, keys } = body::json(&call, &body, Unknown::Refused)?;
     if leases.len().max(keys.len()) > limits::ETCD_LISTED_KEYS {
         return Err(Failure::bad_request(format!("Send at most {} keys and leases at once", limits::ETCD_LISTED_KEYS)));

@@ -13,7 +13,7 @@ use crate::api::json;
 use crate::gossip::Event;
 use crate::http::parameters::{FRESH, WAIT, text};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
-use crate::http::server::body::{self, Limit};
+use crate::http::server::body::Limit;
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, extract};
 use crate::limits;
@@ -67,7 +67,7 @@ pub async fn fire(call: Call, body: Body) -> Outcome {
         pattern(text).map_err(|error| Failure::internal(format!("Invalid pattern for the {what}: {error}")))?;
     }
     let limit = Limit::new("Payload", limits::EVENT_BYTES, "a datagram takes no more");
-    let payload = body::read(&call.edge.world, &call.head.headers, body, &limit).await?.to_vec();
+    let payload = call.read_body(body, &limit).await?.to_vec();
     let gossip = call.edge.gossip.as_ref();
     let gossip = gossip.ok_or_else(|| Failure::internal("This agent does not gossip (ports.serf_lan is -1)"))?;
     let id = call.edge.world.entropy.uuid();

@@ -120,7 +120,7 @@ pub async fn change(call: ServerCall, step: KeyStep, body: Body) -> Outcome {
         return Err(Failure::bad_request("local-only is only for reading: a change affects all agents"));
     }
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
-    let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
+    let body = call.read_body(body, &limit).await?;
     let Key { key } = body::json(&call, &body, Unknown::Ignored)?;
     let key = STANDARD.decode(key).map_err(|_| Failure::internal("The key is not written in base64"))?;
     // Consul answers 500 to any error with a key.

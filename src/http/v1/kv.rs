@@ -1,7 +1,7 @@
 //! `/v1/kv`: reads, writes and deletes keys.
 
 use axum::body::Body;
-use http::{HeaderValue, Method, StatusCode};
+use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use uuid::Uuid;
 
@@ -11,14 +11,15 @@ use crate::api::json::{self, Writer};
 use crate::http::extract::{self, Query};
 use crate::http::parameters::{FRESH, UNDER, WAIT, flag, number, text};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
-use crate::http::server::body::{self, Limit};
+use crate::http::server::body::Limit;
+use crate::http::server::held;
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Outcome, ServerCall};
-use crate::limits;
 use crate::state::replica::READ_ONLY_COPY;
 use crate::state::txn::KvVerb;
-use crate::state::{Command, Key, KvTable, Reply, Subject};
+use crate::state::{Command, Key, KvRow, KvTable, Reply, Subject};
 use crate::store::{Answer, Found, Scope};
+use crate::{budget, limits};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -167,15 +168,22 @@ async fn one(call: &ServerCall, name: Name) -> Outcome {
     if let Some(holder) = row.holder {
         headers.insert(reply::FENCE, holder.fence.into());
     }
+    if row.value.len() > limits::UNCOUNTED_BYTES {
+        return Box::pin(held::make(&call.account, || shown(call, headers.clone(), &key, &row))).await;
+    }
+    Ok(shown(call, headers, &key, &row))
+}
+
+fn shown(call: &ServerCall, headers: HeaderMap, key: &Key, row: &KvRow) -> reply::Response {
     if call.query.has("raw") {
-        return Ok(reply::raw(&call.head.headers, headers, row.value.clone()));
+        return reply::raw(&call.head.headers, headers, row.value.clone());
     }
     let mut writer = Writer::new(call.style());
     writer.begin(b'[');
     writer.element();
-    listing::entry(key.as_bytes(), &row).write(&mut writer);
+    listing::entry(key.as_bytes(), row).write(&mut writer);
     writer.end(b']');
-    Ok(reply::json(&call.head.headers, headers, writer.take()))
+    reply::json(&call.head.headers, headers, writer.take())
 }
 
 /// Lists the keys with a prefix. A blocking query waits for the index of the prefix. The body is written only once, at
@@ -220,6 +228,8 @@ async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
         }
         None => return Ok(reply::empty(StatusCode::NOT_FOUND, headers)),
     };
+    // The first pieces are made at once.
+    call.account.room(budget::Resource::Answers).await;
     let end = limit.and_then(|limit| selection.page_end(&table, limit));
     if let Some(end) = &end {
         let next = HeaderValue::try_from(percent_encode(end, ESCAPED).to_string());
@@ -266,7 +276,12 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
 
     let max_value = call.edge.config.max_value;
     let limit = Limit::new("Value", max_value, "limits.kv_max_value_size");
-    let value = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
+    // Releasing a lock for a session that cannot exist needs no right.
+    let may = |sight: &Authorizer| match lock {
+        Some(Lock::ReleaseNothing) => Ok(()),
+        _ => sight.rights().demand(Resource::Key, key.as_bytes(), Access::Write),
+    };
+    let value = call.read_body_if(body, &limit, &may).await?;
     let command = match lock {
         None => match under {
             None => Command::KvSet { key, value, flags, cas },

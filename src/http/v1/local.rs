@@ -482,7 +482,7 @@ async fn look<T>(call: &Call, id: &str, show: impl Fn(&Local, &OwnService) -> T)
 
 pub(super) async fn read<T: DeserializeOwned>(call: &Call, body: Body) -> Result<T, Failure> {
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
-    let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
+    let body = call.read_body(body, &limit).await?;
     body::json(call, &body, Unknown::Refused)
 }
 

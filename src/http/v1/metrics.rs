@@ -11,6 +11,7 @@ use super::autopilot::{all_healthy, tolerance};
 use crate::agent::local::Local;
 use crate::api::json;
 use crate::api::metrics::{self, Labels, Metrics};
+use crate::budget;
 use crate::convert::to_api;
 use crate::forward::Data;
 use crate::gossip::{Gossip, Life};
@@ -205,9 +206,32 @@ fn of_agent(edge: &Edge) -> Vec<Metric> {
     ]
 }
 
+fn of_budgets(budgets: &budget::Budgets) -> [Metric; 4] {
+    let usages = budget::Resource::ALL.map(|resource| (resource, budgets.usage(resource)));
+    let metric = |name, help, value: &dyn Fn(budget::Resource, budget::Usage) -> Value| {
+        let sample = |(resource, usage): (budget::Resource, _)| {
+            (Labels::from([("resource", resource.name().into())]), value(resource, usage))
+        };
+        Metric { name, help, samples: usages.map(sample).into() }
+    };
+    [
+        metric("quorate_budget_capacity", "What clients share.", &|resource, _| Gauge(resource.capacity() as u64)),
+        metric("quorate_budget_used", "What they hold of it.", &|_, usage| Gauge(usage.used as u64)),
+        metric("quorate_budget_waiting", "Requests that wait for room.", &|_, usage| Gauge(usage.waiting as u64)),
+        metric("quorate_budget_refusals_total", "Requests beyond the share of their client.", &|_, usage| {
+            Counter(usage.refusals)
+        }),
+    ]
+}
+
 fn of_http(edge: &Edge) -> Vec<Metric> {
     let help = "Bytes of large answers that their clients have not read yet.";
-    let mut metrics = vec![Metric::one("quorate_http_held_bytes", help, Gauge(edge.held.bytes() as u64))];
+    let mut metrics = vec![Metric::one(
+        "quorate_http_held_bytes",
+        help,
+        Gauge(edge.budgets.usage(budget::Resource::Answers).used as u64),
+    )];
+    metrics.extend(of_budgets(&edge.budgets));
     metrics.extend(edge.traffic.metrics());
     metrics
 }

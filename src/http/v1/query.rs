@@ -254,7 +254,7 @@ fn id(call: &Call) -> Result<Uuid, Failure> {
 
 async fn read(call: &Call, body: Body) -> Result<Query, Failure> {
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
-    let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
+    let body = call.read_body(body, &limit).await?;
     body::json(call, &body, Unknown::Refused)
 }
 

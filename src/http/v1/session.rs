@@ -93,7 +93,7 @@ pub async fn create(call: ServerCall, body: Body) -> Outcome {
     let query = &call.query;
     let style = call.style();
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
-    let body = body::read(&call.edge.world, &call.head.headers, body, &limit).await?;
+    let body = call.read_body(body, &limit).await?;
     // An empty body means all defaults.
     let new = if body.is_empty() { NewSession::default() } else { body::json(&call, &body, Unknown::Ignored)? };
     let mut new = NewSession { exact: query.has("exact"), ..new };

@@ -12,6 +12,7 @@ use http::{HeaderMap, HeaderValue, Method};
 
 use super::listing;
 use crate::api::json::{Style, Writer};
+use crate::budget::{Account, Resource};
 use crate::http::extract::{self, Query};
 use crate::http::parameters::{FRESH, WAIT, flag, number, text};
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
@@ -67,6 +68,7 @@ pub async fn get(call: ServerCall) -> Outcome {
         writer: Writer::new(Style::Compact),
         stopped: Box::pin(call.edge.stopped()),
         edge: call.edge.clone(),
+        account: call.account.clone(),
     };
     let chunks = futures_util::stream::unfold(text, |mut text| async {
         text.chunk().await.map(|chunk| (Ok::<_, Infallible>(chunk), text))
@@ -115,6 +117,7 @@ struct Text {
     writer: Writer,
     stopped: Pin<Box<dyn Future<Output = ()> + Send>>,
     edge: Arc<Edge>,
+    account: Account,
 }
 
 impl Text {
@@ -122,6 +125,8 @@ impl Text {
     /// deleted, or the server stops.
     async fn chunk(&mut self) -> Option<Vec<u8>> {
         loop {
+            // One change wakes all streams of a client at once.
+            self.account.room(Resource::Answers).await;
             let size = self.edge.world.entropy.portion(limits::LIST_CHUNK);
             while self.writer.len() < size && self.write() {}
             if !self.writer.is_empty() {

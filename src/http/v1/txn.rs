@@ -12,11 +12,13 @@ use crate::api::txn::{
     self as api, CheckOperation, KvOperation, NodeOperation, ServiceOperation, SessionOperation, TxnAnswer, TxnError,
     TxnResult,
 };
+use crate::budget::Resource;
 use crate::convert::to_api;
 use crate::convert::to_state;
 use crate::http::parameters::FRESH;
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
+use crate::http::server::held;
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall};
 use crate::limits::{self, MAX_TXN_OPERATIONS};
@@ -42,7 +44,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     // Base64 makes a value larger by a third. The size of each value is checked later.
     let bytes = call.edge.config.max_body.max(call.edge.config.max_value);
     let limit = Limit::new("Request body", bytes, "limits.txn_max_req_len");
-    let body = body::read(store.world(), &call.head.headers, body, &limit).await?;
+    let body = call.read_body(body, &limit).await?;
     let asked: Vec<api::Operation> = body::json(&call, &body, Unknown::Refused)?;
     if asked.len() > MAX_TXN_OPERATIONS {
         let text = format!("Transaction contains too many operations ({} > {MAX_TXN_OPERATIONS})", asked.len());
@@ -59,9 +61,10 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         return Ok(answer(&call, HeaderMap::new(), Err(refused), style));
     }
     // Checked before the transaction: many operations that each read a large tree would not fit into memory.
-    let large = |state: &State| state.returned_bytes(&operations, limits::MAX_TXN_ANSWER) > limits::MAX_TXN_ANSWER;
+    let size = |state: &State| state.returned_bytes(&operations, limits::MAX_TXN_ANSWER);
     let newest = ReadOptions { consistency: Consistency::Stale, ..ReadOptions::default() };
-    if store.glance(&newest, large).await?.value == Some(true) {
+    let size = store.glance(&newest, size).await?.value.unwrap_or(0);
+    if size > limits::MAX_TXN_ANSWER {
         let most = limits::MAX_TXN_ANSWER / limits::MIB;
         let text = format!("The keys that this transaction reads have more than {most} MiB: read them in parts");
         return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
@@ -78,8 +81,10 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
             Ok(given)
         };
         let shown = || answer(&call, headers.clone(), given(), style);
-        return call.edge.held.make(store.world(), shown).await;
+        return held::make(&call.account, shown).await;
     }
+    // The answer is owed once the transaction is done, so its room comes first.
+    let _reserved = call.account.acquire(Resource::Answers, size.min(limits::MAX_TXN_RESULTS)).await?;
     match call.write(Command::Txn(operations)).await? {
         // The transaction is done. An error because other clients read slowly would be wrong.
         Reply::Committed(mut given) => {

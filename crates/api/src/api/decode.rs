@@ -31,6 +31,7 @@ use serde::forward_to_deserialize_any;
 use serde_json::{Map, Value};
 
 use crate::error::nearest_of;
+use crate::limits::{JSON_OBJECT_BYTES, JSON_VALUE_BYTES};
 
 /// What to do with an unknown field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,6 +59,27 @@ pub fn document(body: &[u8]) -> Result<Value> {
         Some(Err(error)) => Err(DecodeError::custom(format!("the body is not JSON: {error}"))),
         Some(Ok(value)) => Ok(value),
     }
+}
+
+/// The most memory that decoding the first document of a body takes, beside its texts, and the length of that document.
+/// It allocates nothing, and leaves mistakes to the decoder.
+pub fn measure(body: &[u8]) -> (usize, usize) {
+    let (mut size, mut depth, mut in_text, mut is_escaped) = (0_usize, 0_usize, false, false);
+    for (at, byte) in body.iter().enumerate() {
+        match byte {
+            _ if is_escaped => is_escaped = false,
+            b'\\' if in_text => is_escaped = true,
+            b'"' => in_text = !in_text,
+            _ if in_text => {}
+            b'{' => (size, depth) = (size.saturating_add(JSON_OBJECT_BYTES), depth + 1),
+            b'[' => (size, depth) = (size.saturating_add(2 * JSON_VALUE_BYTES), depth + 1),
+            b',' => size = size.saturating_add(JSON_VALUE_BYTES),
+            b'}' | b']' if depth <= 1 => return (size, at + 1),
+            b'}' | b']' => depth -= 1,
+            _ => {}
+        }
+    }
+    (size, body.len())
 }
 
 /// Reads a value from any source.
@@ -485,5 +507,13 @@ mod tests {
         let read = |body: &str| read::<Check>(body.as_bytes(), Unknown::Ignored).map_err(|error| error.to_string());
         assert_eq!(read(r#"{"Colour": "red", "Inner": [{"Colour": 1}], "Namespace": ""}"#).unwrap().inner.len(), 1);
         assert_eq!(read(r#"{"Namespace": "n"}"#).unwrap_err(), "Namespace: belongs to Consul Enterprise");
+    }
+
+    #[test]
+    fn only_the_structure_of_the_first_document_is_measured() {
+        let first = r#" {"a\"{[,": [{}, "\\"], "b": 1}"#;
+        let size = 2 * JSON_OBJECT_BYTES + 4 * JSON_VALUE_BYTES;
+        assert_eq!(measure(format!("{first}[{{}}]").as_bytes()), (size, first.len()));
+        assert_eq!(measure(b"[{"), (JSON_OBJECT_BYTES + 2 * JSON_VALUE_BYTES, 2));
     }
 }

@@ -103,13 +103,13 @@ impl WatchIndex {
     /// Registers a wait for the next change in `scope`. Dropping the wait removes it.
     ///
     /// # Errors
-    /// [`Error::Busy`] if [`limits::MAX_WAITS`] reads are waiting.
+    /// [`Error::Busy`] if [`limits::MAX_STORE_WAITS`] reads are waiting.
     pub(super) fn wait(self: &Arc<Self>, scope: Scope) -> Result<Wait> {
         let mut inner = self.lock();
-        if inner.waiting >= limits::MAX_WAITS {
+        if inner.waiting >= limits::MAX_STORE_WAITS {
             return Err(Error::Busy(format!(
                 "this node already holds {} blocking queries: ask another, or later",
-                limits::MAX_WAITS
+                limits::MAX_STORE_WAITS
             )));
         }
         inner.waiting += 1;

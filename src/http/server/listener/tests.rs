@@ -80,6 +80,7 @@ fn bench(per_client: usize) -> Bench {
         stopping,
         loopback: true,
         tls: None,
+        budgets: Budgets::new(&world),
         seats: Seats::new(limits::HTTP_CONNECTIONS, per_client),
     };
     world.spawn(acceptor.accept(Box::new(Queue(Mutex::new(queue)))));
@@ -315,7 +316,8 @@ async fn no_bytes_bring_a_connection_down() {
         client.write_all(&bytes).await.unwrap();
         drop(client);
         // Not spawned, so that a panic fails the test.
-        let client = Client { address: [127, 0, 0, 1].into(), loopback: true };
+        let client =
+            Client { address: [127, 0, 0, 1].into(), connection: Budgets::new(&world).connection(), loopback: true };
         let serving = pin!(serve_connection(world.clone(), router.clone(), stopping.clone(), client, Box::new(stream)));
         // A request that is cut short looks like a half-close, until its time is over.
         let time = async {

@@ -22,6 +22,7 @@ use tokio::sync::watch;
 
 use super::{Consistency, ReadOptions, Store};
 use crate::acl::{AccessControl, Authorizer, Denied, Rights, UnknownToken};
+use crate::budget::{Client, Host};
 use crate::error::Error;
 use crate::limits;
 use crate::state::State;
@@ -96,6 +97,23 @@ impl AuthorizedStore {
     /// The token is unknown, or lacks a right that the caller needs.
     pub fn authorizer_here(&self, caller: &Caller) -> Result<Authorizer, AccessError> {
         self.0.store.here(|state| self.authorizer(caller, state))
+    }
+
+    /// Who is charged for the caller's requests, according to this server's state.
+    pub fn client(&self, caller: &Caller) -> Client {
+        let host = || Host::new(caller.address(), caller.agent());
+        if !self.0.access.is_on() || caller.is_agent() {
+            return Client::Host(host());
+        }
+        let accessor = |state: &State| {
+            let (accessor, row) = state.acl().borne(caller.token())?;
+            (accessor != ANONYMOUS && row.until.is_none_or(|until| until > state.log_time())).then_some(accessor)
+        };
+        match self.0.store.here(accessor) {
+            Some(accessor) => Client::Token(accessor),
+            None if self.has_recovery_token(caller) => Client::Host(host()),
+            None => Client::Anonymous(host()),
+        }
     }
 
     /// Checks the caller's rights for a request that reads no state: one about this node, or about the cluster as a

@@ -6,6 +6,7 @@ mod lease;
 mod snapshots;
 mod watch;
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use tokio::sync::Semaphore;
@@ -13,6 +14,7 @@ use tokio::sync::Semaphore;
 use self::snapshots::Snapshots;
 use super::{AccessError, AuthorizedStore, Caller, Consistency, ReadOptions, Store};
 use crate::acl::{self, Denied};
+use crate::budget::{Account, Permit, Resource};
 use crate::error::Error;
 use crate::limits;
 use crate::state::etcd::{Change, Executed, Invalid, KeySpace, OpResult, Refusal, Snapshot, Txn};
@@ -75,18 +77,55 @@ impl EtcdStore {
     /// It is invalid or refused, a right is missing, or as [`Store::write`].
     pub async fn transact(&self, caller: &Caller, txn: Txn, consistency: Consistency) -> Result<Transacted, EtcdError> {
         txn.check().map_err(EtcdError::Invalid)?;
-        if txn.only_reads() {
-            return self.read(caller, txn, consistency).await;
+        let mut executed = self.commit(caller, &txn).await?;
+        self.results(caller, &txn, consistency, executed.as_mut()).await
+    }
+
+    /// [`EtcdStore::transact`] that charges the answer to an account. `size` is the memory that the answer will take.
+    /// Results without room are dropped, and made again when there is. So waiting answers use no memory.
+    ///
+    /// # Errors
+    /// The same, or as [`Account::acquire`].
+    pub async fn transact_charged(
+        &self,
+        (caller, account): (&Caller, &Account),
+        txn: Txn,
+        consistency: Consistency,
+        size: &(dyn Fn(&[OpResult]) -> usize + Sync),
+    ) -> Result<(Transacted, Permit), EtcdError> {
+        txn.check().map_err(EtcdError::Invalid)?;
+        let (mut executed, mut reserved) = (self.commit(caller, &txn).await?, None);
+        loop {
+            let done = self.results(caller, &txn, consistency, executed.as_mut()).await?;
+            let size = size(&done.results);
+            if let Some(permit) = reserved.or_else(|| account.try_acquire(Resource::Answers, size)) {
+                return Ok((done, permit));
+            }
+            drop(done);
+            let acquired = account.acquire(Resource::Answers, size).await;
+            reserved = Some(acquired.map_err(|busy| if executed.is_some() { answer_lost() } else { busy })?);
         }
-        let executed = self.write(caller, Change::Txn(txn.clone())).await?;
-        let revision = executed.revision;
-        let results = match executed.results {
+    }
+
+    /// Writes a transaction to the log, unless it only reads.
+    async fn commit(&self, caller: &Caller, txn: &Txn) -> Result<Option<Executed>, EtcdError> {
+        if txn.only_reads() { Ok(None) } else { self.write(caller, Change::Txn(txn.clone())).await.map(Some) }
+    }
+
+    /// Reads, or takes the results out of what the log has executed. If it has none, they come from the history.
+    async fn results(
+        &self,
+        caller: &Caller,
+        txn: &Txn,
+        consistency: Consistency,
+        executed: Option<&mut Executed>,
+    ) -> Result<Transacted, EtcdError> {
+        let Some(executed) = executed else { return self.read(caller, txn, consistency).await };
+        let results = match executed.results.take() {
             Some(results) => results,
-            None => Box::pin(self.evaluate(txn, executed)).await.ok_or_else(|| {
-                Error::Unknown("the transaction is done, but its answer is too large for the history".into())
-            })?,
+            None => Box::pin(self.evaluate(txn.clone(), executed.clone())).await.ok_or_else(answer_lost)?,
         };
-        Ok(Transacted { revision, results })
+        Ok(Transacted { revision: executed.revision, results })
     }
 
     /// Writes a change to the log.
@@ -101,21 +140,27 @@ impl EtcdStore {
         }
     }
 
-    async fn read(&self, caller: &Caller, txn: Txn, consistency: Consistency) -> Result<Transacted, EtcdError> {
+    async fn read(&self, caller: &Caller, txn: &Txn, consistency: Consistency) -> Result<Transacted, EtcdError> {
         let view = self.store().look(&ReadOptions { consistency, ..ReadOptions::default() }).await?.view;
         let keys = view.state.etcd();
-        self.permit(caller, &view.state, |rights| acl::etcd::permit_txn(keys, rights, &txn))?;
+        self.permit(caller, &view.state, |rights| acl::etcd::permit_txn(keys, rights, txn))?;
         let near = |revision| self.snapshots.get(keys, revision, limits::ETCD_NEAR_PAST);
         let Executed { revision, results, .. } =
-            keys.read(&txn, limits::MAX_TXN_RESULTS, &near).map_err(EtcdError::Refused)?;
-        let results = match results {
-            Some(results) => Some(results),
-            None => {
-                let read = move |keys: &KeySpace, past: &Past<'_>| keys.read(&txn, usize::MAX, past).ok()?.results;
-                Box::pin(self.in_background(keys.clone(), read)).await?
+            keys.read(txn, limits::MAX_TXN_RESULTS, &near).map_err(EtcdError::Refused)?;
+        if let Some(results) = results {
+            return Ok(Transacted { revision, results });
+        }
+        let txn = txn.clone();
+        let read = move |keys: &KeySpace, past: &Past<'_>| {
+            let is_compacted = Cell::new(false);
+            let past = |revision| past(revision).or_else(|| (None, is_compacted.set(true)).0);
+            match keys.read(&txn, keys.read_budget(&txn), &past).map_err(EtcdError::Refused)?.results {
+                Some(results) => Ok(Transacted { revision, results }),
+                None if is_compacted.get() => Err(EtcdError::Refused(Refusal::Compacted)),
+                None => Err(Error::Request(READS_TOO_MUCH.into()).into()),
             }
         };
-        Ok(Transacted { revision, results: results.ok_or(EtcdError::Refused(Refusal::Compacted))? })
+        Box::pin(self.in_background(keys.clone(), read)).await?
     }
 
     /// The results of a transaction that the log has executed without them.
@@ -150,6 +195,12 @@ impl EtcdStore {
         }
         Ok(())
     }
+}
+
+const READS_TOO_MUCH: &str = "the transaction reads more than all keys together: split it, or read no key twice";
+
+fn answer_lost() -> Error {
+    Error::Unknown("the transaction is done, but its answer is too large for the history or for this client".into())
 }
 
 /// The keys at an earlier revision, if the history reaches back to it.

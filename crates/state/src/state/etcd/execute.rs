@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::range::Budget;
 use super::{Compare, KeyRow, KeySpace, Op, Outcome, Page, Put, Query, Refusal, Snapshot, Target, Txn};
-use crate::limits::MAX_TXN_RESULTS;
+use crate::limits::{ETCD_REPEATED_READS, ETCD_ROW_OVERHEAD, MAX_TXN_RESULTS};
 use crate::state::table::Table;
 use crate::state::{Key, Step};
 
@@ -81,6 +81,13 @@ fn holds(rows: &Table<KeyRow>, compare: &Compare) -> bool {
     }
 }
 
+/// A transaction may read every key once, and a little more. So its answer is never much larger than the data.
+fn read_budget(rows: &Table<KeyRow>, txn: &Txn) -> usize {
+    let all = usize::try_from(rows.bytes()).unwrap_or(usize::MAX).saturating_add(rows.len() * ETCD_ROW_OVERHEAD);
+    // One operation reads no key twice, and may read an earlier revision that had more of them.
+    if txn.operations().nth(1).is_none() { usize::MAX } else { all.saturating_add(ETCD_REPEATED_READS) }
+}
+
 impl KeySpace {
     pub(super) fn transact(&mut self, txn: &Txn, step: &mut Step<'_>) -> Outcome {
         let (mut planned, base) = (Vec::new(), self.revision());
@@ -103,12 +110,19 @@ impl KeySpace {
         Ok(Execution::run(&mut self.rows.clone(), self.revision(), &planned, budget, past).0)
     }
 
-    /// The results of a transaction that the log has executed without them. `None` if `past` lacks a revision.
+    /// The budget of [`KeySpace::read`] outside of the log.
+    pub fn read_budget(&self, txn: &Txn) -> usize {
+        read_budget(&self.rows, txn)
+    }
+
+    /// The results of a transaction that the log has executed without them. `None` if `past` lacks a revision, or if
+    /// they exceed [`KeySpace::read_budget`].
     pub fn evaluate(txn: &Txn, executed: &Executed, past: Past<'_>) -> Option<Vec<OpResult>> {
         let (mut planned, base) = (Vec::new(), executed.revision - u64::from(executed.has_changed));
         let Snapshot(mut rows) = past(base)?;
         plan(&rows, txn, 0, &mut planned);
-        Execution::run(&mut rows, base, &planned, usize::MAX, past).0.results
+        let budget = read_budget(&rows, txn);
+        Execution::run(&mut rows, base, &planned, budget, past).0.results
     }
 
     /// As in etcd, an error of a put comes before that of a read.

@@ -1,0 +1,458 @@
+//! Shares the memory, the streams and the waits of a node between its clients. It knows no protocol.
+//!
+//! Each [`Resource`] has a capacity. A protocol takes a [`Permit`] from the [`Account`] of a request before it
+//! allocates, and dropping the permit gives the amount back.
+//!
+//! The shares are dynamic thresholds, as in the buffers of a switch: a holder may take more only while all that it holds
+//! stays within a multiple of what would be left for the others. So one client can use much but never all. The rule
+//! applies to all clients without a token together, then to each client, and then to each of its connections.
+//!
+//! Each connection also has a small allowance outside of the capacity. It needs no lock and is always there, so ordinary
+//! requests and renewals go on while a budget is exhausted. The number of connections bounds its sum.
+//!
+//! Start with [`Account::acquire`] and [`Ledger::available`].
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+
+use tokio::sync::oneshot;
+use uuid::Uuid;
+
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::world::World;
+
+/// What clients compete for. Whoever holds a permit waits only for a later resource, so no waits form a cycle.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Resource {
+    /// Open requests of connections that can have thousands of them.
+    Streams,
+    /// Blocking queries, event streams and watches.
+    Waits,
+    /// Bytes of requests as they arrive.
+    Requests,
+    /// Bytes of what is built from a request while it is served.
+    Decoded,
+    /// Bytes of answers and events that are not sent yet.
+    Answers,
+}
+
+const RESOURCES: usize = Resource::ALL.len();
+
+impl Resource {
+    pub const ALL: [Resource; 5] =
+        [Resource::Streams, Resource::Waits, Resource::Requests, Resource::Decoded, Resource::Answers];
+
+    /// The label in metrics.
+    pub fn name(self) -> &'static str {
+        ["streams", "waits", "request_bytes", "decoded_bytes", "answer_bytes"][self as usize]
+    }
+
+    pub fn capacity(self) -> usize {
+        match self {
+            Resource::Streams => limits::MAX_STREAMS,
+            Resource::Waits => limits::MAX_WAITS,
+            Resource::Requests => limits::REQUEST_BYTES,
+            Resource::Decoded => limits::DECODED_BYTES,
+            Resource::Answers => limits::ANSWER_BYTES,
+        }
+    }
+
+    fn is_memory(self) -> bool {
+        !matches!(self, Resource::Streams | Resource::Waits)
+    }
+}
+
+/// Who is charged.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Client {
+    /// A valid token, by its accessor.
+    Token(Uuid),
+    /// A client that needs no token, such as any while access control is off.
+    Host(Host),
+    /// A client without a valid token while access control is on. All of these share a part of each capacity.
+    Anonymous(Host),
+}
+
+/// An address, as one agent sees it. Every host has its own loopback address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Host(Option<IpAddr>, u64);
+
+impl Host {
+    pub fn new(address: Option<IpAddr>, agent: &str) -> Host {
+        // FNV-1a. Agents whose names collide only share a budget.
+        let mix = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
+        Host(address.map(|address| address.to_canonical()), agent.bytes().fold(0xcbf2_9ce4_8422_2325, mix))
+    }
+}
+
+/// The budgets of one node, for all its protocols.
+pub struct Budgets {
+    world: World,
+    budgets: [Budget; RESOURCES],
+    connections: AtomicU64,
+}
+
+#[derive(Default)]
+struct Budget {
+    ledger: Mutex<Ledger>,
+    /// A copy of [`Ledger::used`] that needs no lock.
+    used: AtomicUsize,
+    refusals: AtomicU64,
+}
+
+/// The metrics of one resource. Allowances are not in them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Usage {
+    pub used: usize,
+    pub waiting: usize,
+    pub refusals: u64,
+}
+
+impl Budgets {
+    pub fn new(world: &World) -> Arc<Budgets> {
+        Arc::new(Budgets { world: world.clone(), budgets: Default::default(), connections: 0.into() })
+    }
+
+    /// For a connection that a port has accepted.
+    pub fn connection(self: &Arc<Self>) -> Connection {
+        self.open(limits::CONNECTION_ALLOWANCE)
+    }
+
+    /// For one request that another node has forwarded. Nothing here bounds their number, so each of their waits counts.
+    pub fn forwarded(self: &Arc<Self>) -> Connection {
+        self.open(0)
+    }
+
+    fn open(self: &Arc<Self>, allowed_count: usize) -> Connection {
+        let (id, (allowed, queued)) = (self.connections.fetch_add(1, Relaxed), Default::default());
+        Connection(Arc::new(Open { budgets: self.clone(), id, allowed_count, allowed, queued }))
+    }
+
+    pub fn usage(&self, resource: Resource) -> Usage {
+        let budget = &self.budgets[resource as usize];
+        let ledger = budget.lock();
+        let used = ledger.used + ledger.overdrawn.iter().sum::<usize>();
+        Usage { used, waiting: ledger.waiters.len(), refusals: budget.refusals.load(Relaxed) }
+    }
+}
+
+impl Budget {
+    fn lock(&self) -> MutexGuard<'_, Ledger> {
+        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// One connection. Clones share it.
+#[derive(Clone)]
+pub struct Connection(Arc<Open>);
+
+struct Open {
+    budgets: Arc<Budgets>,
+    id: u64,
+    /// The allowance of the resources that are no memory.
+    allowed_count: usize,
+    /// The used part of each allowance.
+    allowed: [AtomicUsize; RESOURCES],
+    /// The requests in [`Account::acquire_queued`].
+    queued: AtomicUsize,
+}
+
+impl Connection {
+    /// Requests of several clients can come over one connection.
+    pub fn account(self, client: Client) -> Account {
+        Account { connection: self.0, client }
+    }
+}
+
+/// A client on a connection.
+#[derive(Clone)]
+pub struct Account {
+    connection: Arc<Open>,
+    client: Client,
+}
+
+/// An amount of a resource. Dropping it gives the amount back. The default has nothing.
+#[derive(Default)]
+pub struct Permit(Option<(Account, Resource, Charge)>);
+
+#[derive(Clone, Copy)]
+enum Charge {
+    Allowance(usize),
+    Ledger(usize),
+}
+
+impl Account {
+    /// Takes an amount if the share has room for it now.
+    pub fn try_acquire(&self, resource: Resource, amount: usize) -> Option<Permit> {
+        self.within_allowance(resource, amount)
+            .or_else(|| self.take(&mut self.budget(resource).lock(), resource, amount))
+    }
+
+    /// The same for what does not wait, because its permits are held for long.
+    ///
+    /// # Errors
+    /// [`Error::Busy`] if the share has no room.
+    pub fn acquire_now(&self, resource: Resource, amount: usize) -> Result<Permit> {
+        self.try_acquire(resource, amount).ok_or_else(|| self.refuse(resource))
+    }
+
+    /// Takes an amount, and waits for it if necessary. The caller must hold little memory meanwhile.
+    ///
+    /// # Errors
+    /// [`Error::Busy`] after [`limits::BUDGET_WAIT`].
+    pub async fn acquire(&self, resource: Resource, amount: usize) -> Result<Permit> {
+        if let Some(permit) = self.try_acquire(resource, amount) {
+            return Ok(permit);
+        }
+        let waiting = self.connection.budgets.world.timeout(limits::BUDGET_WAIT, self.wait(resource, amount));
+        Box::pin(waiting).await.ok_or_else(|| self.refuse(resource))
+    }
+
+    /// [`Account::acquire`] for a request that holds something while it waits, such as unread bytes of its connection.
+    ///
+    /// # Errors
+    /// Also at once, if [`limits::CONNECTION_QUEUE`] such requests of the connection are waiting.
+    pub async fn acquire_queued(&self, resource: Resource, amount: usize) -> Result<Permit> {
+        struct Queued<'a>(&'a AtomicUsize);
+        impl Drop for Queued<'_> {
+            fn drop(&mut self) {
+                self.0.fetch_sub(1, Relaxed);
+            }
+        }
+        if let Some(permit) = self.try_acquire(resource, amount) {
+            return Ok(permit);
+        }
+        let (ahead, _queued) = (self.connection.queued.fetch_add(1, Relaxed), Queued(&self.connection.queued));
+        if ahead >= limits::CONNECTION_QUEUE {
+            return Err(self.refuse(resource));
+        }
+        Box::pin(self.acquire(resource, amount)).await
+    }
+
+    /// [`Account::acquire`] without a timeout, for a stream: it is delayed, and never refused.
+    pub async fn acquire_eventually(&self, resource: Resource, amount: usize) -> Permit {
+        match self.try_acquire(resource, amount) {
+            Some(permit) => permit,
+            None => Box::pin(self.wait(resource, amount)).await,
+        }
+    }
+
+    /// Counts memory that exists already, whatever the share is. Ask [`Account::has_room`] before making it.
+    pub fn charge(&self, resource: Resource, amount: usize) -> Permit {
+        let charged = || self.enter(&mut self.budget(resource).lock(), resource, amount);
+        self.within_allowance(resource, amount).unwrap_or_else(charged)
+    }
+
+    /// Whether a piece of unknown size may be made. A connection that holds nothing may always make one.
+    pub fn has_room(&self, resource: Resource) -> bool {
+        let budget = self.budget(resource);
+        budget.used.load(Relaxed) < resource.capacity() / 16 || budget.lock().admits(self, resource, 0)
+    }
+
+    /// Waits until [`Account::has_room`].
+    pub async fn room(&self, resource: Resource) {
+        if !self.has_room(resource) {
+            Box::pin(self.wait(resource, 0)).await;
+        }
+    }
+
+    /// The largest amount that the share has room for now.
+    pub fn available(&self, resource: Resource) -> usize {
+        self.budget(resource).lock().available(self, resource)
+    }
+
+    /// Counts a refusal, and returns its error.
+    pub fn refuse(&self, resource: Resource) -> Error {
+        self.budget(resource).refusals.fetch_add(1, Relaxed);
+        let (what, cure) = match resource {
+            Resource::Streams => ("open requests", "end some of them"),
+            Resource::Waits => ("blocking queries and watches", "end some of them"),
+            Resource::Requests | Resource::Decoded => ("memory for requests", "send fewer large ones at once"),
+            Resource::Answers => ("memory for answers", "read the earlier ones"),
+        };
+        Error::Busy(format!(
+            "This client has used up its share of this node's {what}: {cure}, or repeat the request later"
+        ))
+    }
+
+    fn budget(&self, resource: Resource) -> &Budget {
+        &self.connection.budgets.budgets[resource as usize]
+    }
+
+    fn is_anonymous(&self) -> bool {
+        matches!(self.client, Client::Anonymous(_))
+    }
+
+    fn within_allowance(&self, resource: Resource, amount: usize) -> Option<Permit> {
+        let allowance = match resource.is_memory() {
+            true if amount <= limits::UNCOUNTED_BYTES => return Some(Permit::default()),
+            true => limits::CONNECTION_ALLOWANCE_BYTES,
+            false => self.connection.allowed_count,
+        };
+        let add = |used: usize| used.checked_add(amount).filter(|sum| *sum <= allowance);
+        self.connection.allowed[resource as usize].fetch_update(Relaxed, Relaxed, add).ok()?;
+        Some(Permit(Some((self.clone(), resource, Charge::Allowance(amount)))))
+    }
+
+    fn take(&self, ledger: &mut Ledger, resource: Resource, amount: usize) -> Option<Permit> {
+        ledger.admits(self, resource, amount).then(|| self.enter(ledger, resource, amount))
+    }
+
+    fn enter(&self, ledger: &mut Ledger, resource: Resource, amount: usize) -> Permit {
+        if amount == 0 {
+            return Permit::default();
+        }
+        ledger.post(self, resource, amount, |held, amount| held + amount);
+        Permit(Some((self.clone(), resource, Charge::Ledger(amount))))
+    }
+
+    /// Splits an amount into what counts against the share, and the rest. Otherwise the largest would never fit.
+    fn split(&self, resource: Resource, amount: usize) -> (usize, usize) {
+        let shared = amount.min(resource.capacity() / if self.is_anonymous() { 16 } else { 8 });
+        (shared, amount - shared)
+    }
+
+    async fn wait(&self, resource: Resource, amount: usize) -> Permit {
+        struct Leave<'a>(&'a Budget, u64);
+        impl Drop for Leave<'_> {
+            fn drop(&mut self) {
+                self.0.lock().waiters.remove(&self.1);
+            }
+        }
+        let (budget, (grant, granted)) = (self.budget(resource), oneshot::channel());
+        let leave = {
+            let mut ledger = budget.lock();
+            if let Some(permit) = self.take(&mut ledger, resource, amount) {
+                return permit;
+            }
+            ledger.tickets += 1;
+            let ticket = ledger.tickets;
+            ledger.waiters.insert(ticket, Waiter { account: self.clone(), amount, grant });
+            Leave(budget, ticket)
+        };
+        // A release looks only at the first waiters, and those may belong to clients that never give anything back.
+        let (mut granted, mut pause) = (pin!(granted), limits::BUDGET_RETRY);
+        loop {
+            if let Some(permit) = self.connection.budgets.world.timeout(pause, &mut granted).await {
+                return permit.unwrap_or_default();
+            }
+            let mut ledger = budget.lock();
+            if ledger.waiters.contains_key(&leave.1)
+                && let Some(permit) = self.take(&mut ledger, resource, amount)
+            {
+                ledger.waiters.remove(&leave.1);
+                return permit;
+            }
+            pause = (pause * 2).min(limits::MAX_BUDGET_RETRY);
+        }
+    }
+
+    fn release(&self, resource: Resource, amount: usize) {
+        let mut ledger = self.budget(resource).lock();
+        ledger.post(self, resource, amount, |held, amount| held - amount);
+        let (mut granted, mut next, mut passed) = (Vec::new(), 0, 0);
+        while passed < limits::BUDGET_SCAN
+            && let Some((&ticket, waiter)) = ledger.waiters.range(next..).next()
+        {
+            next = ticket + 1;
+            if !ledger.admits(&waiter.account, resource, waiter.amount) {
+                passed += 1;
+            } else if let Some(Waiter { account, amount, grant }) = ledger.waiters.remove(&ticket) {
+                granted.push((grant, account.enter(&mut ledger, resource, amount)));
+            }
+        }
+        // The permit of a waiter that has just left comes back, and takes the lock.
+        drop(ledger);
+        for (grant, permit) in granted {
+            drop(grant.send(permit));
+        }
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        match self.0.take() {
+            None => {}
+            Some((account, resource, Charge::Ledger(amount))) => account.release(resource, amount),
+            Some((account, resource, Charge::Allowance(amount))) => {
+                account.connection.allowed[resource as usize].fetch_sub(amount, Relaxed);
+            }
+        }
+    }
+}
+
+/// Who holds how much of one resource.
+#[derive(Default)]
+struct Ledger {
+    used: usize,
+    anonymous: usize,
+    clients: BTreeMap<Client, usize>,
+    connections: BTreeMap<(Client, u64), usize>,
+    /// The parts of very large amounts beyond [`Account::split`]: of the other clients, and of the anonymous ones.
+    overdrawn: [usize; 2],
+    /// By their tickets, so the oldest comes first.
+    waiters: BTreeMap<u64, Waiter>,
+    tickets: u64,
+}
+
+struct Waiter {
+    account: Account,
+    /// 0 for [`Account::room`].
+    amount: usize,
+    grant: oneshot::Sender<Permit>,
+}
+
+impl Ledger {
+    /// On an idle node, a client can get three quarters, and a connection half of that. The anonymous clients get half
+    /// of these amounts.
+    fn available(&self, account: &Account, resource: Resource) -> usize {
+        // The largest n with held + n <= factor * (free - n).
+        let share = |free: usize, held: usize, factor: usize| (free * factor).saturating_sub(held) / (factor + 1);
+        let free = resource.capacity().saturating_sub(self.used);
+        let free = if account.is_anonymous() { share(free, self.anonymous, 1) } else { free };
+        let free = share(free, self.clients.get(&account.client).copied().unwrap_or(0), 3);
+        share(free, self.held_by_connection(account), 1)
+    }
+
+    fn held_by_connection(&self, account: &Account) -> usize {
+        self.connections.get(&(account.client, account.connection.id)).copied().unwrap_or(0)
+    }
+
+    fn admits(&self, account: &Account, resource: Resource, amount: usize) -> bool {
+        if amount == 0 {
+            return self.held_by_connection(account) == 0 || self.available(account, resource) > 0;
+        }
+        let ((shared, beyond), overdrawn) =
+            (account.split(resource, amount), self.overdrawn[usize::from(account.is_anonymous())]);
+        // One amount of any size passes, so that all data can be read in one answer.
+        let may_overdraw = beyond == 0 || overdrawn == 0 || overdrawn + beyond <= resource.capacity() / 2;
+        may_overdraw && shared <= self.available(account, resource)
+    }
+
+    /// Adds an amount to all sums, or takes it off.
+    fn post(&mut self, account: &Account, resource: Resource, amount: usize, apply: fn(usize, usize) -> usize) {
+        fn update<K: Ord + Copy>(sums: &mut BTreeMap<K, usize>, key: K, new: impl Fn(usize) -> usize) {
+            let sum = sums.entry(key).or_default();
+            *sum = new(*sum);
+            if *sum == 0 {
+                sums.remove(&key);
+            }
+        }
+        let ((shared, beyond), class) = (account.split(resource, amount), usize::from(account.is_anonymous()));
+        self.used = apply(self.used, shared);
+        self.anonymous = apply(self.anonymous, shared * class);
+        self.overdrawn[class] = apply(self.overdrawn[class], beyond);
+        update(&mut self.clients, account.client, |held| apply(held, shared));
+        update(&mut self.connections, (account.client, account.connection.id), |held| apply(held, shared));
+        account.budget(resource).used.store(self.used, Relaxed);
+    }
+}

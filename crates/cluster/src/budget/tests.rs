@@ -1,0 +1,120 @@
+//! The shares of clients and connections, and waiting for them.
+
+use futures_util::FutureExt;
+
+use super::Resource::{Answers, Requests, Waits};
+use super::*;
+use crate::limits::MIB;
+use crate::world::real::block_on;
+
+fn host(last: u8) -> Host {
+    Host::new(Some([10, 0, 0, last].into()), "agent")
+}
+
+fn token(number: u128) -> Client {
+    Client::Token(Uuid::from_u128(number))
+}
+
+/// Takes pieces until the share is used up.
+fn fill(account: &Account, resource: Resource, piece: usize) -> Vec<Permit> {
+    std::iter::from_fn(|| account.try_acquire(resource, piece)).collect()
+}
+
+fn with_budgets(test: impl AsyncFnOnce(&Arc<Budgets>) + 'static) {
+    block_on(async |world| {
+        let budgets = Budgets::new(&world);
+        test(&budgets).await;
+        for budget in &budgets.budgets {
+            let Ledger { used, anonymous, clients, connections, overdrawn, waiters, .. } = &*budget.lock();
+            assert_eq!([*used, *anonymous, overdrawn[0], overdrawn[1]], [0; 4]);
+            assert!(clients.is_empty() && connections.is_empty() && waiters.is_empty());
+        }
+    })
+    .unwrap();
+}
+
+#[test]
+fn a_connection_leaves_room_for_its_client_and_a_client_for_the_others() {
+    with_budgets(async |budgets| {
+        let connect = |client| budgets.connection().account(client);
+        let first = fill(&connect(token(1)), Answers, MIB);
+        assert_eq!(first.len(), 96);
+        let more = Vec::from_iter((0..100).flat_map(|_| fill(&connect(token(1)), Answers, MIB)));
+        assert_eq!(first.len() + more.len(), 191);
+        assert_eq!(fill(&connect(token(2)), Answers, MIB).len(), 24);
+        let small = connect(token(1)).try_acquire(Answers, limits::CONNECTION_ALLOWANCE_BYTES);
+        assert!(matches!(small, Some(Permit(Some((_, _, Charge::Allowance(_)))))));
+    });
+}
+
+#[test]
+fn all_clients_without_a_token_together_leave_half() {
+    with_budgets(async |budgets| {
+        let anonymous = |last| budgets.forwarded().account(Client::Anonymous(host(last)));
+        let taken = Vec::from_iter((0..=255).flat_map(|last| fill(&anonymous(last), Waits, 10)));
+        assert!((4_990..=5_000).contains(&taken.len()), "{}", taken.len());
+        let owner = budgets.forwarded().account(token(1));
+        assert!(owner.available(Waits) >= limits::MAX_WAITS * 3 / 16);
+        assert!(anonymous(0).acquire_now(Waits, 10).is_err());
+        assert_eq!(budgets.usage(Waits).refusals, 1);
+    });
+}
+
+#[test]
+fn one_amount_beyond_the_capacity_passes_at_a_time_and_leaves_room() {
+    with_budgets(async |budgets| {
+        let connect = |client| budgets.connection().account(client);
+        let huge = 2 * limits::ANSWER_BYTES;
+        let _anonymous = connect(Client::Anonymous(host(1))).try_acquire(Answers, huge).unwrap();
+        let _first = connect(token(1)).try_acquire(Answers, huge).unwrap();
+        assert!(connect(token(2)).try_acquire(Answers, huge).is_none());
+        assert!(connect(token(2)).try_acquire(Answers, 32 * MIB).is_some());
+        assert_eq!(budgets.usage(Answers).used, 2 * huge);
+    });
+}
+
+#[test]
+fn a_waiter_gets_what_is_given_back_also_behind_those_of_a_stalled_client() {
+    with_budgets(async |budgets| {
+        let [stalled, busy] = [1, 2].map(|number| budgets.connection().account(token(number)));
+        let (_kept, mut held) = (fill(&stalled, Answers, MIB), fill(&busy, Answers, MIB));
+        let mut first = Box::pin(busy.acquire(Answers, MIB));
+        assert!((&mut first).now_or_never().is_none());
+        held.pop();
+        held.push(first.now_or_never().expect("the release has granted it").unwrap());
+
+        let mut ahead = Vec::from_iter((0..2 * limits::BUDGET_SCAN).map(|_| stalled.acquire(Answers, MIB).boxed()));
+        let mut second = Box::pin(busy.acquire_eventually(Answers, MIB));
+        assert!(ahead.iter_mut().all(|waiter| waiter.now_or_never().is_none()));
+        assert!((&mut second).now_or_never().is_none());
+        held.pop();
+        let _granted = second.await;
+        assert_eq!(budgets.usage(Answers).waiting, ahead.len());
+    });
+}
+
+#[test]
+fn only_a_few_requests_of_a_connection_wait_unread() {
+    with_budgets(async |budgets| {
+        let account = budgets.connection().account(Client::Host(host(1)));
+        let _held = fill(&account, Requests, MIB);
+        let wait = || account.acquire_queued(Requests, MIB).boxed();
+        let mut queued = Vec::from_iter((0..limits::CONNECTION_QUEUE).map(|_| wait()));
+        assert!(queued.iter_mut().all(|waiter| waiter.now_or_never().is_none()));
+        assert!(matches!(wait().now_or_never(), Some(Err(Error::Busy(_)))));
+        queued.pop();
+        assert!(wait().now_or_never().is_none());
+    });
+}
+
+#[test]
+fn a_connection_beyond_its_share_makes_no_further_piece() {
+    with_budgets(async |budgets| {
+        let [account, other] = [(); 2].map(|()| budgets.connection().account(token(1)));
+        let charged = Vec::from_iter((0..200).map(|_| account.charge(Answers, MIB)));
+        let mut room = Box::pin(account.room(Answers));
+        assert!((&mut room).now_or_never().is_none() && other.has_room(Answers));
+        drop(charged);
+        assert!(room.now_or_never().is_some());
+    });
+}
