@@ -116,13 +116,6 @@ impl Server {
 
     fn flood_calls(&self) {
         let large = vec![b'x'; MAX_ETCD_REQUEST - 100];
-        for (name, path) in CALLS {
-            self.flood_grpc(name, &field(15, &large));
-            // The first message of a stream that is malformed ends it.
-            for body in worst_json((r#"{"create_request":1,"ID":[],"compare":"#, "}"), 3 << 20) {
-                self.flood_http(self.etcd, "POST", &format!("/v3/{path}"), &body);
-            }
-        }
         self.flood_grpc("KV/Put", &[field(1, b"large"), field(2, &large), vec![32, 1]].concat());
         self.flood_grpc("KV/Txn", &field(1, b"").repeat(large.len() / 2));
         self.flood_grpc("Watch/Watch", &field(1, &field(5, &large)));
@@ -140,6 +133,16 @@ impl Server {
         // These are small enough to be answered.
         self.flood_grpc("KV/Txn", &all.repeat(40));
         self.flood_grpc("KV/Txn", &field(2, &field(1, &field(1, b"large"))).repeat(20));
+
+        // The first message of a stream that is malformed ends it.
+        let bodies = worst_json((r#"{"create_request":1,"ID":[],"compare":"#, "}"), 3 << 20);
+        for (name, path) in CALLS {
+            self.flood_grpc(name, &field(15, &large));
+            // All calls parse a document alike before they look at it.
+            for body in if name == "KV/Txn" { &bodies[..] } else { &bodies[1..2] } {
+                self.flood_http(self.etcd, "POST", &format!("/v3/{path}"), body);
+            }
+        }
     }
 
     /// Writes, reads and renews over both protocols until it is told to stop.
@@ -166,7 +169,16 @@ impl Server {
 }
 
 #[test]
-fn the_largest_requests_of_fifty_clients_fit_into_one_gib() {
+fn the_largest_requests_of_every_route_fit_into_one_gib() {
+    survives(Server::flood_routes);
+}
+
+#[test]
+fn the_largest_calls_of_etcd_fit_into_one_gib() {
+    survives(Server::flood_calls);
+}
+
+fn survives(flood: fn(&Server)) {
     let (dir, [http, etcd]) = (tempfile::tempdir().unwrap(), [(); 2].map(|()| free_port()));
     let mut args = vec!["agent".into(), "-bind=127.0.0.1".into(), format!("-http-port={http}")];
     args.extend(crate::durable(dir.path()));
@@ -186,7 +198,7 @@ fn the_largest_requests_of_fifty_clients_fit_into_one_gib() {
     let is_over = AtomicBool::new(false);
     thread::scope(|scope| {
         let behaving = scope.spawn(|| server.behave(own["SecretID"].as_str().unwrap(), &is_over));
-        let flooded = scope.spawn(|| (server.flood_routes(), server.flood_calls())).join();
+        let flooded = scope.spawn(|| flood(&server)).join();
         is_over.store(true, Relaxed);
         assert!(flooded.is_ok(), "{}", server.agent.log());
         println!("{} rounds of the client that behaves", behaving.join().unwrap());

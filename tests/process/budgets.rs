@@ -46,8 +46,8 @@ fn watchers_that_do_not_read_delay_no_other_connection() {
     for _ in 0..300 {
         let stream = stalled.begin("Watch/Watch");
         stalled.send(stream, &watch(b"k"));
-        stalled.message(stream).unwrap();
     }
+    assert!((0..300).all(|number| stalled.message(1 + 2 * number).is_some()));
     let stream = healthy.begin("Watch/Watch");
     healthy.allow(stream);
     healthy.send(stream, &watch(b"k"));
@@ -85,10 +85,8 @@ fn the_watches_of_one_connection_leave_waits_for_others() {
     let stream = greedy.begin("Watch/Watch");
     greedy.allow(stream);
     let is_refused = |answer: Vec<u8>| answer.ends_with(b"too many requests");
-    let created = (0..10_000).position(|_| {
-        greedy.send(stream, &long);
-        is_refused(greedy.message(stream).unwrap())
-    });
+    (0..2_400).for_each(|_| greedy.send(stream, &long));
+    let created = (0..2_400).position(|_| is_refused(greedy.message(stream).unwrap()));
     assert_eq!(created, Some(1 + 37_500 / 16));
     assert!(!is_refused(Grpc::open(etcd.port, "").call("Watch/Watch", &long[5..]).unwrap()));
     assert_eq!(etcd.agent.get("/v1/kv/k?index=1&wait=10ms").status, 404);

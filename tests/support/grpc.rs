@@ -47,6 +47,7 @@ impl Grpc {
         let (socket, (received, ended)) = (BufReader::new(socket), Default::default());
         let mut this = Grpc { socket, token: token.into(), unsent, windows, received, ended };
         this.frame(SETTINGS, 0, 0, &[]);
+        this.flush();
         this
     }
 
