@@ -137,7 +137,9 @@ impl Server {
         // The first message of a stream that is malformed ends it.
         let bodies = worst_json((r#"{"create_request":1,"ID":[],"compare":"#, "}"), 3 << 20);
         for (name, path) in CALLS {
-            self.flood_grpc(name, &field(15, &large));
+            // A stream of watches ignores an unknown field, and answers a request for progress.
+            let progress = if name == "Watch/Watch" { field(3, b"") } else { Vec::new() };
+            self.flood_grpc(name, &[progress, field(15, &large)].concat());
             // All calls parse a document alike before they look at it.
             for body in if name == "KV/Txn" { &bodies[..] } else { &bodies[1..2] } {
                 self.flood_http(self.etcd, "POST", &format!("/v3/{path}"), body);
