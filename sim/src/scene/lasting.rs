@@ -108,7 +108,7 @@ impl Lasting {
     /// Gives a server one or two faults.
     fn strike(&mut self, place: usize, scene: &Scene) {
         let first = self.rng.below(16);
-        let second = self.rng.chance(250).then(|| self.rng.below(16));
+        let second = self.rng.chance(400).then(|| self.rng.below(16));
         let mut kinds = BTreeSet::new();
         for choice in [first].into_iter().chain(second) {
             let sized = |kind, size: u64| Fault { size: size.cast_signed(), ..Fault::of(kind, place) };

@@ -14,7 +14,7 @@ use openraft::async_runtime::WatchReceiver;
 use uuid::Uuid;
 
 use super::forward::Leader;
-use super::message::{Nothing, Role, call};
+use super::message::{Role, RoleRequest, call};
 use super::{Inner, Raft, Server, no_leader};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -128,10 +128,14 @@ impl Raft {
         write.await
     }
 
-    /// What this server tells a leader about itself.
-    pub(super) fn role(&self) -> Role {
+    /// What this server tells another one about itself.
+    pub(super) async fn role(&self, RoleRequest { leader }: RoleRequest) -> Role {
+        let fit_peers = match leader {
+            Some(leader) => self.survey(|id| id != leader, None).await.fit().count(),
+            None => 0,
+        };
         let (read_replica, unfit) = (self.inner.read_replica, self.inner.disk_fault().is_some());
-        Role { read_replica, unfit, stalled: self.has_stalled_writes() }
+        Role { read_replica, unfit, stalled: self.has_stalled_writes(), fit_peers }
     }
 
     /// The term in which this server leads, also before it is ready. With a slow network it may never be.
@@ -141,24 +145,39 @@ impl Raft {
         metrics.state.is_leader().then_some(metrics.vote.leader_id.term)
     }
 
-    /// Asks the other voters that answer heartbeats.
-    async fn survey(&self) -> Survey {
-        let (own, alive) = (self.inner.joining.id, self.alive());
+    /// Asks some of the other voters. With a `leader`, each of them asks its own peers first.
+    async fn survey(&self, asks: impl Fn(Uuid) -> bool, leader: Option<Uuid>) -> Survey {
         let mut voters: Vec<Server> = self.servers_here().into_iter().filter(|server| server.voter).collect();
         let majority = voters.len() / 2 + 1;
-        voters.retain(|server| server.id != own && alive.contains(&server.id));
-        let timeout = limits::HEARTBEAT_TIMEOUT * 2 * self.inner.multiplier;
+        voters.retain(|server| server.id != self.inner.joining.id && asks(server.id));
+        let timeout = limits::HEARTBEAT_TIMEOUT * 2 * self.inner.multiplier * if leader.is_some() { 2 } else { 1 };
         let ask = async |server: Server| {
-            let role = self.inner.links.ask::<call::Role>((server.id, &server.member), &Nothing, timeout).await;
+            let to = (server.id, &server.member);
+            let role = self.inner.links.ask::<call::Role>(to, &RoleRequest { leader }, timeout).await;
             Some((server, role.ok()?))
         };
         Survey { majority, answers: join_all(voters.into_iter().map(ask)).await.into_iter().flatten().collect() }
     }
 
+    /// Asks the voters that answer this leader's heartbeats.
+    async fn survey_followers(&self, leader: Option<Uuid>) -> Survey {
+        let alive = self.alive();
+        self.survey(|id| alive.contains(&id), leader).await
+    }
+
+    /// A follower may reach a majority of which this leader is cut off.
+    async fn successor(&self) -> Option<Uuid> {
+        let survey = self.survey_followers(None).await;
+        match survey.successor() {
+            None if survey.fit().count() > 0 => self.survey_followers(Some(self.inner.joining.id)).await.successor(),
+            found => found,
+        }
+    }
+
     /// Hands over the lead. Returns whether there was a successor.
     async fn resign(&self, term: u64, why: &Unfit) -> bool {
         let fitness = &self.inner.fitness;
-        let Some(to) = self.survey().await.successor().filter(|_| self.elected_in() == Some(term)) else {
+        let Some(to) = self.successor().await.filter(|_| self.elected_in() == Some(term)) else {
             if !fitness.stays.swap(true, Relaxed) {
                 tracing::warn!(%why, "this server is not fit to lead, but the others cannot work without it");
             }
@@ -180,11 +199,15 @@ struct Survey {
 }
 
 impl Survey {
-    /// The one with most of the log, if those that are fit to lead are a majority.
+    fn fit(&self) -> impl Iterator<Item = &(Server, Role)> {
+        self.answers.iter().filter(|(_, role)| !role.unfit && !role.read_replica)
+    }
+
+    /// The one with most of the log, of those that belong to a majority of servers that are fit to lead.
     fn successor(&self) -> Option<Uuid> {
-        let fit = self.answers.iter().filter(|(_, role)| !role.unfit && !role.read_replica).map(|(server, _)| server);
-        let best = fit.clone().max_by_key(|server| server.last_index)?;
-        (fit.count() >= self.majority).then_some(best.id)
+        let able =
+            self.fit().filter(|(_, role)| self.fit().count().max(role.fit_peers.saturating_add(1)) >= self.majority);
+        able.max_by_key(|(server, _)| server.last_index).map(|(server, _)| server.id)
     }
 
     /// One server with stalled writes may have a slow network itself.
@@ -213,6 +236,8 @@ impl Commits {
 #[derive(Default)]
 struct NetworkMonitor {
     commits: Commits,
+    /// The same for entries that wait to be applied.
+    applies: Commits,
     /// When to ask the followers next.
     next_survey: Instant,
     /// Until then this server does not resign for its network again.
@@ -221,17 +246,18 @@ struct NetworkMonitor {
 
 impl NetworkMonitor {
     async fn check(&mut self, raft: &Raft, now: Instant) -> Option<Unfit> {
-        let (last, committed) = {
+        let [last, committed, applied] = {
             let metrics = raft.inner.raft.data_metrics();
             let metrics = metrics.borrow_watched();
-            (metrics.last_log.map(|last| last.index), metrics.cluster_committed.map(|last| last.index))
+            [metrics.last_log, metrics.cluster_committed, metrics.last_applied].map(|id| id.map(|id| id.index))
         };
         let (wait, has_majority) = (self.commits.wait(last, committed, now), raft.hears_majority());
         if !has_majority {
             self.commits = Commits::default();
         }
         // Then forwarded writes have another reason to stall.
-        if !has_majority || wait >= limits::FORWARD_STALL / 2 || raft.inner.backlog.is_waiting() {
+        let is_slow = wait.max(self.applies.wait(last, applied, now)) >= limits::FORWARD_STALL / 2;
+        if !has_majority || is_slow || raft.inner.backlog.is_waiting() {
             self.next_survey = now + limits::FORWARD_STALL + limits::FORWARD_STALL_MEMORY;
         }
         if now < self.paused {
@@ -244,7 +270,7 @@ impl NetworkMonitor {
             return None;
         }
         self.next_survey = now + limits::FITNESS_SURVEY;
-        raft.survey().await.blames_the_leader().then_some(Unfit::SlowForwarding)
+        raft.survey_followers(None).await.blames_the_leader().then_some(Unfit::SlowForwarding)
     }
 }
 
@@ -264,7 +290,7 @@ pub(super) async fn run(raft: Raft) {
         let fault = match term {
             Some(_) if disk.is_none() => network.check(&raft, now).await,
             _ => {
-                network.commits = Commits::default();
+                (network.commits, network.applies) = Default::default();
                 disk
             }
         };
@@ -301,7 +327,7 @@ mod tests {
             let answer = |(number, &(unfit, stalled)): (u64, &(bool, bool))| {
                 let (id, member) = (Uuid::from_u128(number.into()), Default::default());
                 let server = Server { id, member, leader: false, voter: true, last_index: number };
-                (server, Role { read_replica: false, unfit, stalled })
+                (server, Role { read_replica: false, unfit, stalled, fit_peers: 0 })
             };
             let survey = Survey { majority: 3, answers: (1..).zip(roles).map(answer).collect() };
             (survey.successor().map(|id| id.as_u128()), survey.blames_the_leader())
@@ -310,5 +336,16 @@ mod tests {
         assert_eq!(survey(&[well, stalled, stalled, unfit]), (Some(3), false));
         assert_eq!(survey(&[well, well, unfit, unfit]), (None, false));
         assert_eq!(survey(&[stalled, stalled, stalled]), (Some(3), true));
+    }
+
+    #[test]
+    fn a_follower_that_reaches_a_majority_succeeds_a_leader_that_does_not() {
+        let successor = |fit_peers| {
+            let server =
+                Server { id: Uuid::nil(), member: Default::default(), leader: false, voter: true, last_index: 1 };
+            let role = Role { read_replica: false, unfit: false, stalled: false, fit_peers };
+            Survey { majority: 3, answers: vec![(server, role)] }.successor()
+        };
+        assert_eq!([1, 2].map(successor), [None, Some(Uuid::nil())]);
     }
 }

@@ -55,7 +55,7 @@ pub(super) mod call {
         Servers: super::Nothing => super::Servers;
         Ask: super::Question => super::Question;
         Version: super::Nothing => super::Version;
-        Role: super::Nothing => super::Role;
+        Role: super::RoleRequest => super::Role;
         ClusterVersion: super::Nothing => super::ClusterVersionResponse;
     }
 }
@@ -88,6 +88,7 @@ stored! {
     Question: "question to a leader",
     Nothing: "empty message",
     Version: "version",
+    RoleRequest: "role request",
     ClusterVersionResponse: "supported cluster version",
 }
 
@@ -518,6 +519,13 @@ pub(super) struct Version(pub String);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ClusterVersionResponse(pub u8);
 
+/// Earlier releases send [`Nothing`] instead, and read neither.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct RoleRequest {
+    /// A leader that looks for a successor, and wants [`Role::fit_peers`].
+    pub leader: Option<Uuid>,
+}
+
 /// The role of a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Role {
@@ -529,6 +537,9 @@ pub(super) struct Role {
     /// Whether the writes that it forwards take seconds.
     #[serde(default)]
     pub stalled: bool,
+    /// How many other voters it reaches that are fit to lead, apart from the leader that asks.
+    #[serde(default)]
+    pub fit_peers: usize,
 }
 
 impl Stored for Role {
@@ -613,7 +624,8 @@ mod tests {
 
     #[test]
     fn a_fit_server_tells_its_role_as_earlier_releases_do() {
-        let version = |unfit| codec::version(&seal(&Role { read_replica: true, unfit, stalled: false }).unwrap());
+        let version =
+            |unfit| codec::version(&seal(&Role { read_replica: true, unfit, stalled: false, fit_peers: 0 }).unwrap());
         assert_eq!((version(false), version(true)), (1, 2));
     }
 

@@ -186,20 +186,8 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         async move {
             let (send, answers) = mpsc::channel(1);
             let appending = async move {
-                let mut has_entries = false;
-                let first = loop {
-                    match input.next().await {
-                        None => return Ok(()),
-                        Some(request) if request.entries.is_empty() || (!has_entries && is_small(&request)) => {
-                            has_entries |= !request.entries.is_empty();
-                            let answer = connection.append(request).await?;
-                            let over = answer.is_err();
-                            if send.send(answer).await.is_err() || over {
-                                return Ok(());
-                            }
-                        }
-                        Some(request) => break request,
-                    }
+                let Some(first) = first_calls(&mut input, &send, |request| connection.append(request)).await? else {
+                    return Ok(());
                 };
                 let (sender, receiver) = connection.open_stream(StreamKind::Append).await?;
                 let input = futures_util::stream::once(std::future::ready(first)).chain(input);
@@ -288,6 +276,30 @@ fn driven<'a>(
             (Ok(()), None) => None,
         }
     })
+}
+
+/// Sends the first requests one by one, as long as they need no stream. Returns the first one that does.
+async fn first_calls<F: Future<Output = Result<StreamAppendResult<TypeConfig>, Fault>>>(
+    input: &mut (impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin),
+    answers: &mpsc::Sender<StreamAppendResult<TypeConfig>>,
+    call: impl Fn(AppendEntriesRequest<TypeConfig>) -> F,
+) -> Result<Option<AppendEntriesRequest<TypeConfig>>, Fault> {
+    let mut has_entries = false;
+    // No request is made while an answer is waiting. [`pipeline`] says why.
+    while let Ok(slot) = answers.reserve().await
+        && let Some(request) = input.next().await
+    {
+        if !request.entries.is_empty() && (std::mem::replace(&mut has_entries, true) || !is_small(&request)) {
+            return Ok(Some(request));
+        }
+        let answer = call(request).await?;
+        let is_last = answer.is_err();
+        slot.send(answer);
+        if is_last {
+            break;
+        }
+    }
+    Ok(None)
 }
 
 /// Sends requests on a stream and returns their answers, in order, until one side ends the stream.

@@ -131,7 +131,10 @@ impl rpc::Service for Service {
                 call::Ask::encode_response(&Question(self.raft()?.lead()?.answer(question).await?))
             }
             Some(CallKind::Version) => call::Version::encode_response(&Version(VERSION.into())),
-            Some(CallKind::Role) => call::Role::encode_response(&self.raft()?.role()),
+            Some(CallKind::Role) => {
+                let request = call::Role::decode_request(&body).unwrap_or_default();
+                call::Role::encode_response(&self.raft()?.role(request).await)
+            }
             Some(CallKind::ClusterVersion) => {
                 call::ClusterVersion::encode_response(&ClusterVersionResponse(STATE_FORMAT))
             }

@@ -49,7 +49,9 @@ impl StateMachine {
         let before = self.view.applied.replace(log_id);
         // openraft can send entries before the snapshot that they follow. After a restart they come in order.
         if before.is_some_and(|before| before >= log_id || before.index + 1 != log_id.index) {
-            return Err(io::Error::other(format!("entry {log_id} is applied after {before:?}")));
+            return Err(io::Error::other(format!(
+                "entry {log_id} is applied after {before:?}; nothing is lost: start the server again"
+            )));
         }
         let response = match payload {
             EntryPayload::Normal(proposal) => {

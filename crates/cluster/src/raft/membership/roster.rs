@@ -15,7 +15,7 @@ use super::{Server, patience, refusal};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::Raft;
-use crate::raft::message::{Nothing, Role, call};
+use crate::raft::message::{Role, RoleRequest, call};
 use crate::raft::types::LogId;
 use crate::rpc::CallKind;
 
@@ -131,7 +131,7 @@ impl Raft {
                 return Some((server.id, self.inner.read_replica));
             }
             let to = (server.id, &server.member);
-            match self.inner.links.ask::<call::Role>(to, &Nothing, limits::MEMBERS_WAIT).await {
+            match self.inner.links.ask::<call::Role>(to, &RoleRequest::default(), limits::MEMBERS_WAIT).await {
                 Ok(Role { read_replica, .. }) => Some((server.id, read_replica)),
                 // Older versions have no read replicas.
                 Err(failed) => CallKind::Role.is_refused_as_unknown(&failed.error).then_some((server.id, false)),

@@ -159,3 +159,19 @@ fn nothing_is_asked_while_an_answer_waits_to_be_taken() {
         }
     });
 }
+
+#[test]
+fn no_call_is_made_while_an_answer_waits_to_be_taken() {
+    let made = std::cell::Cell::new(0);
+    let mut input = futures_util::stream::repeat_with(|| {
+        made.set(made.get() + 1);
+        Request { vote: Vote::new_committed(1, LEADER), prev_log_id: None, leader_commit: None, entries: Vec::new() }
+    });
+    let (answer, mut answers) = mpsc::channel(1);
+    let mut calling = std::pin::pin!(first_calls(&mut input, &answer, |_| std::future::ready(Ok(Ok(None)))));
+    for taken in 0..3 {
+        assert!(calling.as_mut().now_or_never().is_none());
+        assert_eq!(made.get(), taken + 1);
+        answers.try_recv().unwrap().unwrap();
+    }
+}

@@ -105,3 +105,17 @@ fn while_all_disks_are_stuck_the_leader_stays_answers_reads_and_names_the_cause(
         assert_eq!((leader.leads_in(), leader.resignations()), (term, 0));
     });
 }
+
+#[test]
+fn a_follower_tells_its_leader_how_many_fit_peers_it_reaches() {
+    run(3, |world, servers| async move {
+        let [one, two, three] = &servers[..] else { unreachable!() };
+        settle(&world, &servers).await;
+        let peers = async || two.raft.role(crate::raft::message::RoleRequest { leader: Some(one.id) }).await.fit_peers;
+        assert_eq!(peers().await, 1);
+        three.disk.stuck.send_replace(true);
+        one.raft.propose(None, set("a", "1")).await.unwrap();
+        until(&world, || three.raft.inner.disk_fault().is_some()).await;
+        assert_eq!(peers().await, 0);
+    });
+}
