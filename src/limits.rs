@@ -291,7 +291,10 @@ pub(crate) const ENFORCEMENT_RETRY: Duration = Duration::from_secs(1);
 // --- Forwarding ------------------------------------------------------------------------------------------------------
 
 /// Requests of one client agent at a server, including waiting ones. Enough for some thousands of watches on one host.
-pub const CARRIED_AT_ONCE: u32 = 16_384;
+pub const CARRIED_AT_ONCE: u32 = 32_768;
+/// A forwarded request that may wait counts as this many waits. So the budget ends before [`CARRIED_AT_ONCE`] does.
+pub(crate) const FORWARDED_WAIT_WEIGHT: usize = 4;
+const _: () = assert!(MAX_WAITS / FORWARDED_WAIT_WEIGHT < CARRIED_AT_ONCE as usize);
 /// Bytes of an answer that a client agent receives before its client has read the previous ones.
 pub const CARRIED_WINDOW: u32 = 1024 * 1024;
 /// The same for all requests and answers between an agent and a server. So much that those of stalled clients, and those
@@ -443,10 +446,10 @@ pub(crate) const ENROLLMENT_READY: Duration = Duration::from_secs(30);
 /// The open requests on one HTTP/2 connection of a client, as in Go. A client then opens another one.
 pub(crate) const HTTP2_STREAMS: u32 = 250;
 /// Bytes of one request that its client may send before the server reads them.
-pub(crate) const HTTP2_STREAM_WINDOW: u32 = 128 * KIB as u32;
+pub(crate) const HTTP2_STREAM_WINDOW: u32 = 256 * KIB as u32;
 /// The same for all requests of a connection. h2 counts 256 bytes for each small frame that is unread, and ends the
 /// connection at half of this. So it is 128 times [`ETCD_STREAM_WINDOW`]: a window full of the smallest messages fits.
-pub(crate) const HTTP2_CONNECTION_WINDOW: u32 = 8 * MIB as u32;
+pub(crate) const HTTP2_CONNECTION_WINDOW: u32 = 16 * MIB as u32;
 /// How often in [`IDLE_TIMEOUT`] such a connection looks whether its client still reads.
 pub(crate) const HTTP2_IDLE_CHECKS: u32 = 20;
 /// The frames that such a connection collects for one write, and how long the answer to a ping waits for others.
@@ -508,9 +511,9 @@ pub(crate) const PROXY_THREADS: usize = 8;
 
 /// Open calls on one connection. etcd's client sends all its calls over one.
 pub(crate) const ETCD_STREAMS: u32 = 4096;
-/// [`HTTP2_STREAM_WINDOW`] for a call. It is the least that HTTP/2 can rely on, and makes a burst of messages wait at its
-/// client.
-pub(crate) const ETCD_STREAM_WINDOW: u32 = 64 * KIB as u32;
+/// [`HTTP2_STREAM_WINDOW`] for a call. It makes a burst of messages wait at its client, and still lets the largest
+/// request arrive within etcdctl's 5 s over a round trip of 300 ms.
+pub(crate) const ETCD_STREAM_WINDOW: u32 = 128 * KIB as u32;
 /// Connections from one address. One kube-apiserver holds about 60, and one more for each custom resource.
 pub(crate) const ETCD_CONNECTIONS_PER_CLIENT: usize = 2048;
 /// Eighths of the open files that its connections may take. They are part of [`HTTP_FILES`].

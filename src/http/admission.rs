@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use axum::body::Body;
 use bytes::Bytes;
 use http::request::Parts;
-use http::{HeaderMap, StatusCode};
+use http::{HeaderMap, StatusCode, Uri};
 use hyper::body::Body as _;
 
 use super::extract::Query;
@@ -49,6 +49,16 @@ impl Edge {
         }
     }
 
+    /// Lets a client agent learn whose token a caller has. One that cannot be resolved shares with the anonymous clients.
+    pub(super) async fn identify(&self, caller: &Caller) {
+        if let Backend::Client(forwarder) = &self.backend
+            && self.enforcement.get() == Some(true)
+            && self.token_cache.bearer(caller.token()).is_none()
+        {
+            let _ = Box::pin(self.resolve_token(forwarder, caller.token())).await;
+        }
+    }
+
     /// Reads a body that another node may answer. That node decides about the rights.
     pub(super) async fn read_in_transit(
         &self,
@@ -62,13 +72,8 @@ impl Edge {
         let query = Query::parse(head.uri.query().unwrap_or_default(), route.parameters)?;
         let caller = gate::caller_of(self, &query, &head.headers, source.peer);
         let body = body::measured(&self.world, body, limit).await?;
-        if let Backend::Client(forwarder) = &self.backend
-            && is_large(&body, limit)
-            && self.enforcement.get() == Some(true)
-            && self.token_cache.bearer(caller.token()).is_none()
-        {
-            // It only fills the cache: a token that cannot be resolved shares with the anonymous clients.
-            let _ = Box::pin(self.resolve_token(forwarder, caller.token())).await;
+        if is_large(&body, limit) {
+            self.identify(&caller).await;
         }
         let account = source.connection.clone().account(self.client(&caller));
         self.read_charged(&account, (route, &head.headers), body, limit).await
@@ -96,6 +101,15 @@ impl Edge {
             account.acquire(budget::Resource::Decoded, document + bytes.len() * limits::REQUEST_COPIES).await?;
         Ok((bytes, [raw, decoded]))
     }
+}
+
+/// How many waits a request counts as.
+pub(super) fn waits_of(uri: &Uri, may_wait: bool, query: &Query) -> usize {
+    // The name of a parameter can also be percent-encoded.
+    if !may_wait && query.sent("index").all(|index| index == b"0") {
+        return 0;
+    }
+    1 + uri.path_and_query().map_or(0, |target| target.as_str().len()) / limits::WAIT_BYTES
 }
 
 /// The bytes that reading a body can take. None are read of one that says it is too large.

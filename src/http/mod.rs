@@ -30,6 +30,7 @@ mod subrequest;
 #[cfg(test)]
 mod testing;
 mod token_cache;
+mod transit;
 pub(crate) mod ui;
 mod unsupported;
 mod v1;
@@ -336,12 +337,10 @@ impl Call {
 
     /// Charges a request that may wait to its client.
     fn wait_permit(&self) -> Result<Permit, Failure> {
-        // The name of a parameter can also be percent-encoded.
-        if !self.waits && self.query.sent("index").all(|index| index == b"0") {
-            return Ok(Permit::default());
+        match admission::waits_of(&self.head.uri, self.waits, &self.query) {
+            0 => Ok(Permit::default()),
+            waits => Ok(self.account.acquire_now(Resource::Waits, waits)?),
         }
-        let kept = self.head.uri.path_and_query().map_or(0, |target| target.as_str().len());
-        Ok(self.account.acquire_now(Resource::Waits, 1 + kept / limits::WAIT_BYTES)?)
     }
 
     /// Returns a function that tells whether the answer hides something from the client. Clients without a token are

@@ -24,12 +24,13 @@ use tower::{Service, service_fn};
 use super::middleware::gate::{self, Admitted, Bound};
 use super::middleware::{browser, datacenter, rules};
 use super::routes::{self, Content, Route};
+use super::server::body;
 use super::server::reply::{self, Response};
 use super::server::{Answers, Client, held};
 use super::ui;
 use super::{Call, Edge, Source};
 use crate::api::intention;
-use crate::forward::{AGENT, ITSELF, ORIGIN};
+use crate::forward::{AGENT, ITSELF, ORIGIN, RELAYED};
 
 /// Answers the requests to one node.
 pub(crate) struct Router {
@@ -73,7 +74,7 @@ impl Answers for Router {
     // Not an `async fn`: it would hold the request, and hyper copies the future of each request several times.
     fn answer(&self, mut request: Request, client: Client) -> impl Future<Output = Response> + Send {
         // Only agents send these headers, and their requests do not come through this function.
-        for own in [ITSELF, AGENT, ORIGIN] {
+        for own in [ITSELF, AGENT, ORIGIN, RELAYED] {
             request.headers_mut().remove(own);
         }
         let (config, method, path) = (&self.edge.config, request.method(), request.uri().path());
@@ -303,7 +304,10 @@ async fn answered(call: Box<Call>, handler: Bound, body: Body) -> Response {
     // A server needs no cache, but clients read this header.
     let is_miss = call.peer.is_some() && call.route.declares("cached") && call.query.has("cached");
     let mut answer = match admitted {
-        Err(refused) => refused.into_response(),
+        Err(refused) => {
+            body::discard(&call.edge.world, &call.head.headers, body);
+            refused.into_response()
+        }
         Ok(wait) => held::metered(handler.run(call, body).await, account, wait, is_read),
     };
     if left_out() {

@@ -99,16 +99,14 @@ impl Replica {
         let mut batch = Vec::new();
         loop {
             let message = tokio::select! {
-                            biased;
-                            Some(applied) = proposed.next() => match applied {
-                                Ok(()) => {
-             self.advanced(attempt);
-             continue;
-            }
-                                Err(error) => return Err(error),
-                            },
-                            message = receive(&mut incoming), if proposed.len() < limits::REPLICA_PIPELINE => message?,
-                        };
+                biased;
+                Some(applied) = proposed.next() => {
+                    applied?;
+                    self.advanced(attempt);
+                    continue;
+                }
+                message = receive(&mut incoming), if proposed.len() < limits::REPLICA_PIPELINE => message?,
+            };
             let (updates, end) = match message {
                 Message::Part(updates) => (updates, None),
                 Message::Batch { updates, position, complete } => (updates, Some((position, complete))),

@@ -441,3 +441,34 @@ fn each_down_policy_decides_while_the_server_is_silent() {
         }
     });
 }
+
+#[test]
+fn a_client_agent_charges_the_waits_and_the_unread_answers_that_it_forwards() {
+    use std::io::Write;
+    let site = Site::start();
+    let agent = site.client("c1", json!({"acl": {"enabled": true, "tokens": {"agent": ROOT}}}));
+    let used = |resource: &str| {
+        let text = get(&agent, ROOT, "/v1/agent/metrics?format=prometheus").text();
+        let series = format!("quorate_budget_used{{resource=\"{resource}\"}} ");
+        text.lines().find_map(|line| line.strip_prefix(&series)).unwrap().parse::<f64>().unwrap() as usize
+    };
+    let send = |target: &str| {
+        let mut connection = std::net::TcpStream::connect(agent.http).unwrap();
+        write!(connection, "GET {target} HTTP/1.1\r\nHost: localhost\r\nX-Consul-Token: {ROOT}\r\n\r\n").unwrap();
+        connection
+    };
+    // The long URL exceeds the allowance of the connection.
+    let waiting = send(&format!("/v1/kv/k?index=1000000&padding={}", "x".repeat(4096)));
+    wait_until("the charge for the wait", || used("waits") == 5 * 4);
+    drop(waiting);
+    wait_until("the end of the wait", || used("waits") == 0);
+
+    // More than the buffers of a socket hold.
+    for key in 0..30 {
+        allowed(&site.server, ROOT, &format!("/v1/kv/large/{key}"), json!("x".repeat(500_000)));
+    }
+    let unread = send("/v1/kv/large?recurse");
+    wait_until("the charge for the answer", || used("answer_bytes") == 1 << 20);
+    drop(unread);
+    wait_until("the end of the answer", || used("answer_bytes") == 0);
+}

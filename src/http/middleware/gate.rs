@@ -26,6 +26,7 @@ use crate::http::extract::Query;
 use crate::http::routes::{Answering, Handler, NodeHandler, Route, ServerHandler};
 use crate::http::server::body::Limit;
 use crate::http::server::reply::{Failure, Response};
+use crate::http::transit::Transit;
 use crate::http::v1::near::FORWARDED_FOR;
 use crate::http::{Backend, Call, ENDLESS, Edge, ServerCall, Source, extract, on_its_own};
 use crate::limits;
@@ -226,13 +227,21 @@ pub async fn carry(
             }
         }
     };
-    let answer = async {
-        match sharing {
-            Sharing::Nothing => carrier.send(head, content).await,
-            Sharing::Wait(wait) => edge.shared_queries.ask(carrier, on_its_own(head), wait).await,
-            Sharing::Cached(age, newer) => edge.cache.ask(carrier, on_its_own(head), age, newer).await,
-        }
+    let transit = match Query::parse(head.uri.query().unwrap_or_default(), route.parameters) {
+        Ok(query) => Transit::new(edge, route, &head, source, &query),
+        Err(refused) => return refused.into_response(),
     };
+    let head = if matches!(sharing, Sharing::Nothing) { head } else { on_its_own(head) };
+    let send = async |head, content| match sharing {
+        Sharing::Nothing => carrier.send(head, content).await,
+        Sharing::Wait(wait) => edge.shared_queries.ask(carrier, head, wait).await,
+        Sharing::Cached(age, newer) => edge.cache.ask(carrier, head, age, newer).await,
+    };
+    let again = (route.method == Method::GET).then(|| {
+        let head = head.clone();
+        async { Box::pin(send(head, Content::nothing())).await }
+    });
+    let answer = transit.answer(Box::pin(send(head, content)), again);
     // A write runs to its end, because a server may have it already (R3). A wait for a lock is safe to repeat.
     let repeatable = route.method.is_safe() || route.declares("wait");
     let answer = tokio::select! {

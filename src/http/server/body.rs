@@ -94,6 +94,17 @@ pub async fn refuse<E>(world: &World, headers: &HeaderMap, mut body: Body, refus
     refusal
 }
 
+/// Drops what arrives of a refused body of any size for a while, so that its client gets to read the refusal. Reading
+/// would tell a client with `Expect` to send its body.
+pub fn discard(world: &World, headers: &HeaderMap, mut body: Body) {
+    if headers.contains_key(EXPECT) || body.size_hint().upper().is_some_and(|size| size <= limits::SMALL_REQUEST as u64)
+    {
+        return;
+    }
+    let (own, draining) = (world.clone(), async move { while let Some(Ok(_)) = body.frame().await {} });
+    world.spawn(async move { own.timeout(limits::DRAIN_TIME, draining).await });
+}
+
 /// Parses a JSON body.
 ///
 /// # Errors

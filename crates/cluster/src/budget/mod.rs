@@ -140,7 +140,7 @@ impl Budgets {
     pub fn usage(&self, resource: Resource) -> Usage {
         let budget = &self.budgets[resource as usize];
         let ledger = budget.lock();
-        let used = ledger.used + ledger.overdrawn.iter().sum::<usize>();
+        let used = ledger.used + ledger.overdrawn.iter().flat_map(BTreeMap::values).sum::<usize>();
         Usage { used, waiting: ledger.waiters.len(), refusals: budget.refusals.load(Relaxed) }
     }
 }
@@ -316,8 +316,9 @@ impl Account {
     }
 
     /// Splits an amount into what counts against the share, and the rest. Otherwise the largest would never fit.
+    /// The first part fits beside a client that has used up its share.
     fn split(&self, resource: Resource, amount: usize) -> (usize, usize) {
-        let shared = amount.min(resource.capacity() / if self.is_anonymous() { 16 } else { 8 });
+        let shared = amount.min(resource.capacity() / if self.is_anonymous() { 64 } else { 32 });
         (shared, amount - shared)
     }
 
@@ -398,7 +399,7 @@ struct Ledger {
     clients: BTreeMap<Client, usize>,
     connections: BTreeMap<(Client, u64), usize>,
     /// The parts of very large amounts beyond [`Account::split`]: of the other clients, and of the anonymous ones.
-    overdrawn: [usize; 2],
+    overdrawn: [BTreeMap<Client, usize>; 2],
     /// By their tickets, so the oldest comes first.
     waiters: BTreeMap<u64, Waiter>,
     tickets: u64,
@@ -431,11 +432,17 @@ impl Ledger {
         if amount == 0 {
             return self.held_by_connection(account) == 0 || self.available(account, resource) > 0;
         }
-        let ((shared, beyond), overdrawn) =
-            (account.split(resource, amount), self.overdrawn[usize::from(account.is_anonymous())]);
-        // One amount of any size passes, so that all data can be read in one answer.
-        let may_overdraw = beyond == 0 || overdrawn == 0 || overdrawn + beyond <= resource.capacity() / 2;
-        may_overdraw && shared <= self.available(account, resource)
+        let (shared, beyond) = account.split(resource, amount);
+        (beyond == 0 || self.may_overdraw(account, resource, beyond)) && shared <= self.available(account, resource)
+    }
+
+    fn may_overdraw(&self, account: &Account, resource: Resource, amount: usize) -> bool {
+        let overdrawn = &self.overdrawn[usize::from(account.is_anonymous())];
+        let (all, own) = (overdrawn.values().sum::<usize>(), overdrawn.get(&account.client).copied().unwrap_or(0));
+        // One amount of any size passes, so that all data can be read in one answer. With a token, also beside a client
+        // that never reads its own.
+        (own == 0 && overdrawn.len() <= usize::from(!account.is_anonymous()))
+            || (all + amount <= resource.capacity() / 2 && own + amount <= resource.capacity() / 4)
     }
 
     /// Adds an amount to all sums, or takes it off.
@@ -450,7 +457,9 @@ impl Ledger {
         let ((shared, beyond), class) = (account.split(resource, amount), usize::from(account.is_anonymous()));
         self.used = apply(self.used, shared);
         self.anonymous = apply(self.anonymous, shared * class);
-        self.overdrawn[class] = apply(self.overdrawn[class], beyond);
+        if beyond > 0 {
+            update(&mut self.overdrawn[class], account.client, |held| apply(held, beyond));
+        }
         update(&mut self.clients, account.client, |held| apply(held, shared));
         update(&mut self.connections, (account.client, account.connection.id), |held| apply(held, shared));
         account.budget(resource).used.store(self.used, Relaxed);

@@ -26,7 +26,7 @@ fn with_budgets(test: impl AsyncFnOnce(&Arc<Budgets>) + 'static) {
         test(&budgets).await;
         for budget in &budgets.budgets {
             let Ledger { used, anonymous, clients, connections, overdrawn, waiters, .. } = &*budget.lock();
-            assert_eq!([*used, *anonymous, overdrawn[0], overdrawn[1]], [0; 4]);
+            assert_eq!([*used, *anonymous, overdrawn[0].len(), overdrawn[1].len()], [0; 4]);
             assert!(clients.is_empty() && connections.is_empty() && waiters.is_empty());
         }
     })
@@ -61,15 +61,32 @@ fn all_clients_without_a_token_together_leave_half() {
 }
 
 #[test]
-fn one_amount_beyond_the_capacity_passes_at_a_time_and_leaves_room() {
+fn few_amounts_beyond_the_capacity_pass_at_a_time_and_leave_room() {
     with_budgets(async |budgets| {
         let connect = |client| budgets.connection().account(client);
         let huge = 2 * limits::ANSWER_BYTES;
         let _anonymous = connect(Client::Anonymous(host(1))).try_acquire(Answers, huge).unwrap();
         let _first = connect(token(1)).try_acquire(Answers, huge).unwrap();
-        assert!(connect(token(2)).try_acquire(Answers, huge).is_none());
-        assert!(connect(token(2)).try_acquire(Answers, 32 * MIB).is_some());
-        assert_eq!(budgets.usage(Answers).used, 2 * huge);
+        assert!(connect(token(1)).try_acquire(Answers, huge).is_none());
+        let _second = connect(token(2)).try_acquire(Answers, huge).unwrap();
+        assert!(connect(token(3)).try_acquire(Answers, huge).is_none());
+        assert!(connect(Client::Anonymous(host(2))).try_acquire(Answers, huge).is_none());
+        assert!(connect(token(3)).try_acquire(Answers, 8 * MIB).is_some());
+        assert_eq!(budgets.usage(Answers).used, 3 * huge);
+    });
+}
+
+#[test]
+fn an_amount_of_any_size_fits_beside_clients_that_have_used_up_their_shares() {
+    with_budgets(async |budgets| {
+        let connect = |client| budgets.connection().account(client);
+        let mut held = Vec::new();
+        for (client, piece) in [(Client::Anonymous(host(1)), MIB), (token(1), 20 * MIB), (token(1), MIB)] {
+            held.extend((0..50).flat_map(|_| fill(&connect(client), Answers, piece)));
+        }
+        for size in [8, 25, 100, 1_000] {
+            assert!(connect(token(2)).try_acquire(Answers, size * MIB).is_some(), "{size} MiB");
+        }
     });
 }
 

@@ -6,7 +6,7 @@
 mod transfer;
 
 use axum::body::Body;
-use http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, EXPECT};
+use http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use hyper::body::Body as _;
 
@@ -15,7 +15,7 @@ use crate::backup::{Decoder, Encoder};
 use crate::error::Error;
 use crate::http::parameters::FRESH;
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
-use crate::http::server::reply;
+use crate::http::server::{body, reply};
 use crate::http::{Outcome, ServerCall};
 use crate::import::{Decoded, Note};
 use crate::limits;
@@ -87,16 +87,14 @@ pub async fn restore(call: ServerCall, mut body: Body) -> Outcome {
     let _permit = match admitted.await {
         Ok(permit) => permit,
         Err(refusal) => {
-            // Reading would tell this client to send its body.
-            if !call.head.headers.contains_key(EXPECT) {
-                transfer::discard(world, body);
-            }
+            body::discard(world, &call.head.headers, body);
             return Err(refusal.into());
         }
     };
     let mut decoder = Decoder::new(world, Purpose::Restore(capacity));
     if let Err(refusal) = transfer::receive(world, &mut body, &mut decoder).await {
-        transfer::discard(world, body);
+        // The client is sending already.
+        body::discard(world, &HeaderMap::new(), body);
         return Err(refusal);
     }
     let Decoded { archive, report, .. } = decoder.finish().await?;

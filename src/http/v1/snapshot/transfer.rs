@@ -88,13 +88,6 @@ async fn next(world: &World, body: &mut Body, credit: &mut Credit) -> Result<Opt
     Ok(piece)
 }
 
-/// Drops what arrives of a refused body for a while, so that its client gets to read the refusal.
-pub fn discard(world: &World, mut body: Body) {
-    let draining = async move { while let Some(Ok(_)) = body.frame().await {} };
-    let own = world.clone();
-    world.spawn(async move { own.timeout(limits::DRAIN_TIME, draining).await });
-}
-
 /// The body of a download. A task makes it, because nobody polls the body of a client that has stopped reading, and its
 /// state and its permit must be freed all the same.
 pub fn send(world: &World, encoder: Encoder, permits: &Permits, permit: OwnedSemaphorePermit) -> Body {
