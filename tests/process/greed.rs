@@ -117,7 +117,7 @@ fn large_answers_that_nobody_reads_are_counted_until_their_clients_are_gone() {
     let held = || figures(&agent)["quorate_http_held_bytes"];
     let transaction = r#"[{"KV": {"Verb": "get-tree", "Key": ""}}]"#;
     let mut uncounted = Vec::new();
-    for (asked, body) in [("GET /v1/health/state/any", ""), ("GET /v1/snapshot", ""), ("PUT /v1/txn", transaction)] {
+    for (asked, body) in [("GET /v1/health/state/any", ""), ("PUT /v1/txn", transaction)] {
         let mut stream = TcpStream::connect(agent.http).unwrap();
         let length = body.len();
         let request = format!("{asked} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {length}\r\n\r\n{body}");

@@ -359,7 +359,9 @@ mod tests {
             let plays = || scenes.iter().filter(|scene| scene.workloads.iter().any(|one| one.about().name == name));
             for feature in FEATURES.iter().map(|feature| feature.name) {
                 let off = Options { features: [(feature, false)].into(), ..Options::of_everything() };
-                let needed = !(1..200).any(|seed| workload.fits(&Scene::draw(seed, &off).setup));
+                // This feature brings its own clients.
+                let own = (name, feature) == (majority::NAME, lasting::FEATURE);
+                let needed = own || !(1..200).any(|seed| workload.fits(&Scene::draw(seed, &off).setup));
                 assert!(plays().any(|scene| has(scene, feature)), "{name} never plays with {feature}");
                 assert!(needed || plays().any(|scene| !has(scene, feature)), "{name} never plays without {feature}");
             }

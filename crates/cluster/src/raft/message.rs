@@ -545,6 +545,7 @@ pub(super) struct Role {
 impl Stored for Role {
     const NAME: &'static str = "role";
     const VERSION: u8 = 2;
+    const OLDEST: u8 = 1;
     const GROWN: &'static [Grown] = &[Grown { name: "Role", until: 1, fields: 1 }];
 }
 
