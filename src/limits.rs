@@ -189,9 +189,9 @@ pub const BENCH_RECONNECT: Duration = Duration::from_millis(20);
 pub const BENCH_VERIFY: Duration = Duration::from_secs(60);
 /// How long one blocking query of `quorate watch` waits. A dead connection is noticed within this time.
 pub const WATCH_WAIT: Duration = Duration::from_secs(60);
-/// Pause of `quorate watch` after a failed query. After n failures in a row it is n² times as long. Consul's number.
+/// Pause of `quorate watch` after a failed query. After n refusals in a row it is n² times as long. Consul's number.
 pub const WATCH_RETRY: Duration = Duration::from_secs(5);
-/// Longest pause of `quorate watch` after a failed query. Consul's number.
+/// Longest pause of `quorate watch` after a refused query. Consul's number.
 pub const WATCH_RETRY_CAP: Duration = Duration::from_secs(180);
 /// How long the HTTP handler of a watch may take to answer. Consul's number.
 pub const HANDLER_PATIENCE: Duration = Duration::from_secs(10);

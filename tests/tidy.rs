@@ -14,7 +14,7 @@ use std::process::Command;
 const LAYERS: &[(&str, &[&str])] = &[
     ("crates/base", &["limits", "error", "sync", "secret", "identity", "meter", "seats", "codec", "coordinate"]),
     ("crates/world", &["limits", "world", "tls"]),
-    ("crates/api", &["limits", "text", "pattern", "hcl", "api", "filter"]),
+    ("crates/api", &["limits", "text", "pattern", "hcl", "api", "filter", "validate"]),
     ("crates/state", &["limits", "state", "archive", "convert", "prepared_query", "acl", "import"]),
     ("crates/cluster", &["limits", "budget", "storage", "rpc", "gossip", "raft", "leader", "store"]),
     (

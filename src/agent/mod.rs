@@ -92,6 +92,31 @@ impl Defined {
         );
         done.map_err(|refused| Error::Operator(refused.text().into()))
     }
+
+    /// Leaves out a service with a reserved id, and its checks. Earlier releases started with such a configuration.
+    fn without_reserved(mut self, server: bool) -> Defined {
+        self.services.retain(|service| !is_left_out(server, service));
+        self.checks.retain(|check| check_service_id(server, &check.service_id).is_ok());
+        self
+    }
+}
+
+/// Refuses the id under which the leader registers a server. Both would overwrite each other's service without end.
+fn check_service_id(server: bool, id: &str) -> Result<(), Refused> {
+    if server && id.eq_ignore_ascii_case(tell::CONSUL) {
+        return Err(Refused::Invalid(format!(
+            "on a server, the service id {id:?} belongs to the server itself: give the service another ID; its Name can stay"
+        )));
+    }
+    Ok(())
+}
+
+/// Whether a service of the configuration or of the data directory has a reserved id. Logs the cure.
+fn is_left_out(server: bool, service: &ServiceDefinition) -> bool {
+    let checked = check_service_id(server, service.own_id());
+    checked
+        .inspect_err(|refused| tracing::warn!(why = refused.text(), "a service is left out, with its checks"))
+        .is_err()
 }
 
 /// The agent of this node. Cloning it returns another handle.
@@ -176,6 +201,7 @@ impl Agent {
                 let (kept, before) = files.load().await?;
                 for kept in kept {
                     let done = match kept {
+                        Kept::Service(service) if is_left_out(server, &service) => continue,
                         Kept::Service(service) => local.register(*service, Source::Program, false, now),
                         Kept::Check(check) => local.register_check(*check, Source::Program, now),
                     };
@@ -189,7 +215,7 @@ impl Agent {
                 Some(AsyncMutex::new(files))
             }
         };
-        let Defined { rules, services, checks, certificates } = defined;
+        let Defined { rules, services, checks, certificates } = defined.without_reserved(server);
         local.reload(rules, services, checks, now).map_err(|refused| Error::Operator(refused.text().into()))?;
         local.remember(states, now);
         let inner = Arc::new(Inner {
@@ -243,7 +269,12 @@ impl Agent {
     /// The same for a service that can have a sidecar.
     pub(crate) async fn register_all(&self, all: Registration, replace_checks: bool) -> Result<(), Refused> {
         let item = Item::Service(all.service.own_id().to_ascii_lowercase());
-        self.register_item(item, |local, now| local.register_all(all, replace_checks, now)).await
+        self.register_item(item, |local, now| {
+            check_service_id(self.inner.server, all.service.own_id())?;
+            all.sidecar.iter().try_for_each(|sidecar| check_service_id(self.inner.server, sidecar.own_id()))?;
+            local.register_all(all, replace_checks, now)
+        })
+        .await
     }
 
     /// Makes a registration, and reports if the cluster refuses it. An earlier refusal does not count for it.
@@ -330,7 +361,7 @@ impl Agent {
     /// # Errors
     /// A definition is wrong. Then nothing changes.
     pub async fn reload(&self, defined: Defined) -> Result<(), Refused> {
-        let Defined { rules, services, checks, certificates } = defined;
+        let Defined { rules, services, checks, certificates } = defined.without_reserved(self.inner.server);
         self.change(|local, now| {
             local.reload(rules, services, checks, now)?;
             self.inner.certificates.store(Arc::new(certificates));

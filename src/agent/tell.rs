@@ -20,7 +20,7 @@ use crate::state::{Catalog, Command, Registration};
 use crate::world::Instant;
 
 /// The service of the servers, which the leader registers.
-const CONSUL: &str = "consul";
+pub(super) const CONSUL: &str = "consul";
 
 /// The commands that write these items to the catalog, each with the items that it covers. The token of the least
 /// item counts for a command: that of the service, if it has one.
@@ -113,12 +113,11 @@ fn compare(local: &mut Local, node: &Node, server: bool, catalog: &Catalog, fore
     }
     if foreign {
         // The leader registers these. It is the first to know whether a node is alive, and which nodes are servers.
-        let leaders = |service: &str, check: &str| check == SERF_HEALTH || (server && service == CONSUL);
-        let services = catalog.services_on(node).map(|row| &row.service.id).filter(|id| !leaders(id, ""));
+        let services = catalog.services_on(node).map(|row| &row.service.id).filter(|id| !server || *id != CONSUL);
         let services =
             services.filter(|id| local.service(id).is_none()).map(|id| Item::Service(id.to_ascii_lowercase()));
         let checks = catalog.checks_on(node).map(|row| &row.check);
-        let checks = checks.filter(|check| !leaders(&check.service_id, &check.id) && local.check(&check.id).is_none());
+        let checks = checks.filter(|check| check.id != SERF_HEALTH && local.check(&check.id).is_none());
         let checks = checks.map(|check| Item::Check(check.id.to_ascii_lowercase()));
         differ.extend(services.chain(checks).map(|item| (item, now)));
     }

@@ -97,7 +97,16 @@ fn bootstrap(read: &Read, warnings: &mut Vec<String>) -> Result<Vec<ConfigEntry>
         }
         for written in parts(written) {
             match ConfigEntry::read(written.clone().into()) {
-                Ok(entry) => entries.push(entry),
+                Ok(entry) => match entry.validate() {
+                    Ok(()) => entries.push(entry),
+                    // Earlier releases ran the mesh with it, and no such entry denies anything.
+                    Err(why) => warnings.push(format!(
+                        "{}: an entry is left out: {} {:?}: {why}",
+                        read.place(KEY),
+                        entry.kind,
+                        entry.name
+                    )),
+                },
                 // Without a gateway or a peering, less is possible and not more.
                 Err(Invalid::Unsupported(why)) if !written.values().any(|value| value == SERVICE_INTENTIONS) => {
                     warnings.push(format!("{}: an entry is left out: {why}", read.place(KEY)));

@@ -37,6 +37,8 @@ pub struct Key {
     token: String,
     /// The client of a prepared query, which can sort by the distance to it. `None` for other names.
     query_client: Option<IpAddr>,
+    /// Answers of an earlier generation of the servers' data are never found again, and are the first to make room.
+    generation: u64,
 }
 
 pub enum Cached {
@@ -54,7 +56,7 @@ struct Entries {
 }
 
 impl Key {
-    pub fn new(question: &Question, settings: &Settings, client: IpAddr, token: &str) -> Key {
+    pub fn new(question: &Question, settings: &Settings, client: IpAddr, token: &str, generation: u64) -> Key {
         let Question { name, kind, .. } = question;
         let datacenter = names::datacenter(question, settings).unwrap_or_default();
         let asked = settings.zone_of(name).and_then(|zone| names::in_zone(name, &zone, *kind, &datacenter));
@@ -67,6 +69,7 @@ impl Key {
             subnet: question.subnet.map(|subnet| (subnet.addr(), subnet.source_prefix_len())),
             token: token.into(),
             query_client: matches!(asked, Some(Asked::Query(_))).then_some(client),
+            generation,
         }
     }
 }
@@ -131,7 +134,7 @@ mod tests {
 
     fn key(number: usize) -> Key {
         let (name, kind, class, token) = (number.to_be_bytes().into(), Rtype::A, Class::IN, String::new());
-        Key { name, kind, class, tcp: false, datagram: None, subnet: None, token, query_client: None }
+        Key { name, kind, class, tcp: false, datagram: None, subnet: None, token, query_client: None, generation: 0 }
     }
 
     #[test]

@@ -233,7 +233,8 @@ impl Edge {
 
     /// Like [`Edge::resolve`], with a cache.
     async fn resolve_cached(&self, cache: &Cache, lookup: Lookup<'_>, has_fallback: bool) -> Option<Reply> {
-        let key = Key::new(lookup.question, lookup.settings, lookup.client, lookup.token);
+        let generation = if let Data::Elsewhere(forwarder) = &self.data { forwarder.generation() } else { 0 };
+        let key = Key::new(lookup.question, lookup.settings, lookup.client, lookup.token, generation);
         let (now, complete) = (self.world.clock.now(), |alone| Reply { alone, better: Better::Nothing });
         let stale = match cache.get(&key, lookup.question, now) {
             Some(Cached::Fresh(answer)) => return Some(complete(answer)),

@@ -48,6 +48,8 @@ struct Entry {
     known: watch::Receiver<Known>,
     /// When a client last asked for it.
     asked: Instant,
+    /// See [`Forwarder::generation`].
+    generation: u64,
     keeper: Task<()>,
 }
 
@@ -131,19 +133,39 @@ impl AnswerCache {
     pub async fn ask(
         &self,
         forwarder: &Forwarder,
-        head: Parts,
+        mut head: Parts,
+        age: Age,
+        (mut index, wait): (u64, Duration),
+    ) -> Result<Response<Body>> {
+        loop {
+            let generation = forwarder.generation();
+            tokio::select! {
+                biased;
+                () = forwarder.generation_ended(generation) => {}
+                response = self.respond(forwarder, &head, age, (index, wait)) => return response,
+            }
+            // The client's index is one of the replaced data, so any answer is newer.
+            index = 0;
+            head = with(&head, "index=0").unwrap_or(head);
+        }
+    }
+
+    async fn respond(
+        &self,
+        forwarder: &Forwarder,
+        head: &Parts,
         age: Age,
         (index, wait): (u64, Duration),
     ) -> Result<Response<Body>> {
         let until = forwarder.now() + wait;
-        let mut known = self.inner.follow(forwarder, &head);
+        let mut known = self.inner.follow(forwarder, head);
         let there = match &*known.borrow() {
             Known::Answer(answer, lost) => Some((answer.clone(), *lost)),
             _ => None,
         };
         let old = || there.as_ref().map(|(answer, lost)| answer.age(*lost, forwarder));
         if age.most.is_some_and(|most| most.is_zero() || old().is_some_and(|old| old > most)) {
-            let fresh = forwarder.send(head, Content::nothing()).await;
+            let fresh = forwarder.send(head.clone(), Content::nothing()).await;
             let failed = fresh.as_ref().map_or(true, |fresh| fresh.status().is_server_error());
             let good = old().filter(|old| failed && age.without_server.is_some_and(|most| *old <= most));
             return match (&there, good) {
@@ -162,7 +184,7 @@ impl AnswerCache {
         match found {
             Known::Answer(answer, lost) => Ok(answer.given(there.is_some().then(|| answer.age(lost, forwarder)))),
             Known::Failed(refusal) => refusal.map(|refusal| refusal.given(None)),
-            Known::Nothing | Known::TooLarge => forwarder.send(head, Content::nothing()).await.map(missed),
+            Known::Nothing | Known::TooLarge => forwarder.send(head.clone(), Content::nothing()).await.map(missed),
         }
     }
 }
@@ -176,7 +198,8 @@ impl Inner {
     fn follow(self: &Arc<Self>, forwarder: &Forwarder, head: &Parts) -> watch::Receiver<Known> {
         let question = question(head, &ASIDE);
         let mut entries = self.entries();
-        if let Some(entry) = entries.get_mut(&question) {
+        let generation = forwarder.generation();
+        if let Some(entry) = entries.get_mut(&question).filter(|entry| entry.generation == generation) {
             entry.asked = forwarder.now();
             return entry.known.clone();
         }
@@ -190,11 +213,11 @@ impl Inner {
         let keeper = forwarder.world().spawn(keep(
             Arc::downgrade(self),
             forwarder.clone(),
-            question.clone(),
+            (question.clone(), generation),
             head.clone(),
             send,
         ));
-        entries.insert(question, Entry { known: known.clone(), asked: forwarder.now(), keeper });
+        entries.insert(question, Entry { known: known.clone(), asked: forwarder.now(), generation, keeper });
         known
     }
 
@@ -204,21 +227,49 @@ impl Inner {
     }
 }
 
+/// The task of an entry. It removes the entry at its end, which is that of its generation at the latest.
+async fn keep(
+    inner: Weak<Inner>,
+    forwarder: Forwarder,
+    (question, generation): (Question, u64),
+    head: Parts,
+    known: watch::Sender<Known>,
+) {
+    tokio::select! {
+        biased;
+        () = forwarder.generation_ended(generation) => {}
+        () = refresh(&inner, &forwarder, &question, &head, &known) => {}
+    }
+    if let Some(inner) = inner.upgrade() {
+        let mut entries = inner.entries();
+        // Dropping the entry also ends this task.
+        if entries.get(&question).is_some_and(|entry| entry.generation == generation) {
+            entries.remove(&question);
+        }
+    }
+}
+
 /// Keeps an answer up to date until clients no longer ask for it, or a server refuses it.
-async fn keep(inner: Weak<Inner>, forwarder: Forwarder, question: Question, head: Parts, known: watch::Sender<Known>) {
+async fn refresh(
+    inner: &Weak<Inner>,
+    forwarder: &Forwarder,
+    question: &Question,
+    head: &Parts,
+    known: &watch::Sender<Known>,
+) {
     // After a failure the query does not wait, to notice soon when a server answers again.
     let mut index = 0;
     while let Some(here) = inner.upgrade() {
         let lost = matches!(&*known.borrow(), Known::Answer(_, Some(_)));
-        if !lost && !here.is_wanted(&question, forwarder.now()) {
+        if !lost && !here.is_wanted(question, forwarder.now()) {
             break;
         }
         let room = here.room.clone();
         drop(here);
         let wait = limits::KEPT_LOOK.as_secs();
-        let Some(request) = with(&head, &format!("index={index}&wait={wait}s")) else { break };
+        let Some(request) = with(head, &format!("index={index}&wait={wait}s")) else { break };
         let before = known.borrow().clone();
-        let pause = match (read(&forwarder, &room, request).await, before) {
+        let pause = match (read(forwarder, &room, request).await, before) {
             (Known::Answer(answer, lost), _) => {
                 // An index of 1 means that a query cannot wait for this answer.
                 index = if answer.index > 1 { answer.index } else { 0 };
@@ -240,11 +291,6 @@ async fn keep(inner: Weak<Inner>, forwarder: Forwarder, question: Question, head
             }
         };
         forwarder.world().sleep(pause).await;
-    }
-    if let Some(inner) = inner.upgrade() {
-        // Dropping the entry also ends this task.
-        let entry = inner.entries().remove(&question);
-        drop(entry);
     }
 }
 

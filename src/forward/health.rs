@@ -25,6 +25,8 @@ const PROBE: &str = "/v1/status/leader?probe";
 /// The number of entries that the server has applied, for [request ids](super::request_ids). Servers of earlier
 /// versions do not send it.
 pub(super) const ENTRIES: HeaderName = HeaderName::from_static("x-quorate-entries");
+/// The epoch of the server's data, for the [generation](super::generation). Earlier versions do not send it either.
+const EPOCH: HeaderName = HeaderName::from_static("x-quorate-epoch");
 
 /// What the last probe of a server has shown. The best comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -120,6 +122,7 @@ pub(super) async fn monitor(inner: Arc<Inner>) {
     let (mut probes, mut probed) = (FuturesUnordered::new(), BTreeSet::new());
     loop {
         let changed = inner.health.changed();
+        inner.generation.observe_cluster(inner.identity.cluster());
         let needed = members.are_needed();
         if !needed {
             // Each connection ends after its last answer.
@@ -161,7 +164,7 @@ async fn probe(inner: &Inner, server: Server) {
 }
 
 async fn exchange(inner: &Inner, server: Server) -> Option<Status> {
-    let sent = inner.world.clock.now();
+    let (sent, cluster) = (inner.world.clock.now(), inner.identity.cluster());
     inner.health.healthy.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(sent);
     let request = Request::get(PROBE).header(ITSELF, "true").header(AGENT, &inner.name).body(Body::empty()).ok()?;
     let (head, body) = inner.link(server).await.ok()?.send_request(request).await.ok()?.into_parts();
@@ -169,8 +172,12 @@ async fn exchange(inner: &Inner, server: Server) -> Option<Status> {
     if !head.status.is_success() || leader.trim_ascii() == b"\"\"" {
         return Some(Status::Leaderless);
     }
-    if let Some(entries) = head.headers.get(ENTRIES).and_then(|entries| entries.to_str().ok()?.parse().ok()) {
+    let number = |name: HeaderName| head.headers.get(name)?.to_str().ok()?.parse::<u64>().ok();
+    if let Some(entries) = number(ENTRIES) {
         inner.request_ids.observe(entries, sent);
+    }
+    if let Some(epoch) = number(EPOCH) {
+        inner.generation.observe_epoch(cluster, epoch);
     }
     let mut healthy = inner.health.healthy.lock().unwrap_or_else(PoisonError::into_inner);
     *healthy = healthy.max(Some(sent));
@@ -185,6 +192,7 @@ pub(crate) fn probe_response(store: &Store, request: &Request<Body>) -> Option<R
     let raft = store.figures().raft;
     let leader = store.leader().filter(|_| raft.knows_leader && !super::relay::is_needed(store)).unwrap_or_default();
     let mut response = Response::new(Body::from(serde_json::Value::from(leader).to_string()));
+    response.headers_mut().insert(EPOCH, store.here(|state| state.epoch()).into());
     if raft.last_contact.is_some_and(|age| age <= limits::ENTRIES_MAX_AGE) {
         response.headers_mut().insert(ENTRIES, store.entries().into());
     }

@@ -9,10 +9,12 @@
 //!
 //! Start with [`Forwarder::send`] and [`Forwarder::request`], and on the server with [`Streams::serve`].
 //! [`SharedQueries`] combines equal blocking queries of a host. [`AnswerCache`] caches answers for clients that allow it.
+//! Every cache of an agent ends with its generation (`generation.rs`).
 
 mod attempts;
 mod cache;
 mod calls;
+mod generation;
 mod health;
 mod pipe;
 mod question;
@@ -50,6 +52,7 @@ use crate::store::Store;
 use crate::sync::{Mutex, PoisonError};
 use crate::world::{Instant, Task, World};
 
+use generation::Generation;
 use health::{Health, Status};
 use remote::Remote;
 use request_ids::{OpenWrite, RequestIds};
@@ -150,6 +153,7 @@ struct Inner {
     members: Servers,
     links: Mutex<BTreeMap<Server, Link>>,
     health: Health,
+    generation: Generation,
     request_ids: RequestIds,
     /// `None` for the servers of this datacenter.
     remote: Option<Remote>,
@@ -229,6 +233,7 @@ impl Forwarder {
             members,
             links: Mutex::default(),
             health: Health::default(),
+            generation: Generation::default(),
             request_ids: RequestIds::default(),
             remote,
             requests: 0.into(),

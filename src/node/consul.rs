@@ -99,8 +99,18 @@ pub(super) async fn import(world: &World, dir: &Path, config: &Config) -> Result
     if config.encrypt.keyring_file && lacks(KEYRING) {
         Keyring::import(world, &source.keys().await?, &config.encrypt, &dir.join(KEYRING)).await?;
     }
-    let members = if lacks("gossip") { source.members(&config.node_name).await? } else { String::new() };
-    for (name, text) in [("gossip", members), (IMPORTED, source.digest().await?)] {
+    let (mut lan, mut wan) = (String::new(), String::new());
+    if lacks("gossip") {
+        lan = source.members("serf/local.snapshot", |name| name != config.node_name).await?;
+    }
+    // The file opens the WAN port. Consul lists the servers of its own datacenter too, also if it knows no other.
+    if config.server && lacks("gossip-wan") {
+        let is_remote = |name: &str| {
+            name.rsplit_once('.').is_some_and(|(_, datacenter)| !datacenter.eq_ignore_ascii_case(&config.datacenter))
+        };
+        wan = source.members("serf/remote.snapshot", is_remote).await?;
+    }
+    for (name, text) in [("gossip", lan), ("gossip-wan", wan), (IMPORTED, source.digest().await?)] {
         let path = dir.join(name);
         if !text.is_empty() {
             let written = small::replace(world, &path, |_| text.into_bytes()).await;
@@ -220,9 +230,9 @@ impl Source<'_> {
         keys.ok_or_else(|| damaged(&path, "a key is not base64"))
     }
 
-    /// The addresses of the members that were alive at the end, one on each line.
-    async fn members(&self, own: &str) -> Result<String> {
-        let log = self.read(&self.dir.join("serf/local.snapshot")).await?;
+    /// The addresses of the members with a wanted name that were alive at the end, one on each line.
+    async fn members(&self, file: &str, is_wanted: impl Fn(&str) -> bool) -> Result<String> {
+        let log = self.read(&self.dir.join(file)).await?;
         let (log, mut alive) = (String::from_utf8_lossy(&log), BTreeMap::new());
         for line in log.lines() {
             match line.split_once(": ") {
@@ -232,7 +242,7 @@ impl Source<'_> {
                 _ => {}
             }
         }
-        alive.remove(own);
+        alive.retain(|name: &&str, _| is_wanted(name));
         Ok(alive.values().take(limits::CONSUL_MEMBERS).map(|address| format!("{address}\n")).collect())
     }
 }

@@ -27,11 +27,16 @@ pub(super) struct Data {
 
 /// The file with the node's id.
 pub(super) const ID: &str = "node-id";
+/// The file that says that a client agent has made the id.
+const CLIENT_ID: &str = "client-id";
+/// The files that only a client agent writes. A server removes them before it can vote.
+const OF_CLIENTS: [&str; 2] = [CLIENT_ID, "last-cluster-id"];
 /// The names of our files in a data directory.
-const OURS: [&str; 17] = [
+const OURS: [&str; 18] = [
     "agent",
     // The usual directory of an audit log.
     "audit",
+    CLIENT_ID,
     "cluster-id",
     super::enrollment::CERTIFICATE,
     consul::IMPORTED,
@@ -73,6 +78,7 @@ pub(super) async fn open(world: &World, dir: &Path, config: &Config) -> Result<D
     let log = wal(dir);
     let copied = original::is_copy(world, &log).await?;
     let (id, wal) = identity(world, dir, config, copied, is_consuls).await?;
+    forget_client(world, dir).await?;
     if is_consuls {
         Box::pin(consul::import(world, dir, config)).await?;
     }
@@ -102,10 +108,33 @@ pub(super) async fn open_client(world: &World, dir: &Path, config: &Config) -> R
         None => world.entropy.uuid(),
     };
     if kept.is_none() {
-        let written = raft::write_id(world, dir, ID, id).await;
-        written.map_err(|e| Error::io(format!("cannot write the node's id in {}", dir.display()), &e))?;
+        for name in [CLIENT_ID, ID] {
+            let written = raft::write_id(world, dir, name, id).await;
+            written.map_err(|e| Error::io(format!("cannot write the node's id in {}", dir.display()), &e))?;
+        }
     }
     Ok((id, lock))
+}
+
+/// Whether a client agent has used the directory, and nothing shows that a server has ever been in a cluster with it.
+async fn is_of_client(world: &World, dir: &Path) -> bool {
+    let (Ok(names), Ok(raft)) = (world.disk.list(dir).await, world.disk.list(&dir.join("raft")).await) else {
+        return false;
+    };
+    let has = |wanted: &[&str]| names.iter().any(|name| wanted.contains(&name.as_str()));
+    // A first start as a server may have ended while it made the folder of the log.
+    has(&OF_CLIENTS) && !has(&["cluster-id", "left-cluster-id", "members"]) && raft.iter().all(|name| name == "wal")
+}
+
+/// Removes the evidence for [`is_of_client`], once the directory has a log.
+async fn forget_client(world: &World, dir: &Path) -> Result<()> {
+    let failed = |error| Error::io(format!("cannot remove the files of a client agent from {}", dir.display()), &error);
+    let names = world.disk.list(dir).await.unwrap_or_default();
+    for name in names.iter().filter(|name| OF_CLIENTS.contains(&name.as_str())) {
+        world.disk.remove(&dir.join(name)).await.map_err(failed)?;
+        world.disk.sync_dir(dir).await.map_err(failed)?;
+    }
+    Ok(())
 }
 
 /// Refuses a configured id that differs from the stored one.
@@ -124,13 +153,14 @@ fn agrees(dir: &Path, kept: Option<Uuid>, config: &Config) -> Result<()> {
 ///
 /// The id is random and stored with the data. A node whose data was lost gets a new id, because it has forgotten its
 /// votes. The id is written after the log was created. So if there is an id but no log, the log was lost, with votes
-/// and entries on which other servers rely. Only an id that Consul wrote never had a log of ours.
+/// and entries on which other servers rely. Only the id of Consul or of a client agent never had a log of ours.
 async fn identity(world: &World, dir: &Path, config: &Config, copied: bool, is_consuls: bool) -> Result<(Uuid, Wal)> {
     let (log, kept) = (wal(dir), raft::read_id(world, dir, ID).await?);
     agrees(dir, kept, config)?;
     if let Some(kept) = kept
         && !is_consuls
         && !Wal::exists(world, &log).await?
+        && !is_of_client(world, dir).await
     {
         return Err(Error::Operator(format!("the log of node {kept} is gone: {} holds none. {CURE}", log.display())));
     }

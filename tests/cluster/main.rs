@@ -14,6 +14,7 @@ mod forgotten;
 mod gossip;
 mod hosts;
 mod life;
+mod lifecycle;
 mod recovery;
 mod sessions;
 #[path = "../support/mod.rs"]

@@ -140,3 +140,23 @@ fn the_only_server_goes_on_with_a_copy_far_above_what_it_may_have_given_since() 
     assert_eq!(agent.get("/v1/kv/k").index(), index, "it is an original now");
     assert!(!agent.log().contains("is a copy"), "{}", agent.log());
 }
+
+#[test]
+fn a_client_agent_becomes_a_server_and_then_needs_its_log() {
+    // Earlier releases leave only the id of their cluster.
+    for evidence in ["client-id", "last-cluster-id"] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut client = Agent::spawn(&["-bind=127.0.0.1", &format!("-data-dir={}", dir.path().display())]);
+        wait_until("the agent", || client.run(&["members"]).status.success());
+        let id = client.get("/v1/agent/self").json()["Config"]["NodeID"].clone();
+        client.kill();
+        fs::rename(dir.path().join("client-id"), dir.path().join(evidence)).unwrap();
+        let mut server = start(dir.path());
+        assert_eq!(server.get("/v1/agent/self").json()["Config"]["NodeID"], id);
+        server.kill();
+        fs::remove_dir_all(dir.path().join("raft")).unwrap();
+        fs::remove_file(dir.path().join("cluster-id")).unwrap();
+        let log = refusal(dir.path());
+        assert!(log.contains("is gone"), "{log}");
+    }
+}

@@ -26,6 +26,7 @@ mod greed;
 mod grpc;
 mod http_settings;
 mod https;
+mod lifecycle;
 mod listeners;
 mod login;
 mod mesh;

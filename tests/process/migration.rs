@@ -65,3 +65,18 @@ fn an_agent_takes_over_services_and_checks_once_and_leaves_the_files() {
     write(dir.path(), &[("serf/local.snapshot", "clock: 9\n".into())]);
     assert_eq!(start().get("/v1/agent/service/web-1").json()["Port"], 80);
 }
+
+#[test]
+fn a_server_takes_over_the_servers_of_other_datacenters() {
+    let imported = |remote: &str| {
+        let dir = tempfile::tempdir().unwrap();
+        let remote = format!("alive: s.1.dc1 127.0.0.1:1\nalive: s2.dc1 127.0.0.1:2\n{remote}clock: 1\n");
+        write(dir.path(), &[("serf/local.snapshot", String::new()), ("serf/remote.snapshot", remote)]);
+        let data = format!("-data-dir={}", dir.path().display());
+        let _server = Agent::start(&["-server", "-bootstrap", "-bind=127.0.0.1", "-serf-wan-port=-1", &data]);
+        fs::read_to_string(dir.path().join("gossip-wan")).ok()
+    };
+    let remote = "alive: a.dc2 127.0.0.1:3\nalive: b.dc2 127.0.0.1:4\nnot-alive: b.dc2\n";
+    assert_eq!(imported(remote).as_deref(), Some("127.0.0.1:3\n"));
+    assert_eq!(imported(""), None, "without another datacenter the port stays closed");
+}

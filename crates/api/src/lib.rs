@@ -8,5 +8,6 @@ pub mod hcl;
 pub mod limits;
 pub mod pattern;
 pub mod text;
+mod validate;
 
 use quorate_base::{coordinate, error, meter, secret};

@@ -43,4 +43,4 @@ pub const STREAM_SILENCE: Duration = Duration::from_secs(3 * BOOKMARK_INTERVAL.a
 /// First pause before a lost event stream is opened again. Each further failure doubles it, up to [`STREAM_RETRY_CAP`].
 pub const STREAM_RETRY: Duration = Duration::from_millis(250);
 /// Longest pause before a lost event stream is opened again.
-pub const STREAM_RETRY_CAP: Duration = Duration::from_secs(10);
+pub const STREAM_RETRY_CAP: Duration = Duration::from_secs(5);

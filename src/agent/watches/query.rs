@@ -23,6 +23,8 @@ pub struct Query<'a> {
     /// The id of the last event that was returned.
     heard: Option<Value>,
     failures: u32,
+    /// The number of refusals in a row.
+    refusals: u32,
 }
 
 /// A new result.
@@ -44,7 +46,7 @@ pub struct Failed {
 
 impl<'a> Query<'a> {
     pub fn new(http: &'a Http, question: &'a Question, options: ReadOptions) -> Self {
-        Query { http, question, options, seen: Seen::default(), heard: None, failures: 0 }
+        Query { http, question, options, seen: Seen::default(), heard: None, failures: 0, refusals: 0 }
     }
 
     /// Waits for the next new result.
@@ -62,10 +64,13 @@ impl<'a> Query<'a> {
                     self.failures += 1;
                     let refused = matches!(error, Error::Request(_) | Error::TooLarge(_));
                     let hopeless = refused && self.seen.last.is_none();
-                    return Err(Failed { error, pause: pause(self.failures), hopeless });
+                    // A datacenter without a path is refused with 500, and is back when its servers are.
+                    let lasts = refused && error.http_status().is_none_or(|status| status < 500);
+                    self.refusals = if lasts { self.refusals + 1 } else { 0 };
+                    return Err(Failed { error, pause: pause(self.refusals), hopeless });
                 }
             };
-            self.failures = 0;
+            (self.failures, self.refusals) = (0, 0);
             let mut result = result::shown(self.question.kind, answer.data);
             if self.question.kind == Kind::Event {
                 self.leave_unheard(&mut result);
@@ -102,9 +107,9 @@ async fn ask(http: &Http, question: &Question, options: &ReadOptions) -> Result<
     Ok(answer)
 }
 
-/// The pause after this number of failures in a row.
-fn pause(failures: u32) -> Duration {
-    limits::WATCH_RETRY.saturating_mul(failures.saturating_mul(failures)).min(limits::WATCH_RETRY_CAP)
+/// The pause after a failure. Only refusals in a row make it longer, so that a watch resumes soon after an outage.
+fn pause(refusals: u32) -> Duration {
+    limits::WATCH_RETRY.saturating_mul(refusals.saturating_mul(refusals).max(1)).min(limits::WATCH_RETRY_CAP)
 }
 
 /// The last result.
@@ -154,7 +159,7 @@ mod tests {
 
     #[test]
     fn pauses_grow_with_the_square_up_to_their_bound() {
-        let seconds = [1, 2, 3, 5, 6, 7, u32::MAX].map(|failures| pause(failures).as_secs());
-        assert_eq!(seconds, [5, 20, 45, 125, 180, 180, 180]);
+        let seconds = [0, 1, 2, 3, 5, 6, 7, u32::MAX].map(|refusals| pause(refusals).as_secs());
+        assert_eq!(seconds, [5, 5, 20, 45, 125, 180, 180, 180]);
     }
 }

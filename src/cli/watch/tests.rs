@@ -68,7 +68,7 @@ fn a_handler_is_told_at_once_and_of_each_change_but_of_nothing_twice() {
 }
 
 #[test]
-fn failures_are_warned_about_and_asked_again_at_growing_distances() {
+fn failures_are_warned_about_and_only_refusals_make_the_pause_grow() {
     let (requests, _, err) = watch(
         &["-type=nodes"],
         &[
@@ -77,6 +77,7 @@ fn failures_are_warned_about_and_asked_again_at_growing_distances() {
             (200, "X-Consul-Index: 5\r\n", "[1]"),
             OK,
             (403, "", "Permission denied"),
+            (403, "", "Permission denied"),
             (200, "X-Consul-Index: 6\r\n", "[2]"),
         ],
     );
@@ -84,13 +85,14 @@ fn failures_are_warned_about_and_asked_again_at_growing_distances() {
         err,
         format!(
             "Warning: 127.0.0.1:8500 answered 500: No cluster leader; asking again in 5s\n\
-             Warning: 127.0.0.1:8500 gave no index; asking again in 20s\n\
-             Warning: 127.0.0.1:8500 answered 403: Permission denied; asking again in 5s\n{ENOUGH}"
+             Warning: 127.0.0.1:8500 gave no index; asking again in 5s\n\
+             Warning: 127.0.0.1:8500 answered 403: Permission denied; asking again in 5s\n\
+             Warning: 127.0.0.1:8500 answered 403: Permission denied; asking again in 20s\n{ENOUGH}"
         )
     );
     let ask = "GET /v1/catalog/nodes";
     let wait = "GET /v1/catalog/nodes?index=5&wait=60000ms";
-    let expected = [ask, ask, ask, "POST /h index=5 [1]", wait, ask, "POST /h index=6 [2]"];
+    let expected = [ask, ask, ask, "POST /h index=5 [1]", wait, ask, ask, "POST /h index=6 [2]"];
     assert_eq!(requests, expected, "after a failure the next query does not wait");
 }
 

@@ -94,6 +94,7 @@ async fn get(call: ServerCall) -> Outcome {
 /// `PUT /v1/config`
 async fn set(call: ServerCall, body: Body) -> Outcome {
     let entry = ConfigEntry::read(read::<Value>(&call, body).await?)?;
+    entry.validate()?;
     write(&call, ConfigChange::Set { entry: (&entry).into(), cas: call.query.index("cas")? }).await.map(reply::done)
 }
 

@@ -16,6 +16,7 @@ use super::authority::{ROOTS, SIGN, check_service};
 use crate::acl::{Access, Resource};
 use crate::api::ca::{Leaf, Roots, SignRequest, SignResponse};
 use crate::api::json;
+use crate::forward::Data;
 use crate::http::parameters::{CACHED, FRESH, WAIT};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
@@ -23,8 +24,9 @@ use crate::http::{Call, Outcome, extract};
 use crate::limits;
 use crate::secret::Secret;
 use crate::sync::{Mutex, PoisonError};
+use crate::tls::ca::Description;
 use crate::tls::issue::KeyPair;
-use crate::world::Instant;
+use crate::world::{Instant, WallTime};
 
 pub static ROUTES: &[Route] = &[Route {
     method: Method::GET,
@@ -49,6 +51,8 @@ struct Cached {
     leaf: Leaf,
     root_id: String,
     roots_index: u64,
+    /// See [`generation`].
+    generation: u64,
     renew_at: Instant,
     expires: Instant,
     /// The earliest time for the next attempt to renew it.
@@ -75,15 +79,21 @@ async fn leaf(call: Call) -> Outcome {
     let (world, wait) =
         (&call.edge.world, options.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME));
     let until = world.clock.now() + wait;
-    let mut roots = world.timeout(limits::LEAF_RETRY, active_root(&call, 0, Duration::ZERO)).await.flatten();
+    let (mut roots, mut roots_generation) = (None, None);
     loop {
+        let generation = generation(&call);
+        if roots_generation.replace(generation) != Some(generation) {
+            roots = world.timeout(limits::LEAF_RETRY, active_root(&call, 0, Duration::ZERO)).await.flatten();
+        }
         call.demand_fresh(Resource::Service, &service, Access::Write).await?;
         check_service(&service)?;
         let cached = Box::pin(current(&call, &service, roots.as_ref())).await?;
         let now = world.clock.now();
         if cached.leaf.modify_index != options.index || now >= until {
             let headers = HeaderMap::from_iter([(reply::INDEX, cached.leaf.modify_index.into())]);
-            return Ok(reply::json(&call.head.headers, headers, json::to_vec(&cached.leaf, call.style())));
+            let mut leaf = cached.leaf;
+            leaf.cert_pem = without_expired(&leaf.cert_pem, world.clock.wall());
+            return Ok(reply::json(&call.head.headers, headers, json::to_vec(&leaf, call.style())));
         }
         let due = if cached.is_due(now, roots.as_ref()) { cached.retry_at } else { cached.renew_at };
         let (left, seen) = (due.min(until).since(now), roots.as_ref().map_or(0, |(index, _)| *index));
@@ -98,9 +108,32 @@ async fn leaf(call: Call) -> Outcome {
         tokio::select! {
             biased;
             () = call.edge.stopped() => return Err(Failure::internal("This agent is shutting down")),
+            () = generation_ended(&call, generation) => {}
             changed = world.timeout(left, Box::pin(changed)) => roots = changed.or(roots),
         }
     }
+}
+
+/// The generation of the servers' data. A server needs none, because its indexes never go back.
+fn generation(call: &Call) -> u64 {
+    if let Data::Elsewhere(forwarder) = &call.edge.data { forwarder.generation() } else { 0 }
+}
+
+async fn generation_ended(call: &Call, generation: u64) {
+    match &call.edge.data {
+        Data::Elsewhere(forwarder) => forwarder.generation_ended(generation).await,
+        Data::Here(_) => std::future::pending().await,
+    }
+}
+
+/// A chain without its expired cross-signed certificates. Some TLS libraries refuse a chain that has one, even if they
+/// trust the leaf's own root.
+fn without_expired(chain: &str, now: WallTime) -> String {
+    const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
+    let mut certificates = chain.split(BEGIN).skip(1).map(|rest| format!("{BEGIN}{rest}"));
+    let leaf = certificates.next();
+    let has_expired = |pem: &str| Description::of(pem).is_ok_and(|own| own.not_after <= now.0 / 1000);
+    leaf.into_iter().chain(certificates.filter(|pem| !has_expired(pem))).collect()
 }
 
 /// The index of the roots and the id of the active one, as far as this agent knows them.
@@ -123,7 +156,7 @@ async fn current(call: &Call, service: &str, roots: Option<&(u64, String)>) -> R
     let locked = world.timeout(limits::LEADER_WAIT * 2, slot.lock()).await;
     let mut slot = locked.ok_or_else(|| Failure::internal(crate::api::NO_LEADER))?;
     let (now, index) = (world.clock.now(), slot.as_ref().map_or(0, |cached| cached.leaf.modify_index));
-    let renewed = match slot.as_mut().filter(|cached| now < cached.expires) {
+    let renewed = match slot.as_mut().filter(|cached| now < cached.expires && cached.generation == generation(call)) {
         None => sign(call, service, index).await?,
         Some(valid) if now < valid.retry_at || !valid.is_due(now, roots) => return Ok(valid.clone()),
         Some(valid) => match world.timeout(limits::LEAF_RETRY, sign(call, service, index)).await {
@@ -142,7 +175,7 @@ async fn current(call: &Call, service: &str, roots: Option<&(u64, String)>) -> R
 async fn sign(call: &Call, service: &str, index: u64) -> Result<Cached, Failure> {
     let (world, KeyPair { public, private }) = (&call.edge.world, KeyPair::new(&call.edge.world)?);
     let request = SignRequest { service: service.into(), public_key: STANDARD.encode(public) };
-    let asked = world.clock.now();
+    let (asked, generation) = (world.clock.now(), generation(call));
     let (_, response) = call.subrequest(Method::POST, SIGN, json::to_vec(&request, json::Style::Compact)).await?;
     let SignResponse { mut leaf, root_id, roots_index, lifetime } = response;
     // The time, so that the index also rises over a restart of the agent.
@@ -151,5 +184,34 @@ async fn sign(call: &Call, service: &str, index: u64) -> Result<Cached, Failure>
     let life = Duration::from_secs(lifetime);
     // Between 60 and 70 % of its life, so that agents do not all ask at once.
     let renew_at = asked + life.mul_f64(0.6 + world.entropy.below(1000) as f64 / 10_000.0);
-    Ok(Cached { leaf, root_id, roots_index, renew_at, expires: asked + life, retry_at: asked + limits::LEAF_RETRY })
+    Ok(Cached {
+        leaf,
+        root_id,
+        roots_index,
+        generation,
+        renew_at,
+        expires: asked + life,
+        retry_at: asked + limits::LEAF_RETRY,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tls::ca::RootKey;
+    use crate::world::World;
+
+    #[test]
+    fn only_expired_certificates_after_the_leaf_are_left_out() {
+        crate::world::real::block_on(|world: World| async move {
+            let [leaf, short, long] = [1, 2, 100].map(|hours| {
+                let life = Duration::from_secs(hours * 3600);
+                RootKey::generate(&world, 256).self_signed(&world, "test.consul", life).unwrap()
+            });
+            let (chain, now) = (format!("{leaf}{short}{long}"), world.clock.wall());
+            assert_eq!(without_expired(&chain, now), chain);
+            assert_eq!(without_expired(&chain, WallTime(now.0 + 3 * 3_600_000)), format!("{leaf}{long}"));
+        })
+        .unwrap();
+    }
 }

@@ -45,6 +45,18 @@ pub fn paths(text: &str) -> Vec<String> {
     paths
 }
 
+/// Checks a filter without its fields, for rows of any type.
+pub(crate) fn check_syntax(text: &str) -> Result<(), Error> {
+    if text.is_empty() { Ok(()) } else { expression(text).map(drop) }
+}
+
+fn expression(text: &str) -> Result<grammar::Expression, Error> {
+    if text.len() > limits::FILTER_TEXT {
+        return Err(Error(format!("Invalid filter: {} bytes, and {} are allowed", text.len(), limits::FILTER_TEXT)));
+    }
+    grammar::parse(text).map_err(|mistake| mistake.shown(text))
+}
+
 impl<T: Selected> Filter<T> {
     /// Reads a filter. An empty text selects all rows.
     ///
@@ -54,14 +66,7 @@ impl<T: Selected> Filter<T> {
         if text.is_empty() {
             return Ok(Filter { test: None });
         }
-        if text.len() > limits::FILTER_TEXT {
-            return Err(Error(format!(
-                "Invalid filter: {} bytes, and {} are allowed",
-                text.len(),
-                limits::FILTER_TEXT
-            )));
-        }
-        let test = grammar::parse(text).and_then(selected::test);
+        let test = selected::test(expression(text)?);
         test.map(|test| Filter { test: Some(test) }).map_err(|mistake| mistake.shown(text))
     }
 

@@ -141,6 +141,17 @@ pub(super) enum Lost {
     Protocol(&'static str),
 }
 
+impl Lost {
+    /// An error during the handshake. A peer that only closes the connection has shown nothing about its key.
+    pub(super) fn in_handshake(error: std::io::Error) -> Lost {
+        use std::io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
+        match error.kind() {
+            BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof => Lost::Closed,
+            _ => error.into(),
+        }
+    }
+}
+
 impl From<std::io::Error> for Lost {
     fn from(error: std::io::Error) -> Self {
         Lost::Io(tls::explain(&error))

@@ -28,11 +28,11 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::tls::mesh::Holder;
 use crate::tls::mutual::{self, Name, Side};
-use crate::tls::{Certificates, Credential, explain};
+use crate::tls::{Certificates, Credential};
 use crate::world::{BoxStream, World};
 
 /// The first byte of a TLS connection. An unencrypted handshake begins with another one.
-const HANDSHAKE: u8 = 22;
+pub(super) const HANDSHAKE: u8 = 22;
 
 /// The protocol of a connection on which an agent asks for a certificate (ALPN).
 const ENROLLMENT: &[u8] = b"quorate-enroll/1";
@@ -175,12 +175,12 @@ impl Guard {
         let made = self.0.made.borrow().clone();
         let Some(made) = made else { return Ok(Entrance { stream, welcome: true, server: true, enrolls: false }) };
         let mut first = [0];
-        stream.read_exact(&mut first).await?;
+        stream.read_exact(&mut first).await.map_err(Lost::in_handshake)?;
         let stream: BoxStream = Box::new(Kept { first: Some(first[0]), ended: None, stream });
         if first[0] != HANDSHAKE {
             return Ok(Entrance { stream, welcome: made.accepts_plain, server: true, enrolls: false });
         }
-        let stream = TlsAcceptor::from(made.server.clone()).accept(stream).await?;
+        let stream = TlsAcceptor::from(made.server.clone()).accept(stream).await.map_err(Lost::in_handshake)?;
         let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
         let (enrolls, welcome) =
             (stream.get_ref().1.alpn_protocol() == Some(ENROLLMENT), shown.is_some() || made.accepts_plain);
@@ -207,13 +207,7 @@ impl Guard {
         // TLS needs a name, but it is neither sent nor checked.
         let name = ServerName::try_from("quorate").map_err(|error| Lost::Io(error.to_string()))?;
         let connected = TlsConnector::from(made.client.clone()).connect(name, stream).await;
-        let stream = connected.map_err(|error| match error.kind() {
-            // The peer has closed the connection without an answer.
-            io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => {
-                Lost::Protocol("it does not encrypt: it may have no key (encrypt)")
-            }
-            _ => Lost::Io(explain(&error)),
-        })?;
+        let stream = connected.map_err(handshake_error)?;
         let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
         Ok(self.keep(world, &made, Box::new(stream), shown))
     }
@@ -231,6 +225,21 @@ impl Guard {
             world.sleep(limits::OLD_KEY_GRACE).await;
         };
         Box::new(Kept { first: None, ended: Some(ended.boxed()), stream })
+    }
+}
+
+/// Why the client's side of the TLS handshake has failed.
+fn handshake_error(error: io::Error) -> Lost {
+    let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
+    if matches!(cause, Some(rustls::Error::InvalidMessage(_))) {
+        return Lost::Protocol("it does not encrypt: it may have no key (encrypt)");
+    }
+    match Lost::in_handshake(error) {
+        // A node of an earlier release does the same if it has no key.
+        Lost::Closed => Lost::Io(
+            "the peer closed it in the handshake, as a node does while it stops; if that goes on, compare encrypt and tls on both".into(),
+        ),
+        lost => lost,
     }
 }
 

@@ -235,7 +235,14 @@ pub(super) async fn greet(
 /// Reads the client's message. The caller limits the time, here and in [`answer`].
 pub(super) async fn hear(stream: &mut BoxStream) -> Result<Hello, Lost> {
     let mut hello = [0; HELLO];
-    stream.read_exact(&mut hello).await?;
+    stream.read_exact(&mut hello).await.map_err(Lost::in_handshake)?;
+    if hello[0] == super::guard::HANDSHAKE {
+        // Any bytes that are not TLS let the peer tell a node without a key from one that stops.
+        stream.write_all(b"this node has no key\n").await?;
+        stream.shutdown().await?;
+        // Closing with unread data resets the connection, which can discard those bytes.
+        let _ = tokio::io::copy(&mut *stream, &mut tokio::io::sink()).await;
+    }
     Hello::decode(&hello)
 }
 

@@ -178,7 +178,8 @@ impl Node {
     /// key. Repeated attempts must not fill the log, so warnings have a pause.
     fn handshake_failed(&self, address: SocketAddr, lost: Lost) -> Lost {
         let (now, mut complained) = (self.world.clock.now(), hold(&self.complained));
-        if self.identity.guard.is_closed() && complained.is_none_or(|at| now.since(at) >= limits::KEYLESS_LOG_PAUSE) {
+        let is_refused = lost != Lost::Closed && self.identity.guard.is_closed();
+        if is_refused && complained.is_none_or(|at| now.since(at) >= limits::KEYLESS_LOG_PAUSE) {
             *complained = Some(now);
             tracing::warn!(%address, %lost, "refused a connection from a peer without our key");
         }

@@ -155,7 +155,7 @@ impl ConfigEntry {
         }
     }
 
-    fn list(&self, field: &str) -> impl Iterator<Item = &Value> + use<'_> {
+    pub(crate) fn list(&self, field: &str) -> impl Iterator<Item = &Value> + use<'_> {
         self.fields.get(field).and_then(Value::as_array).into_iter().flatten()
     }
 

@@ -56,3 +56,41 @@ fn a_splitter_needs_http_and_its_subsets() {
     let wanted = [Requirement::Http { service: "web".into() }, subset("web", "v1"), subset("next", "v2")];
     assert_eq!(read(splitter).unwrap().requirements(), wanted);
 }
+
+#[test]
+fn what_consul_refuses_can_be_read_but_is_not_valid() {
+    let hash = |policy: &str| format!(r#"load_balancer {{ policy = "maglev" hash_policies = [{{ {policy} }}] }}"#);
+    let matching = |http: &str| format!("routes = [{{ match {{ http {{ {http} }} }} }}]");
+    let validate =
+        |kind: &str, rest: &str| read(&format!("kind = \"service-{kind}\" name = \"web\" {rest}")).unwrap().validate();
+    for (kind, rest) in [
+        ("resolver", r#"subsets "v-1" { filter = "Service.Meta.v == 1" } failover "v-1" { datacenters = ["dc2"] }"#),
+        ("resolver", r#"redirect { service = "next" service_subset = "v2" }"#),
+        (
+            "resolver",
+            hash(r#"field = "cookie" field_value = "id" source_ip = false cookie_config { session = true }"#).as_str(),
+        ),
+        (
+            "router",
+            matching(r#"path_prefix = "/a" methods = ["get"] header = [{ name = "x" present = true }]"#).as_str(),
+        ),
+    ] {
+        assert_eq!(validate(kind, rest), Ok(()), "{rest}");
+    }
+    for (kind, rest, why) in [
+        ("resolver", r#"subsets "v1" { filter = "(((" }"#, "Subsets[\"v1\"]"),
+        ("resolver", r#"subsets "V1" {}"#, "lower-case"),
+        ("resolver", r#"redirect { service = "a" } failover "*" { service = "b" }"#, "both"),
+        ("resolver", r#"failover "v1" { service = "b" }"#, "one of Subsets"),
+        ("resolver", r#"failover "*" { targets = [{ service_subset = "v1" }] }"#, "Targets[0]"),
+        ("resolver", r#"load_balancer { policy = "bogus" }"#, "round_robin"),
+        ("resolver", r#"load_balancer { ring_hash_config { minimum_ring_size = 8 } }"#, "ring_hash"),
+        ("resolver", hash(r#"field = "header""#).as_str(), "FieldValue"),
+        ("splitter", r#"splits = [{ weight = 50 }, { weight = 50 service = "web" }]"#, "twice"),
+        ("router", matching(r#"path_exact = "a""#).as_str(), "'/'"),
+        ("router", matching(r#"methods = ["get", "GET"]"#).as_str(), "twice"),
+        ("router", matching(r#"header = [{ name = "x" }]"#).as_str(), "exactly one"),
+    ] {
+        assert!(matches!(validate(kind, rest), Err(Invalid::Rejected(text)) if text.contains(why)), "{rest}");
+    }
+}

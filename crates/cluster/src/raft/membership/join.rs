@@ -27,6 +27,10 @@ use crate::raft::message::{Greeting, Join, Joined, call};
 use crate::raft::types::Member;
 use crate::world::{Instant, World};
 
+/// Begins the refusal of a server whose name is taken. The text identifies it, because a follower of any version passes
+/// the leader's errors on as [`Error::Retry`].
+const NAME_TAKEN: &str = "a running server has this name already";
+
 /// How a server finds the others.
 #[derive(Debug, Clone, Default)]
 pub struct Discovery {
@@ -227,6 +231,34 @@ impl Raft {
         }
     }
 
+    /// Refuses a new server with the name of a member that answers. The catalog has one node for a name, so the two
+    /// would share their checks and sessions. The name of a dead member is free for its replacement.
+    pub(in crate::raft) async fn check_name_of(&self, Join { id, member, moves }: &Join) -> Result<()> {
+        let servers = self.servers_here();
+        if *moves || servers.iter().any(|server| server.id == *id) {
+            return Ok(());
+        }
+        let own = self.greeting();
+        for other in &servers {
+            if !is_namesake(&other.member, member) {
+                continue;
+            }
+            let answers = other.id == own.id || {
+                let to = (other.id, &other.member);
+                let answer = self.inner.links.ask::<call::Greet>(to, &own, limits::GREETING_WAIT).await;
+                answer.is_ok_and(|greeting| greeting.id == other.id && is_namesake(&greeting.member, member))
+            };
+            if answers {
+                return Err(Error::Request(format!(
+                    "{NAME_TAKEN}: {} ({}) at {}. Give the server at {} another node_name (-node), or stop the other \
+                     one first if it is to be replaced",
+                    other.member.name, other.id, other.member.address, member.address
+                )));
+            }
+        }
+        Ok(())
+    }
+
     /// A request to join with the current address of this server.
     fn wish(&self, lost: bool) -> Join {
         let Joining { id, member, .. } = &self.inner.joining;
@@ -261,7 +293,7 @@ impl Raft {
         let mut outcome = Ok(());
         for address in members {
             outcome = self.ask_to_join(*address, wish).await;
-            if outcome.is_ok() {
+            if outcome.as_ref().err().is_none_or(is_name_taken) {
                 break;
             }
         }
@@ -270,7 +302,9 @@ impl Raft {
 
     /// Founds the cluster if this server is the one to do it.
     async fn found(&self, greetings: &[(SocketAddr, Greeting)]) -> Result<()> {
-        let Some(members) = founders(&self.greeting(), greetings) else { return Ok(()) };
+        let own = self.greeting();
+        check_founder_names(&own, greetings)?;
+        let Some(members) = founders(&own, greetings) else { return Ok(()) };
         let version = self.common_version(members.clone().into_iter().collect()).await?;
         self.inner.links.cluster.found(version).await?;
         tracing::info!(servers = members.len(), "founding the cluster");
@@ -279,6 +313,31 @@ impl Raft {
             Err(error) => Err(Error::Bug(format!("cannot found the cluster: {error}"))),
         }
     }
+}
+
+/// Whether two servers at different addresses have one name. The catalog ignores its case.
+fn is_namesake(one: &Member, other: &Member) -> bool {
+    one.address != other.address && one.name.eq_ignore_ascii_case(&other.name)
+}
+
+fn is_name_taken(error: &Error) -> bool {
+    error.to_string().contains(NAME_TAKEN)
+}
+
+/// Refuses to found a cluster while two of its servers have one name.
+fn check_founder_names(own: &Greeting, greetings: &[(SocketAddr, Greeting)]) -> Result<()> {
+    let all = greetings.iter().map(|(_, greeting)| greeting).chain([own]);
+    let members = Vec::from_iter(all.filter(|greeting| greeting.expect > 1).map(|greeting| &greeting.member));
+    for one in &members {
+        if let Some(other) = members.iter().find(|other| is_namesake(one, other)) {
+            return Err(Error::Operator(format!(
+                "the servers at {} and {} are both named {}, so they found no cluster: give each its own node_name \
+                 (-node), and restart it",
+                one.address, other.address, one.name
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// The members of the new cluster, if the server `own` has to found it. There must be exactly as many as expected. Each
@@ -334,6 +393,10 @@ pub(crate) async fn run(raft: Raft) {
             true => Ok(()),
         };
         if let Err(error) = tried {
+            if is_name_taken(&error) {
+                joining.gave_up.send_replace(Some(Error::Operator(format!("cannot join the cluster: {error}"))));
+                return;
+            }
             tracing::warn!(%error, "cannot join the cluster yet");
         }
         // A member never gives up.
@@ -397,6 +460,19 @@ mod tests {
         assert!(founds(&one, &[two.clone(), greeting(3, &all), joins]), "a fourth waits to join");
         let alone = Greeting { expect: 0, ..one };
         assert!(!founds(&alone, &[two]), "it only joins");
+    }
+
+    #[test]
+    fn servers_with_one_name_found_no_cluster() {
+        let [one, two, mut three] = [1, 2, 3].map(|id| greeting(id, &[1, 2, 3]));
+        let check = |third: &Greeting| {
+            let address = SocketAddr::from(([10, 0, 0, 1], 8300));
+            check_founder_names(&one, &[(address, two.clone()), (address, two.clone()), (address, third.clone())])
+        };
+        assert_eq!(check(&three), Ok(()), "one server may answer at two addresses");
+        three.member.name = "N2".into();
+        let refused = check(&three).unwrap_err().to_string();
+        assert!(refused.contains("10.0.0.2:8300 and 10.0.0.3:8300") && refused.contains("node_name"), "{refused}");
     }
 
     #[test]

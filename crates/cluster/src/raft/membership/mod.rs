@@ -152,6 +152,7 @@ impl Raft {
             Some(Leader::Here) => {
                 self.visit(&join).await?;
                 self.check_version_of(&join).await?;
+                self.check_name_of(&join).await?;
                 self.join_here(join).await
             }
             Some(Leader::There(leader, at)) => {

@@ -206,3 +206,14 @@ fn what_was_recorded_says_nothing_a_second_time() {
         }
     });
 }
+
+#[test]
+fn a_peer_that_closes_a_new_connection_is_not_said_to_lack_the_key() {
+    run(|world| async move {
+        let guard = with(&world, 1, &["a"]).guard;
+        let closed = || Box::new(tokio::io::duplex(64).0);
+        let connecting = guard.connect(&world, closed()).await.err().unwrap().to_string();
+        assert!(connecting.contains("while it stops") && !connecting.contains("does not encrypt"), "{connecting}");
+        assert_eq!(guard.accept(&world, closed()).await.err(), Some(crate::rpc::error::Lost::Closed));
+    });
+}

@@ -1,0 +1,215 @@
+//! The rules that Consul has for resolvers, splitters and routers beyond their form.
+//!
+//! They are no part of [`ConfigEntry::read`], because earlier releases stored entries that break them. In the normal
+//! form, a field that is empty or false is absent.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Map, Value};
+
+use crate::api::config_entry::{ConfigEntry, Invalid, SERVICE_RESOLVER, SERVICE_ROUTER, SERVICE_SPLITTER};
+use crate::filter;
+
+const POLICIES: &[&str] = &["random", "round_robin", "least_request", "ring_hash", "maglev"];
+const METHODS: &[&str] = &["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "CONNECT", "OPTIONS", "TRACE"];
+const RETRY_CONDITIONS: &[&str] = &[
+    "5xx",
+    "gateway-error",
+    "reset",
+    "connect-failure",
+    "envoy-ratelimited",
+    "retriable-4xx",
+    "refused-stream",
+    "cancelled",
+    "deadline-exceeded",
+    "internal",
+    "resource-exhausted",
+    "unavailable",
+];
+/// The name of a subset is a label in DNS.
+const SUBSET_NAME: usize = 63;
+
+type Checked = Result<(), String>;
+
+impl ConfigEntry {
+    /// Checks an entry that a user is about to write. A stored entry may fail this.
+    ///
+    /// # Errors
+    /// [`Invalid::Rejected`] with the field and its rule.
+    pub fn validate(&self) -> Result<(), Invalid> {
+        let checked = match self.kind.as_str() {
+            SERVICE_RESOLVER => self.validate_resolver(),
+            SERVICE_SPLITTER => self.validate_splits(),
+            SERVICE_ROUTER => each("Routes", self.list("Routes"), route),
+            _ => Ok(()),
+        };
+        checked.map_err(Invalid::Rejected)
+    }
+
+    fn validate_resolver(&self) -> Checked {
+        let fields = Value::Object(self.fields.clone());
+        for (name, own) in named(&fields["Subsets"]) {
+            subset(name, own).map_err(|why| format!("Subsets[{name:?}]: {why}"))?;
+        }
+        let redirect = &fields["Redirect"];
+        forbid(count(&fields, &["Redirect", "Failover"]) > 1, "Redirect and Failover cannot both be set")?;
+        forbid(
+            has(redirect, "ServiceSubset") && !has(redirect, "Service"),
+            "Redirect.ServiceSubset needs Redirect.Service",
+        )?;
+        self.validate_target(redirect).map_err(|why| format!("Redirect: {why}"))?;
+        for (name, own) in named(&fields["Failover"]) {
+            self.validate_failover(name, own).map_err(|why| format!("Failover[{name:?}]: {why}"))?;
+        }
+        forbid(has(&fields, "PrioritizeByLocality"), "PrioritizeByLocality belongs to Consul Enterprise: remove it")?;
+        load_balancer(&fields["LoadBalancer"]).map_err(|why| format!("LoadBalancer: {why}"))
+    }
+
+    /// A target within the resolver's own service must name one of its subsets.
+    fn validate_target(&self, target: &Value) -> Checked {
+        let (service, subset) = (text(target, "Service"), text(target, "ServiceSubset"));
+        let is_own = service.is_empty() || service == self.name;
+        forbid(
+            is_own && !subset.is_empty() && !self.has_subset(subset),
+            &format!("ServiceSubset {subset:?} is none of Subsets"),
+        )
+    }
+
+    fn validate_failover(&self, name: &str, failover: &Value) -> Checked {
+        forbid(name != "*" && !self.has_subset(name), "the key must be \"*\" or one of Subsets")?;
+        match (count(failover, &["Service", "ServiceSubset", "Datacenters"]), has(failover, "Targets")) {
+            (0, false) => return Err("one of Service, ServiceSubset, Datacenters and Targets is required".into()),
+            (1.., true) => return Err("Targets cannot be set with Service, ServiceSubset or Datacenters".into()),
+            _ => {}
+        }
+        forbid(
+            items(failover, "Datacenters").any(|name| name.as_str().is_some_and(str::is_empty)),
+            "Datacenters has an empty name",
+        )?;
+        forbid(has(&failover["Policy"], "Mode"), "Policy.Mode belongs to Consul Enterprise: remove it")?;
+        self.validate_target(failover)?;
+        each("Targets", items(failover, "Targets"), |target| self.validate_target(target))
+    }
+
+    fn validate_splits(&self) -> Checked {
+        let mut seen = BTreeSet::new();
+        // Splits that change headers differ from all others.
+        for split in self.list("Splits").filter(|split| count(split, &["RequestHeaders", "ResponseHeaders"]) == 0) {
+            let (service, subset) = (split["Service"].as_str().unwrap_or(&self.name), text(split, "ServiceSubset"));
+            let twice =
+                format!("Splits has the service {service:?} with the subset {subset:?} twice: add their weights");
+            forbid(!seen.insert((service, subset)), &twice)?;
+        }
+        Ok(())
+    }
+}
+
+fn subset(name: &str, subset: &Value) -> Checked {
+    let is_label = (1..=SUBSET_NAME).contains(&name.len())
+        && name.trim_matches('-') == name
+        && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
+    forbid(
+        !is_label,
+        &format!("a name has 1 to {SUBSET_NAME} lower-case letters and digits, with '-' only between them"),
+    )?;
+    filter::check_syntax(text(subset, "Filter")).map_err(|error| error.to_string())
+}
+
+fn load_balancer(balancer: &Value) -> Checked {
+    let policy = text(balancer, "Policy");
+    one_of("Policy", policy, POLICIES)?;
+    let settings: [(&str, &[&str]); 3] = [
+        ("RingHashConfig", &["ring_hash"]),
+        ("LeastRequestConfig", &["least_request"]),
+        ("HashPolicies", &["ring_hash", "maglev"]),
+    ];
+    for (field, policies) in settings {
+        forbid(
+            has(balancer, field) && !policies.contains(&policy),
+            &format!("{field} needs the Policy {}", policies.join(" or ")),
+        )?;
+    }
+    each("HashPolicies", items(balancer, "HashPolicies"), |hash| {
+        one_of("Field", text(hash, "Field"), &["header", "cookie", "query_parameter"])?;
+        let parts = count(hash, &["Field", "FieldValue"]);
+        forbid(parts > 0 && has(hash, "SourceIP"), "SourceIP cannot be set with Field or FieldValue")?;
+        forbid(parts == 1, "Field and FieldValue need each other")?;
+        forbid(has(hash, "CookieConfig") && hash["Field"] != "cookie", "CookieConfig needs the Field cookie")?;
+        forbid(count(&hash["CookieConfig"], &["Session", "TTL"]) > 1, "a session cookie cannot have a TTL")
+    })
+}
+
+fn route(route: &Value) -> Checked {
+    let (http, destination) = (&route["Match"]["HTTP"], &route["Destination"]);
+    forbid(
+        count(http, &["PathExact", "PathPrefix", "PathRegex"]) > 1,
+        "set at most one of PathExact, PathPrefix and PathRegex",
+    )?;
+    for field in ["PathExact", "PathPrefix"] {
+        forbid(has(http, field) && !text(http, field).starts_with('/'), &format!("{field} must begin with '/'"))?;
+    }
+    let conditions: [(&str, &[&str]); 2] = [
+        ("Header", &["Present", "Exact", "Prefix", "Suffix", "Contains", "Regex"]),
+        ("QueryParam", &["Present", "Exact", "Regex"]),
+    ];
+    for (field, conditions) in conditions {
+        each(field, items(http, field), |matcher| {
+            forbid(!has(matcher, "Name"), "Name is required")?;
+            forbid(count(matcher, conditions) != 1, &format!("set exactly one of {}", conditions.join(", ")))
+        })?;
+    }
+    let mut seen = BTreeSet::new();
+    for method in items(http, "Methods") {
+        let name = method.as_str().unwrap_or_default().to_ascii_uppercase();
+        forbid(
+            !METHODS.contains(&name.as_str()),
+            &format!("Methods has {method}, which is none of {}", METHODS.join(", ")),
+        )?;
+        forbid(!seen.insert(name), &format!("Methods has {method} twice"))?;
+    }
+    for condition in items(destination, "RetryOn") {
+        let is_known = condition.as_str().is_some_and(|name| RETRY_CONDITIONS.contains(&name));
+        forbid(!is_known, &format!("RetryOn has {condition}, which is none of {}", RETRY_CONDITIONS.join(", ")))?;
+    }
+    forbid(
+        has(destination, "PrefixRewrite") && count(http, &["PathExact", "PathPrefix"]) == 0,
+        "PrefixRewrite needs PathExact or PathPrefix",
+    )
+}
+
+fn forbid(is_wrong: bool, why: &str) -> Checked {
+    if is_wrong { Err(why.into()) } else { Ok(()) }
+}
+
+/// An empty value stands for the default.
+fn one_of(field: &str, value: &str, allowed: &[&str]) -> Checked {
+    forbid(
+        !value.is_empty() && !allowed.contains(&value),
+        &format!("{field} is one of {}, not {value:?}", allowed.join(", ")),
+    )
+}
+
+/// Checks the elements of a list, and names the one that fails.
+fn each<'a>(field: &str, list: impl Iterator<Item = &'a Value>, check: impl Fn(&Value) -> Checked) -> Checked {
+    list.enumerate().try_for_each(|(number, one)| check(one).map_err(|why| format!("{field}[{number}]: {why}")))
+}
+
+fn has(object: &Value, field: &str) -> bool {
+    !object[field].is_null()
+}
+
+fn count(object: &Value, fields: &[&str]) -> usize {
+    fields.iter().filter(|field| has(object, field)).count()
+}
+
+fn text<'a>(object: &'a Value, field: &str) -> &'a str {
+    object[field].as_str().unwrap_or_default()
+}
+
+fn items<'a>(object: &'a Value, field: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
+    object[field].as_array().into_iter().flatten()
+}
+
+fn named(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    object.as_object().into_iter().flat_map(Map::iter)
+}
