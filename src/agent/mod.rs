@@ -105,7 +105,8 @@ impl Defined {
 fn check_service_id(server: bool, id: &str) -> Result<(), Refused> {
     if server && id.eq_ignore_ascii_case(tell::CONSUL) {
         return Err(Refused::Invalid(format!(
-            "on a server, the service id {id:?} belongs to the server itself: give the service another ID; its Name can stay"
+            "on a server, the service id {id:?} belongs to the server itself: give the service another ID; \
+             its Name can stay"
         )));
     }
     Ok(())

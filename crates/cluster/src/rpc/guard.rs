@@ -237,7 +237,9 @@ fn handshake_error(error: io::Error) -> Lost {
     match Lost::in_handshake(error) {
         // A node of an earlier release does the same if it has no key.
         Lost::Closed => Lost::Io(
-            "the peer closed it in the handshake, as a node does while it stops; if that goes on, compare encrypt and tls on both".into(),
+            "the peer closed it in the handshake, as a node does while it stops; if that goes on, \
+             compare encrypt and tls on both"
+                .into(),
         ),
         lost => lost,
     }
