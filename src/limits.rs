@@ -551,3 +551,12 @@ pub(crate) const ETCD_IMPORT_BYTES: usize = MIB;
 pub(crate) const ETCD_IMPORT_PAGE: (i64, i64, usize) = (100, 10_000, 4 * MIB);
 /// How long the source may take for them.
 pub(crate) const ETCD_IMPORT_TIMEOUT: Duration = Duration::from_secs(60);
+
+// --- Settings and procedures -----------------------------------------------------------------------------------------
+
+/// How often a server compares its configuration with the facts of the cluster, and with the other servers.
+pub(crate) const SETTINGS_POLL: Duration = Duration::from_millis(500);
+/// How long the refusal of a delayed semaphore is held back. Consul's clients try again at once.
+pub(crate) const SEMAPHORE_PAUSE: Duration = Duration::from_millis(500);
+/// The tokens of an auth method that are deleted in the primary datacenter at a time.
+pub(crate) const TOKEN_DELETIONS: usize = 16;

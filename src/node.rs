@@ -14,6 +14,7 @@ mod protection;
 mod recovery;
 mod server;
 mod service;
+mod settings;
 mod wan;
 
 use std::net::SocketAddr;
@@ -89,6 +90,7 @@ pub struct Node {
     /// The task of `auto_encrypt`.
     enrollment: Option<Stopping>,
     _mesh: Option<Stopping>,
+    _settings: Option<Stopping>,
     /// The task of scheduled backups.
     backups: Option<Stopping>,
     /// Requests of clients for the program around the node.
@@ -262,6 +264,9 @@ async fn edges(
     let answered = Arc::<Meter>::default();
     let (names, settings) = (config.dns_addrs(), config.dns.clone());
     let access = Arc::new(access_control(config));
+    let following =
+        server.as_ref().map(|server| self::settings::follow(&server.store, &access, server::founded(config, world)));
+    let following = following.map(|task| Stopping(world.spawn(task)));
     let rights = (access.clone(), tokens.clone());
     let replication = server.as_ref().zip(wan.clone());
     let replication =
@@ -358,6 +363,7 @@ async fn edges(
         exec,
         enrollment,
         _mesh: mesh,
+        _settings: following,
         backups,
         asks,
         _lock: lock,
@@ -415,7 +421,7 @@ fn access_control(config: &Config) -> AccessControl {
     let mut access = match acl.enabled {
         true => AccessControl::new(acl.default_policy, acl.key_lists, &config.datacenter)
             .secondary_to(config.other_primary.clone()),
-        false => AccessControl::off(),
+        false => AccessControl::off_in(&config.datacenter),
     };
     access.async_cache = config.async_token_cache;
     access

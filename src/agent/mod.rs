@@ -59,7 +59,8 @@ use files::Files;
 pub(crate) use files::{States, import};
 use local::{Item, Kept, Local, Refused, Source};
 use refusals::Refusals;
-pub(crate) use servers::{NodeView, Servers, SyncError, WithoutAcl};
+use servers::WithoutAcl;
+pub(crate) use servers::{NodeView, Servers, SyncError};
 pub(crate) use sync_service::SyncService;
 
 /// The services and checks of the configuration.

@@ -191,7 +191,7 @@ async fn serve(call: &Call, route: &Route, requests: Requests) -> Result<Respons
     // A call keeps its token.
     let open = call.account.acquire_now(Resource::Streams, 1 + call.caller.token().len() / limits::UNCOUNTED_BYTES)?;
     let authorized = call.service.keys.authorized();
-    if authorized.access().is_on() {
+    if authorized.access().may_be_on() {
         Box::pin(authorized.wait_for_token(&call.caller)).await?;
     }
     let response = match route.handler {

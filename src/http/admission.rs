@@ -41,7 +41,7 @@ impl Edge {
         let host = || Host::new(caller.address(), caller.agent());
         match &self.backend {
             Backend::Server(store) => store.client(caller),
-            Backend::Client(_) if self.enforcement.get() != Some(true) => Client::Host(host()),
+            Backend::Client(_) if self.enforces_tokens() != Some(true) => Client::Host(host()),
             Backend::Client(_) => match self.token_cache.bearer(caller.token()) {
                 Some(Bearer::Token(accessor)) => Client::Token(accessor),
                 _ => Client::Anonymous(host()),
@@ -52,7 +52,7 @@ impl Edge {
     /// Lets a client agent learn whose token a caller has. One that cannot be resolved shares with the anonymous clients.
     pub(super) async fn identify(&self, caller: &Caller) {
         if let Backend::Client(forwarder) = &self.backend
-            && self.enforcement.get() == Some(true)
+            && self.enforces_tokens() == Some(true)
             && self.token_cache.bearer(caller.token()).is_none()
         {
             let _ = Box::pin(self.resolve_token(forwarder, caller.token())).await;

@@ -12,7 +12,7 @@ use crate::secret::Secret;
 impl Call {
     /// Checks the rights that the route declares, unless they depend on a key, a node or a service.
     pub async fn admit(&self) -> Result<(), Failure> {
-        if self.edge.enforcement.get() == Some(false) {
+        if self.edge.enforces_tokens() == Some(false) {
             return Ok(());
         }
         let (needs, agent) = (self.route.needs, &self.edge.identity.name);
@@ -61,8 +61,8 @@ impl Call {
             && !authorizer.is_open()
         {
             let asked = Box::pin(remote_rights::resolve(forwarder.clone(), Secret(self.caller.token().into())));
-            if let Some(Ok(rights)) = self.edge.world.timeout(crate::limits::LEAF_RETRY, asked).await {
-                rights.ok_or(UnknownToken)?.demand(resource, name, wanted)?;
+            if let Some(Ok(resolution)) = self.edge.world.timeout(crate::limits::LEAF_RETRY, asked).await {
+                resolution.rights.ok_or(UnknownToken)?.demand(resource, name, wanted)?;
             }
         }
         Ok(())
@@ -78,7 +78,7 @@ impl Call {
         let is_manager = |rights: Rights| {
             matches!(rights.bearer(), Bearer::Token(_)) && rights.allows(Resource::Acl, "", Access::Write)
         };
-        rights.ok().flatten().is_some_and(is_manager)
+        rights.ok().and_then(|resolution| resolution.rights).is_some_and(is_manager)
     }
 
     /// Whether the request has this agent's recovery token.
@@ -91,6 +91,7 @@ impl Call {
 impl Edge {
     /// The rights of a token, on a client agent.
     pub(super) async fn resolve_token(&self, carrier: &Forwarder, secret: &str) -> Result<Rights, Failure> {
+        self.token_cache.follow(carrier.generation());
         self.token_cache.rights(secret, || remote_rights::resolve(carrier.clone(), Secret(secret.into()))).await
     }
 }

@@ -12,6 +12,7 @@ use super::{Edge, Served, remote_rights};
 use crate::error::{Error, Result};
 use crate::forward::{Data, Forwarder};
 use crate::limits;
+use crate::state::AclMode;
 use crate::storage::small;
 use crate::world::World;
 
@@ -27,16 +28,16 @@ pub(super) struct Enforcement {
 impl Enforcement {
     pub async fn load(node: &Served, data_dir: &Path) -> Enforcement {
         let enforcement = Enforcement { enforced: OnceLock::new(), marker: data_dir.join(MARKER) };
-        if node.access.is_on() || matches!(node.data, Data::Here(_)) {
-            enforcement.set(node.access.is_on());
-        } else if !matches!(small::read(&node.world, &enforcement.marker).await, Ok(None)) {
+        let is_client = matches!(node.data, Data::Elsewhere(_));
+        if is_client
+            && (node.access.is_on() || !matches!(small::read(&node.world, &enforcement.marker).await, Ok(None)))
+        {
             enforcement.set(true);
         }
         enforcement
     }
 
-    /// Whether this node checks tokens. `None` if no server has told it yet.
-    pub fn get(&self) -> Option<bool> {
+    fn get(&self) -> Option<bool> {
         self.enforced.get().map(|enforced| enforced.load(Ordering::Relaxed))
     }
 
@@ -63,6 +64,19 @@ impl Enforcement {
 }
 
 impl Edge {
+    /// Whether this node checks tokens. `None` if no server has told it yet.
+    pub(super) fn enforces_tokens(&self) -> Option<bool> {
+        match self.data {
+            Data::Here(_) => Some(self.access.may_be_on()),
+            Data::Elsewhere(_) => self.enforcement.get(),
+        }
+    }
+
+    /// What happens to a request that no policy covers.
+    pub(super) fn default_acl_policy(&self) -> &'static str {
+        if self.access.mode() == AclMode::Deny { "deny" } else { self.config.default_acl_policy }
+    }
+
     /// Whether this node checks tokens. An agent that has never reached a server does not, so that it can be told to
     /// join one. The servers still authorize what it syncs.
     pub(super) async fn checks_tokens(&self) -> bool {
@@ -71,7 +85,7 @@ impl Edge {
         {
             self.world.timeout(limits::DOWN_POLICY_WAIT, Box::pin(self.enforcement.refresh(carrier))).await;
         }
-        self.enforcement.get() == Some(true)
+        self.enforces_tokens() == Some(true)
     }
 }
 

@@ -21,6 +21,7 @@ mod extract;
 mod failover;
 mod middleware;
 pub mod parameters;
+mod primary_tokens;
 pub mod remote_rights;
 mod router;
 pub mod routes;

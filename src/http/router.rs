@@ -36,7 +36,6 @@ use crate::forward::{AGENT, ITSELF, ORIGIN, RELAYED};
 pub(crate) struct Router {
     pub(super) edge: Arc<Edge>,
     paths: axum::Router,
-    acl_policy: HeaderValue,
     /// The `Date` header of the current second.
     date: ArcSwap<(u64, HeaderValue)>,
 }
@@ -60,13 +59,7 @@ impl Router {
         let paths = endpoints.fallback_service(service_fn(move |request: Request| {
             fallback.clone().serve(request.into_parts().0).map(Ok::<_, Infallible>)
         }));
-        let acl_policy = HeaderValue::from_static(edge.config.default_acl_policy);
-        Router {
-            edge: edge.clone(),
-            paths,
-            acl_policy,
-            date: ArcSwap::from_pointee((u64::MAX, HeaderValue::from_static(""))),
-        }
+        Router { edge: edge.clone(), paths, date: ArcSwap::from_pointee((u64::MAX, HeaderValue::from_static(""))) }
     }
 }
 
@@ -113,7 +106,7 @@ impl Router {
 
     fn with_common_headers(&self, mut response: Response) -> Response {
         let (config, headers) = (&self.edge.config, response.headers_mut());
-        headers.insert(reply::DEFAULT_ACL_POLICY, self.acl_policy.clone());
+        headers.insert(reply::DEFAULT_ACL_POLICY, HeaderValue::from_static(self.edge.default_acl_policy()));
         headers.insert(DATE, self.date());
         if self.edge.options.mesh.overrides_default()
             && let Some(default) = headers.get_mut(intention::DEFAULT_HEADER)

@@ -3,17 +3,17 @@
 //! It takes the way of any request: a server answers it, and a client agent forwards it or answers from its cache. So a
 //! handler that needs the servers has one implementation for both.
 
-use axum::body::Body;
 use http::{HeaderMap, HeaderValue, Method, Request, StatusCode};
 use serde::de::DeserializeOwned;
 
+use super::middleware::datacenter;
 use super::middleware::gate::TOKEN;
 use super::server::reply::Failure;
 use super::{Call, Source, router, routes};
 use crate::limits;
 
 impl Call {
-    /// `target` is the path of a route without placeholders, and its query.
+    /// `target` is a path and its query.
     ///
     /// # Errors
     /// The status and the text of any answer but 200.
@@ -24,14 +24,20 @@ impl Call {
         body: Vec<u8>,
     ) -> Result<(HeaderMap, T), Failure> {
         let path = target.split_once('?').map_or(target, |(path, _)| path);
-        let route = routes::all().enumerate().find(|(_, route)| route.path == path && route.method == method);
+        let is_for = |own: &str| own.split_once("{*").map_or(own == path, |(start, _)| path.starts_with(start));
+        let route = routes::all().enumerate().find(|(_, route)| is_for(route.path) && route.method == method);
         let route = route.ok_or_else(|| Failure::internal("bug: a subrequest has no route"))?;
         let request = Request::builder().method(method).uri(target).body(());
         let (mut head, ()) = request.map_err(|_| Failure::bad_request("The name is too long"))?.into_parts();
         let token = HeaderValue::try_from(self.caller.token());
         head.headers.insert(TOKEN, token.map_err(|_| Failure::new(StatusCode::FORBIDDEN, "ACL not found"))?);
         let source = Source { peer: self.peer, connection: self.edge.budgets.forwarded(), is_charged: true };
-        let (head, body) = router::serve_here(&self.edge, route, head, source, Body::from(body)).await.into_parts();
+        let here = Box::new(|head, source, body| router::serve_here(&self.edge, route, head, source, body));
+        let response = match datacenter::may_leave(&self.edge, route.1, &head) {
+            true => Box::pin(datacenter::serve(&self.edge, route.1, (head, body.into()), source, here)).await?,
+            false => here(head, source, body.into()).await,
+        };
+        let (head, body) = response.into_parts();
         let unreadable =
             |why: &dyn std::fmt::Display| Failure::internal(format!("Cannot read the servers' answer: {why}"));
         let body = axum::body::to_bytes(body, limits::SUBREQUEST_BODY).await.map_err(|error| unreadable(&error))?;

@@ -7,18 +7,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use tokio::sync::watch;
 
 use super::server::reply::Failure;
 use crate::acl::{Access, Bearer, Rights, Rules};
-use crate::acl::{DownPolicy, UnknownToken};
+use crate::acl::{DownPolicy, Resolution, UnknownToken};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::sync::{Mutex, MutexGuard, PoisonError};
 use crate::world::{Instant, World};
 
-/// The rights, or `None` if no token has the secret.
-type Resolved = Result<Option<Rights>>;
+type Resolved = Result<Resolution>;
 
 pub(super) struct TokenCache {
     world: World,
@@ -33,8 +33,10 @@ pub(super) struct TokenCache {
 struct Tables {
     /// The last response, with the time of its request. That a token is unknown counts only while no server answers,
     /// because the token can be created at any moment.
-    cached: BTreeMap<String, (Instant, Option<Rights>)>,
+    cached: BTreeMap<String, (Instant, Resolution)>,
     pending: BTreeMap<String, Lookup>,
+    /// That of the forwarder, and since when this cache knows it.
+    generation: (u64, Instant),
 }
 
 #[derive(Clone)]
@@ -52,44 +54,81 @@ impl TokenCache {
     ///
     /// # Errors
     /// No token has this secret, or no server answers and the down policy needs a cached answer.
-    pub async fn rights<F>(self: &Arc<Self>, secret: &str, resolve: impl FnOnce() -> F) -> Result<Rights, Failure>
+    pub async fn rights<F, R>(self: &Arc<Self>, secret: &str, resolve: impl FnOnce() -> F) -> Result<Rights, Failure>
     where
-        F: Future<Output = Resolved> + Send + 'static,
+        F: Future<Output = Result<R>> + Send + 'static,
+        R: Into<Resolution>,
+    {
+        Ok(self.resolve(secret, resolve).await?.ok_or(UnknownToken)?)
+    }
+
+    /// The same with `None` if no token has the secret.
+    pub async fn resolve<F, R>(self: &Arc<Self>, secret: &str, resolve: impl FnOnce() -> F) -> Result<Option<Rights>>
+    where
+        F: Future<Output = Result<R>> + Send + 'static,
+        R: Into<Resolution>,
     {
         let now = self.world.clock.now();
-        let cached = self.tables().cached.get(secret).cloned();
+        let cached = self.cached(secret).map(|(since, resolution)| (since, resolution.rights));
         let wait = match (self.down_policy, &cached) {
-            (_, Some((since, Some(rights)))) if now.since(*since) < self.ttl => return Ok(rights.clone()),
+            (_, Some((since, Some(rights)))) if now.since(*since) < self.ttl => return Ok(Some(rights.clone())),
             (DownPolicy::Extend, Some((_, Some(_)))) if self.async_cache => Duration::ZERO,
             (DownPolicy::Extend, Some((_, Some(_)))) => limits::TOKEN_REFRESH_WAIT,
             (DownPolicy::Extend, None) => limits::LEADER_WAIT,
             _ => limits::DOWN_POLICY_WAIT,
         };
-        let Lookup { started, mut result } = self.lookup(secret, now, resolve)?;
+        let Lookup { started, mut result } = self.lookup(secret, resolve)?;
         let done = async { result.wait_for(Option::is_some).await.ok().and_then(|done| done.clone()) };
         let left = wait.saturating_sub(now.since(started));
         let resolved = if left.is_zero() { None } else { self.world.timeout(left, done).await.flatten() };
-        let rights = match (resolved.unwrap_or_else(|| Err(timed_out())), self.down_policy) {
-            (Ok(rights), _) => rights,
+        Ok(match (resolved.unwrap_or_else(|| Err(timed_out())), self.down_policy) {
+            (Ok(resolution), _) => resolution.rights,
             (Err(_), DownPolicy::Allow) => Some(Rights::everything()),
             (Err(_), DownPolicy::Deny) => Some(Rights::new(Bearer::Anonymous, Rules::default(), Access::Deny)),
             // Whatever became of the call, the client's request was not executed.
-            (Err(error), DownPolicy::Extend) => cached.ok_or_else(|| Error::Retry(error.to_string()))?.1,
-        };
-        Ok(rights.ok_or(UnknownToken)?)
+            (Err(error), DownPolicy::Extend) => {
+                self.cached(secret).ok_or_else(|| Error::Retry(error.to_string()))?.1.rights
+            }
+        })
+    }
+
+    /// The last response as it counts now, with the time of its request. A token that has expired since is unknown.
+    pub fn cached(&self, secret: &str) -> Option<(Instant, Resolution)> {
+        let (since, Resolution { rights, life }) = self.tables().cached.get(secret)?.clone();
+        let life = life.map(|life| life.saturating_sub(self.world.clock.now().since(since)));
+        Some((since, Resolution { rights: rights.filter(|_| life != Some(Duration::ZERO)), life }))
+    }
+
+    /// Forgets all rights if the servers have been restored or replaced.
+    pub fn follow(&self, generation: u64) {
+        let mut tables = self.tables();
+        if generation > tables.generation.0 {
+            (tables.cached, tables.generation) = (BTreeMap::new(), (generation, self.world.clock.now()));
+        }
+    }
+
+    /// Asks again in the background.
+    pub fn refresh<F: Future<Output = Resolved> + Send + 'static>(
+        self: &Arc<Self>,
+        secret: &str,
+        resolve: impl FnOnce() -> F,
+    ) {
+        // The next use tries again.
+        let _ = self.lookup(secret, resolve);
     }
 
     /// Whose token this was when a server last resolved it.
     pub fn bearer(&self, secret: &str) -> Option<Bearer> {
-        Some(self.tables().cached.get(secret)?.1.as_ref()?.bearer().clone())
+        Some(self.tables().cached.get(secret)?.1.rights.as_ref()?.bearer().clone())
     }
 
     /// The running lookup of a token, or a new one.
-    fn lookup<F>(self: &Arc<Self>, secret: &str, started: Instant, resolve: impl FnOnce() -> F) -> Result<Lookup>
+    fn lookup<F, R>(self: &Arc<Self>, secret: &str, resolve: impl FnOnce() -> F) -> Result<Lookup>
     where
-        F: Future<Output = Resolved> + Send + 'static,
+        F: Future<Output = Result<R>> + Send + 'static,
+        R: Into<Resolution>,
     {
-        let mut tables = self.tables();
+        let (started, mut tables) = (self.world.clock.now(), self.tables());
         if let Some(lookup) = tables.pending.get(secret) {
             return Ok(lookup.clone());
         }
@@ -100,7 +139,8 @@ impl TokenCache {
         let lookup = Lookup { started, result };
         tables.pending.insert(secret.into(), lookup.clone());
         drop(tables);
-        let (cache, secret, resolving) = (self.clone(), secret.to_owned(), resolve());
+        let (cache, secret, resolving) =
+            (self.clone(), secret.to_owned(), resolve().map(|resolved| resolved.map(R::into)));
         self.world.spawn(async move {
             let resolved = cache.world.timeout(limits::TOKEN_RESOLVE_TIMEOUT, resolving).await;
             let resolved = resolved.unwrap_or_else(|| Err(timed_out()));
@@ -118,11 +158,11 @@ impl TokenCache {
 impl Tables {
     fn finish(&mut self, secret: String, started: Instant, resolved: &Resolved) {
         self.pending.remove(&secret);
-        let Ok(rights) = resolved else { return };
-        self.cached.insert(secret, (started, rights.clone()));
+        let Some(resolution) = resolved.as_ref().ok().filter(|_| started >= self.generation.1) else { return };
+        self.cached.insert(secret, (started, resolution.clone()));
         if self.cached.len() > limits::RIGHTS_KEPT {
             // Unknown tokens go first, so that wrong secrets cannot push out what an outage needs.
-            let evicted = self.cached.iter().min_by_key(|(_, (since, rights))| (rights.is_some(), *since));
+            let evicted = self.cached.iter().min_by_key(|(_, (since, it))| (it.rights.is_some(), *since));
             if let Some(secret) = evicted.map(|(secret, _)| secret.clone()) {
                 self.cached.remove(&secret);
             }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use tokio::sync::watch;
 
-use crate::agent::{Distant, NodeView, Servers, SyncError, SyncService, WithoutAcl};
+use crate::agent::{Distant, NodeView, Servers, SyncError, SyncService};
 use crate::config::Config;
 use crate::coordinate::Coordinate;
 use crate::error::Error;
@@ -15,14 +15,13 @@ use crate::state::Command;
 
 type Started = Option<Arc<SyncService>>;
 
-/// The agent's way to the servers. If requests are authorized or audited, the agent of a server uses the service that
-/// answers all others. That starts after the agent, so requests wait until it is sent to the returned channel.
+/// The agent's way to the servers. The agent of a server uses the service that authorizes and audits all others.
+/// That starts after the agent, so requests wait until it is sent to the returned channel.
 pub(super) fn connect(config: &Config, data: &Data) -> (Arc<dyn Servers>, watch::Sender<Started>) {
     let (started, service) = watch::channel(None);
     let servers: Arc<dyn Servers> = match data {
         Data::Elsewhere(forwarder) => Arc::new(Distant::new(forwarder.clone(), &config.datacenter)),
-        Data::Here(_) if config.acl.enabled || config.audit.is_some() => Arc::new(OwnServer(service)),
-        Data::Here(store) => Arc::new(WithoutAcl(Arc::new(store.clone()))),
+        Data::Here(_) => Arc::new(OwnServer(service)),
     };
     (servers, started)
 }

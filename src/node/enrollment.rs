@@ -54,7 +54,7 @@ pub(super) async fn answer(store: &Store, access: &AccessControl, guard: &Guard,
         {
             anyhow::bail!("{name:?} could stand for a server: remove it from auto_encrypt.dns_san");
         }
-        let ((root, signer), world) = (authority::signer(&current)?, store.world());
+        let ((root, signer), world) = (authority::signer(&current)?, &store.raft().world_with_cluster_time());
         admit_roots(store, guard)?;
         let id = percent_encoding::utf8_percent_encode(&node, percent_encoding::NON_ALPHANUMERIC)
             .to_string()

@@ -43,7 +43,7 @@ async fn write_missing(store: &Store, mesh: &Mesh) -> Result<()> {
     let current =
         store.glance(&ReadOptions::default(), |state| state.authority().clone()).await?.value.unwrap_or_default();
     let Some(wanted) = mesh.authority.as_ref().filter(|_| current.row().indexes.1 == 0) else { return Ok(()) };
-    match authority::configure(store.world(), &current, wanted) {
+    match authority::configure(&store.raft().world_with_cluster_time(), &current, wanted) {
         Err(Error::Request(why)) => tracing::error!(why, "connect.ca_config is refused"),
         command => drop(store.write(None, command?).await?),
     }

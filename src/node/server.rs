@@ -20,6 +20,7 @@ use crate::limits;
 use crate::raft::{Checkpoints, Cluster, Discovery, Member, Options, Raft};
 use crate::rpc;
 use crate::state::AutopilotConfig;
+use crate::state::acl::Change;
 use crate::state::history::Bounds;
 use crate::storage::{CheckpointStore, Wal, original};
 use crate::store::{Settings, Store, WatchIndex};
@@ -113,6 +114,7 @@ impl Bound {
             copied: copied.clone(),
         };
         let raft = Raft::start(world, options, wal, checkpoint.clone(), vec![watch.clone(), news.clone()]).await?;
+        raft.share_settings(super::settings::shared(config));
         self.service.raft.open(raft.clone());
         if copied.is_some() {
             raft.go_on_with_copy().await?;
@@ -169,11 +171,16 @@ fn leading(config: &Config, world: &World) -> leader::Settings {
             min_quorum: autopilot.min_quorum,
             server_stabilization_time: autopilot.server_stabilization_time,
         },
-        founded: config.acl.enabled.then(|| {
-            let management = config.acl.initial_management.clone().map(|secret| (world.entropy.uuid(), secret));
-            acl::founded(management, world.clock.wall().0)
-        }),
+        founded: founded(config, world),
     }
+}
+
+/// The first tokens and policies, if the configuration has access control.
+pub(super) fn founded(config: &Config, world: &World) -> Option<Change> {
+    config.acl.enabled.then(|| {
+        let management = config.acl.initial_management.clone().map(|secret| (world.entropy.uuid(), secret));
+        acl::founded(management, world.clock.wall().0)
+    })
 }
 
 /// How this server finds others: by gossip, or else at the configured addresses.

@@ -7,6 +7,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
 
 use super::Replica;
+use super::lineage::Offer;
 use super::messages::{Message, parts, receive, send};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -92,6 +93,7 @@ impl Replica {
         let row = state.replicas().get(&self.dataset).filter(|row| row.source == self.source);
         let mut cursor = row.ok_or_else(outdated)?.cursor;
         drop(state);
+        let mut offer = self.accept(self.ask().await??)?;
         let (outgoing, mut incoming) = self.link().await?.stream(StreamKind::Replica).await?;
         send(&outgoing, &self.subscription(cursor.position)).await?;
         // Batches do not wait for each other, so that a replica can take as many writes as its source.
@@ -116,17 +118,35 @@ impl Replica {
             self.check_size(attempt)?;
             batch.extend(updates);
             let Some((position, complete)) = end else { continue };
-            self.check_cluster(cursor.position, position)?;
+            // The source can have been restored or replaced since it was asked.
+            if complete {
+                offer = self.accept(self.ask().await??)?;
+            }
+            if position.cluster != offer.position.cluster {
+                return Err(Error::Retry(format!("two clusters answer for {}", self.source.datacenter)));
+            }
+            self.keep_secrets(&offer, &mut batch);
             let (updates, large) = (std::mem::take(&mut batch), attempt.fetched > self.part_size as u64);
             if complete || large {
                 while proposed.next().await.transpose()?.is_some() {}
                 let updates = if complete { self.differences(updates).await? } else { updates };
                 self.apply(cursor, position, updates).await?;
+                if complete {
+                    self.store_lineage(&offer).await?;
+                }
                 self.advanced(attempt);
             } else {
                 proposed.push_back(self.apply(cursor, position, updates));
             }
             (cursor.position, attempt.fetched) = (Some(position), 0);
+        }
+    }
+
+    /// A digest replaces a secret only if the operator wants digests, and the source has the secret.
+    fn keep_secrets(&self, offer: &Offer, updates: &mut [Update]) {
+        let is_only_copy = offer.description.as_ref().is_some_and(|description| description.lacks_secrets);
+        if self.dataset == Dataset::Acl && (!self.source.hashed || is_only_copy) {
+            self.node.store.here(|state| updates.iter_mut().for_each(|update| state.keep_secret(update)));
         }
     }
 

@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::codec::{self, Stored};
+use crate::codec::{self, Grown, Stored};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::{Call, CallKind, Receiver, Sender};
 use crate::secret::Secret;
-use crate::state::replica::{Dataset, Position, Update};
+use crate::state::replica::{Dataset, Lineage, Position, Update};
 
 /// The first message of a stream, and the request of [`SourcePosition`].
 #[derive(Debug, Serialize, Deserialize)]
@@ -17,6 +17,9 @@ pub(super) struct Subscription {
     pub token: Secret,
     /// What the replica has.
     pub position: Option<Position>,
+    /// Whether the replica can read [`Newest::Described`].
+    #[serde(default)]
+    pub describe: bool,
 }
 
 /// The messages of the source.
@@ -47,6 +50,21 @@ pub(super) enum Newest {
     },
     /// The reason why an operator must act first.
     Refused(String),
+    Described {
+        position: Position,
+        origin: Option<u64>,
+        description: Description,
+    },
+}
+
+/// What a source says about a dataset. Earlier releases do not.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Description {
+    pub lineage: Lineage,
+    /// Whether it has nothing but what the configuration creates.
+    pub is_empty: bool,
+    /// Whether it has tokens of which it knows only the digests, because it was promoted without their secrets.
+    pub lacks_secrets: bool,
 }
 
 impl Call for SourcePosition {
@@ -57,7 +75,9 @@ impl Call for SourcePosition {
 
 impl Stored for Subscription {
     const NAME: &'static str = "subscription of a replica";
-    const VERSION: u8 = 1;
+    const VERSION: u8 = 2;
+    const OLDEST: u8 = 1;
+    const GROWN: &'static [Grown] = &[Grown { name: "Subscription", until: 1, fields: 4 }];
 }
 
 impl Stored for Message {

@@ -2,11 +2,12 @@
 //!
 //! The leader subscribes at a server of the source (`source.rs`), and writes what it gets to the log (`follow.rs`). The
 //! state has the position, so a new leader goes on from there. Every server finds out for itself how old its copy is
-//! (`monitor.rs`). This file starts and stops all that, as the configuration and the state say.
+//! (`monitor.rs`). `lineage.rs` decides whether a source may replace what is here. This file starts and stops all that, as the configuration and the state say.
 //!
 //! Start with [`Replication::start`].
 
 mod follow;
+mod lineage;
 mod messages;
 mod monitor;
 mod source;
@@ -19,18 +20,18 @@ use crate::acl::{AccessControl, Purpose};
 use crate::agent::tokens::Tokens;
 use crate::config::{self, Config};
 use crate::error::{Error, Result};
-use crate::forward::Forwarder;
+use crate::forward::{Forwarder, Retry};
 use crate::limits;
-use crate::rpc;
 use crate::secret::Secret;
-use crate::state::replica::{self, Dataset, Position, ReplicaChange, ReplicaRow};
-use crate::state::{Command, Reply};
+use crate::state::replica::{self, Ancestor, Dataset, Position, ReplicaChange, ReplicaRow};
+use crate::state::{Command, FACTS_VERSION, Reply};
 use crate::store::Store;
 use crate::sync::{Mutex, MutexGuard, PoisonError};
 use crate::wan::Wan;
 use crate::world::Task;
 
-use messages::Subscription;
+use lineage::Offer;
+use messages::{Newest, SourcePosition, Subscription};
 pub(crate) use monitor::Health;
 use monitor::{Monitor, Response};
 pub(crate) use source::Source;
@@ -128,6 +129,23 @@ impl Node {
         self.store.here(|state| state.replicas().get(dataset).cloned())
     }
 
+    /// Makes a copy this datacenter's own, if there is one and this server leads.
+    async fn promote(&self, dataset: &Dataset) {
+        let datacenter = &self.store.identity().datacenter;
+        let (is_copy, has_lineage) = self.store.here(|state| {
+            let owner = lineage::owner(state, dataset);
+            (state.replicas().get(dataset).is_some() || owner.is_some_and(|owner| owner != datacenter), owner.is_some())
+        });
+        if !is_copy || !self.store.figures().raft.leads {
+            return;
+        }
+        let owner = || Ancestor { datacenter: datacenter.clone(), id: self.store.world().entropy.uuid() };
+        let change = if has_lineage { ReplicaChange::Promote(owner()) } else { ReplicaChange::Stop };
+        if self.change(dataset, change).await.is_ok() {
+            tracing::info!("{dataset} are no longer replicated, and can be written here");
+        }
+    }
+
     async fn change(&self, dataset: &Dataset, change: ReplicaChange) -> Result<bool> {
         match self.store.write(None, Command::Replica { dataset: dataset.clone(), change: change.into() }).await?.reply
         {
@@ -147,27 +165,71 @@ impl Replica {
 
     fn subscription(&self, position: Option<Position>) -> Subscription {
         let token = Secret(self.node.tokens.get(Purpose::Replication));
-        Subscription { dataset: self.dataset.clone(), hashed: self.source.hashed, token, position }
+        Subscription { dataset: self.dataset.clone(), hashed: self.source.hashed, token, position, describe: false }
     }
 
-    /// Refuses another cluster with the name of the source, which may be empty or a mistake.
-    fn check_cluster(&self, own: Option<Position>, theirs: Position) -> Result<()> {
-        match own.map(|own| own.cluster).filter(|own| *own != theirs.cluster && !rpc::supersedes(theirs.cluster, *own))
-        {
-            Some(own) if !self.node.config.overwrite => Err(Error::Operator(format!(
-                "{} is now the cluster {}, and the copy is from {own}: if that is right, restart with replication.overwrite",
-                self.source.datacenter, theirs.cluster
-            ))),
-            _ => Ok(()),
+    /// Asks the source for its newest change. The inner error is its refusal.
+    async fn ask(&self) -> Result<Result<Offer>> {
+        let link = self.link().await?;
+        let ask = async |describe| {
+            let subscription = Subscription { describe, ..self.subscription(None) };
+            link.request::<SourcePosition>(&subscription, limits::REPLICA_CATCH_UP, Retry::EachServerOnce).await
+        };
+        let newest = match ask(true).await {
+            // A source of an earlier release cannot read that.
+            Err(Error::Request(_)) => ask(false).await?,
+            newest => newest?,
+        };
+        Ok(match newest {
+            Newest::At { position, origin } => Ok(Offer { position, origin, description: None }),
+            Newest::Described { position, origin, description } => {
+                Ok(Offer { position, origin, description: Some(description) })
+            }
+            Newest::Refused(why) => Err(Error::Operator(why)),
+        })
+    }
+
+    /// Checks that the data of the source may replace those of this datacenter.
+    fn accept(&self, offer: Offer) -> Result<Offer> {
+        let store = &self.node.store;
+        let here = (&*store.identity().datacenter, store.raft().cluster().unwrap_or_default());
+        store.here(|state| {
+            state.check_replica(&self.dataset, true)?;
+            if self.node.config.overwrite { Ok(()) } else { offer.check(state, &self.dataset, &self.source, here) }
+        })?;
+        Ok(offer)
+    }
+
+    /// Stores whose data the copy is, once it is complete.
+    async fn store_lineage(&self, offer: &Offer) -> Result<()> {
+        let lineage = offer.lineage(&self.source);
+        let is_due = self.node.store.here(|state| {
+            let known = state.replicas().lineage(&self.dataset).and_then(|own| own.0.last());
+            state.cluster_version() >= FACTS_VERSION && known != lineage.0.last()
+        });
+        if is_due {
+            self.node
+                .change(&self.dataset, ReplicaChange::SetLineage { cluster: offer.position.cluster, lineage })
+                .await?;
         }
+        Ok(())
     }
 
     /// Makes the data read-only, if nothing speaks against it. The monitor reports what does.
     async fn begin(&self) -> Result<()> {
         let overwrite = match (self.monitor.health().response, &self.dataset) {
-            (Response::Accepted { overwrite }, _) => overwrite,
+            (Response::Accepted, _) => true,
             // A datacenter works with its own until the primary one can give it others.
-            (_, Dataset::Acl | Dataset::Config) => return Ok(()),
+            (_, Dataset::Acl) => return Ok(()),
+            // A backup has brought back a copy. Whether the source may replace it is decided when that answers.
+            _ if self
+                .node
+                .store
+                .here(|state| lineage::owner(state, &self.dataset) == Some(&self.source.datacenter)) =>
+            {
+                true
+            }
+            (_, Dataset::Config) => return Ok(()),
             (_, Dataset::Prefix(_)) => self.node.config.overwrite,
         };
         if self.node.store.here(|state| state.check_replica(&self.dataset, overwrite).is_ok()) {
@@ -210,13 +272,7 @@ impl Supervisor {
             for (dataset, source) in wanted {
                 match source {
                     Some(source) => self.tend(dataset, source).await,
-                    None if self.node.row(&dataset).is_some() && store.figures().raft.leads => {
-                        let stopped = self.node.change(&dataset, ReplicaChange::Stop).await;
-                        if stopped.is_ok() {
-                            tracing::info!("{dataset} are no longer replicated, and can be written here");
-                        }
-                    }
-                    None => {}
+                    None => self.node.promote(&dataset).await,
                 }
             }
             *hold(&self.shown) =

@@ -11,13 +11,10 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
 use super::Replica;
-use super::messages::{Newest, SourcePosition};
 use crate::acl::Primary;
 use crate::error::{Error, Result};
-use crate::forward::Retry;
 use crate::limits;
 use crate::state::State;
-use crate::state::replica::{Dataset, Position};
 use crate::world::{Instant, WallTime, World};
 
 pub(super) struct Monitor {
@@ -51,8 +48,8 @@ pub(super) enum Response {
     None,
     /// The source or this datacenter does not allow the copy.
     Refused,
-    /// With whether the copy may replace data of this datacenter.
-    Accepted { overwrite: bool },
+    /// The copy may replace the data of this datacenter.
+    Accepted,
 }
 
 impl Monitor {
@@ -136,22 +133,18 @@ impl Replica {
     }
 
     async fn confirm(&self) -> Result<()> {
-        let (store, subscription) = (&self.node.store, self.subscription(None));
-        let newest = async {
-            let link = self.link().await?;
-            link.request::<SourcePosition>(&subscription, limits::REPLICA_CATCH_UP, Retry::EachServerOnce).await
-        };
-        let newest = newest.await.map(|newest| self.accept(newest));
-        let response = match newest {
-            Ok(Ok((_, overwrite))) => Response::Accepted { overwrite },
+        let store = &self.node.store;
+        let offer = self.ask().await.map(|offer| self.accept(offer?));
+        let response = match offer {
+            Ok(Ok(_)) => Response::Accepted,
             Ok(Err(_)) => Response::Refused,
             Err(_) => Response::None,
         };
         self.monitor.health.send_modify(|health| health.response = response);
-        let (newest, _) = newest??;
+        let offer = offer??;
         let has_it = |state: &State| {
             let row = state.replicas().get(&self.dataset);
-            row.and_then(|row| row.cursor.position).is_some_and(|own| own.includes(newest))
+            row.and_then(|row| row.cursor.position).is_some_and(|own| own.includes(offer.position))
         };
         let (world, deadline) = (store.world(), store.world().clock.now() + limits::REPLICA_BEHIND);
         while !store.here(has_it) {
@@ -163,23 +156,6 @@ impl Replica {
             }
             world.sleep(limits::REPLICA_POLL).await;
         }
-        Ok(())
-    }
-
-    /// The newest position of the source, and whether its data may replace that of this datacenter.
-    fn accept(&self, newest: Newest) -> Result<(Position, bool)> {
-        let (position, origin) = match newest {
-            Newest::At { position, origin } => (position, origin),
-            Newest::Refused(why) => return Err(Error::Operator(why)),
-        };
-        self.node.store.here(|state| {
-            // A former primary datacenter follows the one that has copied it.
-            let promoted = self.dataset == Dataset::Acl && origin.is_some() && origin == state.acl_origin();
-            let overwrite = self.node.config.overwrite || promoted;
-            state.check_replica(&self.dataset, overwrite)?;
-            let row = state.replicas().get(&self.dataset).filter(|row| row.source == self.source);
-            self.check_cluster(row.and_then(|row| row.cursor.position), position)?;
-            Ok((position, overwrite))
-        })
+        if store.figures().raft.leads { self.store_lineage(&offer).await } else { Ok(()) }
     }
 }

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::messages::{Message, Newest, SourcePosition, Subscription, parts, receive, send};
+use super::lineage;
+use super::messages::{Description, Message, Newest, SourcePosition, Subscription, parts, receive, send};
 use crate::acl::{Access, AccessControl, Resource};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -40,7 +41,16 @@ impl Source {
             Dataset::Config => state.index_of(Subject::Config),
             Dataset::Prefix(prefix) => state.kv().prefix_index(prefix.as_bytes()),
         };
-        SourcePosition::encode_response(&Newest::At { position: self.at(index)?, origin: state.acl_origin() })
+        let (position, origin, dataset) = (self.at(index)?, state.acl_origin(), &subscription.dataset);
+        if !subscription.describe {
+            return SourcePosition::encode_response(&Newest::At { position, origin });
+        }
+        let description = Description {
+            lineage: lineage::of(&state, dataset, (&self.store.identity().datacenter, position.cluster)),
+            is_empty: !state.has_own(dataset),
+            lacks_secrets: state.acl().has_digests(),
+        };
+        SourcePosition::encode_response(&Newest::Described { position, origin, description })
     }
 
     /// Answers [`rpc::StreamKind::Replica`].
@@ -218,7 +228,8 @@ impl Source {
         complete: bool,
     ) -> Result<()> {
         let (world, hashed) = (self.store.world(), subscription.hashed);
-        let now = world.clock.wall().0;
+        // The replica deletes a token when its life is over, so one clock alone must not shorten that.
+        let now = self.store.raft().confirmed_time().map_or(0, |time| time.0);
         let exported = updates.into_iter().map(move |update: Update| update.exported(hashed, now));
         for (updates, last) in parts(exported, world.entropy.portion(limits::REPLICA_PART)) {
             send(stream, &if last { Message::Batch { updates, position, complete } } else { Message::Part(updates) })

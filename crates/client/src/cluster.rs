@@ -3,7 +3,7 @@
 use hyper::{Method, StatusCode};
 
 use super::http::{Http, Reply, Request};
-use crate::api::cluster::{ClusterSettings, ClusterStatus};
+use crate::api::cluster::{ClusterSettings, ClusterStatus, ClusterUpdate, WithAgreement};
 use crate::error::{Error, Result};
 
 const PATH: &str = "/v1/operator/cluster";
@@ -11,6 +11,11 @@ const PATH: &str = "/v1/operator/cluster";
 impl Http {
     /// The cluster version, and what each server supports. With `stale`, a server without a leader answers, too.
     pub async fn cluster_status(&self, stale: bool) -> Result<ClusterStatus> {
+        Ok(self.cluster_agreement(stale).await?.base)
+    }
+
+    /// The same with the cluster's access control, and the settings in which its servers differ.
+    pub async fn cluster_agreement(&self, stale: bool) -> Result<WithAgreement<ClusterStatus>> {
         let path = if stale { format!("{PATH}?stale") } else { PATH.into() };
         let reply = self.cluster_request(Request::new(Method::GET, path)).await?;
         let unreadable = |error| Error::Operator(format!("cannot read the answer of {}: {error}", self.address()));
@@ -19,6 +24,15 @@ impl Http {
 
     /// Changes the settings of the cluster as a whole.
     pub async fn configure_cluster(&self, settings: &ClusterSettings) -> Result<()> {
+        self.put_cluster(settings).await
+    }
+
+    /// The same for all settings.
+    pub async fn update_cluster(&self, update: &ClusterUpdate) -> Result<()> {
+        self.put_cluster(update).await
+    }
+
+    async fn put_cluster(&self, settings: &impl serde::Serialize) -> Result<()> {
         let body = serde_json::to_vec(settings).map_err(|error| Error::Bug(error.to_string()))?;
         self.cluster_request(Request { body: body.into(), ..Request::new(Method::PUT, PATH.into()) }).await.map(drop)
     }

@@ -111,7 +111,7 @@ impl Semaphore {
         let places = &self.places;
         let fence = self.contend(session, contest).await?;
         let own = session.to_string();
-        let mut index = 0;
+        let (mut index, mut refused) = (0, None);
         loop {
             let wait = contest.left().min(limits::LOCK_TURN);
             let found = match places.find(index, wait).await {
@@ -134,7 +134,10 @@ impl Semaphore {
                 match places.write(&holders, found.modified).await {
                     Ok(true) => return Ok(Some(Taken { fence })),
                     // Another client has changed the list.
-                    Ok(false) => {}
+                    Ok(false) if refused.replace(found.modified) != Some(found.modified) => {}
+                    // Nobody has, so the places are delayed (G1.8).
+                    Ok(false) if contest.left().is_zero() => return Ok(None),
+                    Ok(false) => places.http.world().sleep(limits::LOCK_RETRY).await,
                     Err(error) => contest.wait_out(error).await?,
                 }
             } else if contest.left().is_zero() {

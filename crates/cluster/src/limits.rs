@@ -485,3 +485,28 @@ pub(crate) const BUDGET_SCAN: usize = 32;
 /// The pause after which a waiter looks for room itself doubles from the first value to the second.
 pub(crate) const BUDGET_RETRY: Duration = Duration::from_millis(20);
 pub(crate) const MAX_BUDGET_RETRY: Duration = Duration::from_secs(1);
+
+// --- What servers agree on -------------------------------------------------------------------------------------------
+
+/// How often a server asks the others for their settings and clocks.
+pub(crate) const PROFILE_POLL: Duration = Duration::from_secs(5);
+/// The same while no majority answers.
+pub(crate) const PROFILE_RETRY: Duration = Duration::from_millis(500);
+/// How long it waits for an answer. A new connection to a distant server takes several round trips.
+pub(crate) const PROFILE_WAIT: Duration = Duration::from_secs(2);
+/// How long an answer counts.
+pub(crate) const PROFILE_TTL: Duration = Duration::from_secs(60);
+/// The most bytes of a server's settings. Each replicated prefix can be as long as a key.
+pub(crate) const PROFILE_BYTES: usize = MIB;
+/// Clocks that differ by less agree. An answer can be as old as [`PROFILE_WAIT`] when it arrives.
+pub(crate) const CLOCK_TOLERANCE: Duration = Duration::from_secs(3);
+/// A clock that differs by more is reported.
+pub(crate) const CLOCK_WARNING: Duration = Duration::from_secs(30);
+/// A root that begins later than this from now was made with a wrong clock, and is replaced.
+pub(crate) const ROOT_TOO_EARLY: Duration = Duration::from_secs(24 * 60 * 60);
+/// A clock before this time, the year 2026 in seconds, was never set. It does not replace such a root.
+pub(crate) const EARLIEST_TIME: u64 = 1_767_225_600;
+/// The cross-signed roots that come with a certificate. Some libraries accept at most six between it and their root.
+pub(crate) const CROSS_SIGNED_ROOTS: usize = 5;
+/// How long a write waits for the revocation that has overtaken it, before it asks the leader.
+pub(crate) const REVOCATION_WAIT: Duration = Duration::from_millis(500);

@@ -47,6 +47,10 @@ pub const SEAL_PATIENCE: Duration = Duration::from_secs(5);
 /// A restored backup of another cluster raises the revision by this much. So new fences are larger than all that the
 /// other cluster can have given since the backup, at one fence for each revision.
 pub const FOREIGN_JUMP: u64 = 1 << 40;
+/// It also rises by this much for each millisecond. No cluster keeps up 256,000 writes a second.
+pub(crate) const JUMP_PER_MILLISECOND: u64 = 256;
+/// The times that count for this: from 2020 to 2220. So a wrong clock cannot use up the revisions.
+pub(crate) const JUMP_TIMES: std::ops::RangeInclusive<u64> = 1_577_836_800_000..=7_889_184_000_000;
 /// Lock-delays that one entry ends. The others end with the next entries, and delay nothing.
 pub const DUE_DELAYS: usize = 256;
 /// Sessions that wait for locks, over all locks. Each is a row.
@@ -165,6 +169,10 @@ pub(crate) const RECOVERY_TICK: Duration = Duration::from_secs(1);
 
 /// Copies of data of other datacenters. Each has a connection to its source, and every write is compared with all.
 pub const MAX_REPLICAS: usize = 24;
+/// Datasets whose lineage is remembered, with those that are no copies any more.
+pub(crate) const MAX_LINEAGES: usize = 4 * MAX_REPLICAS;
+/// The owners in a lineage. A datacenter that has missed more promotions needs `replication.overwrite`.
+pub(crate) const MAX_ANCESTORS: usize = 16;
 
 /// The largest record of a snapshot of Consul: four times the largest value.
 pub(crate) const IMPORT_RECORD: u64 = 4 * MAX_VALUE_CEILING as u64;
@@ -183,3 +191,5 @@ pub(crate) const IMPORT_EXAMPLES: usize = 5;
 pub const DEFAULT_QUOTA: u64 = 2048 * MIB as u64;
 /// The largest value with which a lock can be taken or released when the quota is reached.
 pub const LOCK_VALUE_ABOVE_QUOTA: usize = 4 * KIB;
+/// The list of a semaphore may be larger by this much for each holder.
+pub(crate) const SEMAPHORE_SLOT_BYTES: usize = 64;

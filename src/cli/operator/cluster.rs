@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::{Args, Subcommand};
 
 use super::autopilot::truth;
-use crate::api::cluster::ClusterSettings;
+use crate::api::cluster::{ClusterUpdate, WithAgreement};
 use crate::api::duration::GoDuration;
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
@@ -33,11 +33,12 @@ pub struct Status {
 
 /// Changes settings. Settings without a flag keep their values
 #[derive(Args)]
-#[group(id = "settings", required = true, args = ["enforce_agent_tokens", "lock_delay", "quota_bytes"])]
+#[group(id = "settings", required = true, args = ["enforce_agent_tokens", "lock_delay", "quota_bytes", "acl"])]
 #[command(after_help = "Examples:\n  \
     quorate operator cluster set -enforce-agent-tokens=true    after all agents have tokens\n  \
     quorate operator cluster set -quota-bytes=4000000000       if the servers have the memory for it\n  \
-    quorate operator cluster set -lock-delay=0s                after a recovery, if all old holders have stopped")]
+    quorate operator cluster set -lock-delay=0s                after a recovery, if all old holders have stopped\n  \
+    quorate operator cluster set -acl=off                      after all servers have lost acl.enabled")]
 pub struct Set {
     /// Agents need tokens to register their node, services and checks
     #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_missing_value = "true",
@@ -49,6 +50,9 @@ pub struct Set {
     /// Refuse writes that add data once this much is stored. 0 for no quota
     #[arg(long, value_name = "BYTES")]
     quota_bytes: Option<u64>,
+    /// Weaken access control to what the files of all servers say
+    #[arg(long, value_name = "off|allow", conflicts_with_all = ["enforce_agent_tokens", "lock_delay", "quota_bytes"])]
+    acl: Option<String>,
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -56,8 +60,10 @@ pub struct Set {
 pub async fn run(cx: &mut Context, cluster: Cluster) -> anyhow::Result<ExitCode> {
     match cluster {
         Cluster::Status(Status { http }) => {
-            let status = http.client(cx).await?.cluster_status(http.stale).await?;
+            let WithAgreement { base: status, acl, setting_conflicts, .. } =
+                http.client(cx).await?.cluster_agreement(http.stale).await?;
             writeln!(cx.out, "Version = {}", status.version)?;
+            acl.iter().try_for_each(|acl| writeln!(cx.out, "ACL = {acl}"))?;
             writeln!(cx.out, "EnforceAgentTokens = {}", status.enforce_agent_tokens)?;
             writeln!(cx.out, "LockDelay = {}", status.lock_delay)?;
             writeln!(cx.out, "StoredBytes = {}\nQuotaBytes = {}\n", status.stored_bytes, status.quota_bytes)?;
@@ -67,12 +73,15 @@ pub async fn run(cx: &mut Context, cluster: Cluster) -> anyhow::Result<ExitCode>
                 vec![server.node, server.id.to_string(), version]
             }));
             write!(cx.out, "{}", columns(&rows))?;
+            for conflict in setting_conflicts {
+                writeln!(cx.out, "\nThe servers differ in {conflict}")?;
+            }
         }
-        Cluster::Set(Set { enforce_agent_tokens, lock_delay, quota_bytes, http }) => {
-            http.client(cx)
-                .await?
-                .configure_cluster(&ClusterSettings { enforce_agent_tokens, lock_delay, quota_bytes })
-                .await?;
+        Cluster::Set(Set { enforce_agent_tokens, lock_delay, quota_bytes, acl, http }) => {
+            let mut update = ClusterUpdate::default();
+            (update.enforce_agent_tokens, update.lock_delay) = (enforce_agent_tokens, lock_delay);
+            (update.quota_bytes, update.acl) = (quota_bytes, acl);
+            http.client(cx).await?.update_cluster(&update).await?;
             writeln!(cx.out, "Settings updated")?;
         }
     }

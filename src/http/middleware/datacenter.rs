@@ -149,10 +149,15 @@ fn primary_for<'a>(
     let (kind, id) = rest.split_once('/').unwrap_or((rest, ""));
     let is_joined =
         edge.federation.wan.as_ref().is_some_and(|wan| wan.is_joining() || wan.known_link(primary).is_some());
+    let secret = || {
+        let query = Query::parse(head.uri.query().unwrap_or_default(), route.parameters)?;
+        Ok::<_, Failure>(gate::token(edge, &query, &head.headers))
+    };
     let is_for_primary = |state: &State| {
         let hashed = match state.replicas().acl() {
             Some(replica) => replica.source.hashed,
             // It has its own tokens until replication begins. That would undo a change made here shortly before.
+            None if id == "self" && store.access().resolver_for(state, &secret()?).is_some() => return Ok(true),
             None if state.bootstrapped() > 0 && (route.method == Method::GET || !is_joined) => return Ok(false),
             None => true,
         };
@@ -169,14 +174,7 @@ fn primary_for<'a>(
             // The copy has no secrets.
             ("token" | "tokens", true) => Ok(hashed && id != "self" && !is_local),
             ("policy" | "role", false) => Ok(true),
-            ("logout", false) => {
-                let token = gate::token(
-                    edge,
-                    &Query::parse(head.uri.query().unwrap_or_default(), route.parameters)?,
-                    &head.headers,
-                );
-                Ok(state.acl().borne(&token).is_none_or(|(_, row)| !row.token.local))
-            }
+            ("logout", false) => Ok(state.acl().borne(&secret()?).is_none_or(|(_, row)| !row.token.local)),
             _ => Ok(false),
         }
     };

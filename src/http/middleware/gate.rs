@@ -86,7 +86,7 @@ pub fn admit<'a>(
     let reads = route.method == Method::GET;
     let has = |name: &str| route.declares(name) && query.has(name);
     let confirm = match route.handler {
-        _ if reads && edge.access.is_on() && (has("stale") || has("max_stale")) => Confirm::IfPossible,
+        _ if reads && edge.access.may_be_on() && (has("stale") || has("max_stale")) => Confirm::IfPossible,
         Handler::Node(_) => Confirm::AtStart,
         Handler::Server(_) => Confirm::Always,
     };
@@ -131,7 +131,7 @@ fn caller(
 /// The secret of the request's token. Without one, the default token of the agent that the client asked counts.
 pub fn token(edge: &Edge, query: &Query, headers: &HeaderMap) -> String {
     // The servers of a client agent can have access control although the agent has none.
-    if !edge.access.is_on() && matches!(edge.data, Data::Here(_)) {
+    if !edge.access.may_be_on() && matches!(edge.data, Data::Here(_)) {
         return String::new();
     }
     let asked = query.text("token").filter(|token| !token.is_empty()).map(Cow::into_owned);

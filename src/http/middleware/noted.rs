@@ -52,7 +52,7 @@ impl Call {
 /// The accessor id of a token, as far as this node knows it.
 fn accessor(edge: &Edge, secret: &str) -> Option<String> {
     let bearer = match &edge.data {
-        _ if secret.is_empty() || edge.enforcement.get() == Some(false) => Bearer::Anonymous,
+        _ if secret.is_empty() || edge.enforces_tokens() == Some(false) => Bearer::Anonymous,
         Data::Here(store) => store.here(|state| edge.access.rights(state, secret).ok())?.bearer().clone(),
         Data::Elsewhere(_) => edge.token_cache.bearer(secret)?,
     };

@@ -149,6 +149,7 @@ pub(crate) async fn serve_federated(
     };
     let edge = Arc::new(edge);
     metrics::register(&edge);
+    super::primary_tokens::install(&edge);
     if let Data::Here(store) = &edge.data {
         world.spawn(activity::note(edge.clone(), store.clone()));
     } else if !edge.access.is_on() {

@@ -102,6 +102,10 @@ impl Failure {
         self.status == StatusCode::FORBIDDEN
     }
 
+    pub fn is_not_found(&self) -> bool {
+        self.status == StatusCode::NOT_FOUND
+    }
+
     /// Whether the body was too large. Then a part of it is still on its way.
     pub fn is_too_large(&self) -> bool {
         self.status == StatusCode::PAYLOAD_TOO_LARGE

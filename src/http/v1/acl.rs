@@ -248,7 +248,7 @@ pub async fn tokens(call: ServerCall) -> Outcome {
     let [service, method] =
         ["servicename", "authmethod"].map(|name| call.query.text(name).filter(|name| !name.is_empty()));
     let all = |state: &State, sight: &Authorizer| {
-        let acl = state.acl();
+        let (acl, now) = (state.acl(), call.edge.access.time());
         let wanted = |accessor: Uuid, row: &TokenRow| {
             let grants = &row.token.grants;
             policy.is_none_or(|id| grants.policies.contains(&id))
@@ -258,7 +258,8 @@ pub async fn tokens(call: ServerCall) -> Outcome {
                     .as_ref()
                     .is_none_or(|name| acl.auth_method_of(accessor).is_some_and(|own| own.eq_ignore_ascii_case(name)))
         };
-        let mut rows: Vec<_> = acl.all_tokens().filter(|(id, row)| wanted(*id, row)).collect();
+        let mut rows: Vec<_> =
+            acl.all_tokens().filter(|(id, row)| wanted(*id, row) && !row.has_expired(state, || now)).collect();
         // By age, with the anonymous token last, as in Consul.
         rows.sort_by_key(|(id, row)| (*id == ANONYMOUS, row.create_index));
         Some(rows.into_iter().map(|(id, row)| token_of(acl, id, row, may_write(sight))).collect::<Vec<_>>())
@@ -287,7 +288,8 @@ pub async fn token(call: ServerCall) -> Outcome {
     let expanded = call.query.switch("expanded")?;
     let look = |state: &State, sight: &Authorizer| {
         let acl = state.acl();
-        let row = acl.token(id).ok_or_else(no_token)?;
+        let row =
+            acl.token(id).filter(|row| !row.has_expired(state, || call.edge.access.time())).ok_or_else(no_token)?;
         let token = token_of(acl, id, row, may_write(sight));
         let shown = if expanded { json_of(&behind(&call, acl, row, token)) } else { json_of(&token) };
         Ok(Found { value: Some(shown), index: state.index_of(Subject::Acl) })
@@ -312,7 +314,7 @@ pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
         return Err(Failure::bad_request("The accessor in the path differs from that in the body"));
     }
     let world = &call.edge.world;
-    let created = world.clock.wall().0;
+    let created = call.edge.access.time();
     let life = if named.is_none() { life(&asked, WallTime(created))? } else { None };
     if let Some(row) = named.and_then(|id| call.store.unchecked().here(|state| state.acl().token(id).cloned())) {
         check_same_expiration(&asked.expiration_time, row.token.ends)?;
@@ -359,7 +361,7 @@ async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> Outcome {
         return Err(Failure::internal("A token from a login cannot be cloned: log in again"));
     }
     let description = if description.is_empty() { row.token.description.clone() } else { description };
-    let (secret, created) = (Secret(world.entropy.uuid().to_string()), world.clock.wall().0);
+    let (secret, created) = (Secret(world.entropy.uuid().to_string()), call.edge.access.time());
     let life = row.token.ends.map(|ends| Duration::from_millis(ends.saturating_sub(created)));
     let token = Token { secret, description, created, ..row.token.clone() };
     store_token(call, Change::SetToken { accessor: id, new: true, token, life }.extended(extension), id).await

@@ -148,7 +148,7 @@ fn debug_config(edge: &Edge) -> DebugConfig {
         kv_max_value_size: config.max_value,
         txn_max_req_len: config.max_body,
         http_max_conns_per_client: config.connections_per_client,
-        acl_default_policy: config.default_acl_policy,
+        acl_default_policy: edge.default_acl_policy(),
         serf_advertise_addr_lan: format!("tcp://{}", edge.gossip.as_ref().map_or(nowhere, Gossip::address)),
         dns_domain: format!("{}.", edge.domain.load()),
         dns_port: config.dns_port.map_or(-1, i32::from),

@@ -21,6 +21,7 @@ use crate::store::{ReadOptions, Scope};
 use crate::tls::ca::{Description, colons};
 use crate::tls::issue::Wanted;
 use crate::tls::mesh::ServiceId;
+use crate::world::World;
 
 pub const ROOTS: &str = "/v1/agent/connect/ca/roots";
 pub const SIGN: &str = "/v1/connect/ca/sign";
@@ -90,7 +91,8 @@ pub static ROUTES: &[Route] = &[
 
 /// `GET /v1/agent/connect/ca/roots`. Some clients wait for it also without a mesh.
 async fn roots(call: ServerCall) -> Outcome {
-    let roots = |state: &State, _: &Authorizer| Some(shown(state.authority()));
+    let world = cluster_world(&call);
+    let roots = |state: &State, _: &Authorizer| Some(shown(&world, state.authority()));
     call.answer_subject(Scope::Prefix(Subject::Root, "".into()), roots).await
 }
 
@@ -100,7 +102,7 @@ async fn mesh_roots(call: ServerCall) -> Outcome {
     if !call.query.switch("pem")? {
         return roots(call).await;
     }
-    let roots = shown(&newest(&call, &call.query.freshness()?).await?).roots.into_iter();
+    let roots = shown(&cluster_world(&call), &newest(&call, &call.query.freshness()?).await?).roots.into_iter();
     let text: String = roots
         .flat_map(|root| [root.root_cert].into_iter().chain(root.intermediate_certs.into_iter().flatten()))
         .collect();
@@ -111,14 +113,20 @@ async fn mesh_roots(call: ServerCall) -> Outcome {
     Ok(response)
 }
 
-fn shown(authority: &Authority) -> Roots {
+/// The world with the cluster's time, so that this server's clock alone dates no certificate.
+fn cluster_world(call: &ServerCall) -> World {
+    call.store.unchecked().raft().world_with_cluster_time()
+}
+
+fn shown(world: &World, authority: &Authority) -> Roots {
     let (mut roots, row, Some(active)) = (Roots::default(), authority.row(), authority.root()) else {
         return Roots::default();
     };
     roots.active_root_id.clone_from(&active.root.id);
     roots.trust_domain = format!("{}.consul", active.root.trust_domain);
     let mut active = shown_root(active);
-    (active.active, active.intermediate_certs) = (true, (!row.cross_signed.is_empty()).then(|| vec![row.cross_signed]));
+    (active.active, active.intermediate_certs) =
+        (true, Some(authority::cross_signed(world, authority)).filter(|chain| !chain.is_empty()));
     roots.roots = row.retired.iter().map(|retired| shown_root(&retired.row)).chain([active]).collect();
     roots
 }
@@ -150,15 +158,15 @@ async fn configuration(call: ServerCall) -> Outcome {
 async fn configure(call: ServerCall, body: Body) -> Outcome {
     let wanted: Configuration = read(&call, body).await?;
     let current = newest(&call, &ReadOptions::default()).await?;
-    write(&call, authority::configure(&call.edge.world, &current, &wanted)).await?;
+    write(&call, authority::configure(&cluster_world(&call), &current, &wanted)).await?;
     Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
 }
 
 /// `POST /v1/connect/ca/rotate`
 async fn rotate(call: ServerCall) -> Outcome {
     let (revoke, current) = (call.query.switch("revoke")?, newest(&call, &ReadOptions::default()).await?);
-    write(&call, authority::rotate(&call.edge.world, &current, revoke)).await?;
-    let roots = shown(&newest(&call, &ReadOptions::default()).await?);
+    write(&call, authority::rotate(&cluster_world(&call), &current, revoke)).await?;
+    let roots = shown(&cluster_world(&call), &newest(&call, &ReadOptions::default()).await?);
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&roots, call.style())))
 }
 
@@ -195,7 +203,7 @@ async fn sign(call: ServerCall, body: Body) -> Outcome {
     let (current, roots_index) = call.glance(&ReadOptions::default(), allowed).await?.value.unwrap_or_default();
     check_service(&service)?;
     let public = STANDARD.decode(public_key).map_err(|_| Failure::bad_request("PublicKey must be in base64"))?;
-    let (world, (root, signer)) = (&call.edge.world, authority::signer(&current)?);
+    let (world, (root, signer)) = (&cluster_world(&call), authority::signer(&current)?);
     let (trust_domain, datacenter) = (format!("{}.consul", root.trust_domain), call.edge.identity.datacenter.clone());
     let uri = ServiceId { trust_domain, datacenter, name: service.clone() }.to_string();
     // A name has at most 64 characters here.
@@ -206,7 +214,8 @@ async fn sign(call: ServerCall, body: Body) -> Outcome {
     let (Description { serial, not_before, not_after, .. }, mut leaf) =
         (Description::of(&certificate)?, Leaf::default());
     leaf.serial_number = colons(&serial.to_be_bytes()[serial.leading_zeros() as usize / 8..]);
-    (leaf.cert_pem, leaf.service, leaf.service_uri) = (certificate + &current.row().cross_signed, service, uri);
+    (leaf.cert_pem, leaf.service, leaf.service_uri) =
+        (certificate + &authority::cross_signed(world, &current).concat(), service, uri);
     (leaf.valid_after, leaf.valid_before) = (date(not_before), date(not_after));
     let lifetime = not_after.saturating_sub(world.clock.wall().0 / 1000);
     let response = SignResponse { leaf, root_id: root.id.clone(), roots_index, lifetime };

@@ -7,6 +7,7 @@ use super::kv;
 use crate::acl::Authorizer;
 use crate::api::agent::compatible_version;
 use crate::api::autopilot::{Configuration, Health, ServerHealth, ServerState, State, time};
+use crate::api::cluster::WithAgreement;
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::api::time::date;
@@ -139,9 +140,11 @@ pub async fn health(call: ServerCall) -> Outcome {
         failure_tolerance: tolerance(&conditions),
         servers: conditions.iter().map(server).collect(),
     };
+    // They are normal during a rolling restart, whose scripts wait for the status 200.
+    let body = WithAgreement::new(body, None, call.store.unchecked().setting_conflicts());
     let mut response = reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, call.style()));
     // Load balancers and scripts look only at the status.
-    if !body.healthy {
+    if !body.base.healthy {
         *response.status_mut() = StatusCode::TOO_MANY_REQUESTS;
     }
     Ok(response)

@@ -4,9 +4,9 @@ use axum::body::Body;
 use http::{HeaderMap, Method};
 
 use super::kv;
-use crate::acl::Authorizer;
+use crate::acl::{Authorizer, Resource};
 use crate::api::autopilot::time;
-use crate::api::cluster::{ClusterSettings, ClusterStatus, ServerVersion};
+use crate::api::cluster::{ClusterStatus, ClusterUpdate, ServerVersion, WithAgreement};
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::http::parameters::FRESH;
@@ -14,7 +14,8 @@ use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Outcome, ServerCall};
-use crate::state::{ClusterChange, Command, SETTINGS_VERSION, State};
+use crate::state::{AclMode, ClusterChange, Command, SETTINGS_VERSION, State};
+use crate::store::ReadOptions;
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -33,7 +34,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Changes settings of the cluster.",
         parameters: &[],
         body: Content::Json(
-            "EnforceAgentTokens, which also needs acl:write, LockDelay and QuotaBytes. A missing setting keeps its value.",
+            "ACL and EnforceAgentTokens, which also need acl:write, LockDelay and QuotaBytes. A missing setting keeps its value.",
         ),
         needs: &[Right::Operator(Access::Write)],
         by: By::Server,
@@ -45,20 +46,23 @@ pub static ROUTES: &[Route] = &[
 pub async fn status(call: ServerCall) -> Outcome {
     let options = call.query.freshness()?;
     let servers = call.store.unchecked().supported_versions().await;
+    let conflicts = call.store.unchecked().setting_conflicts();
     let status = |state: &State, _: &Authorizer| {
         let servers = servers.iter().map(|(server, version)| ServerVersion {
             id: server.id,
             node: server.member.name.clone(),
             supported_version: *version,
         });
-        Ok(ClusterStatus {
+        let status = ClusterStatus {
             version: state.cluster_version(),
             enforce_agent_tokens: state.cluster_version() >= SETTINGS_VERSION && state.enforces_agent_tokens(),
             lock_delay: state.lock_delay().into(),
             stored_bytes: state.stored_bytes(),
             quota_bytes: state.storage_quota().unwrap_or(0),
             servers: servers.collect(),
-        })
+        };
+        let acl = state.acl_mode().max(call.edge.access.configured_mode());
+        Ok(WithAgreement::new(status, Some(acl.to_string()), conflicts))
     };
     let answer = call.glance(&options, status).await?;
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&answer.value, call.style())))
@@ -68,8 +72,37 @@ pub async fn status(call: ServerCall) -> Outcome {
 pub async fn configure(call: ServerCall, body: Body) -> Outcome {
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
-    let ClusterSettings { enforce_agent_tokens, lock_delay, quota_bytes: quota } =
+    let ClusterUpdate { enforce_agent_tokens, lock_delay, quota_bytes: quota, acl, .. } =
         body::json(&call, &body, Unknown::Refused)?;
     let lock_delay = lock_delay.map(|delay| time("LockDelay", delay)).transpose().map_err(Failure::bad_request)?;
+    if let Some(acl) = acl {
+        if enforce_agent_tokens.is_some() || lock_delay.is_some() || quota.is_some() {
+            return Err(Failure::bad_request("Change ACL in a request of its own"));
+        }
+        return lower_acl(&call, acl.parse().map_err(|why| Failure::bad_request(format!("Invalid ACL: {why}")))?).await;
+    }
     kv::done(call.write(Command::Cluster(ClusterChange::Configure { enforce_agent_tokens, lock_delay, quota })).await?)
+}
+
+async fn lower_acl(call: &ServerCall, mode: AclMode) -> Outcome {
+    let current = |state: &State, authorizer: &Authorizer| {
+        authorizer.demand(Resource::Acl, "", Access::Write)?;
+        Ok(state.acl_mode())
+    };
+    if call.glance(&ReadOptions::default(), current).await?.value < Some(mode) {
+        return Err(Failure::bad_request(
+            "Only a configuration makes access control stricter: set acl.enabled and acl.default_policy on the servers",
+        ));
+    }
+    let stricter = call.store.unchecked().servers_stricter_than(mode).await;
+    if !stricter.is_empty() {
+        return Err(Failure::bad_request(format!(
+            "The configuration of {} asks for stricter access control, and would bring it back: change the block acl \
+             there, and restart",
+            stricter.join(", ")
+        )));
+    }
+    let done = kv::done(call.write(Command::Cluster(ClusterChange::LowerAcl(mode))).await?)?;
+    tracing::warn!(%mode, "an operator has weakened the cluster's access control");
+    Ok(done)
 }

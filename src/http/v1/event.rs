@@ -51,7 +51,7 @@ pub async fn fire(call: Call, body: Body) -> Outcome {
     if name.is_empty() {
         return Err(Failure::bad_request("Missing name"));
     }
-    let known = call.edge.checks_tokens().await || call.edge.enforcement.get().is_some();
+    let known = call.edge.checks_tokens().await || call.edge.enforces_tokens().is_some();
     call.demand(&|sight| sight.demand(Resource::Event, &name, Access::Write)).await?;
     // No server sees an event before it spreads.
     if !known {

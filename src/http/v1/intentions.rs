@@ -30,7 +30,7 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Edge, Outcome, ServerCall, extract};
 use crate::state::config::{self, ConfigChange, Selector};
 use crate::state::replica::Dataset;
-use crate::state::{State, Subject};
+use crate::state::{AclMode, State, Subject};
 use crate::store::{ReadOptions, Scope};
 use crate::tls::mesh::ServiceId;
 
@@ -158,14 +158,17 @@ fn pair(call: &Call) -> Result<(String, String), Failure> {
 /// the configuration.
 fn allows_by_default(edge: &Edge, state: &State) -> bool {
     let mesh = &edge.options.mesh;
+    // A restored backup brings back a copy that was complete.
+    let was_complete = || state.has_own(&Dataset::Config) || state.replicas().lineage(&Dataset::Config).is_some();
     let is_complete = match state.replicas().get(&Dataset::Config) {
-        Some(copy) => copy.cursor.position.is_some(),
-        None if edge.federation.primary.is_some() => state.has_own(&Dataset::Config),
+        Some(copy) => copy.cursor.position.is_some() || was_complete(),
+        None if edge.federation.primary.is_some() => was_complete(),
         None => {
             state.index_of(Subject::Config) > 1 || mesh.bootstrap.iter().all(|entry| entry.kind != SERVICE_INTENTIONS)
         }
     };
-    is_complete && mesh.allows_by_default.unwrap_or(edge.config.default_acl_policy == ALLOW)
+    is_complete
+        && mesh.allows_by_default.unwrap_or(edge.default_acl_policy() == ALLOW && state.acl_mode() < AclMode::Deny)
 }
 
 fn shown(intention: &Intention) -> Intention {

@@ -282,6 +282,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         _ => sight.rights().demand(Resource::Key, key.as_bytes(), Access::Write),
     };
     let value = call.read_body_if(body, &limit, &may).await?;
+    let is_delayed = cas.is_some() && call.store.unchecked().here(|state| state.is_delayed_semaphore(&key));
     let command = match lock {
         None => match under {
             None => Command::KvSet { key, value, flags, cas },
@@ -302,6 +303,10 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         // Consul answers 500 for a session that does not exist.
         Reply::Refused(text) if matches!(lock, Some(Lock::Acquire(_))) && !text.contains(READ_ONLY_COPY) => {
             Err(Failure::internal(text))
+        }
+        Reply::Done(false) if is_delayed => {
+            call.edge.world.sleep(limits::SEMAPHORE_PAUSE).await;
+            Ok(reply::done(false))
         }
         reply => done(reply),
     }

@@ -126,6 +126,9 @@ fn of_data(edge: &Edge) -> Vec<Metric> {
             metrics.extend(server::activity(store.activity()).into_iter().chain(edge.traffic.writes()));
             metrics.extend(store.here(server::storage));
             metrics.extend(server::fitness(store.raft(), edge.relay.as_ref().map_or(0, |relay| relay.requests())));
+            let (help, conflicts) =
+                ("Settings and clocks in which the servers differ.", store.setting_conflicts().len());
+            metrics.push(Metric::one("quorate_setting_conflicts", help, Gauge(conflicts as u64)));
             metrics
         }
         Data::Elsewhere(carrier) => {

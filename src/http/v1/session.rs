@@ -97,6 +97,7 @@ pub async fn create(call: ServerCall, body: Body) -> Outcome {
     // An empty body means all defaults.
     let new = if body.is_empty() { NewSession::default() } else { body::json(&call, &body, Unknown::Ignored)? };
     let mut new = NewSession { exact: query.has("exact"), ..new };
+    let mut quota = quota(&call);
     if call.is_from_other_datacenter() && new.node.is_empty() {
         // The client's agent is no node here, so no check can tell whether the client lives.
         if !matches!(new.parsed_ttl(), Ok(Some(_)) | Err(_)) {
@@ -104,9 +105,10 @@ pub async fn create(call: ServerCall, body: Body) -> Outcome {
         }
         new.node = call.edge.identity.name.clone();
         new.node_checks.get_or_insert_default();
+        quota = Some(Quota::remote(call.caller.datacenter(), quota));
     }
     let request = call.request_id()?;
-    let alive = call.store.create_session(&call.caller, request, new, quota(&call)).await.map_err(not_created)?;
+    let alive = call.store.create_session(&call.caller, request, new, quota).await.map_err(not_created)?;
     let alive = alive.ok_or_else(|| {
         let text = "Too many sessions of this client (limits.sessions_per_client): destroy one, or wait until one ends";
         Failure::new(StatusCode::TOO_MANY_REQUESTS, text)

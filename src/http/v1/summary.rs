@@ -191,7 +191,7 @@ pub async fn keys(call: ServerCall) -> Outcome {
             }
         })
     };
-    let (headers, list) = look(&call, Scope::Prefix(Subject::Kv, prefix), keys).await?;
+    let (headers, list) = Box::pin(look(&call, Scope::Prefix(Subject::Kv, prefix), keys)).await?;
     Ok(answer(&call, headers, &list))
 }
 
@@ -221,7 +221,7 @@ pub async fn locks(call: ServerCall) -> Outcome {
             }
         })
     };
-    let (headers, mut list) = look(&call, Scope::Prefix(Subject::Lock, "".into()), locks).await?;
+    let (headers, mut list) = Box::pin(look(&call, Scope::Prefix(Subject::Lock, "".into()), locks)).await?;
     let sessions = list.rows.iter_mut().flat_map(|lock| lock.holder.iter_mut().chain(&mut lock.queue));
     with_leases(&call, sessions.collect()).await;
     Ok(answer(&call, headers, &list))

@@ -1,5 +1,8 @@
 //! The bodies of `/v1/operator/cluster`.
 
+use std::collections::BTreeMap;
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -38,4 +41,61 @@ pub struct ClusterSettings {
     pub enforce_agent_tokens: Option<bool>,
     pub lock_delay: Option<GoDuration>,
     pub quota_bytes: Option<u64>,
+}
+
+/// [`ClusterSettings`] with the settings of later versions.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct ClusterUpdate {
+    pub enforce_agent_tokens: Option<bool>,
+    pub lock_delay: Option<GoDuration>,
+    pub quota_bytes: Option<u64>,
+    /// `off` or `allow`. Only the configuration of a server makes it stricter.
+    #[serde(rename = "ACL", skip_serializing_if = "Option::is_none")]
+    pub acl: Option<String>,
+}
+
+/// A body about the cluster, with what its servers should agree on.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+#[non_exhaustive]
+pub struct WithAgreement<T> {
+    #[serde(flatten)]
+    pub base: T,
+    /// The access control that all servers enforce: `off`, `allow` or `deny`.
+    #[serde(rename = "ACL", default, skip_serializing_if = "Option::is_none")]
+    pub acl: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub setting_conflicts: Vec<SettingConflict>,
+}
+
+impl<T> WithAgreement<T> {
+    pub fn new(base: T, acl: Option<String>, setting_conflicts: Vec<SettingConflict>) -> Self {
+        WithAgreement { base, acl, setting_conflicts }
+    }
+}
+
+/// A setting in which servers differ.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+#[non_exhaustive]
+pub struct SettingConflict {
+    /// Its key in the configuration, or `clock`.
+    pub setting: String,
+    /// By the name of the server.
+    pub values: BTreeMap<String, String>,
+}
+
+impl SettingConflict {
+    pub fn new(setting: String, values: BTreeMap<String, String>) -> Self {
+        SettingConflict { setting, values }
+    }
+}
+
+impl fmt::Display for SettingConflict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let values = Vec::from_iter(self.values.iter().map(|(server, value)| format!("{server} has {value}")));
+        write!(f, "{}: {}", self.setting, values.join(", "))
+    }
 }

@@ -10,33 +10,75 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::Raft;
 use crate::secret::Secret;
-use crate::state::{Authority, AuthorityChange, Command, Root, Rotation, SETTINGS_VERSION};
+use crate::state::{Authority, AuthorityChange, Command, Root, Rotation, SETTINGS_VERSION, State};
 use crate::tls::ca::{Description, RootKey, Signer};
 use crate::tls::issue;
 use crate::world::World;
 
+/// What the authority needs next.
+#[derive(Debug, PartialEq, Eq)]
+enum Due {
+    /// For a cluster whose version cannot sign.
+    RootWithoutKey,
+    FirstRoot,
+    Rotation,
+    Pruning,
+}
+
+fn due(state: &State, now: u64) -> Option<Due> {
+    let (authority, can_sign) = (state.authority(), state.cluster_version() >= SETTINGS_VERSION);
+    match (authority.root(), authority.signer()) {
+        (None, _) if !can_sign => Some(Due::RootWithoutKey),
+        (_, None) if can_sign => Some(Due::FirstRoot),
+        (_, Some((root, _)))
+            if (is_ending(root, now) || is_premature(root, now)) && !names_root(&settings(authority)) =>
+        {
+            Some(Due::Rotation)
+        }
+        _ => authority.row().retired.iter().any(|retired| retired.until <= now).then_some(Due::Pruning),
+    }
+}
+
 /// Does what is due. After an error, the next attempt tries again.
-pub(super) async fn keep_root(world: &World, raft: &Raft, term: u64) -> Result<()> {
+pub(super) async fn keep_root(raft: &Raft, term: u64) -> Result<()> {
+    let world = &raft.world_with_cluster_time();
+    if due(&raft.view().state, now(world)).is_none() {
+        return Ok(());
+    }
+    // A new leader may know no clock but its own yet.
+    if !raft.compare_servers().await {
+        return Err(Error::Retry("no majority has told its time".into()));
+    }
     let view = raft.view();
     let (authority, now) = (view.state.authority(), now(world));
-    let can_sign = view.state.cluster_version() >= SETTINGS_VERSION;
-    let command = match (authority.root(), authority.signer()) {
-        (None, _) if !can_sign => Command::KeepRoot(first_root(world, authority)?.0.into()),
-        (_, None) if can_sign => {
+    let command = match due(&view.state, now) {
+        None => return Ok(()),
+        Some(Due::RootWithoutKey) => Command::KeepRoot(first_root(world, authority)?.0.into()),
+        Some(Due::FirstRoot) => {
             let (root, key) = first_root(world, authority)?;
             Command::InstallRoot { root: root.into(), key }
         }
-        (_, Some((root, _))) if is_ending(root, now) && !names_root(&settings(authority)) => {
-            tracing::info!("the root certificate ends soon, so a new one replaces it");
+        Some(Due::Rotation) => {
+            tracing::info!("the root certificate ends soon, or is not valid yet, so a new one replaces it");
             rotate(world, authority, false)?
         }
-        _ if authority.row().retired.iter().any(|retired| retired.until <= now) => {
-            Command::Authority(AuthorityChange::Prune { now }.into())
-        }
-        _ => return Ok(()),
+        Some(Due::Pruning) => Command::Authority(AuthorityChange::Prune { now }.into()),
     };
     drop(view);
     raft.propose_in(term, command).await.map(drop)
+}
+
+/// Whether the root was made with a clock that was far ahead.
+fn is_premature(root: &Root, now: u64) -> bool {
+    now >= limits::EARLIEST_TIME && root.not_before > now + limits::ROOT_TOO_EARLY.as_secs()
+}
+
+/// The root signed by the one before it, that one signed by the one before it, and so on, while they are valid. With
+/// them, a peer that knows only an earlier root accepts what this one signs.
+pub fn cross_signed(world: &World, authority: &Authority) -> Vec<String> {
+    let (chain, now) = (authority.row().cross_signed, now(world));
+    let certificates = chain.split("-----BEGIN").skip(1).map(|rest| format!("-----BEGIN{rest}"));
+    certificates.take_while(|pem| Description::of(pem).is_ok_and(|described| now < described.not_after)).collect()
 }
 
 fn now(world: &World) -> u64 {
@@ -130,7 +172,8 @@ fn rotation(world: &World, authority: &Authority, key: &RootKey, settings: &Sett
     let root = make_root(world, old.trust_domain, key, settings)?;
     // Agents get their certificates from the same root, and theirs have the default life.
     let longest = authority.row().longest_life.max(limits::LEAF_LIFE.as_secs()) + limits::ROOT_LEEWAY.as_secs();
-    let cross_signed = signer.cross_sign(world, &root.certificate, key)?;
+    let chain = [signer.cross_sign(world, &root.certificate, key)?].into_iter().chain(cross_signed(world, authority));
+    let cross_signed = chain.take(limits::CROSS_SIGNED_ROOTS).collect();
     Ok(Rotation { root, key: Secret(key.pem()?), cross_signed, retire_until: Some(now(world) + longest) })
 }
 

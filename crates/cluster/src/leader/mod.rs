@@ -31,7 +31,7 @@ use crate::limits;
 use crate::raft::{Duties, Observer, Raft, View};
 use crate::state::acl::Change;
 use crate::state::history::Bounds;
-use crate::state::{AutopilotConfig, Command, Touched, etcd};
+use crate::state::{AutopilotConfig, ClusterChange, Command, FACTS_VERSION, Touched, etcd};
 use crate::world::{Task, World};
 
 pub use autopilot::{Condition, Report};
@@ -197,7 +197,7 @@ async fn reconcile(inner: &Inner, term: u64, contact: &Contact) {
         if let Err(error) = keep_settings(inner, term).await {
             tracing::debug!(%error, "cannot write the settings of the cluster; trying again");
         }
-        if let Err(error) = authority::keep_root(world, raft, term).await {
+        if let Err(error) = authority::keep_root(raft, term).await {
             tracing::debug!(%error, "cannot write the root certificate; trying again");
         }
         tokio::select! {
@@ -238,6 +238,12 @@ async fn found_access(inner: &Inner, term: u64) -> Result<()> {
         Some(founded) if founded.is_missing(&inner.raft.view().state) => {
             // Tokens without a version would make a new cluster look like one of an earlier release.
             inner.raft.initialize_version(term).await?;
+            // No token may exist while a server could still be open.
+            if let Some(mode) =
+                inner.raft.configured_acl_mode().filter(|_| inner.raft.view().state.cluster_version() >= FACTS_VERSION)
+            {
+                inner.raft.propose_in(term, Command::Cluster(ClusterChange::RaiseAcl(mode))).await?;
+            }
             inner.raft.propose_in(term, Command::Acl(Box::new(founded.clone()))).await.map(drop)
         }
         _ => Ok(()),

@@ -54,7 +54,7 @@ pub(super) mod call {
         HandOver: super::Target => super::Nothing;
         Servers: super::Nothing => super::Servers;
         Ask: super::Question => super::Question;
-        Version: super::Nothing => super::Version;
+        Version: super::VersionRequest => super::Version;
         Role: super::RoleRequest => super::Role;
         ClusterVersion: super::Nothing => super::ClusterVersionResponse;
     }
@@ -87,7 +87,7 @@ stored! {
     Servers: "list of servers",
     Question: "question to a leader",
     Nothing: "empty message",
-    Version: "version",
+    VersionRequest: "version request",
     RoleRequest: "role request",
     ClusterVersionResponse: "supported cluster version",
 }
@@ -511,9 +511,40 @@ pub(super) struct Servers(pub Vec<super::Server>);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Question(pub Bytes);
 
-/// The version of quorate on a server.
+/// Earlier releases send [`Nothing`] instead, and read neither.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct VersionRequest {
+    pub profile: bool,
+}
+
+/// The version of quorate on a server, and its profile if that was asked for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Version(pub String);
+pub(super) struct Version {
+    pub text: String,
+    #[serde(default)]
+    pub profile: Option<Profile>,
+}
+
+impl Stored for Version {
+    const NAME: &'static str = "version";
+    const VERSION: u8 = 2;
+    const OLDEST: u8 = 1;
+    const GROWN: &'static [Grown] = &[Grown { name: "Version", until: 1, fields: 1 }];
+}
+
+/// What all servers should agree on.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Profile {
+    /// Its wall clock.
+    pub time: u64,
+    pub settings: super::SharedSettings,
+}
+
+impl Profile {
+    pub fn is_bounded(&self) -> bool {
+        self.settings.iter().map(|(key, value)| key.len() + value.len() + 1).sum::<usize>() <= limits::PROFILE_BYTES
+    }
+}
 
 /// The newest cluster version that a server supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -628,6 +659,12 @@ mod tests {
         let version =
             |unfit| codec::version(&seal(&Role { read_replica: true, unfit, stalled: false, fit_peers: 0 }).unwrap());
         assert_eq!((version(false), version(true)), (1, 2));
+    }
+
+    #[test]
+    fn a_version_without_a_profile_is_that_of_earlier_releases() {
+        let sealed = seal(&Version { text: "0.1".into(), profile: None }).unwrap();
+        assert_eq!((codec::version(&sealed), &sealed[5..]), (1, &b"\x030.1"[..]));
     }
 
     #[test]

@@ -15,7 +15,8 @@
 //! servers, `message.rs` has the messages, `network.rs` sends them, and `service.rs` answers them. `membership`
 //! changes the cluster. `duties.rs` has the other tasks of a leader. `integrity` stops a server with bad data.
 //! `fitness.rs` keeps a server with a lasting fault from leading, and `retention.rs` a slow one from filling the log.
-//! `upgrade.rs` raises the cluster version, and `recovery` continues without a majority.
+//! `upgrade.rs` raises the cluster version, and `recovery` continues without a majority. `profiles.rs` compares
+//! the settings and the clocks of the servers.
 
 mod backlog;
 mod campaign;
@@ -33,6 +34,7 @@ mod log_store;
 mod membership;
 mod message;
 mod network;
+mod profiles;
 mod reads;
 pub mod recovery;
 mod retention;
@@ -89,6 +91,8 @@ pub use membership::Server;
 pub use membership::cluster::{Cluster, read_id, write_id};
 pub use membership::join::Discovery;
 pub use membership::roster::{Contact, Roster};
+pub use profiles::SharedSettings;
+pub(crate) use profiles::acl_mode;
 pub use service::Service;
 pub use types::{Member, checkpoint_index};
 pub use view::{Observer, View};
@@ -135,6 +139,7 @@ struct Inner {
     leadership: Leadership,
     activity: Arc<Activity>,
     fitness: fitness::Fitness,
+    profiles: profiles::Profiles,
     /// Held while a snapshot is installed.
     installing: Arc<tokio::sync::Mutex<()>>,
     /// Prevents two changes of the membership at the same time, because each takes two steps.
@@ -221,6 +226,7 @@ impl Raft {
             leadership,
             activity,
             fitness: Default::default(),
+            profiles: Default::default(),
             installing: Arc::default(),
             membership: tokio::sync::Mutex::default(),
             duties: OnceLock::new(),
@@ -246,6 +252,7 @@ impl Raft {
             world.spawn(membership::join::run(self.clone())),
             world.spawn(integrity::recall::run(self.clone())),
             world.spawn(upgrade::run(self.clone())),
+            world.spawn(profiles::run(self.clone())),
         ];
         let _ = self.inner.tasks.set(tasks);
     }

@@ -130,7 +130,11 @@ impl rpc::Service for Service {
                 let Question(question) = call::Ask::decode_request(&body)?;
                 call::Ask::encode_response(&Question(self.raft()?.lead()?.answer(question).await?))
             }
-            Some(CallKind::Version) => call::Version::encode_response(&Version(VERSION.into())),
+            Some(CallKind::Version) => {
+                let wanted = call::Version::decode_request(&body).unwrap_or_default().profile;
+                let profile = if wanted { Some(self.raft()?.profile()) } else { None };
+                call::Version::encode_response(&Version { text: VERSION.into(), profile })
+            }
             Some(CallKind::Role) => {
                 let request = call::Role::decode_request(&body).unwrap_or_default();
                 call::Role::encode_response(&self.raft()?.role(request).await)

@@ -12,7 +12,7 @@ use super::types::Member;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::CallKind;
-use crate::state::{BASE_VERSION, ClusterChange, Command, STATE_FORMAT, State};
+use crate::state::{BASE_VERSION, ClusterChange, Command, FACTS_VERSION, STATE_FORMAT, State};
 
 /// Refuses what needs a newer cluster version than this state has.
 pub(super) fn require(state: &State, needed: u8) -> Result<()> {
@@ -43,6 +43,16 @@ impl Raft {
             }
             self.inner.world.sleep(limits::FORWARD_RETRY).await;
         }
+    }
+
+    /// Tells the state the time of a restore, and the cluster of its backup, if its version stores them.
+    pub(crate) async fn prepare_restore(&self, id: Uuid, cluster: Option<Uuid>) -> Result<()> {
+        let version = self.linearizable().await?.state.cluster_version().max(self.inner.links.cluster.first_version());
+        if version >= FACTS_VERSION {
+            let change = ClusterChange::PrepareRestore { id, time: self.time().0, cluster };
+            self.propose(None, Command::Cluster(change)).await?;
+        }
+        Ok(())
     }
 
     /// The newest cluster version that a server supports.

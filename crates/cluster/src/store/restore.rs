@@ -63,6 +63,7 @@ impl Store {
         self.inner.raft.require_version(version).await?;
         let (id, cluster) = (world.entropy.uuid(), meta.own.cluster);
         let foreign = self.inner.raft.cluster() != Some(cluster);
+        self.inner.raft.prepare_restore(id, Some(cluster)).await.map_err(unchanged)?;
         self.step(id, Stage::Begin { foreign }).await.map_err(unchanged)?;
         if let Err(why) = self.stage(id, chunks).await {
             // If this fails as well, the state gives the restore up by itself.

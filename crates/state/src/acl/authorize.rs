@@ -66,6 +66,9 @@ pub fn permit(state: &State, rights: &Rights, command: &Command) -> Result<(), D
         Command::Cluster(crate::state::ClusterChange::Configure { enforce_agent_tokens: Some(_), .. }) => {
             rights.demand(Resource::Acl, "", Write)
         }
+        Command::Cluster(crate::state::ClusterChange::LowerAcl(_) | crate::state::ClusterChange::RaiseAcl(_)) => {
+            rights.demand(Resource::Acl, "", Write)
+        }
         Command::AutopilotSet { .. } | Command::Cluster(_) | Command::Authority(_) => {
             rights.demand(Resource::Operator, "", Write)
         }

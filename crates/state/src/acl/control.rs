@@ -1,17 +1,18 @@
 //! Finds the rights of a token in the state, and creates the first policies and tokens.
 
 use std::fmt;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use uuid::Uuid;
 
 use super::compiled::Compiled;
-use super::secondary::Secondary;
+use super::secondary::{Resolution, Secondary, TokenResolver};
 use crate::acl::{Access, Authorizer, Bearer, Denied, Filtered, Resource, Rights, Rules};
 use crate::secret::Secret;
 use crate::state::acl::{ANONYMOUS, Change, Grants, INITIAL_TOKEN, MANAGEMENT, Policy, READ_ONLY, Token, TokenRow};
-use crate::state::{State, Subject};
+use crate::state::{AclMode, State, Subject};
 
 /// The rules of a policy that gives the same access to everything.
 fn everything(access: Access) -> String {
@@ -82,10 +83,22 @@ pub(super) fn token<'a>(state: &'a State, secret: &str) -> Option<(Uuid, &'a Tok
     found.map(|(accessor, row)| (accessor, &**row))
 }
 
-/// Finds the rights of tokens on a node.
+/// The cluster, as one of its servers sees it.
+pub trait ClusterView: fmt::Debug + Send + Sync {
+    /// [`State::acl_mode`] of this server's newest state.
+    fn acl_mode(&self) -> AclMode;
+
+    /// Whether this server has had the cluster's newest state at some moment since its start.
+    fn has_caught_up(&self) -> bool;
+
+    /// The time that the clocks of the servers agree on, in milliseconds since 1970.
+    fn time(&self) -> u64;
+}
+
+/// Finds the rights of tokens on a node. On a server, the stricter of its configuration and of the state counts.
 #[derive(Debug)]
 pub struct AccessControl {
-    /// `acl.enabled`. If it is false, everybody has all rights.
+    /// `acl.enabled`
     enabled: bool,
     /// `acl.default_policy`: the access if no policy matches.
     otherwise: Access,
@@ -102,6 +115,10 @@ pub struct AccessControl {
     checked: AtomicU64,
     /// Set on servers.
     pub(super) secondary: OnceLock<Secondary>,
+    /// The same.
+    cluster: OnceLock<Box<dyn ClusterView>>,
+    /// Set on servers of a secondary datacenter.
+    pub(super) resolver: OnceLock<Arc<dyn TokenResolver>>,
 }
 
 impl AccessControl {
@@ -118,12 +135,46 @@ impl AccessControl {
             compiled: Compiled::default(),
             checked: AtomicU64::new(0),
             secondary: OnceLock::new(),
+            cluster: OnceLock::new(),
+            resolver: OnceLock::new(),
         }
     }
 
     /// Access control that is off: everybody has all rights.
     pub fn off() -> AccessControl {
-        AccessControl { enabled: false, ..AccessControl::new(Access::Write, false, "") }
+        AccessControl::off_in("")
+    }
+
+    /// The same for a server, which still enforces the access control of its cluster.
+    pub fn off_in(datacenter: &str) -> AccessControl {
+        AccessControl { enabled: false, ..AccessControl::new(Access::Write, false, datacenter) }
+    }
+
+    /// Tells a server about its cluster.
+    pub fn join(&self, cluster: Box<dyn ClusterView>) {
+        let _ = self.cluster.set(cluster);
+    }
+
+    /// What the configuration of this node says.
+    pub fn configured_mode(&self) -> AclMode {
+        match (self.enabled, self.otherwise) {
+            (false, _) => AclMode::Off,
+            (true, Access::Deny) => AclMode::Deny,
+            (true, _) => AclMode::Allow,
+        }
+    }
+
+    /// What this node enforces.
+    pub fn mode(&self) -> AclMode {
+        match (self.configured_mode(), self.cluster.get()) {
+            (own, Some(cluster)) if own < AclMode::Deny => own.max(cluster.acl_mode()),
+            (own, _) => own,
+        }
+    }
+
+    /// The clock that ends tokens. 0 on a node that has none.
+    pub fn time(&self) -> u64 {
+        self.cluster.get().map_or(0, |cluster| cluster.time())
     }
 
     /// The same in a secondary datacenter, if there is a primary one.
@@ -132,7 +183,19 @@ impl AccessControl {
     }
 
     pub fn is_on(&self) -> bool {
+        self.enabled || self.mode() > AclMode::Off
+    }
+
+    pub fn is_on_in(&self, state: &State) -> bool {
+        self.enabled || state.acl_mode() > AclMode::Off
+    }
+
+    /// Whether a request needs a check. A server that is new, or has just started, may not know yet that its cluster has
+    /// access control. Then the state that answers the request decides.
+    pub fn may_be_on(&self) -> bool {
+        // In this order, because the server can catch up in between.
         self.enabled
+            || self.cluster.get().is_some_and(|cluster| !cluster.has_caught_up() || cluster.acl_mode() > AclMode::Off)
     }
 
     /// The rights of the token with this secret. An empty secret means the anonymous token.
@@ -140,24 +203,45 @@ impl AccessControl {
     /// # Errors
     /// No token has this secret, or the token has expired.
     pub fn rights(&self, state: &State, secret: &str) -> Result<Rights, UnknownToken> {
-        if !self.enabled {
+        if !self.is_on_in(state) {
             return Ok(self.everything.clone());
+        }
+        let otherwise = if state.acl_mode() == AclMode::Deny { Access::Deny } else { self.otherwise };
+        if let Some(Resolution { rights, .. }) = self.resolver_for(state, secret).and_then(|it| it.cached(secret)) {
+            return rights.map(|rights| rights.with_default(otherwise)).ok_or(UnknownToken);
         }
         let borne = token(state, secret);
         if let Some(rights) = self.secondary.get().and_then(|secondary| secondary.down_rights(state, borne)) {
             return Ok(rights);
         }
         let Some((accessor, row)) = borne else {
-            let anonymous = secret.is_empty().then(|| Rights::new(Bearer::Anonymous, Rules::default(), self.otherwise));
+            let anonymous = secret.is_empty().then(|| Rights::new(Bearer::Anonymous, Rules::default(), otherwise));
             return anonymous.ok_or(UnknownToken);
         };
-        if row.until.is_some_and(|until| until <= state.log_time()) {
+        if row.has_expired(state, || self.time()) {
             return Err(UnknownToken);
         }
         self.check_policies(state, state.index_of(Subject::Acl));
         let bearer = if accessor == ANONYMOUS { Bearer::Anonymous } else { Bearer::Token(accessor) };
         let rules = self.compiled.rules(state.acl(), accessor, &row.token.grants, &self.datacenter);
-        Ok(Rights::sharing(bearer, rules, self.otherwise))
+        Ok(Rights::sharing(bearer, rules, otherwise))
+    }
+
+    /// The longest time for which a token can go on working. `None` if it does not expire.
+    pub fn life(&self, state: &State, secret: &str) -> Option<Duration> {
+        match self.resolver_for(state, secret).and_then(|resolver| resolver.cached(secret)) {
+            Some(resolution) => resolution.life,
+            None => token(state, secret)?.1.life(state, || self.time()),
+        }
+    }
+
+    /// The rights that a global token has in another datacenter, which sets their default itself.
+    pub fn rights_in(&self, datacenter: &str, state: &State, secret: &str) -> Option<Rights> {
+        let is_valid = |row: &TokenRow| !row.token.local && !row.has_expired(state, || self.time());
+        let (accessor, row) = token(state, secret).filter(|(_, row)| is_valid(row))?;
+        let bearer = if accessor == ANONYMOUS { Bearer::Anonymous } else { Bearer::Token(accessor) };
+        let rules = self.compiled.rules(state.acl(), accessor, &row.token.grants, datacenter);
+        Some(Rights::sharing(bearer, rules, Access::Deny))
     }
 
     /// What the owner of a token may see of this state.
@@ -165,7 +249,7 @@ impl AccessControl {
     /// # Errors
     /// As [`AccessControl::rights`].
     pub fn authorizer(&self, state: &State, secret: &str, filtered: &Filtered) -> Result<Authorizer, UnknownToken> {
-        Ok(match self.enabled {
+        Ok(match self.is_on_in(state) {
             true => Authorizer::new(self.rights(state, secret)?, filtered.clone()),
             false => Authorizer::open_with(self.everything.clone(), filtered.clone()),
         })

@@ -22,9 +22,9 @@ mod tests;
 
 pub use authorize::{PROXY, guarding, permit, permit_on_node, refused_parts, reserved_for};
 pub use authorizer::{Authorizer, Filtered, Right};
-pub use control::{AccessControl, DownPolicy, UnknownToken, founded, manager};
+pub use control::{AccessControl, ClusterView, DownPolicy, UnknownToken, founded, manager};
 pub use purpose::{Named, Purpose};
 pub use rights::{Access, Bearer, Denied, Resource, Rights};
 pub use rules::Rules;
-pub use secondary::Primary;
+pub use secondary::{Primary, Resolution, TokenResolver};
 pub(crate) use stored::with_prefixes;

@@ -142,6 +142,11 @@ impl Rights {
         Rights(Arc::new(Held { bearer, rules, otherwise }))
     }
 
+    /// The same rules with another default.
+    pub(super) fn with_default(&self, otherwise: Access) -> Rights {
+        Rights::sharing(self.0.bearer.clone(), self.0.rules.clone(), otherwise)
+    }
+
     /// All rights, as without access control.
     pub fn everything() -> Rights {
         Rights::new(Bearer::Anonymous, Rules::one(Resource::Acl, "", Access::Write), Access::Write)

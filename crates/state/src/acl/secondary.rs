@@ -1,20 +1,24 @@
 //! Rights in a secondary datacenter, whose tokens are a copy of those of the primary one (D4).
 //!
 //! With token replication the copy always counts. Without it, the copy counts while the primary datacenter has recently
-//! confirmed it, and `acl.down_policy` decides otherwise.
+//! confirmed it, and `acl.down_policy` decides otherwise. A datacenter that gets no copy asks the primary one about each
+//! token.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use uuid::Uuid;
 
 use super::control::token;
 use super::{Access, AccessControl, Bearer, DownPolicy, Rights, Rules};
+use crate::error::Result;
 use crate::limits;
 use crate::state::State;
-use crate::state::acl::TokenRow;
+use crate::state::acl::{ANONYMOUS, TokenRow};
+use crate::state::replica::Dataset;
 use crate::sync::{Mutex, PoisonError};
 
 /// The primary datacenter, as a server of a secondary one sees it.
@@ -27,6 +31,30 @@ pub trait Primary: Debug + Send + Sync {
 
     /// Waits for a short time, until this server has all changes that the primary datacenter has now.
     fn catch_up(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>>;
+}
+
+/// What another node has said about a token.
+#[derive(Debug, Clone)]
+pub struct Resolution {
+    /// `None` if no token has the secret.
+    pub rights: Option<Rights>,
+    /// How much longer the token works at most. `None` if it does not expire.
+    pub life: Option<Duration>,
+}
+
+impl From<Option<Rights>> for Resolution {
+    fn from(rights: Option<Rights>) -> Resolution {
+        Resolution { rights, life: None }
+    }
+}
+
+/// Asks the primary datacenter about single tokens, and caches its answers.
+pub trait TokenResolver: Debug + Send + Sync {
+    /// The last answer.
+    fn cached(&self, secret: &str) -> Option<Resolution>;
+
+    /// Waits until the cache has an answer that counts.
+    fn resolve<'a>(&'a self, secret: &'a str) -> Pin<Box<dyn Future<Output = Result<()>> + Send + 'a>>;
 }
 
 #[derive(Debug)]
@@ -69,6 +97,20 @@ impl AccessControl {
         let _ = self.secondary.set(Secondary { primary, down_policy, used: Mutex::default() });
     }
 
+    /// Tells a server where to ask while it gets no copy.
+    pub fn resolve_with(&self, resolver: Arc<dyn TokenResolver>) {
+        let _ = self.resolver.set(resolver);
+    }
+
+    /// The resolver, if the primary datacenter decides about this token. A datacenter with tokens of its own does not
+    /// take those of another one.
+    pub fn resolver_for(&self, state: &State, secret: &str) -> Option<&Arc<dyn TokenResolver>> {
+        let resolver = self.resolver.get().filter(|_| state.replicas().acl().is_none())?;
+        let is_own = token(state, secret).is_some_and(|(accessor, _)| accessor != ANONYMOUS);
+        let is_needed = || self.primary_refuses() || resolver.cached(secret).is_some();
+        (!is_own && !state.has_own(&Dataset::Acl) && is_needed()).then_some(resolver)
+    }
+
     /// The primary datacenter, if this server copies its tokens.
     pub fn followed(&self, state: &State) -> Option<Arc<dyn Primary>> {
         self.secondary.get().filter(|_| state.replicas().acl().is_some()).map(|secondary| secondary.primary.clone())
@@ -79,11 +121,12 @@ impl AccessControl {
         self.secondary.get().is_some_and(|secondary| secondary.primary.refuses())
     }
 
-    /// Whether the copy must be brought up to date before it decides about a token, which may be new.
+    /// Whether the primary datacenter must be asked before this server decides about a token, which may be new.
     pub fn needs_primary(&self, state: &State, secret: &str) -> bool {
-        self.secondary.get().filter(|_| state.replicas().acl().is_some()).is_some_and(|secondary| {
-            let token = token(state, secret);
-            (token.is_none() && !secret.is_empty()) || secondary.down_rights(state, token).is_some()
-        })
+        self.resolver_for(state, secret).is_some()
+            || self.secondary.get().filter(|_| state.replicas().acl().is_some()).is_some_and(|secondary| {
+                let token = token(state, secret);
+                (token.is_none() && !secret.is_empty()) || secondary.down_rights(state, token).is_some()
+            })
     }
 }

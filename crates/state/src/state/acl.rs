@@ -22,8 +22,10 @@ pub use extension::{Extension, Owner, TemplatedPolicy};
 pub use login::{AuthMethod, BindingRule, Indexed};
 
 use super::catalog::node_key;
+use super::lifecycle::Restoring;
 use super::session::key_of;
 use super::table::{self, Row, Table};
+use super::tables::keeps_acl;
 use super::{BASE_VERSION, Key, LogTime, SETTINGS_VERSION, State, Step, Subject};
 use crate::codec::Stored;
 use crate::error::{Error, Result};
@@ -79,7 +81,7 @@ pub struct Token {
     pub local: bool,
     /// The time of creation in milliseconds since 1970, for people.
     pub created: u64,
-    /// The time of expiry in milliseconds since 1970, for people. [`TokenRow::until`] decides.
+    /// The time of expiry in milliseconds since 1970. It is refused from then on, and deleted at [`TokenRow::until`].
     pub ends: Option<u64>,
 }
 
@@ -131,6 +133,27 @@ pub struct RoleRow {
     pub role: Role,
     pub create_index: u64,
     pub modify_index: u64,
+}
+
+impl TokenRow {
+    /// Whether it has expired, by the log time of a state or by a clock in milliseconds since 1970.
+    pub fn has_expired(&self, state: &State, now: impl FnOnce() -> u64) -> bool {
+        self.life(state, now) == Some(Duration::ZERO)
+    }
+
+    /// The longest time that it can have left. Log time stands still without entries, and a clock can be behind, so
+    /// either of them ends it.
+    pub fn life(&self, state: &State, now: impl FnOnce() -> u64) -> Option<Duration> {
+        let by_log = self.until?.0.saturating_sub(state.log_time.0);
+        Some(Duration::from_millis(self.token.ends.map_or(by_log, |ends| by_log.min(ends.saturating_sub(now())))))
+    }
+
+    /// A restored token keeps the log time that it had left.
+    pub(super) fn restored(&self, at: &Restoring<'_>) -> Option<TokenRow> {
+        let then = if keeps_acl(at) { at.own.log_time } else { at.backup.log_time };
+        let until = self.until.map(|until| at.now + Duration::from_millis(until.0.saturating_sub(then.0)));
+        Some(TokenRow { until, create_index: at.revision, modify_index: at.revision, ..self.clone() })
+    }
 }
 
 impl Stored for TokenRow {
@@ -401,25 +424,6 @@ impl Acl {
     fn remove_role(&mut self, id: Uuid) -> bool {
         let old = self.roles.remove(id.as_bytes());
         old.map(|old| self.role_names.remove(&node_key(&old.role.name))).is_some()
-    }
-
-    /// The rows after a backup is restored at this revision. All rows get this revision, and tokens keep their
-    /// remaining time.
-    pub(super) fn renewed(&self, revision: u64, then: LogTime, now: LogTime) -> Acl {
-        let mut renewed = Acl { extensions: self.extensions.clone(), ..Acl::default() };
-        self.renew_login(&mut renewed, revision);
-        let (create_index, modify_index) = (revision, revision);
-        for (key, row) in self.tokens.prefix(b"", None) {
-            let until = row.until.map(|until| now + Duration::from_millis(until.0.saturating_sub(then.0)));
-            renewed.load_token(key.clone(), TokenRow { until, create_index, modify_index, ..(**row).clone() });
-        }
-        for (key, row) in self.policies.prefix(b"", None) {
-            renewed.load_policy(key.clone(), PolicyRow { create_index, modify_index, ..(**row).clone() });
-        }
-        for (key, row) in self.roles.prefix(b"", None) {
-            renewed.load_role(key.clone(), RoleRow { create_index, modify_index, ..(**row).clone() });
-        }
-        renewed
     }
 
     /// Refuses too many links, and links to missing policies or roles.

@@ -6,6 +6,7 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::lifecycle::Restoring;
 use super::table::{self, Row, Table};
 use super::{Key, Step, Subject};
 use crate::codec::Stored;
@@ -69,7 +70,7 @@ pub struct AuthorityRow {
     pub configuration: Secret,
     /// The revisions that have set the configuration first and last.
     pub indexes: (u64, u64),
-    /// The root, signed by the one before it, in PEM. Empty if there is none.
+    /// The root, signed by the one before it, in PEM. Then that one, signed by the one before it, and so on.
     pub cross_signed: String,
     /// The oldest first.
     pub retired: Vec<RetiredRoot>,
@@ -83,6 +84,13 @@ pub struct RetiredRoot {
     pub row: RootRow,
     /// When its last certificate has expired, in seconds since 1970.
     pub until: u64,
+}
+
+impl AuthorityRow {
+    pub(super) fn restored(&self, at: &Restoring<'_>) -> Option<AuthorityRow> {
+        let indexes = if self.indexes.0 > 0 { (at.revision, at.revision) } else { self.indexes };
+        Some(AuthorityRow { indexes, ..self.clone() })
+    }
 }
 
 impl Stored for AuthorityRow {
@@ -199,20 +207,6 @@ impl Authority {
         self.roots.remove(b"");
         self.keys.insert(Key::from(""), RootKey(key.clone()));
         self.keep(root, step)
-    }
-
-    /// After a restore at this revision. Agents may have certificates of a root that can sign, so that one is preferred.
-    pub(super) fn restored(&self, backup: &Authority, revision: u64) -> Authority {
-        let keeps_own = backup.root().is_none() || (backup.signer().is_none() && self.signer().is_some());
-        let mut restored = if keeps_own { self } else { backup }.clone();
-        if let Some(row) = restored.root().cloned() {
-            restored.load(Key::from(""), RootRow { create_index: revision, ..row });
-        }
-        if let mut row @ AuthorityRow { indexes: (1.., _), .. } = restored.row() {
-            row.indexes = (revision, revision);
-            restored.rows.insert(Key::from(""), row);
-        }
-        restored
     }
 
     /// Stores a root if there is none yet. If two leaders have each made one, the first one stays.

@@ -74,13 +74,4 @@ impl Autopilot {
     pub(super) fn load(&mut self, key: Key, row: AutopilotRow) {
         self.rows.insert(key, row);
     }
-
-    /// The settings after a restore at this revision. They come from the backup, or stay the same if it has none.
-    pub(super) fn restored(&self, backup: &Autopilot, revision: u64) -> Autopilot {
-        let mut restored = Autopilot::default();
-        if let Some(row) = backup.config().or(self.config()) {
-            restored.load(Key::from(""), AutopilotRow { create_index: revision, modify_index: revision, ..*row });
-        }
-        restored
-    }
 }

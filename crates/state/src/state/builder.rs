@@ -4,8 +4,10 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use super::kv::check_key;
+use super::lifecycle::Import;
 use super::session::key_of;
-use super::{Command, Holder, Key, KvRow, Reply, STATE_FORMAT, Session, SessionRow, State, Subject};
+use super::tables::TABLES;
+use super::{Command, Holder, Key, KvRow, Reply, SETTINGS_VERSION, Session, SessionRow, State, Subject};
 use crate::limits::MAX_VALUE_CEILING;
 
 pub(crate) struct Builder(State);
@@ -13,7 +15,8 @@ pub(crate) struct Builder(State);
 impl Default for Builder {
     fn default() -> Self {
         let mut state = State::default();
-        state.upgrade(STATE_FORMAT, true);
+        // The first version that has all imported tables.
+        state.upgrade(SETTINGS_VERSION, true);
         state.cluster.iter_mut().for_each(|cluster| cluster.quota = 0);
         Builder(state)
     }
@@ -66,6 +69,10 @@ impl Builder {
     /// `index` is the highest that a client can have seen.
     pub fn finish(mut self, index: u64) -> State {
         self.0.revision = self.0.revision.max(index);
-        self.0.backup()
+        let backup = self.0.backup();
+        for table in TABLES.iter().filter(|table| table.decisions().import == Import::Skipped) {
+            debug_assert_eq!(table.bytes(&backup), 0, "table {} is not declared as imported", table.id());
+        }
+        backup
     }
 }

@@ -1,11 +1,14 @@
 //! The storage quota: once the data has reached it, commands that add more are refused.
 //!
 //! A full cluster must stay usable, and able to become smaller. So the quota never refuses deletions, sessions, locks,
-//! results of checks, tokens, intentions, the registration of members, a restore or a replica.
+//! semaphores, results of checks, maintenance, intentions, the registration of members, a restore or a replica. For all
+//! other commands, the declaration of the tables that they add to decides ([`AtQuota`]).
 
+use super::lifecycle::AtQuota;
 use super::session::SERF_HEALTH;
+use super::tables::TABLES;
 use super::txn::{KvVerb, Operation};
-use super::{Command, Reply, State, Step};
+use super::{Command, FACTS_VERSION, Reply, State, Step};
 use crate::error::{Error, Result};
 use crate::limits::LOCK_VALUE_ABOVE_QUOTA;
 
@@ -22,14 +25,40 @@ impl State {
     pub(super) fn dispatch_within_quota(&mut self, command: &Command, step: &mut Step<'_>) -> Result<Reply> {
         let quota = self.storage_quota().filter(|_| self.counts_against_quota(command));
         let full = quota.map(|quota| (self.stored_bytes(), quota)).filter(|(bytes, quota)| bytes >= quota);
-        let Some((bytes, quota)) = full else { return self.dispatch(command, step) };
+        let Some((bytes, quota)) = full.filter(|_| !self.is_exempt(command)) else {
+            return self.dispatch(command, step);
+        };
+        let (refused, reserved) = (self.bytes_of(AtQuota::Refused), self.bytes_of(AtQuota::Reserved));
+        let fits = |state: &State| match state.cluster_version() {
+            ..FACTS_VERSION => state.stored_bytes() <= bytes,
+            _ if reserved < quota => state.bytes_of(AtQuota::Refused) <= refused,
+            _ => state.bytes_of(AtQuota::Refused) + state.bytes_of(AtQuota::Reserved) <= refused + reserved,
+        };
         self.all_or_nothing(step, |state, step| match state.dispatch(command, step)? {
-            reply if state.stored_bytes() <= bytes => Ok(reply),
+            reply if fits(state) => Ok(reply),
             _ => Err(Error::Request(format!(
                 "{QUOTA_EXCEEDED}: the cluster stores {bytes} bytes, and its quota is {quota}. Delete data, or raise the \
                  quota with quorate operator cluster set -quota-bytes"
             ))),
         })
+    }
+
+    fn bytes_of(&self, rule: AtQuota) -> u64 {
+        TABLES.iter().filter(|table| table.decisions().quota == rule).map(|table| table.bytes(self)).sum()
+    }
+
+    /// Whether it changes the holders of a semaphore, or begins a maintenance.
+    fn is_exempt(&self, command: &Command) -> bool {
+        let is_maintenance = |id: &str| id == "_node_maintenance" || id.starts_with("_service_maintenance:");
+        match command {
+            Command::KvSet { key, value, cas: Some(_), .. } => self.is_list_of_holders(key, value),
+            Command::Register(all) if self.cluster_version() >= FACTS_VERSION => {
+                let is_known = |id: &str| self.catalog.check(&all.node.name, id).is_some();
+                all.service.as_ref().is_none_or(|service| self.catalog.service(&all.node.name, &service.id).is_some())
+                    && all.checks.iter().all(|check| is_maintenance(&check.id) || is_known(&check.id))
+            }
+            _ => false,
+        }
     }
 
     fn counts_against_quota(&self, command: &Command) -> bool {

@@ -7,9 +7,11 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 use super::digest::RowHash;
-use super::{Key, STATE_FORMAT, State, Step, Subject};
+use super::facts::{Facts, RestoreOrigin};
+use super::{AclMode, Key, STATE_FORMAT, State, Step, Subject};
 use crate::error::{Error, Result};
 use crate::limits::MAX_RECOVERY_DELAY;
 
@@ -17,6 +19,8 @@ use crate::limits::MAX_RECOVERY_DELAY;
 pub const BASE_VERSION: u8 = 7;
 /// The first version that a cluster stores.
 pub const SETTINGS_VERSION: u8 = 8;
+/// The first version that stores its access control and the lineages of copies, and that knows semaphores.
+pub const FACTS_VERSION: u8 = 9;
 
 /// A change of the cluster as a whole. Add new changes at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,6 +40,32 @@ pub enum ClusterChange {
         /// The storage quota in bytes. 0 for none.
         quota: Option<u64>,
     },
+    /// Makes access control at least this strict. A server proposes what its configuration says.
+    RaiseAcl(AclMode),
+    /// Makes access control at most this strict. Only an operator does that.
+    LowerAcl(AclMode),
+    /// Precedes the steps of a restore.
+    PrepareRestore {
+        id: Uuid,
+        /// In milliseconds since 1970.
+        time: u64,
+        /// The cluster that has made the backup.
+        cluster: Option<Uuid>,
+    },
+}
+
+impl ClusterChange {
+    /// See [`Command::first_version`](super::Command::first_version).
+    pub(super) fn first_version(self) -> u8 {
+        match self {
+            // The leader has asked all servers.
+            ClusterChange::Upgrade { .. } => BASE_VERSION,
+            ClusterChange::Configure { .. } => SETTINGS_VERSION,
+            ClusterChange::RaiseAcl(_) | ClusterChange::LowerAcl(_) | ClusterChange::PrepareRestore { .. } => {
+                FACTS_VERSION
+            }
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,6 +109,11 @@ impl State {
     pub(super) fn change_cluster(&mut self, change: ClusterChange, step: &mut Step<'_>) -> Result<bool> {
         match change {
             ClusterChange::Upgrade { version, new } => self.upgrade(version, new),
+            ClusterChange::RaiseAcl(mode) => self.set_acl_mode(mode.max(self.acl_mode()), step)?,
+            ClusterChange::LowerAcl(mode) => self.set_acl_mode(mode.min(self.acl_mode()), step)?,
+            ClusterChange::PrepareRestore { id, time, cluster } => {
+                self.set_facts(Facts { restore: Some(RestoreOrigin { id, time, cluster }), ..self.facts() })?;
+            }
             ClusterChange::Configure { enforce_agent_tokens, lock_delay, quota } => {
                 let Some(cluster) = &mut self.cluster else {
                     return Err(Error::Request(format!("these settings need cluster version {SETTINGS_VERSION}")));

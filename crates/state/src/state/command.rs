@@ -264,14 +264,11 @@ impl Command {
             | Command::Places { .. }
             | Command::SessionCreateWithin { .. } => BASE_VERSION,
             Command::Acl(change) => change.first_version(),
-            // The leader has asked all servers.
-            Command::Cluster(ClusterChange::Upgrade { .. }) => BASE_VERSION,
-            Command::Cluster(ClusterChange::Configure { .. })
-            | Command::Replica { .. }
-            | Command::InstallRoot { .. }
-            | Command::Authority(_)
-            | Command::Config(_)
-            | Command::Etcd(_) => SETTINGS_VERSION,
+            Command::Cluster(change) => change.first_version(),
+            Command::Replica { change, .. } => change.first_version(),
+            Command::InstallRoot { .. } | Command::Authority(_) | Command::Config(_) | Command::Etcd(_) => {
+                SETTINGS_VERSION
+            }
         }
     }
 }

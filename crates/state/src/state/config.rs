@@ -39,8 +39,8 @@ impl From<&ConfigEntry> for StoredEntry {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ConfigRow {
     pub entry: StoredEntry,
-    create_index: u64,
-    modify_index: u64,
+    pub create_index: u64,
+    pub modify_index: u64,
 }
 
 impl Stored for ConfigRow {
@@ -165,16 +165,6 @@ impl ConfigTable {
             .extend((entry.kind == SERVICE_INTENTIONS).then(|| (entry.name.to_ascii_lowercase(), entry.name.clone())));
         self.parsed.insert(key.clone(), Arc::new(Parsed { entry, indexes, intentions }));
         self.rows.insert(key, row);
-    }
-
-    /// The entries of a backup, restored at a revision.
-    pub(super) fn renewed(&self, revision: u64) -> ConfigTable {
-        let mut renewed = ConfigTable::default();
-        for (key, row) in self.rows.prefix(b"", None) {
-            let row = ConfigRow { entry: row.entry.clone(), create_index: revision, modify_index: revision };
-            renewed.load(key.clone(), row);
-        }
-        renewed
     }
 
     /// The caller undoes a change that is refused.

@@ -6,6 +6,7 @@
 //!
 //! Start at [`Command`], the list of all changes. Then read `kv.rs`, and one script in `testscripts/`. All data is
 //! rows in tables (`table.rs`), so one piece of code stores, sends and compares them (`stored.rs`, `digest.rs`).
+//! `tables.rs` declares each table, and what backups, restores and the other procedures do with it.
 
 pub mod acl;
 mod authority;
@@ -16,13 +17,16 @@ pub mod catalog;
 mod cluster;
 mod command;
 pub mod config;
+mod declared;
 mod delays;
 mod digest;
 pub mod etcd;
+mod facts;
 pub mod history;
 mod invariants;
 mod key;
 mod kv;
+mod lifecycle;
 pub mod query;
 mod queue;
 mod quota;
@@ -30,10 +34,12 @@ mod recovery;
 pub mod replica;
 mod requests;
 pub mod restore;
+mod semaphore;
 pub mod session;
 mod stored;
 mod subject;
 mod table;
+mod tables;
 mod tombstones;
 mod tree;
 pub mod txn;
@@ -48,9 +54,10 @@ pub(crate) use builder::Builder;
 pub use capacity::QUOTA_EXCEEDED;
 pub use catalog::Catalog;
 pub use cluster::ClusterChange;
-pub use cluster::{BASE_VERSION, SETTINGS_VERSION};
+pub use cluster::{BASE_VERSION, FACTS_VERSION, SETTINGS_VERSION};
 pub use command::{Command, Entry, GROWN, LogTime, Origin, Registration, Reply, RequestId, Response};
 pub use digest::Digest;
+pub use facts::AclMode;
 pub use history::{Change, History};
 pub use key::Key;
 pub use kv::{Holder, KvRow, KvTable};
@@ -97,6 +104,8 @@ pub struct State {
     staging: restore::Staging,
     /// `None` in a cluster of [`BASE_VERSION`].
     cluster: Option<cluster::ClusterSettings>,
+    /// At most one row, with the empty key.
+    facts: table::Table<facts::Facts>,
 }
 
 /// A changed row, for the reads that wait for it.
@@ -233,6 +242,7 @@ impl State {
         }
         self.check_writable(command)?;
         let done = match command {
+            Command::KvSet { key, value, cas: Some(_), .. } if self.takes_delayed_slot(key, value, step.time) => false,
             Command::KvSet { key, value, flags, cas } => self.kv.set(key, value, *flags, *cas, step)?,
             Command::KvDelete { key, cas } => self.kv.delete(key, *cas, step)?,
             Command::KvDeleteTree { prefix } => self.kv.delete_tree(prefix, step)?,
@@ -267,7 +277,7 @@ impl State {
                 if current != Some(*fence) {
                     return Ok(Reply::FencedOff { current });
                 }
-                self.kv.write(key, verb, step)?
+                self.write_key(key, verb, step)?
             }
             Command::LockQueue { lock, session, wait } => return self.queue_for(lock, *session, *wait, step),
             Command::LockCallOff { lock, session, asked } => self.call_off(lock, *session, *asked, step),

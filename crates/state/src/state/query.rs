@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::catalog::node_key;
+use super::lifecycle::Restoring;
 use super::session::key_of;
 use super::table::{self, Row, Table};
 use super::{Key, Reply, State, Step, Subject};
@@ -103,15 +104,13 @@ impl QueryTable {
         }
         Some(old)
     }
+}
 
-    /// The queries of a backup, restored at a revision. Those of sessions are missing, because the sessions have ended.
-    pub(super) fn renewed(&self, revision: u64) -> QueryTable {
-        let mut renewed = QueryTable::default();
-        for (key, row) in self.rows.prefix(b"", None).filter(|(_, row)| row.query.session.is_none()) {
-            let row = QueryRow { create_index: revision, modify_index: revision, ..(**row).clone() };
-            renewed.load(key.clone(), row);
-        }
-        renewed
+impl QueryRow {
+    /// A query that depends on a session ends with it.
+    pub(super) fn restored(&self, at: &Restoring<'_>) -> Option<QueryRow> {
+        let row = || QueryRow { create_index: at.revision, modify_index: at.revision, ..self.clone() };
+        self.query.session.is_none().then(row)
     }
 }
 

@@ -22,6 +22,18 @@ pub struct Quota {
     pub sessions: u32,
 }
 
+/// The beginning of the name of a client in another datacenter. No node and no address has it.
+const REMOTE: char = '\0';
+
+impl Quota {
+    /// For a session of a client in another datacenter. Its node is only the server that has answered, so the session
+    /// does not end with that node.
+    pub fn remote(datacenter: &str, quota: Option<Quota>) -> Quota {
+        let (client, sessions) = quota.map_or((String::new(), u32::MAX), |quota| (quota.client, quota.sessions));
+        Quota { client: format!("{REMOTE}{datacenter}/{client}"), sessions }
+    }
+}
+
 /// The client that created a session. The key of the row is the id of the session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Owner {
@@ -48,6 +60,11 @@ impl Owners {
     pub fn load(&mut self, key: Key, row: Owner) {
         *self.counts.entry(row.client.clone()).or_default() += 1;
         self.rows.insert(key, row);
+    }
+
+    /// Whether the session was created with [`Quota::remote`].
+    pub fn is_remote(&self, session: Uuid) -> bool {
+        self.rows.get(session.as_bytes()).is_some_and(|owner| owner.client.starts_with(REMOTE))
     }
 
     pub fn remove(&mut self, session: Uuid) {

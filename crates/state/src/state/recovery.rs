@@ -6,7 +6,10 @@
 
 use std::time::Duration;
 
+use uuid::Uuid;
+
 use super::cluster::SETTINGS_VERSION;
+use super::facts::RestoreOrigin;
 use super::{Key, LogTime, State, Step, Subject};
 use crate::error::Result;
 use crate::limits::MIN_RECOVERY_DELAY;
@@ -24,11 +27,20 @@ impl State {
     /// # Errors
     /// If no indexes are left.
     pub fn recover(&mut self) -> Result<()> {
+        self.recover_at(0)
+    }
+
+    /// The same at a time, in milliseconds since 1970. A later recovery from the same data then gives out higher fences.
+    ///
+    /// # Errors
+    /// If no indexes are left.
+    pub fn recover_at(&mut self, time: u64) -> Result<()> {
         let (delay, mut touched) = (self.recovery_delay(), Vec::new());
         let mut step = Step::new(self.revision + 1, 0, self.log_time, &mut touched);
-        self.replace(&self.backup(), true, &mut step)?;
+        let origin = RestoreOrigin { id: Uuid::nil(), time, cluster: None };
+        self.replace(&self.backup(), true, Some(origin), &mut step)?;
         self.revision = step.revision;
-        (self.staging, self.delays) = Default::default();
+        self.delays = Default::default();
         // An older server would not know the delay.
         self.upgrade(SETTINGS_VERSION, false);
         self.delay_all_locks(delay, &mut step);

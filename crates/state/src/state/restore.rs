@@ -10,7 +10,7 @@
 //! From the seal on, no lease is renewed ([`State::is_sealed`]). The switch comes after the seal, so its delays are
 //! longer than any lease.
 //!
-//! Start at [`Stage`], then read `State::switch`.
+//! Start at [`Stage`], then read `State::replace`.
 
 use std::fmt;
 use std::time::Duration;
@@ -19,19 +19,20 @@ use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, de};
 use uuid::Uuid;
 
-use super::catalog::Catalog;
-use super::delays::Delays;
 use super::digest::RowHash;
+use super::facts::RestoreOrigin;
 use super::kv::{KvRow, KvTable};
+use super::lifecycle::Restoring;
 use super::session::Behavior;
 use super::subject::Indexes;
 use super::table::{self, Row, Table};
-use super::{Key, Loader, LogTime, Reply, State, Step, StoredRow, Subject};
+use super::tables::TABLES;
+use super::{Key, Loader, LogTime, Reply, State, Step, StoredRow, Subject, semaphore};
 use crate::codec::{self, Stored};
 use crate::error::{Error, Result};
 use crate::limits::{
-    FOREIGN_JUMP, MAX_CHECKPOINT_KEY, MAX_RESTORE, MAX_REVISION, RESTORE_PART, RESTORE_PART_ROWS, RESTORE_PATIENCE,
-    SEAL_PATIENCE,
+    FOREIGN_JUMP, JUMP_PER_MILLISECOND, JUMP_TIMES, MAX_CHECKPOINT_KEY, MAX_RESTORE, MAX_REVISION, RESTORE_PART,
+    RESTORE_PART_ROWS, RESTORE_PATIENCE, SEAL_PATIENCE,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -239,7 +240,7 @@ impl State {
         }
         if let Stage::Again = stage {
             self.staging = Staging::default();
-            return self.replace(&self.backup(), true, step).map(|()| Reply::Done(true));
+            return self.replace(&self.backup(), true, self.origin_of(id), step).map(|()| Reply::Done(true));
         }
         let Some(mut head) = self.staging.head.filter(|head| head.id == id) else { return Ok(Reply::Done(false)) };
         let staged = self.staging.parts.len() as u64;
@@ -264,7 +265,7 @@ impl State {
             Stage::Switch if !head.sealed => {
                 return Err(Error::Request("a backup is restored only once it is sealed".into()));
             }
-            Stage::Switch => return self.switch(head.foreign, step).map(|()| Reply::Done(true)),
+            Stage::Switch => return self.switch(head, step).map(|()| Reply::Done(true)),
             Stage::Abandon => {
                 self.staging = Staging::default();
                 return Ok(Reply::Done(true));
@@ -280,95 +281,111 @@ impl State {
         step.touch(Subject::Lock, Key::from(""));
     }
 
-    fn switch(&mut self, foreign: bool, step: &mut Step<'_>) -> Result<()> {
+    fn switch(&mut self, Head { id, foreign, .. }: Head, step: &mut Step<'_>) -> Result<()> {
         let parts = std::mem::take(&mut self.staging).parts;
         let mut loader = State::loader();
         parts.prefix(b"", None).try_for_each(|(_, part)| unpack(&part.0, &mut loader)).map_err(unreadable)?;
-        self.replace(&loader.finish().map_err(unreadable)?, foreign, step)
+        self.replace(&loader.finish().map_err(unreadable)?, foreign, self.origin_of(id), step)
     }
 
-    /// Replaces the content with a backup.
-    pub(super) fn replace(&mut self, backup: &State, foreign: bool, step: &mut Step<'_>) -> Result<()> {
-        let jump = if foreign { FOREIGN_JUMP } else { 0 };
-        let revision = step.revision.max(backup.revision.max(1) + 1).saturating_add(jump);
+    fn origin_of(&self, restore: Uuid) -> Option<RestoreOrigin> {
+        self.facts().restore.filter(|origin| origin.id == restore)
+    }
+
+    /// Replaces the content with a backup, each table as it is declared.
+    pub(super) fn replace(
+        &mut self,
+        backup: &State,
+        foreign: bool,
+        origin: Option<RestoreOrigin>,
+        step: &mut Step<'_>,
+    ) -> Result<()> {
+        let jump =
+            if foreign { Jump::foreign(backup, origin.map_or(0, |origin| origin.time)) } else { Jump::default() };
+        let revision = jump.beyond(step.revision, backup.revision.max(1) + 1);
         if revision >= MAX_REVISION {
             return Err(Error::Request(format!("the backup's indexes leave none below {MAX_REVISION}")));
         }
         step.revision = revision;
         step.changed = true;
 
-        let mut delays = Delays::default();
-        delays.carry(self, step.time);
-        delays.carry(backup, step.time);
-        self.delays = delays;
-        self.kv = KvTable::beginning(revision, self.kv.history.bounds());
-        for (key, row) in backup.kv.prefix(b"") {
-            let ends = |holder: super::Holder| backup.sessions.get(holder.session).map(|row| row.session.behavior);
-            // All sessions of the backup have ended, so keys that end with their session are left out.
-            if row.holder.and_then(ends) != Some(Behavior::Delete) {
-                let row = KvRow { holder: None, create_index: revision, modify_index: revision, ..KvRow::clone(row) };
-                self.kv.load(key.clone(), row);
-            }
-        }
-        self.catalog = renewed(&backup.catalog, revision);
-        self.authority = self.authority.restored(&backup.authority, revision);
-        (self.sessions, self.queues) = Default::default();
-        self.queries = backup.queries.renewed(revision);
-        // A backup from before access control must not shut everybody out.
-        let acl =
-            if backup.acl.tokens.len() == 0 { (&self.acl, self.log_time) } else { (&backup.acl, backup.log_time) };
-        let bootstrapped = self.bootstrapped() > 0 || backup.bootstrapped() > 0;
-        self.acl = acl.0.renewed(revision, acl.1, step.time);
-        self.autopilot = self.autopilot.restored(&backup.autopilot, revision);
-        self.config = backup.config.renewed(revision);
-        self.replicas = self.replicas.restored(self.entries);
-        self.etcd.restore(&backup.etcd, revision, jump);
-        self.restore_settings(backup);
-        self.indexes = Indexes::all(revision);
+        let mut restored = State {
+            revision: self.revision,
+            entries: self.entries,
+            log_time: self.log_time,
+            kv: KvTable::beginning(revision, self.kv.history.bounds()),
+            indexes: Indexes::all(revision),
+            epoch: revision,
+            cluster: self.cluster,
+            ..State::default()
+        };
+        let at = Restoring { own: self, backup, revision, now: step.time, jump, origin };
+        TABLES.iter().for_each(|table| table.restore(&mut restored, &at));
+        restored.restore_settings(backup);
         // Servers of an earlier release do not know these subjects, and must get the same digest.
         if self.cluster_version() < super::SETTINGS_VERSION {
             for subject in [Subject::Config, Subject::Etcd, Subject::EtcdLease] {
-                self.indexes.raise(subject, 0);
+                restored.indexes.raise(subject, 0);
             }
         }
-        if !bootstrapped {
-            self.indexes.raise(Subject::Bootstrap, 0);
+        if self.bootstrapped() == 0 && backup.bootstrapped() == 0 {
+            restored.indexes.raise(Subject::Bootstrap, 0);
         }
-        self.epoch = revision;
+        *self = restored;
         Ok(())
     }
+
+    /// Carries over the delays of both states. Adds one for every lock and semaphore that is held there, for as long as
+    /// its holder may rely on it (G1.8).
+    pub(super) fn delay_held_locks(&mut self, at: &Restoring<'_>) {
+        let knows_semaphores = self.cluster_version() >= super::FACTS_VERSION;
+        for from in [at.own, at.backup] {
+            for (key, until) in from.delays.iter() {
+                let left = Duration::from_millis(until.0.saturating_sub(from.log_time.0));
+                self.delays.set(key.clone(), at.now + left);
+            }
+            for (session, key) in from.kv.holds() {
+                let row = from.sessions.get(session);
+                let belief = row.map_or(Duration::ZERO, |row| row.session.life().max(row.session.lock_delay));
+                let semaphore = semaphore::delay_key(key, session).filter(|_| knows_semaphores);
+                [key.clone()].into_iter().chain(semaphore).for_each(|key| self.delays.set(key, at.now + belief));
+            }
+        }
+    }
 }
 
-/// The same catalog, with this revision in every row.
-fn renewed(catalog: &Catalog, revision: u64) -> Catalog {
-    let mut renewed = Catalog::default();
-    let (create_index, modify_index) = (revision, revision);
-    for (key, row) in catalog.nodes.prefix(b"", None) {
-        renewed.load_node(key.clone(), super::catalog::NodeRow { create_index, modify_index, ..(**row).clone() });
-    }
-    for (key, row) in catalog.services.prefix(b"", None) {
-        renewed.load_service(key.clone(), super::catalog::ServiceRow { create_index, modify_index, ..(**row).clone() });
-    }
-    for (key, row) in catalog.checks.prefix(b"", None) {
-        renewed.load_check(key.clone(), super::catalog::CheckRow { create_index, modify_index, ..(**row).clone() });
-    }
-    renewed.places = catalog.places.clone();
-    renewed
+/// How far a restore moves the revisions ahead (G2).
+///
+/// Nobody knows how far the cluster of a foreign backup has come, so they jump by [`FOREIGN_JUMP`]. An earlier restore of
+/// the same backup has jumped as far. So they also advance with the time, faster than any cluster writes.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Jump {
+    fixed: u64,
+    /// For the time that the revision of the backup does not account for yet.
+    elapsed: u64,
+    /// In milliseconds since 1970. 0 if it is not known.
+    pub time: u64,
 }
 
-impl Delays {
-    /// Adds the delays of a state that is replaced, and a delay for every lock that is held there, for as long as its
-    /// holder may rely on the lock (G1.8).
-    fn carry(&mut self, from: &State, now: LogTime) {
-        for (key, until) in from.delays.iter() {
-            let left = Duration::from_millis(until.0.saturating_sub(from.log_time.0));
-            self.set(key.clone(), now + left);
-        }
-        for (session, key) in from.kv.holds() {
-            let row = from.sessions.get(session);
-            let belief = row.map_or(Duration::ZERO, |row| row.session.life().max(row.session.lock_delay));
-            self.set(key.clone(), now + belief);
-        }
+impl Jump {
+    fn foreign(backup: &State, time: u64) -> Jump {
+        let time = time.min(*JUMP_TIMES.end());
+        let since = backup.facts().jumped_at.max(*JUMP_TIMES.start());
+        Jump { fixed: FOREIGN_JUMP, elapsed: time.saturating_sub(since) * JUMP_PER_MILLISECOND, time }
+    }
+
+    /// The revision that follows these two.
+    pub fn beyond(self, own: u64, backup: u64) -> u64 {
+        own.max(backup.saturating_add(self.elapsed)).saturating_add(self.fixed)
+    }
+}
+
+impl KvRow {
+    pub(super) fn restored(&self, at: &Restoring<'_>) -> Option<KvRow> {
+        let session = self.holder.and_then(|holder| at.backup.sessions.get(holder.session));
+        // All sessions of the backup have ended, so keys that end with their session are left out.
+        let stays = session.is_none_or(|row| row.session.behavior != Behavior::Delete);
+        stays.then(|| KvRow { holder: None, create_index: at.revision, modify_index: at.revision, ..self.clone() })
     }
 }
 

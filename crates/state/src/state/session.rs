@@ -64,7 +64,7 @@ impl Session {
     }
 
     /// The checks that the session depends on.
-    fn checks(&self) -> impl Iterator<Item = &String> {
+    fn checks(&self) -> impl Iterator<Item = &String> + Clone {
         self.node_checks.iter().chain(&self.service_checks)
     }
 }
@@ -162,6 +162,9 @@ impl State {
         let mut named = session.checks().filter(|check| *check != SERF_HEALTH);
         match () {
             () if session.ttl.is_zero() => Standing::Endless,
+            () if self.sessions.owners.is_remote(id) && named.clone().next().is_none() => {
+                Standing::Renewable(session.life())
+            }
             () if self.catalog.node(&session.node).is_none() => Standing::Condemned(session.life()),
             () if named.any(|check| !self.passes(&session.node, check)) => Standing::Condemned(session.life()),
             () => Standing::Renewable(session.life()),
@@ -184,7 +187,7 @@ impl State {
     ) -> Result<Reply> {
         self.existing(session)?;
         let held = self.kv.get(key.as_bytes()).is_some_and(|row| row.holder.is_some());
-        if !held && !self.may_take(key, session, step) {
+        if !held && !self.may_take(key, session, step) && !self.is_contender(key, flags, session) {
             return Ok(Reply::Done(false));
         }
         let Some(fence) = self.kv.acquire(key, value, flags, session, step)? else { return Ok(Reply::Done(false)) };

@@ -1,340 +1,28 @@
 //! The state as rows, for checkpoints, snapshots and backups.
 //!
-//! Each table is declared once, in [`TABLES`]. Digests, differences, loading and backups use this declaration. Table 0
-//! has only one row: the header, with the digest and all data that are in no table. Rows are visited in the order of
-//! (table, key).
+//! `tables.rs` declares the tables. Table 0 has only one row: the header, with the digest and all data that are in no
+//! table. Rows are visited in the order of (table, key).
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
 
 use super::cluster::{BASE_VERSION, ClusterSettings};
+use super::declared::Declared;
 use super::digest::{Digest, RowHash};
-use super::history::{self, History, Recorded, Replaced};
+use super::history::{self, History, Replaced};
+use super::lifecycle::Backup;
 use super::restore;
 use super::subject::Indexes;
-use super::table::{Row, Table, hashed_then, id, seal};
+use super::table::{id, seal};
+use super::tables::TABLES;
 use super::{Key, LogTime, State, etcd};
 use crate::codec::{self, CodecError, Grown, Stored};
 use crate::error::{Error, Result};
 
 /// The newest format of the state, and so the newest cluster version that this program supports.
-pub const STATE_FORMAT: u8 = 8;
-
-/// All tables except table 0, in the order of their numbers.
-static TABLES: &[&dyn Declared] = &[
-    &Rows {
-        kind: "KVS",
-        of: |state| &state.kv.rows,
-        load: |state, key, row| state.kv.load(key, row),
-        leave_behind: None,
-    },
-    &Rows {
-        kind: "Tombstone",
-        of: |state| &state.kv.tombstones.rows,
-        load: |state, key, row| state.kv.load_tombstone(key, row),
-        leave_behind: Some(|state| state.kv = state.kv.without_past()),
-    },
-    &Rows {
-        kind: "Request",
-        of: |state| &state.requests.incarnations,
-        load: |state, key, row| state.requests.load_incarnation(key, row),
-        leave_behind: Some(|state| state.requests = Default::default()),
-    },
-    &Rows {
-        kind: "Request",
-        of: |state| &state.requests.answers,
-        load: |state, key, row| state.requests.load_answer(key, row),
-        leave_behind: Some(|state| state.requests = Default::default()),
-    },
-    &Rows {
-        kind: "Session",
-        of: |state| &state.sessions.rows,
-        load: |state, key, row| state.sessions.load(key, row),
-        leave_behind: None,
-    },
-    &Rows {
-        kind: "LockDelay",
-        of: |state| &state.delays.rows,
-        load: |state, key, row| state.delays.load(key, row),
-        leave_behind: None,
-    },
-    &Rows {
-        kind: "Node",
-        of: |state| &state.catalog.nodes,
-        load: |state, key, row| state.catalog.load_node(key, row),
-        leave_behind: None,
-    },
-    &Rows {
-        kind: "Service",
-        of: |state| &state.catalog.services,
-        load: |state, key, row| state.catalog.load_service(key, row),
-        leave_behind: None,
-    },
-    &Rows {
-        kind: "Check",
-        of: |state| &state.catalog.checks,
-        load: |state, key, row| state.catalog.load_check(key, row),
-        leave_behind: None,
-    },
-    &Rows {
-        kind: "ConnectCA",
-        of: |state| &state.authority.roots,
-        load: |state, key, row| state.authority.load(key, row),
-        leave_behind: None,
-    },
-    &Rows {
-        kind: "LockWaiter",
-        of: |state| &state.queues.rows,
-        load: |state, key, row| state.queues.load(key, row),
-        leave_behind: Some(|state| state.queues = Default::default()),
-    },
-    &Changes {
-        kind: "Change",
-        of: |state| &state.kv.history,
-        loaded: |loader| &mut loader.history,
-        leave_behind: |state| state.kv = state.kv.without_past(),
-    },
-    &Rows {
-        kind: "Restore",
-        of: |state| &state.staging.parts,
-        load: |state, key, row| state.staging.load(key, row),
-        leave_behind: Some(|state| state.staging = Default::default()),
-    },
-    &Rows {
-        kind: "PreparedQuery",
-        of: |state| &state.queries.rows,
-        load: |state, key, row| state.queries.load(key, row),
-        leave_behind: None,
-    },
-    &Rows {
-        kind: "ACLToken",
-        of: |state| &state.acl.tokens,
-        load: |state, key, row| state.acl.load_token(key, row),
-        leave_behind: None,
-    },
-    &Rows {
-        kind: "ACLPolicy",
-        of: |state| &state.acl.policies,
-        load: |state, key, row| state.acl.load_policy(key, row),
-        leave_behind: None,
-    },
-    &Rows {
-        kind: "ACLRole",
-        of: |state| &state.acl.roles,
-        load: |state, key, row| state.acl.load_role(key, row),
-        leave_behind: None,
-    },
-    &Rows {
-        kind: "Autopilot",
-        of: |state| &state.autopilot.rows,
-        load: |state, key, row| state.autopilot.load(key, row),
-        leave_behind: None,
-    },
-    &Rows {
-        kind: "Coordinate",
-        of: |state| &state.catalog.places,
-        load: |state, key, row| drop(state.catalog.places.insert(key, row)),
-        leave_behind: None,
-    },
-    &Rows {
-        kind: "SessionOwner",
-        of: |state| &state.sessions.owners.rows,
-        load: |state, key, row| state.sessions.owners.load(key, row),
-        leave_behind: Some(|state| state.sessions.owners = Default::default()),
-    },
-    &Rows {
-        kind: "Replica",
-        of: |state| &state.replicas.rows,
-        load: |state, key, row| drop(state.replicas.rows.insert(key, row)),
-        leave_behind: Some(|state| state.replicas = Default::default()),
-    },
-    &Rows {
-        kind: "Replica",
-        of: |state| &state.replicas.parts,
-        load: |state, key, row| drop(state.replicas.parts.insert(key, row)),
-        leave_behind: Some(|state| state.replicas = Default::default()),
-    },
-    &Rows {
-        kind: "ACLExtension",
-        of: |state| &state.acl.extensions,
-        load: |state, key, row| drop(state.acl.extensions.insert(key, row)),
-        leave_behind: None,
-    },
-    &Rows {
-        kind: "ACLAuthMethod",
-        of: |state| &state.acl.auth_methods,
-        load: |state, key, row| drop(state.acl.auth_methods.insert(key, row)),
-        leave_behind: None,
-    },
-    &Rows {
-        kind: "ACLBindingRule",
-        of: |state| &state.acl.binding_rules,
-        load: |state, key, row| drop(state.acl.binding_rules.insert(key, row)),
-        leave_behind: None,
-    },
-    &Rows {
-        kind: "ConnectCA",
-        of: |state| &state.authority.keys,
-        load: |state, key, row| drop(state.authority.keys.insert(key, row)),
-        leave_behind: None,
-    },
-    &Rows {
-        kind: "ConnectCA",
-        of: |state| &state.authority.rows,
-        load: |state, key, row| drop(state.authority.rows.insert(key, row)),
-        leave_behind: None,
-    },
-    &Rows {
-        kind: "ConfigEntry",
-        of: |state| &state.config.rows,
-        load: |state, key, row| state.config.load(key, row),
-        leave_behind: None,
-    },
-    &Rows {
-        kind: "EtcdRevision",
-        of: |state| &state.etcd.head,
-        load: |state, key, row| drop(state.etcd.head.insert(key, row)),
-        leave_behind: None,
-    },
-    &Rows {
-        kind: "EtcdKey",
-        of: |state| &state.etcd.rows,
-        load: |state, key, row| state.etcd.load(key, row),
-        leave_behind: None,
-    },
-    &Rows {
-        kind: "EtcdLease",
-        of: |state| &state.etcd.leases,
-        load: |state, key, row| drop(state.etcd.leases.insert(key, row)),
-        leave_behind: None,
-    },
-    &Changes {
-        kind: "EtcdChange",
-        of: |state| &state.etcd.history,
-        loaded: |loader| &mut loader.etcd_history,
-        leave_behind: |state| state.etcd.forget_history(),
-    },
-    &Rows {
-        kind: "EtcdEndpoint",
-        of: |state| &state.etcd.endpoints,
-        load: |state, key, row| drop(state.etcd.endpoints.insert(key, row)),
-        leave_behind: Some(|state| state.etcd.endpoints = Default::default()),
-    },
-];
-
-trait Declared: Sync {
-    /// A number that no other table ever had.
-    fn id(&self) -> u8;
-    /// The kind of its rows, for people. Consul's word if there is one.
-    fn kind(&self) -> &'static str;
-    fn digest(&self, state: &State) -> Digest;
-    /// The size of its rows, and whether a backup has them.
-    fn size(&self, state: &State) -> (u64, bool);
-    fn rows_after<'a>(&self, state: &'a State, key: Option<&'a [u8]>) -> Box<dyn Iterator<Item = StoredRow> + 'a>;
-    /// Visits the differences from an older state: rows to write and rows to remove.
-    fn visit_changes(&self, state: &State, older: &State, visit: &mut dyn FnMut(StoredRow));
-    /// Loads a stored row, which can be from an older version.
-    fn load(&self, loader: &mut Loader, key: Key, bytes: &[u8]) -> Result<()>;
-    /// Removes from the state what a backup does not contain.
-    fn leave_behind(&self, state: &mut State);
-}
-
-struct Rows<R: 'static> {
-    kind: &'static str,
-    of: fn(&State) -> &Table<R>,
-    load: fn(&mut State, Key, R),
-    /// Removes the rows. `None` if a backup contains them.
-    leave_behind: Option<fn(&mut State)>,
-}
-
-impl<R: Row> Declared for Rows<R> {
-    fn id(&self) -> u8 {
-        R::TABLE
-    }
-
-    fn kind(&self) -> &'static str {
-        self.kind
-    }
-
-    fn digest(&self, state: &State) -> Digest {
-        (self.of)(state).digest()
-    }
-
-    fn size(&self, state: &State) -> (u64, bool) {
-        ((self.of)(state).bytes(), self.leave_behind.is_none())
-    }
-
-    fn rows_after<'a>(&self, state: &'a State, key: Option<&'a [u8]>) -> Box<dyn Iterator<Item = StoredRow> + 'a> {
-        Box::new((self.of)(state).stored_after(key))
-    }
-
-    fn visit_changes(&self, state: &State, older: &State, visit: &mut dyn FnMut(StoredRow)) {
-        (self.of)(state).visit_changes((self.of)(older), visit);
-    }
-
-    fn load(&self, loader: &mut Loader, key: Key, bytes: &[u8]) -> Result<()> {
-        let row: R = open(bytes)?;
-        if bytes.first() != Some(&R::VERSION) {
-            let (then, now) = hashed_then(&key, &row, bytes);
-            loader.since.remove(now);
-            loader.since.add(then);
-        }
-        (self.load)(&mut loader.state, key, row);
-        Ok(())
-    }
-
-    fn leave_behind(&self, state: &mut State) {
-        if let Some(leave_behind) = self.leave_behind {
-            leave_behind(state);
-        }
-    }
-}
-
-/// A history. Its changes are linked with the keys when all rows are loaded.
-struct Changes<R: 'static> {
-    kind: &'static str,
-    of: fn(&State) -> &History<R>,
-    loaded: fn(&mut Loader) -> &mut BTreeMap<history::Place, Replaced<R>>,
-    leave_behind: fn(&mut State),
-}
-
-impl<R: Recorded> Declared for Changes<R> {
-    fn id(&self) -> u8 {
-        R::HISTORY
-    }
-
-    fn kind(&self) -> &'static str {
-        self.kind
-    }
-
-    fn digest(&self, state: &State) -> Digest {
-        (self.of)(state).digest()
-    }
-
-    fn size(&self, state: &State) -> (u64, bool) {
-        ((self.of)(state).bytes(), false)
-    }
-
-    fn rows_after<'a>(&self, state: &'a State, key: Option<&'a [u8]>) -> Box<dyn Iterator<Item = StoredRow> + 'a> {
-        Box::new((self.of)(state).stored_after(key))
-    }
-
-    fn visit_changes(&self, state: &State, older: &State, visit: &mut dyn FnMut(StoredRow)) {
-        (self.of)(state).visit_changes((self.of)(older), visit);
-    }
-
-    fn load(&self, loader: &mut Loader, key: Key, bytes: &[u8]) -> Result<()> {
-        let place = history::place(&key);
-        let damaged = || Error::Operator(format!("the stored state is damaged: {key:?} is not a place in the history"));
-        (self.loaded)(loader).insert(place.ok_or_else(damaged)?, open(bytes)?);
-        Ok(())
-    }
-
-    fn leave_behind(&self, state: &mut State) {
-        (self.leave_behind)(state);
-    }
-}
+pub const STATE_FORMAT: u8 = 9;
 
 /// A row in a checkpoint or a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -462,12 +150,16 @@ impl State {
 
     /// The size of the data that a backup contains. It is the same on every server, and counts against the quota.
     pub fn stored_bytes(&self) -> u64 {
-        TABLES.iter().map(|table| table.size(self)).filter(|(_, is_saved)| *is_saved).map(|(bytes, _)| bytes).sum()
+        // Every write asks for this.
+        static SAVED: LazyLock<Vec<&dyn Declared>> = LazyLock::new(|| {
+            TABLES.iter().copied().filter(|table| matches!(table.decisions().backup, Backup::Saved)).collect()
+        });
+        SAVED.iter().map(|table| table.bytes(self)).sum()
     }
 
     /// The same with all else that a checkpoint has, such as the history.
     pub fn total_bytes(&self) -> u64 {
-        TABLES.iter().map(|table| table.size(self).0).sum()
+        TABLES.iter().map(|table| table.bytes(self)).sum()
     }
 
     /// Visits the rows that differ from an older state, and always the header. Removed rows are `None`. The function
@@ -480,7 +172,11 @@ impl State {
     /// The part of the state that a backup contains. The rest belongs to this cluster's log.
     pub fn backup(&self) -> State {
         let mut backup = self.clone();
-        TABLES.iter().for_each(|table| table.leave_behind(&mut backup));
+        for table in TABLES {
+            if let Backup::Omitted(remove) = table.decisions().backup {
+                remove(&mut backup);
+            }
+        }
         backup
     }
 
@@ -510,13 +206,13 @@ impl State {
 /// Builds a state from rows and checks their digest. The rows can come in any order. Ascending order is fastest.
 pub struct Loader {
     header: Option<Header>,
-    state: State,
+    pub(super) state: State,
     /// The changes are linked with the keys when all keys are loaded.
-    history: BTreeMap<history::Place, Replaced>,
-    etcd_history: BTreeMap<history::Place, Replaced<etcd::KeyRow>>,
+    pub(super) history: BTreeMap<history::Place, Replaced>,
+    pub(super) etcd_history: BTreeMap<history::Place, Replaced<etcd::KeyRow>>,
     /// The difference between this version's digest and that of the version that stored the rows, and the digest of the
     /// rows that were taken out.
-    since: Digest,
+    pub(super) since: Digest,
 }
 
 impl Loader {
@@ -592,7 +288,7 @@ impl Loader {
     }
 }
 
-fn open<R: Stored + serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<R> {
+pub(super) fn open<R: Stored + serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<R> {
     codec::open(bytes).map_err(damaged)
 }
 

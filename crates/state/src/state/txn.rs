@@ -270,7 +270,7 @@ impl State {
         let row = self.kv.get(key.as_bytes());
         match verb {
             KvVerb::Set { .. } | KvVerb::Cas { .. } => {
-                holds(self.kv.write(key, verb, step)?, || format!("failed to set key \"{key}\", index is stale"))?;
+                holds(self.write_key(key, verb, step)?, || format!("failed to set key \"{key}\", index is stale"))?;
                 given.extend(self.without_value(key));
             }
             KvVerb::Lock { value, flags, session } => {

@@ -45,8 +45,9 @@ pub fn advice(error: &io::Error) -> Option<String> {
     Some(format!("its certificate {cause}. {MAKE_ANOTHER}"))
 }
 
-pub(super) const MAKE_ANOTHER: &str = "Make another with `quorate tls cert create`, or with `openssl req -x509 -newkey ec -pkeyopt \
-    ec_paramgen_curve:P-256 -nodes -keyout new.key -out new.crt -subj /CN=NAME -addext subjectAltName=DNS:NAME`";
+pub(super) const MAKE_ANOTHER: &str = "Make another with `quorate tls cert create -server` (or -client, or -cli), or with \
+    `openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout new.key -out new.crt -subj /CN=NAME \
+    -addext subjectAltName=DNS:NAME`";
 
 fn is_distrust(alert: AlertDescription) -> bool {
     use AlertDescription::{

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use axum::body::Body;
+use futures_util::future::try_join_all;
 use http::{Method, StatusCode};
 use uuid::Uuid;
 
@@ -15,7 +16,7 @@ use crate::api::login as api;
 use crate::convert::acl::{auth_method, binding_rule};
 use crate::http::parameters::{FRESH, WAIT, text};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
-use crate::http::server::reply::Failure;
+use crate::http::server::reply::{self, Failure};
 use crate::http::{Outcome, ServerCall, extract};
 use crate::limits;
 use crate::login::binding::{self, Bound};
@@ -103,7 +104,7 @@ async fn login(call: ServerCall, body: Body) -> Outcome {
     if bound == Bound::default() {
         return Err(Failure::new(StatusCode::FORBIDDEN, "Permission denied"));
     }
-    let (id, created) = (world.entropy.uuid(), world.clock.wall().0);
+    let (id, created) = (world.entropy.uuid(), call.edge.access.time());
     let life = Some(method.max_token_ttl).filter(|life| !life.is_zero());
     let meta = if meta.is_empty() { String::new() } else { format!(": {}", super::json_of(&meta)) };
     let token = Token {
@@ -202,7 +203,36 @@ async fn set_method(call: ServerCall, body: Body) -> Outcome {
 
 async fn delete_method(call: ServerCall) -> Outcome {
     is_on(&call)?;
-    delete(&call, Change::DropAuthMethod(named(&call, METHOD, "auth method name")?), "auth method").await
+    let name = named(&call, METHOD, "auth method name")?;
+    let (stranded, exists) =
+        stored(&call, |acl| (stranded_tokens(&call, acl, &name), acl.auth_method(&name).is_some())).await?;
+    let deletion = async |accessor| match call
+        .subrequest::<bool>(Method::DELETE, &format!("{}{accessor}", super::TOKEN), Vec::new())
+        .await
+    {
+        Err(failure) if !failure.is_not_found() => Err(failure),
+        _ => Ok(()),
+    };
+    for accessors in stranded.chunks(limits::TOKEN_DELETIONS) {
+        try_join_all(accessors.iter().copied().map(deletion)).await?;
+    }
+    if !exists && !stranded.is_empty() {
+        return Ok(reply::done(true));
+    }
+    delete(&call, Change::DropAuthMethod(name), "auth method").await
+}
+
+/// The global tokens of an auth method that a promotion has parted from them. The method stays in the former primary
+/// datacenter, or is lost with it, and the tokens belong to the new one.
+fn stranded_tokens(call: &ServerCall, acl: &Acl, name: &str) -> Vec<Uuid> {
+    let is_stranded = match (acl.auth_method(name), &call.edge.access.primary) {
+        (Some(method), Some(_)) => method.value.token_locality == "global",
+        (None, None) => true,
+        _ => false,
+    };
+    let is_of_method = |id: Uuid| acl.auth_method_of(id).is_some_and(|own| own.eq_ignore_ascii_case(name));
+    let tokens = acl.all_tokens().filter(|(id, row)| is_stranded && !row.token.local && is_of_method(*id));
+    tokens.map(|(id, _)| id).collect()
 }
 
 async fn rules(call: ServerCall) -> Outcome {

@@ -51,7 +51,9 @@ impl Raft {
             // The server has never belonged to a cluster.
             return Ok(());
         }
-        let again = Command::Restore { id: self.inner.world.entropy.uuid(), stage: Stage::Again };
+        let id = self.inner.world.entropy.uuid();
+        self.prepare_restore(id, None).await?;
+        let again = Command::Restore { id, stage: Stage::Again };
         let response = self.propose(None, again).await?;
         if let Reply::Refused(why) = response.reply {
             return Err(Error::Operator(why));

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::forward::Leader;
-use super::message::{Join, Nothing, Servers, Target, Version, call};
+use super::message::{Join, Nothing, Servers, Target, Version, VersionRequest, call};
 use super::types::{Member, Membership, TypeConfig};
 use super::{Raft, no_leader};
 use crate::error::{Error, Result};
@@ -209,8 +209,9 @@ impl Raft {
     pub async fn versions(&self, servers: &[&Server]) -> Vec<(Uuid, Option<String>)> {
         let ask = async |server: &Server| {
             let to = (server.id, &server.member);
-            let answer = self.inner.links.ask::<call::Version>(to, &Nothing, limits::MEMBERS_WAIT).await;
-            let known = answer.ok().map(|Version(version)| version).filter(|text| text.len() <= limits::MEMBER_TEXT);
+            let answer =
+                self.inner.links.ask::<call::Version>(to, &VersionRequest::default(), limits::MEMBERS_WAIT).await;
+            let known = answer.ok().map(|Version { text, .. }| text).filter(|text| text.len() <= limits::MEMBER_TEXT);
             (server.id, known)
         };
         join_all(servers.iter().map(|server| ask(server))).await

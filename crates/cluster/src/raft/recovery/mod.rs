@@ -92,7 +92,7 @@ impl Survivor {
     /// # Errors
     /// [`Error::Operator`] if the disk fails.
     pub async fn recover(&mut self, world: &World, dir: &Path, cluster: Uuid, own: (Uuid, Member)) -> Result<()> {
-        self.view.state.recover()?;
+        self.view.state.recover_at(world.clock.wall().0)?;
         let last = self.last();
         let term = last.term.max(self.wal.vote().map_or(0, |vote| vote.term)) + 1;
         let position = Position { term, index: last.index + 1 };

@@ -78,7 +78,7 @@ impl AuthorizedStore {
     /// # Errors
     /// The caller may not write the node, or as [`Store::place`](crate::store::Store::place).
     pub async fn update_coordinate(&self, caller: &Caller, node: String, at: Coordinate) -> Result<(), AccessError> {
-        if self.0.access.is_on() {
+        if self.0.access.may_be_on() {
             self.wait_for_token(caller).await?;
             let authorize = |state: &State, authorizer: &Authorizer| {
                 let permit = |rights: &Rights| acl::permit_on_node(state.catalog(), rights, Resource::Node, &node);
@@ -124,7 +124,7 @@ impl AuthorizedStore {
 
     /// The command to write for a request to the catalog. `None` if there is nothing to do.
     async fn narrow(&self, caller: &Caller, command: Command) -> Result<Option<Command>, AccessError> {
-        if !self.0.access.is_on() || !caller.is_agent() {
+        if !self.0.access.may_be_on() || !caller.is_agent() {
             return Ok(Some(command));
         }
         // If this server's state allows it all, nothing has to be left out. The write is authorized again anyway.

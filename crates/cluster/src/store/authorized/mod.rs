@@ -64,7 +64,7 @@ struct Inner {
 }
 
 impl AuthorizedStore {
-    /// Begins to serve callers. With access control, it starts one task, which follows the changes of rights.
+    /// Begins to serve callers. It starts one task, which follows the changes of rights.
     ///
     /// `is_recovery` says whether a secret is this server's recovery token, which can be replaced at any time. All waits
     /// and the task end when `stopping` turns true or loses its sender.
@@ -76,9 +76,7 @@ impl AuthorizedStore {
     ) -> AuthorizedStore {
         let (acl_index, warnings) = (watch::Sender::new(0), Default::default());
         let this = AuthorizedStore(Arc::new(Inner { store, access, is_recovery, acl_index, warnings, stopping }));
-        if this.0.access.is_on() {
-            this.0.store.world().spawn(this.clone().follow_acl());
-        }
+        this.0.store.world().spawn(this.clone().follow_acl());
         this
     }
 
@@ -107,7 +105,7 @@ impl AuthorizedStore {
         }
         let accessor = |state: &State| {
             let (accessor, row) = state.acl().borne(caller.token())?;
-            (accessor != ANONYMOUS && row.until.is_none_or(|until| until > state.log_time())).then_some(accessor)
+            (accessor != ANONYMOUS && !row.has_expired(state, || self.0.access.time())).then_some(accessor)
         };
         match self.0.store.here(accessor) {
             Some(accessor) => Client::Token(accessor),
@@ -133,14 +131,15 @@ impl AuthorizedStore {
     /// What the caller may see according to this state.
     pub(super) fn authorizer(&self, caller: &Caller, state: &State) -> Result<Authorizer, AccessError> {
         let (access, filtered) = (&self.0.access, caller.filtered());
-        let authorizer = if access.is_on() && self.is_exempt(caller, state) {
+        let is_on = access.is_on_in(state);
+        let authorizer = if is_on && self.is_exempt(caller, state) {
             Authorizer::new(anti_entropy::exempt_rights(caller.agent()), filtered.clone())
-        } else if access.is_on() && self.has_recovery_token(caller) {
+        } else if is_on && self.has_recovery_token(caller) {
             Authorizer::new(Rights::recovery(caller.agent()), filtered.clone())
         } else {
             access.authorizer(state, caller.token(), filtered)?
         };
-        if access.is_on() {
+        if is_on {
             authorizer.authorize_endpoint(caller.needs, &self.0.store.identity().name)?;
         }
         Ok(authorizer)
@@ -181,7 +180,9 @@ impl AuthorizedStore {
         !caller.token().is_empty()
             && !self.has_acl_state()
             && !self.has_recovery_token(caller)
-            && !self.0.store.here(|state| self.is_exempt(caller, state))
+            && !self.0.store.here(|state| {
+                self.is_exempt(caller, state) || self.0.access.resolver_for(state, caller.token()).is_some()
+            })
     }
 
     /// Whether this server, in a secondary datacenter, must ask the primary one before it decides about a token.
@@ -208,7 +209,19 @@ impl AuthorizedStore {
         if self.needs_primary(caller.token()) {
             self.catch_up_with_primary().await;
         }
-        if self.lacks_acl_state(caller) { self.wait_for_acl().await } else { Ok(()) }
+        let waited = if self.lacks_acl_state(caller) { self.wait_for_acl().await } else { Ok(()) };
+        if self.resolve_in_primary(caller.token()).await? { Ok(()) } else { waited }
+    }
+
+    /// Asks the primary datacenter about a token, if this one gets no copy of the tokens. Returns whether it did.
+    ///
+    /// # Errors
+    /// The primary datacenter does not answer.
+    pub async fn resolve_in_primary(&self, secret: &str) -> Result<bool, Error> {
+        match self.0.store.here(|state| self.0.access.resolver_for(state, secret).cloned()) {
+            Some(resolver) if self.needs_primary(secret) => resolver.resolve(secret).await.map(|()| true),
+            _ => Ok(false),
+        }
     }
 
     /// Whether this server can tell that a token does not exist. One entry creates the anonymous token and the

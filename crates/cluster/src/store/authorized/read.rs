@@ -63,7 +63,7 @@ impl AuthorizedStore {
         }
         {
             // Before the decision, so that no change falls between it and the wait.
-            let changes = self.0.access.is_on().then(|| self.0.acl_index.subscribe());
+            let changes = self.0.access.may_be_on().then(|| self.0.acl_index.subscribe());
             let allowed = |state: &State, authorizer: &Authorizer| {
                 evaluate(state, authorizer).map(|_| self.0.access.rights(state, caller.token()))
             };
@@ -182,6 +182,9 @@ impl Store {
         options: &ReadOptions,
         evaluate: impl FnOnce(&State, &Authorizer) -> T,
     ) -> Result<T, Error> {
+        if let Some(resolver) = self.here(|state| access.resolver_for(state, caller.token()).cloned()) {
+            resolver.resolve(caller.token()).await?;
+        }
         let state = &self.look(options).await?.view.state;
         Ok(evaluate(state, &access.authorizer_or_deny(state, caller.token(), caller.filtered())))
     }

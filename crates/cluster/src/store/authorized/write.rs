@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::limits;
 use crate::state::txn::{self, Operation};
 use crate::state::{Command, Key, Origin, Quota, Reply, RequestId, Session, State, Subject, etcd};
-use crate::store::{Alive, ReadOptions};
+use crate::store::{Alive, Consistency, Found, ReadOptions, Scope};
 
 impl AuthorizedStore {
     /// Writes a command, if the caller has the right to.
@@ -24,11 +24,12 @@ impl AuthorizedStore {
         request: Option<RequestId>,
         command: Command,
     ) -> Result<Reply, AccessError> {
-        for newest in [false].into_iter().chain([true; limits::RIGHTS_TRIES]) {
+        let mut newest = false;
+        for _ in 0..=limits::RIGHTS_TRIES {
             let rights = self.permit(caller, &command, newest).await?;
             match self.0.store.write(Origin { request, rights }, &command).await?.reply {
                 // The rights have changed since they were checked.
-                Reply::RightsChanged => {}
+                Reply::RightsChanged => newest = !Box::pin(self.learn_of_revocation(rights.unwrap_or(1))).await,
                 Reply::Refused(why) if why.starts_with(crate::state::QUOTA_EXCEEDED) => {
                     return Err(Error::Operator(why).into());
                 }
@@ -38,14 +39,24 @@ impl AuthorizedStore {
         Err(Error::Busy("Nothing was written: rights change too often; repeat the request".into()).into())
     }
 
+    /// Waits for a revocation after this index, and returns whether it came. Between distant servers, a question to the
+    /// leader would take as long as the write, and the next revocation could overtake it.
+    async fn learn_of_revocation(&self, index: u64) -> bool {
+        let wait = Some(limits::REVOCATION_WAIT);
+        let options = ReadOptions { consistency: Consistency::Stale, index, wait, ..ReadOptions::default() };
+        let newest = |state: &State| Found { value: Some(()), index: state.index_of(Subject::Revoked) };
+        let answer = self.0.store.read(&options, Scope::Prefix(Subject::Revoked, "".into()), newest).await;
+        answer.is_ok_and(|answer| answer.index > index)
+    }
+
     /// The index of the rights that allow a command. `None` without access control.
     async fn permit(&self, caller: &Caller, command: &Command, newest: bool) -> Result<Option<u64>, AccessError> {
-        if !self.0.access.is_on() {
+        if !self.0.access.may_be_on() {
             return Ok(None);
         }
         // The log does not check again what these commands replace or delete, so this server must not be behind.
         let revokes = matches!(command, Command::Etcd(change) if matches!(**change, etcd::Change::Revoke(_)));
-        let newest = newest || revokes || writes_catalog(command);
+        let newest = newest || revokes || writes_catalog(command) || !self.0.access.is_on();
         let permitted = |state: &State, authorizer: &Authorizer| {
             acl::permit(state, authorizer.rights(), command)?;
             Ok(state.index_of(Subject::Revoked))
@@ -67,7 +78,7 @@ impl AuthorizedStore {
         let refused = |state: &State, authorizer: &Authorizer| {
             Ok::<_, AccessError>(acl::refused_parts(state, authorizer.rights(), parts))
         };
-        match self.0.access.is_on() {
+        match self.0.access.may_be_on() {
             false => Ok(Vec::new()),
             true if parts.iter().all(Operation::only_reads) => {
                 Ok(self.glance(caller, options, refused).await?.value.unwrap_or_default())

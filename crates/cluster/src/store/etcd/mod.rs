@@ -190,7 +190,7 @@ impl EtcdStore {
         state: &crate::state::State,
         may: impl FnOnce(&acl::Rights) -> Result<(), Denied>,
     ) -> Result<(), AccessError> {
-        if self.authorized.access().is_on() {
+        if self.authorized.access().is_on_in(state) {
             may(self.authorized.authorizer(caller, state)?.rights())?;
         }
         Ok(())

@@ -34,12 +34,14 @@ impl Acl {
         if secret.starts_with(HASHED) {
             return None;
         }
-        let by_digest = || {
-            let (first, _) = self.by_secret.get_next(&Key::from(HASHED))?;
-            let has_digests = first.as_bytes().starts_with(HASHED.as_bytes());
-            has_digests.then(|| self.by_secret.get(hashed_secret(secret).0.as_bytes()))?
-        };
+        let by_digest = || self.has_digests().then(|| self.by_secret.get(hashed_secret(secret).0.as_bytes()))?;
         self.by_secret.get(secret.as_bytes()).or_else(by_digest).copied()
+    }
+
+    /// Whether a token has only the digest of its secret.
+    pub fn has_digests(&self) -> bool {
+        let first = self.by_secret.get_next(&Key::from(HASHED));
+        first.is_some_and(|(first, _)| first.as_bytes().starts_with(HASHED.as_bytes()))
     }
 
     // Secrets and names are unique. A row that has one of them first is either changed later in the same batch, or

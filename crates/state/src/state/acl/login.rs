@@ -100,16 +100,6 @@ impl Acl {
             .filter(move |(_, row)| method.is_none_or(|name| row.value.auth_method.eq_ignore_ascii_case(name)))
     }
 
-    /// Gives `renewed` the rows of login, with this revision.
-    pub(super) fn renew_login(&self, renewed: &mut Acl, revision: u64) {
-        for (key, row) in self.auth_methods.prefix(b"", None) {
-            renewed.auth_methods.insert(key.clone(), Indexed::after(None, &row.value, revision));
-        }
-        for (key, row) in self.binding_rules.prefix(b"", None) {
-            renewed.binding_rules.insert(key.clone(), Indexed::after(None, &row.value, revision));
-        }
-    }
-
     pub(super) fn set_auth_method(&mut self, method: &AuthMethod, step: &mut Step<'_>) -> Result<bool> {
         named("auth method", &method.name)?;
         let texts = [&method.kind, &method.display_name, &method.description, &method.token_locality];

@@ -19,6 +19,12 @@ pub struct Lease {
     pub(super) granted: u64,
 }
 
+impl Lease {
+    pub(in crate::state) fn granted_at(self, revision: u64) -> Lease {
+        Lease { granted: revision, ..self }
+    }
+}
+
 impl Stored for Lease {
     const NAME: &'static str = "etcd lease";
     const VERSION: u8 = 1;

@@ -22,6 +22,7 @@ use uuid::Uuid;
 
 use super::digest::RowHash;
 use super::history::{self, Bounds, Frame, History, Place, Recorded, Replaced};
+use super::lifecycle::Restoring;
 use super::table::{Row, Table, id};
 use super::{Key, Step, Subject};
 use crate::codec::Stored;
@@ -359,15 +360,13 @@ impl KeySpace {
         Ok(())
     }
 
-    /// Takes the keys and the leases of a backup. The keys keep their revisions, because locks are ordered by them.
-    /// `index` is the revision of the whole state.
-    pub(super) fn restore(&mut self, backup: &KeySpace, index: u64, jump: u64) {
-        if self.head.len() + self.endpoints.len() + backup.head.len() > 0 {
-            self.skip_beyond((self.revision().max(backup.revision()) + jump).min(MAX_REVISION));
-        }
-        (self.rows, self.attached, self.leases) = (backup.rows.clone(), backup.attached.clone(), Table::default());
-        for (key, lease) in backup.leases.prefix(b"", None) {
-            self.leases.insert(key.clone(), Lease { granted: index, ..**lease });
+    /// Continues above the revisions of both key spaces. The keys of a backup keep theirs, because locks are ordered by
+    /// them.
+    pub(super) fn restore_head(&mut self, at: &Restoring<'_>) {
+        let (own, backup) = (&at.own.etcd, &at.backup.etcd);
+        if own.head.len() + own.endpoints.len() + backup.head.len() > 0 {
+            (self.head, self.history) = (own.head.clone(), own.history.clone());
+            self.skip_beyond(at.jump.beyond(own.revision(), backup.revision()).min(MAX_REVISION));
         }
     }
 

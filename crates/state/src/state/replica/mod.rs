@@ -3,19 +3,21 @@
 //! A batch leads a replica from one state of its source to a later one, in one revision. A batch that is too large for
 //! an entry is staged first. Each batch names the position that it follows, so one that comes late or twice is refused.
 //!
-//! Start at [`ReplicaChange`]. `records.rs` has the data that is copied.
+//! Start at [`ReplicaChange`]. `records.rs` has the data that is copied, and `lineage.rs` whose data that is.
 
+mod lineage;
 mod records;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+pub use lineage::{Ancestor, Lineage};
 pub use records::{Item, Record, Update};
 
 use super::acl::{ANONYMOUS, Change, INITIAL_TOKEN};
 use super::table::{self, Row, Table};
 use super::txn::{KvVerb, Operation};
-use super::{Command, Key, State, Step, Subject};
+use super::{Command, FACTS_VERSION, Key, SETTINGS_VERSION, State, Step, Subject};
 use crate::api::config_entry::SERVICE_INTENTIONS;
 use crate::codec::Stored;
 use crate::error::{Error, Result};
@@ -155,12 +157,30 @@ pub enum ReplicaChange {
     Stage { staged: Staged, updates: Vec<Update> },
     /// Applies the staged parts, if there are any, and these updates.
     Apply { after: Cursor, position: Position, staged: Option<Staged>, updates: Vec<Update> },
+    /// Stores the lineage of a complete copy, if that is from this cluster.
+    SetLineage { cluster: Uuid, lineage: Lineage },
+    /// [`ReplicaChange::Stop`], after which the lineage of the data ends with this datacenter.
+    Promote(Ancestor),
+}
+
+impl ReplicaChange {
+    /// See [`Command::first_version`].
+    pub(super) fn first_version(&self) -> u8 {
+        match self {
+            ReplicaChange::Start { .. }
+            | ReplicaChange::Stop
+            | ReplicaChange::Stage { .. }
+            | ReplicaChange::Apply { .. } => SETTINGS_VERSION,
+            ReplicaChange::SetLineage { .. } | ReplicaChange::Promote(_) => FACTS_VERSION,
+        }
+    }
 }
 
 #[derive(Debug, Clone, Default)]
 pub struct Replicas {
     pub(super) rows: Table<ReplicaRow>,
     pub(super) parts: Table<Part>,
+    pub(super) lineages: Table<Lineage>,
 }
 
 impl Replicas {
@@ -195,11 +215,15 @@ impl Replicas {
         keys.iter().filter_map(|key| self.parts.remove(key.as_bytes())).flat_map(|part| part.0.clone()).collect()
     }
 
-    /// The same replicas after a restore, which has replaced their content.
-    pub(super) fn restored(&self, generation: u64) -> Replicas {
-        let (mut restored, cursor) = (Replicas::default(), Cursor { generation, position: None });
-        self.iter().for_each(|row| restored.set(ReplicaRow { cursor, staged: None, ..row.clone() }));
-        restored
+    fn stop(&mut self, dataset: &Dataset) {
+        self.take_parts(dataset);
+        self.rows.remove(dataset.key().as_bytes());
+    }
+
+    /// Begins these replicas anew, because a restore has replaced their content.
+    pub(super) fn restart(&mut self, replicas: &Replicas, generation: u64) {
+        let cursor = Cursor { generation, position: None };
+        replicas.iter().for_each(|row| self.set(ReplicaRow { cursor, staged: None, ..row.clone() }));
     }
 }
 
@@ -316,9 +340,17 @@ impl State {
                     staged: None,
                 });
             }
-            (ReplicaChange::Stop, _) => {
-                self.replicas.take_parts(dataset);
-                self.replicas.rows.remove(dataset.key().as_bytes());
+            (ReplicaChange::Stop, _) => self.replicas.stop(dataset),
+            (ReplicaChange::Promote(owner), _) => {
+                if let Some(Lineage(ancestors)) = self.replicas.lineage(dataset).cloned() {
+                    self.replicas.set_lineage(dataset, &[ancestors, vec![owner.clone()]].concat())?;
+                }
+                self.replicas.stop(dataset);
+            }
+            (ReplicaChange::SetLineage { cluster, lineage }, Some(row))
+                if row.cursor.position.is_some_and(|position| position.cluster == *cluster) =>
+            {
+                self.replicas.set_lineage(dataset, &lineage.0)?;
             }
             (ReplicaChange::Stage { staged, updates }, Some(row))
                 if staged.parts == 0 || row.staged == Some(*staged) =>
@@ -348,7 +380,9 @@ impl State {
                 let cursor = Cursor { position: Some(*position), ..*after };
                 self.replicas.set(ReplicaRow { cursor, staged: None, ..row });
             }
-            (ReplicaChange::Stage { .. } | ReplicaChange::Apply { .. }, _) => return Ok(false),
+            (ReplicaChange::Stage { .. } | ReplicaChange::Apply { .. } | ReplicaChange::SetLineage { .. }, _) => {
+                return Ok(false);
+            }
         }
         Ok(true)
     }

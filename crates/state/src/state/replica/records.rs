@@ -13,6 +13,8 @@ use super::Dataset;
 use crate::error::{Error, Result};
 use crate::state::acl::{Acl, Extension, Grants, Owner, Policy, Role, Token, TokenRow, hashed_secret, id_of};
 use crate::state::config::{ConfigTable, StoredEntry};
+use crate::state::lifecycle::{Records, Replication};
+use crate::state::tables::TABLES;
 use crate::state::{Key, KvRow, State, Step};
 
 /// The name of a record.
@@ -84,7 +86,7 @@ impl Update {
     }
 
     /// As it leaves its source. `now` is in milliseconds since 1970: log time stands still in an idle cluster, so it
-    /// can overstate the life of a token.
+    /// can overstate the life of a token. With 0, no clock shortens it.
     pub fn exported(mut self, hashed: bool, now: u64) -> Update {
         if let Update::Put(Record::Token { token, life, .. }) = &mut self {
             *life = life.zip(token.ends).map(|(life, ends)| life.min(Duration::from_millis(ends.saturating_sub(now))));
@@ -133,21 +135,50 @@ impl Update {
 impl State {
     /// All records of a dataset.
     pub fn records<'a>(&'a self, dataset: &Dataset) -> Box<dyn Iterator<Item = Record> + Send + 'a> {
-        match dataset {
-            Dataset::Prefix(prefix) => {
-                Box::new(self.kv.prefix(prefix.as_bytes()).map(|(key, row)| Record::of_key(key, row)))
-            }
-            Dataset::Config => {
-                Box::new(self.config.rows.prefix(b"", None).map(|(_, row)| Record::Config(row.entry.clone().into())))
-            }
-            Dataset::Acl => {
-                let acl = &self.acl;
-                let policies = acl.all_policies().map(|(id, row)| Record::Policy(id, row.policy.clone().into()));
-                let roles = acl.all_roles().map(|(id, row)| Record::Role(id, row.role.clone().into()));
-                let tokens = acl.all_tokens().filter_map(|(id, row)| self.token_record(id, row));
-                let extensions = acl.all_extensions().filter_map(|(owner, row)| self.extension_record(owner, row));
-                Box::new(policies.chain(roles).chain(tokens).chain(extensions))
-            }
+        let tables = TABLES.iter().filter_map(|table| match table.decisions().replication {
+            Replication::Copied(records) => records(self, dataset),
+            Replication::Local => None,
+        });
+        Box::new(Vec::from_iter(tables).into_iter().flatten())
+    }
+
+    pub(in crate::state) fn key_records<'a>(&'a self, dataset: &Dataset) -> Option<Records<'a>> {
+        let Dataset::Prefix(prefix) = dataset else { return None };
+        Some(Box::new(self.kv.prefix(prefix.as_bytes()).map(|(key, row)| Record::of_key(key, row))))
+    }
+
+    pub(in crate::state) fn config_records<'a>(&'a self, dataset: &Dataset) -> Option<Records<'a>> {
+        let rows = (*dataset == Dataset::Config).then(|| self.config.rows.prefix(b"", None))?;
+        Some(Box::new(rows.map(|(_, row)| Record::Config(row.entry.clone().into()))))
+    }
+
+    pub(in crate::state) fn token_records<'a>(&'a self, dataset: &Dataset) -> Option<Records<'a>> {
+        let rows = (*dataset == Dataset::Acl).then(|| self.acl.all_tokens())?;
+        Some(Box::new(rows.filter_map(|(id, row)| self.token_record(id, row))))
+    }
+
+    pub(in crate::state) fn policy_records<'a>(&'a self, dataset: &Dataset) -> Option<Records<'a>> {
+        let rows = (*dataset == Dataset::Acl).then(|| self.acl.all_policies())?;
+        Some(Box::new(rows.map(|(id, row)| Record::Policy(id, row.policy.clone().into()))))
+    }
+
+    pub(in crate::state) fn role_records<'a>(&'a self, dataset: &Dataset) -> Option<Records<'a>> {
+        let rows = (*dataset == Dataset::Acl).then(|| self.acl.all_roles())?;
+        Some(Box::new(rows.map(|(id, row)| Record::Role(id, row.role.clone().into()))))
+    }
+
+    pub(in crate::state) fn extension_records<'a>(&'a self, dataset: &Dataset) -> Option<Records<'a>> {
+        let rows = (*dataset == Dataset::Acl).then(|| self.acl.all_extensions())?;
+        Some(Box::new(rows.filter_map(|(owner, row)| self.extension_record(owner, row))))
+    }
+
+    /// Puts the secret in place of the digest in an update of a token whose secret this state has.
+    pub fn keep_secret(&self, update: &mut Update) {
+        if let Update::Put(Record::Token { accessor, token, .. }) = update
+            && let Some(own) = self.acl.token(*accessor).filter(|_| token.is_hashed())
+            && hashed_secret(&own.token.secret.0) == token.secret
+        {
+            token.secret = own.token.secret.clone();
         }
     }
 

@@ -1,0 +1,185 @@
+//! What the servers say about their settings and their clocks. Every server asks all others.
+//!
+//! The time of the cluster is the median of their wall clocks. So one wrong clock ends no token, and dates no
+//! certificate. Locks and leases never depend on it.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use futures_util::future::join_all;
+use uuid::Uuid;
+
+use super::message::{Profile, Version, VersionRequest, call};
+use super::{Raft, Server};
+use crate::limits;
+use crate::state::AclMode;
+use crate::world::{Clock, Instant, Sleep, WallTime, World};
+
+/// The values of settings, by their keys in the configuration.
+pub type SharedSettings = BTreeMap<String, String>;
+
+/// A server without access control names no default policy.
+pub(crate) fn acl_mode(settings: &SharedSettings) -> Option<AclMode> {
+    settings.get("acl.default_policy")?.parse().ok()
+}
+
+#[derive(Default)]
+pub(super) struct Profiles {
+    own: OnceLock<SharedSettings>,
+    others: ArcSwap<BTreeMap<Uuid, Sample>>,
+}
+
+/// The last answer of a server.
+#[derive(Clone)]
+struct Sample {
+    name: String,
+    received: Instant,
+    profile: Arc<Profile>,
+}
+
+impl Sample {
+    /// What its clock shows now.
+    fn time(&self, now: Instant) -> u64 {
+        self.profile.time.saturating_add(now.since(self.received).as_millis() as u64)
+    }
+
+    fn is_current(&self, now: Instant) -> bool {
+        now.since(self.received) <= limits::PROFILE_TTL
+    }
+}
+
+/// A server's name, the time on its clock, and its settings.
+pub(crate) type Described = (String, WallTime, SharedSettings);
+
+/// The median of the clocks, and how many of them agree with it. This server's own clock stands for the median if it
+/// is one of those. Of two, the earlier counts, because a token must not end early.
+fn median(own: u64, others: impl Iterator<Item = u64>) -> (u64, usize) {
+    let mut times = Vec::from_iter(others.chain([own]));
+    times.sort_unstable();
+    let median = times[(times.len() - 1) / 2];
+    let agrees = |time: u64| Duration::from_millis(time.abs_diff(median)) <= limits::CLOCK_TOLERANCE;
+    (if agrees(own) { own } else { median }, times.into_iter().filter(|time| agrees(*time)).count())
+}
+
+impl Raft {
+    /// Names the settings of this server that all servers should share.
+    #[doc(hidden)]
+    pub fn share_settings(&self, settings: SharedSettings) {
+        let _ = self.inner.profiles.own.set(settings);
+    }
+
+    /// The access control in this server's settings, if it is on.
+    pub(crate) fn configured_acl_mode(&self) -> Option<AclMode> {
+        acl_mode(self.inner.profiles.own.get()?)
+    }
+
+    pub(super) fn profile(&self) -> Profile {
+        let settings = self.inner.profiles.own.get().cloned().unwrap_or_default();
+        Profile { time: self.inner.world.clock.wall().0, settings }
+    }
+
+    /// This server, and those that have answered lately.
+    pub(crate) fn profiles(&self) -> Vec<Described> {
+        let (now, others, own) = (self.inner.world.clock.now(), self.inner.profiles.others.load(), self.profile());
+        let others = others.values().filter(|sample| sample.is_current(now));
+        let others = others.map(|it| (it.name.clone(), WallTime(it.time(now)), it.profile.settings.clone()));
+        others.chain([(self.inner.joining.member.name.clone(), WallTime(own.time), own.settings)]).collect()
+    }
+
+    fn median_time(&self) -> (u64, usize) {
+        let (clock, others) = (&self.inner.world.clock, self.inner.profiles.others.load());
+        let now = clock.now();
+        median(clock.wall().0, others.values().filter(|sample| sample.is_current(now)).map(|sample| sample.time(now)))
+    }
+
+    /// The time of the cluster.
+    #[doc(hidden)]
+    pub fn time(&self) -> WallTime {
+        WallTime(self.median_time().0)
+    }
+
+    /// The same, if at least two clocks show it.
+    #[doc(hidden)]
+    pub fn confirmed_time(&self) -> Option<WallTime> {
+        let (time, clocks) = self.median_time();
+        (clocks > 1).then_some(WallTime(time))
+    }
+
+    /// This server's world, in which the wall clock shows the time of the cluster.
+    #[doc(hidden)]
+    pub fn world_with_cluster_time(&self) -> World {
+        World { clock: Arc::new(ClusterClock(self.clone())), ..self.inner.world.clone() }
+    }
+
+    /// Asks the other servers now. Returns whether a majority of the voters has answered, with this server.
+    pub(crate) async fn compare_servers(&self) -> bool {
+        let (inner, servers) = (&*self.inner, self.servers_here());
+        let ask = async |Server { id, member, .. }: &Server| {
+            let asked = inner.links.ask::<call::Version>(
+                (*id, member),
+                &VersionRequest { profile: true },
+                limits::PROFILE_WAIT,
+            );
+            let Version { profile, .. } = asked.await.ok()?;
+            // Earlier releases have none.
+            let profile = profile.filter(Profile::is_bounded).map(Arc::new);
+            let received = inner.world.clock.now();
+            Some((*id, profile.map(|profile| Sample { name: member.name.clone(), received, profile })))
+        };
+        let others = servers.iter().filter(|server| server.id != inner.joining.id);
+        let answers: BTreeMap<Uuid, Option<Sample>> = join_all(others.map(ask)).await.into_iter().flatten().collect();
+        let before = inner.profiles.others.load_full();
+        let last = |id: &Uuid| answers.get(id).map_or(before.get(id), Option::as_ref).cloned();
+        inner.profiles.others.store(Arc::new(servers.iter().filter_map(|it| Some((it.id, last(&it.id)?))).collect()));
+
+        let voters = Vec::from_iter(servers.iter().filter(|server| server.voter).map(|server| server.id));
+        voters.iter().filter(|id| **id == inner.joining.id || answers.contains_key(id)).count() > voters.len() / 2
+    }
+}
+
+/// Asks the other servers from time to time, until this one stops.
+pub(super) async fn run(raft: Raft) {
+    loop {
+        let pause = if raft.compare_servers().await { limits::PROFILE_POLL } else { limits::PROFILE_RETRY };
+        raft.inner.world.sleep(pause).await;
+    }
+}
+
+struct ClusterClock(Raft);
+
+impl Clock for ClusterClock {
+    fn now(&self) -> Instant {
+        self.0.inner.world.clock.now()
+    }
+
+    fn wall(&self) -> WallTime {
+        self.0.time()
+    }
+
+    fn sleep_until(&self, deadline: Instant) -> Sleep {
+        self.0.inner.world.clock.sleep_until(deadline)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_wrong_clock_of_three_does_not_count() {
+        const NOW: u64 = 1_800_000_000_000;
+        const HOURS: u64 = 7_200_000;
+        for (own, others, expected) in [
+            (NOW + 40, vec![NOW, NOW - 30], (NOW + 40, 3)),
+            (NOW + HOURS, vec![NOW, NOW], (NOW, 2)),
+            (NOW - HOURS, vec![NOW, NOW], (NOW, 2)),
+            (NOW, vec![NOW + HOURS, NOW + 5], (NOW, 2)),
+            (NOW + HOURS, vec![NOW], (NOW, 1)),
+            (NOW + HOURS, vec![], (NOW + HOURS, 1)),
+        ] {
+            assert_eq!(median(own, others.iter().copied()), expected, "{own} {others:?}");
+        }
+    }
+}

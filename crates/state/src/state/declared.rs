@@ -1,0 +1,179 @@
+//! The two kinds of declarations in `tables.rs`, and what the procedures can do with any of them.
+
+use std::collections::BTreeMap;
+
+use super::digest::Digest;
+use super::history::{self, History, Recorded, Replaced};
+use super::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore, Restoring};
+use super::stored::open;
+use super::table::{Row, Table, hashed_then};
+use super::{Key, Loader, State, StoredRow};
+use crate::error::{Error, Result};
+
+pub(super) trait Declared: Sync {
+    /// A number that no other table ever had.
+    fn id(&self) -> u8;
+    /// The kind of its rows, for people. Consul's word if there is one.
+    fn kind(&self) -> &'static str;
+    fn decisions(&self) -> Decisions;
+    fn digest(&self, state: &State) -> Digest;
+    fn bytes(&self, state: &State) -> u64;
+    fn rows_after<'a>(&self, state: &'a State, key: Option<&'a [u8]>) -> Box<dyn Iterator<Item = StoredRow> + 'a>;
+    /// Visits the differences from an older state: rows to write and rows to remove.
+    fn visit_changes(&self, state: &State, older: &State, visit: &mut dyn FnMut(StoredRow));
+    /// Loads a stored row, which can be from an older version.
+    fn load(&self, loader: &mut Loader, key: Key, bytes: &[u8]) -> Result<()>;
+    /// Writes the rows into a state in which the table is empty.
+    fn restore(&self, state: &mut State, at: &Restoring<'_>);
+}
+
+/// A [`Lifecycle`] without the type of its rows.
+#[cfg_attr(not(test), expect(dead_code, reason = "a test compares the others with what happens"))]
+pub(super) struct Decisions {
+    pub name: &'static str,
+    pub backup: Backup,
+    pub restore: RestoreKind,
+    pub rebuild: Rebuild,
+    pub import: Import,
+    pub replication: Replication,
+    pub promotion: Promotion,
+    pub quota: AtQuota,
+}
+
+/// The variants of [`Restore`].
+#[derive(Clone, Copy)]
+pub(super) enum RestoreKind {
+    Replace,
+    ReplaceUnless,
+    Clear,
+    Keep,
+    Merge,
+}
+
+impl<R> Lifecycle<R> {
+    fn decisions(&self, name: &'static str) -> Decisions {
+        let Lifecycle { backup, ref restore, rebuild, import, replication, promotion, quota } = *self;
+        let restore = match restore {
+            Restore::Replace(_) => RestoreKind::Replace,
+            Restore::ReplaceUnless(..) => RestoreKind::ReplaceUnless,
+            Restore::Clear => RestoreKind::Clear,
+            Restore::Keep(_) => RestoreKind::Keep,
+            Restore::Merge(_) => RestoreKind::Merge,
+        };
+        Decisions { name, backup, restore, rebuild, import, replication, promotion, quota }
+    }
+}
+
+pub(super) struct Rows<R: 'static> {
+    /// What the manual calls the rows.
+    pub name: &'static str,
+    pub kind: &'static str,
+    pub of: fn(&State) -> &Table<R>,
+    pub load: fn(&mut State, Key, R),
+    pub lifecycle: Lifecycle<R>,
+}
+
+impl<R: Row> Declared for Rows<R> {
+    fn id(&self) -> u8 {
+        R::TABLE
+    }
+
+    fn kind(&self) -> &'static str {
+        self.kind
+    }
+
+    fn digest(&self, state: &State) -> Digest {
+        (self.of)(state).digest()
+    }
+
+    fn decisions(&self) -> Decisions {
+        self.lifecycle.decisions(self.name)
+    }
+
+    fn bytes(&self, state: &State) -> u64 {
+        (self.of)(state).bytes()
+    }
+
+    fn rows_after<'a>(&self, state: &'a State, key: Option<&'a [u8]>) -> Box<dyn Iterator<Item = StoredRow> + 'a> {
+        Box::new((self.of)(state).stored_after(key))
+    }
+
+    fn visit_changes(&self, state: &State, older: &State, visit: &mut dyn FnMut(StoredRow)) {
+        (self.of)(state).visit_changes((self.of)(older), visit);
+    }
+
+    fn load(&self, loader: &mut Loader, key: Key, bytes: &[u8]) -> Result<()> {
+        let row: R = open(bytes)?;
+        if bytes.first() != Some(&R::VERSION) {
+            let (then, now) = hashed_then(&key, &row, bytes);
+            loader.since.remove(now);
+            loader.since.add(then);
+        }
+        (self.load)(&mut loader.state, key, row);
+        Ok(())
+    }
+
+    fn restore(&self, state: &mut State, at: &Restoring<'_>) {
+        let (source, renew) = match self.lifecycle.restore {
+            Restore::ReplaceUnless(keeps_own, renew) if keeps_own(at) => (at.own, renew),
+            Restore::Replace(renew) | Restore::ReplaceUnless(_, renew) => (at.backup, renew),
+            Restore::Clear => return,
+            Restore::Keep(write) | Restore::Merge(write) => return write(state, at),
+        };
+        for (key, row) in (self.of)(source).prefix(b"", None) {
+            if let Some(row) = renew(row, at) {
+                (self.load)(state, key.clone(), row);
+            }
+        }
+    }
+}
+
+/// A history. Its changes are linked with the keys when all rows are loaded.
+pub(super) struct Changes<R: 'static> {
+    pub name: &'static str,
+    pub kind: &'static str,
+    pub of: fn(&State) -> &History<R>,
+    pub loaded: fn(&mut Loader) -> &mut BTreeMap<history::Place, Replaced<R>>,
+    pub lifecycle: Lifecycle<R>,
+}
+
+impl<R: Recorded> Declared for Changes<R> {
+    fn id(&self) -> u8 {
+        R::HISTORY
+    }
+
+    fn kind(&self) -> &'static str {
+        self.kind
+    }
+
+    fn digest(&self, state: &State) -> Digest {
+        (self.of)(state).digest()
+    }
+
+    fn decisions(&self) -> Decisions {
+        self.lifecycle.decisions(self.name)
+    }
+
+    fn bytes(&self, state: &State) -> u64 {
+        (self.of)(state).bytes()
+    }
+
+    fn rows_after<'a>(&self, state: &'a State, key: Option<&'a [u8]>) -> Box<dyn Iterator<Item = StoredRow> + 'a> {
+        Box::new((self.of)(state).stored_after(key))
+    }
+
+    fn visit_changes(&self, state: &State, older: &State, visit: &mut dyn FnMut(StoredRow)) {
+        (self.of)(state).visit_changes((self.of)(older), visit);
+    }
+
+    fn load(&self, loader: &mut Loader, key: Key, bytes: &[u8]) -> Result<()> {
+        let place = history::place(&key);
+        let damaged = || Error::Operator(format!("the stored state is damaged: {key:?} is not a place in the history"));
+        (self.loaded)(loader).insert(place.ok_or_else(damaged)?, open(bytes)?);
+        Ok(())
+    }
+
+    fn restore(&self, _: &mut State, _: &Restoring<'_>) {
+        debug_assert!(matches!(self.lifecycle.restore, Restore::Clear), "no changes lead to restored keys");
+    }
+}

@@ -1,0 +1,119 @@
+//! Facts of the cluster that no configuration file can change by being forgotten, and that a backup carries.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::lifecycle::Restoring;
+use super::table::{self, Row};
+use super::{FACTS_VERSION, Key, State, Step, Subject};
+use crate::codec::Stored;
+use crate::error::{Error, Result};
+
+/// Whether there is access control, and its default policy. The strictest is the greatest.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum AclMode {
+    #[default]
+    Off,
+    Allow,
+    Deny,
+}
+
+impl AclMode {
+    pub fn name(self) -> &'static str {
+        match self {
+            AclMode::Off => "off",
+            AclMode::Allow => "allow",
+            AclMode::Deny => "deny",
+        }
+    }
+}
+
+impl fmt::Display for AclMode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl FromStr for AclMode {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<AclMode, String> {
+        let found = [AclMode::Off, AclMode::Allow, AclMode::Deny].into_iter().find(|mode| mode.name() == text);
+        found.ok_or_else(|| format!("{text:?} is none of \"off\", \"allow\" and \"deny\""))
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Facts {
+    pub acl: AclMode,
+    /// The cluster in which the data began, if they came from a backup.
+    pub first_cluster: Option<Uuid>,
+    /// The time that the revision already accounts for ([`Jump`](super::restore::Jump)).
+    pub jumped_at: u64,
+    /// That of the next restore.
+    pub restore: Option<RestoreOrigin>,
+}
+
+/// What a restore needs to know besides the rows of its backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct RestoreOrigin {
+    pub id: Uuid,
+    /// In milliseconds since 1970.
+    pub time: u64,
+    /// The cluster that has made the backup.
+    pub cluster: Option<Uuid>,
+}
+
+impl Stored for Facts {
+    const NAME: &'static str = "facts of the cluster";
+    const VERSION: u8 = FACTS_VERSION;
+}
+
+impl Row for Facts {
+    const TABLE: u8 = table::id::FACTS;
+}
+
+impl State {
+    pub(super) fn facts(&self) -> Facts {
+        self.facts.get(b"").map_or_else(Facts::default, |facts| **facts)
+    }
+
+    /// The access control that every server enforces at least.
+    pub fn acl_mode(&self) -> AclMode {
+        self.facts.get(b"").map_or(AclMode::Off, |facts| facts.acl)
+    }
+
+    /// The cluster in which the data began, if they came from a backup.
+    pub fn first_cluster(&self) -> Option<Uuid> {
+        self.facts().first_cluster
+    }
+
+    pub(super) fn set_facts(&mut self, facts: Facts) -> Result<()> {
+        if self.cluster_version() < FACTS_VERSION {
+            return Err(Error::Request(format!("this needs cluster version {FACTS_VERSION}")));
+        }
+        self.facts.insert(Key::from(""), facts);
+        Ok(())
+    }
+
+    pub(super) fn set_acl_mode(&mut self, acl: AclMode, step: &mut Step<'_>) -> Result<()> {
+        if acl != self.acl_mode() {
+            self.set_facts(Facts { acl, ..self.facts() })?;
+            step.touch(Subject::Acl, Key::from(""));
+            step.touch(Subject::Revoked, Key::from(""));
+        }
+        Ok(())
+    }
+
+    /// A restore never weakens access control, and never opens the data of a backup that had it.
+    pub(super) fn merge_facts(&mut self, at: &Restoring<'_>) {
+        let (own, backup) = (at.own.facts(), at.backup.facts());
+        let first_cluster = backup.first_cluster.or(at.origin.and_then(|origin| origin.cluster)).or(own.first_cluster);
+        let jumped_at = own.jumped_at.max(backup.jumped_at).max(at.jump.time);
+        // An earlier version stores none.
+        let _ = self.set_facts(Facts { acl: own.acl.max(backup.acl), first_cluster, jumped_at, restore: None });
+    }
+}

@@ -1,0 +1,56 @@
+//! Whose data a copy is. A source may replace a copy only with data that descend from it (D4).
+//!
+//! The id of a cluster cannot tell that. It changes when the source is rebuilt from its backup, and just as much when it
+//! is rebuilt empty. A lineage is in backups, so it stays with the data.
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{Dataset, Replicas};
+use crate::codec::Stored;
+use crate::error::{Error, Result};
+use crate::limits::{MAX_ANCESTORS, MAX_LINEAGES, MAX_NAME};
+use crate::state::FACTS_VERSION;
+use crate::state::table::{self, Row};
+
+/// A datacenter in which a dataset was the original.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ancestor {
+    pub datacenter: String,
+    /// For the first one, the cluster in which its data began. A promotion draws a new id.
+    pub id: Uuid,
+}
+
+/// The ancestors of a dataset. The last one has the original.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lineage(pub Vec<Ancestor>);
+
+impl Stored for Lineage {
+    const NAME: &'static str = "lineage of a copy";
+    const VERSION: u8 = FACTS_VERSION;
+}
+
+impl Row for Lineage {
+    const TABLE: u8 = table::id::LINEAGES;
+}
+
+impl Replicas {
+    /// `None` for data that have never been a complete copy.
+    pub fn lineage(&self, dataset: &Dataset) -> Option<&Lineage> {
+        self.lineages.get(dataset.key().as_bytes()).map(|row| &**row)
+    }
+
+    pub(super) fn set_lineage(&mut self, dataset: &Dataset, ancestors: &[Ancestor]) -> Result<()> {
+        let ancestors = &ancestors[ancestors.len().saturating_sub(MAX_ANCESTORS)..];
+        if ancestors.iter().any(|ancestor| ancestor.datacenter.len() > MAX_NAME) {
+            return Err(Error::Request(format!("the name of a datacenter has at most {MAX_NAME} bytes")));
+        }
+        if self.lineages.len() >= MAX_LINEAGES && self.lineage(dataset).is_none() {
+            let mut keys = self.lineages.prefix(b"", None).map(|(key, _)| key);
+            let ended = keys.find(|key| self.rows.get(key.as_bytes()).is_none()).cloned();
+            ended.and_then(|key| self.lineages.remove(key.as_bytes()));
+        }
+        self.lineages.insert(dataset.key(), Lineage(ancestors.into()));
+        Ok(())
+    }
+}

@@ -1,0 +1,92 @@
+//! Delays of semaphores (G1.8, G1.9).
+//!
+//! A semaphore is a recipe of clients. Each contender locks `PREFIX/SESSION`, and enters its session into the list in
+//! `PREFIX/.lock` by a check-and-set. It first removes the sessions that have ended. A restore ends all sessions before
+//! their leases, so the slots seem free while their holders still run. During the delay, a check-and-set that adds a
+//! session to the list therefore fails, which every client takes for a lost race.
+//!
+//! Clients write the list in several forms. All of them have the ids of the sessions as text.
+
+use std::collections::BTreeSet;
+
+use uuid::Uuid;
+use uuid::fmt::Hyphenated;
+
+use super::txn::KvVerb;
+use super::{FACTS_VERSION, Key, LogTime, State, Step};
+use crate::error::Result;
+use crate::limits::{LOCK_VALUE_ABOVE_QUOTA, SEMAPHORE_SLOT_BYTES};
+
+/// The last segment of the key with the holders.
+const HOLDERS: &[u8] = b".lock";
+/// The flags that Consul's clients give the keys of a semaphore.
+const FLAGS: u64 = 0xe0f6_9a2b_aa41_4de0;
+/// The beginning of the key of a semaphore's delay. A lock-delay of `PREFIX/.lock` does not keep clients from writing it.
+const DELAY: &[u8] = b"\0semaphore\0";
+
+/// The prefix of the semaphore, if this is the key of a session that contends for one.
+fn prefix_of(key: &Key, session: Uuid) -> Option<&[u8]> {
+    let mut text = [0; Hyphenated::LENGTH];
+    key.as_bytes().strip_suffix(session.hyphenated().encode_lower(&mut text).as_bytes())
+}
+
+/// The key of the delay that a held key causes, if its session contends for a semaphore.
+pub(super) fn delay_key(key: &Key, session: Uuid) -> Option<Key> {
+    prefix_of(key, session).map(|prefix| Key::from(&[DELAY, prefix].concat()[..]))
+}
+
+impl State {
+    /// Whether a key is the list of a semaphore whose slots are delayed, as of the last entry.
+    pub fn is_delayed_semaphore(&self, key: &Key) -> bool {
+        self.delays_slots(key, self.log_time)
+    }
+
+    fn delays_slots(&self, key: &Key, now: LogTime) -> bool {
+        let Some(prefix) = self.semaphore_prefix(key) else { return false };
+        self.delays.holds(&Key::from(&[DELAY, prefix].concat()[..]), now)
+    }
+
+    fn semaphore_prefix<'a>(&self, key: &'a Key) -> Option<&'a [u8]> {
+        key.as_bytes().strip_suffix(HOLDERS).filter(|_| self.cluster_version() >= FACTS_VERSION)
+    }
+
+    /// Whether a check-and-set would give a session a slot during the delay. Holders can still leave.
+    pub(super) fn takes_delayed_slot(&self, key: &Key, value: &[u8], now: LogTime) -> bool {
+        self.delays_slots(key, now) && {
+            let before = self.kv.get(key.as_bytes()).map(|row| self.sessions_in(&row.value)).unwrap_or_default();
+            !self.sessions_in(value).is_subset(&before)
+        }
+    }
+
+    /// [`KvTable::write`](super::KvTable::write) with the delays of semaphores.
+    pub(super) fn write_key(&mut self, key: &Key, verb: &KvVerb, step: &mut Step<'_>) -> Result<bool> {
+        match verb {
+            KvVerb::Cas { value, .. } if self.takes_delayed_slot(key, value, step.time) => Ok(false),
+            _ => self.kv.write(key, verb, step),
+        }
+    }
+
+    /// Whether this is a contender's own key, which no earlier session can have held. Consul's clients give up if they
+    /// do not get it, and wait if they get no slot.
+    pub(super) fn is_contender(&self, key: &Key, flags: u64, session: Uuid) -> bool {
+        flags == FLAGS
+            && self.cluster_version() >= FACTS_VERSION
+            && prefix_of(key, session).is_some()
+            && !self.queues.waited_for(key)
+    }
+
+    /// Whether a value can be the list of a semaphore, which the quota does not refuse.
+    pub(super) fn is_list_of_holders(&self, key: &Key, value: &[u8]) -> bool {
+        self.semaphore_prefix(key).is_some()
+            && value.len() <= LOCK_VALUE_ABOVE_QUOTA + self.sessions_in(value).len() * SEMAPHORE_SLOT_BYTES
+    }
+
+    /// The existing sessions whose ids are in a value.
+    fn sessions_in(&self, value: &[u8]) -> BTreeSet<Uuid> {
+        let texts = value.windows(Hyphenated::LENGTH).filter(|text| text[8] == b'-');
+        texts
+            .filter_map(|text| Uuid::try_parse_ascii(text).ok())
+            .filter(|id| self.sessions.get(*id).is_some())
+            .collect()
+    }
+}

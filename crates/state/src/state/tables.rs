@@ -1,0 +1,572 @@
+//! The declaration of all tables: where each one is in the state, and its [`Lifecycle`].
+//!
+//! Digests, checkpoints, backups, restores, imports, replication and the quota all go through this list.
+//! `tests/lifecycle.rs` compares each table with its declaration, and with the table in docs/operations.md.
+
+use super::acl::{Indexed, PolicyRow, RoleRow, TokenRow};
+use super::catalog::{CheckRow, NodeRow, ServiceRow};
+use super::config::ConfigRow;
+use super::declared::{Changes, Declared, Rows};
+use super::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore, Restoring};
+use super::{AuthorityRow, AutopilotRow, KvRow, QueryRow, RootRow, State};
+
+/// All tables except table 0, in the order of their numbers.
+pub(super) static TABLES: &[&dyn Declared] = &[
+    &Rows {
+        name: "keys",
+        kind: "KVS",
+        of: |state| &state.kv.rows,
+        load: |state, key, row| state.kv.load(key, row),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::Replace(KvRow::restored),
+            rebuild: Rebuild::Nobody,
+            import: Import::Imported,
+            replication: Replication::Copied(State::key_records),
+            promotion: Promotion::Writable,
+            quota: AtQuota::Refused,
+        },
+    },
+    &Rows {
+        name: "deleted keys",
+        kind: "Tombstone",
+        of: |state| &state.kv.tombstones.rows,
+        load: |state, key, row| state.kv.load_tombstone(key, row),
+        lifecycle: Lifecycle {
+            backup: Backup::Omitted(|state| state.kv = state.kv.without_past()),
+            restore: Restore::Clear,
+            rebuild: Rebuild::Nobody,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "writers with request ids",
+        kind: "Request",
+        of: |state| &state.requests.incarnations,
+        load: |state, key, row| state.requests.load_incarnation(key, row),
+        lifecycle: Lifecycle {
+            backup: Backup::Omitted(|state| state.requests = Default::default()),
+            restore: Restore::Keep(|state, at| state.requests = at.own.requests.clone()),
+            rebuild: Rebuild::Nobody,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "answers to request ids",
+        kind: "Request",
+        of: |state| &state.requests.answers,
+        load: |state, key, row| state.requests.load_answer(key, row),
+        lifecycle: Lifecycle {
+            backup: Backup::Omitted(|state| state.requests = Default::default()),
+            restore: Restore::Keep(|state, at| state.requests = at.own.requests.clone()),
+            rebuild: Rebuild::Nobody,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "sessions",
+        kind: "Session",
+        of: |state| &state.sessions.rows,
+        load: |state, key, row| state.sessions.load(key, row),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::Clear,
+            rebuild: Rebuild::Nobody,
+            import: Import::Imported,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "delays of locks and semaphores",
+        kind: "LockDelay",
+        of: |state| &state.delays.rows,
+        load: |state, key, row| state.delays.load(key, row),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::Merge(State::delay_held_locks),
+            rebuild: Rebuild::Nobody,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "nodes",
+        kind: "Node",
+        of: |state| &state.catalog.nodes,
+        load: |state, key, row| state.catalog.load_node(key, row),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::Replace(|row, at| {
+                Some(NodeRow { create_index: at.revision, modify_index: at.revision, ..row.clone() })
+            }),
+            rebuild: Rebuild::Agents,
+            import: Import::Imported,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Reserved,
+        },
+    },
+    &Rows {
+        name: "services",
+        kind: "Service",
+        of: |state| &state.catalog.services,
+        load: |state, key, row| state.catalog.load_service(key, row),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::Replace(|row, at| {
+                Some(ServiceRow { create_index: at.revision, modify_index: at.revision, ..row.clone() })
+            }),
+            rebuild: Rebuild::Agents,
+            import: Import::Imported,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Reserved,
+        },
+    },
+    &Rows {
+        name: "checks",
+        kind: "Check",
+        of: |state| &state.catalog.checks,
+        load: |state, key, row| state.catalog.load_check(key, row),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::Replace(|row, at| {
+                Some(CheckRow { create_index: at.revision, modify_index: at.revision, ..row.clone() })
+            }),
+            rebuild: Rebuild::Agents,
+            import: Import::Imported,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Reserved,
+        },
+    },
+    &Rows {
+        name: "root certificate",
+        kind: "ConnectCA",
+        of: |state| &state.authority.roots,
+        load: |state, key, row| state.authority.load(key, row),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::ReplaceUnless(keeps_root, |row, at| {
+                Some(RootRow { create_index: at.revision, ..row.clone() })
+            }),
+            rebuild: Rebuild::Servers,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "waiters for locks",
+        kind: "LockWaiter",
+        of: |state| &state.queues.rows,
+        load: |state, key, row| state.queues.load(key, row),
+        lifecycle: Lifecycle {
+            backup: Backup::Omitted(|state| state.queues = Default::default()),
+            restore: Restore::Clear,
+            rebuild: Rebuild::Nobody,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Changes {
+        name: "history of keys",
+        kind: "Change",
+        of: |state| &state.kv.history,
+        loaded: |loader| &mut loader.history,
+        lifecycle: Lifecycle {
+            backup: Backup::Omitted(|state| state.kv = state.kv.without_past()),
+            restore: Restore::Clear,
+            rebuild: Rebuild::Nobody,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "parts of a restore",
+        kind: "Restore",
+        of: |state| &state.staging.parts,
+        load: |state, key, row| state.staging.load(key, row),
+        lifecycle: Lifecycle {
+            backup: Backup::Omitted(|state| state.staging = Default::default()),
+            restore: Restore::Clear,
+            rebuild: Rebuild::Nobody,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "prepared queries",
+        kind: "PreparedQuery",
+        of: |state| &state.queries.rows,
+        load: |state, key, row| state.queries.load(key, row),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::Replace(QueryRow::restored),
+            rebuild: Rebuild::Nobody,
+            import: Import::Imported,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Refused,
+        },
+    },
+    &Rows {
+        name: "tokens",
+        kind: "ACLToken",
+        of: |state| &state.acl.tokens,
+        load: |state, key, row| state.acl.load_token(key, row),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::ReplaceUnless(keeps_acl, TokenRow::restored),
+            rebuild: Rebuild::Servers,
+            import: Import::Imported,
+            replication: Replication::Copied(State::token_records),
+            promotion: Promotion::Writable,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "policies",
+        kind: "ACLPolicy",
+        of: |state| &state.acl.policies,
+        load: |state, key, row| state.acl.load_policy(key, row),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::ReplaceUnless(keeps_acl, |row, at| {
+                Some(PolicyRow { create_index: at.revision, modify_index: at.revision, ..row.clone() })
+            }),
+            rebuild: Rebuild::Servers,
+            import: Import::Imported,
+            replication: Replication::Copied(State::policy_records),
+            promotion: Promotion::Writable,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "roles",
+        kind: "ACLRole",
+        of: |state| &state.acl.roles,
+        load: |state, key, row| state.acl.load_role(key, row),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::ReplaceUnless(keeps_acl, |row, at| {
+                Some(RoleRow { create_index: at.revision, modify_index: at.revision, ..row.clone() })
+            }),
+            rebuild: Rebuild::Nobody,
+            import: Import::Imported,
+            replication: Replication::Copied(State::role_records),
+            promotion: Promotion::Writable,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "settings of autopilot",
+        kind: "Autopilot",
+        of: |state| &state.autopilot.rows,
+        load: |state, key, row| state.autopilot.load(key, row),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::ReplaceUnless(
+                |at| at.backup.autopilot.config().is_none(),
+                |row, at| Some(AutopilotRow { create_index: at.revision, modify_index: at.revision, ..*row }),
+            ),
+            rebuild: Rebuild::Servers,
+            import: Import::Imported,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "coordinates",
+        kind: "Coordinate",
+        of: |state| &state.catalog.places,
+        load: |state, key, row| drop(state.catalog.places.insert(key, row)),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::Replace(|row, _| Some(*row)),
+            rebuild: Rebuild::Agents,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "clients of sessions",
+        kind: "SessionOwner",
+        of: |state| &state.sessions.owners.rows,
+        load: |state, key, row| state.sessions.owners.load(key, row),
+        lifecycle: Lifecycle {
+            backup: Backup::Omitted(|state| state.sessions.owners = Default::default()),
+            restore: Restore::Clear,
+            rebuild: Rebuild::Nobody,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "replicas",
+        kind: "Replica",
+        of: |state| &state.replicas.rows,
+        load: |state, key, row| drop(state.replicas.rows.insert(key, row)),
+        lifecycle: Lifecycle {
+            backup: Backup::Omitted(|state| state.replicas.rows = Default::default()),
+            restore: Restore::Keep(|state, at| state.replicas.restart(&at.own.replicas, at.own.entries)),
+            rebuild: Rebuild::Servers,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Removed,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "parts of a replicated batch",
+        kind: "Replica",
+        of: |state| &state.replicas.parts,
+        load: |state, key, row| drop(state.replicas.parts.insert(key, row)),
+        lifecycle: Lifecycle {
+            backup: Backup::Omitted(|state| state.replicas.parts = Default::default()),
+            restore: Restore::Clear,
+            rebuild: Rebuild::Nobody,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Removed,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "templated policies, and the logins of tokens",
+        kind: "ACLExtension",
+        of: |state| &state.acl.extensions,
+        load: |state, key, row| drop(state.acl.extensions.insert(key, row)),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::ReplaceUnless(keeps_acl, |row, _| Some(row.clone())),
+            rebuild: Rebuild::Nobody,
+            import: Import::Imported,
+            replication: Replication::Copied(State::extension_records),
+            promotion: Promotion::Writable,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "auth methods",
+        kind: "ACLAuthMethod",
+        of: |state| &state.acl.auth_methods,
+        load: |state, key, row| drop(state.acl.auth_methods.insert(key, row)),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::ReplaceUnless(keeps_acl, |row, at| {
+                Some(Indexed { create_index: at.revision, modify_index: at.revision, ..row.clone() })
+            }),
+            rebuild: Rebuild::Nobody,
+            import: Import::Imported,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "binding rules",
+        kind: "ACLBindingRule",
+        of: |state| &state.acl.binding_rules,
+        load: |state, key, row| drop(state.acl.binding_rules.insert(key, row)),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::ReplaceUnless(keeps_acl, |row, at| {
+                Some(Indexed { create_index: at.revision, modify_index: at.revision, ..row.clone() })
+            }),
+            rebuild: Rebuild::Nobody,
+            import: Import::Imported,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "key of the root",
+        kind: "ConnectCA",
+        of: |state| &state.authority.keys,
+        load: |state, key, row| drop(state.authority.keys.insert(key, row)),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::ReplaceUnless(keeps_root, |row, _| Some(row.clone())),
+            rebuild: Rebuild::Servers,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "earlier roots, and settings of the authority",
+        kind: "ConnectCA",
+        of: |state| &state.authority.rows,
+        load: |state, key, row| drop(state.authority.rows.insert(key, row)),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::ReplaceUnless(keeps_root, AuthorityRow::restored),
+            rebuild: Rebuild::Servers,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "config entries",
+        kind: "ConfigEntry",
+        of: |state| &state.config.rows,
+        load: |state, key, row| state.config.load(key, row),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::Replace(|row, at| {
+                Some(ConfigRow { create_index: at.revision, modify_index: at.revision, ..row.clone() })
+            }),
+            rebuild: Rebuild::Servers,
+            import: Import::Imported,
+            replication: Replication::Copied(State::config_records),
+            promotion: Promotion::Writable,
+            quota: AtQuota::Refused,
+        },
+    },
+    &Rows {
+        name: "etcd's revision",
+        kind: "EtcdRevision",
+        of: |state| &state.etcd.head,
+        load: |state, key, row| drop(state.etcd.head.insert(key, row)),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::Merge(|state, at| state.etcd.restore_head(at)),
+            rebuild: Rebuild::Nobody,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "etcd's keys",
+        kind: "EtcdKey",
+        of: |state| &state.etcd.rows,
+        load: |state, key, row| state.etcd.load(key, row),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::Replace(|row, _| Some(row.clone())),
+            rebuild: Rebuild::Nobody,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Refused,
+        },
+    },
+    &Rows {
+        name: "etcd's leases",
+        kind: "EtcdLease",
+        of: |state| &state.etcd.leases,
+        load: |state, key, row| drop(state.etcd.leases.insert(key, row)),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::Replace(|lease, at| Some(lease.granted_at(at.revision))),
+            rebuild: Rebuild::Nobody,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Refused,
+        },
+    },
+    &Changes {
+        name: "etcd's history",
+        kind: "EtcdChange",
+        of: |state| &state.etcd.history,
+        loaded: |loader| &mut loader.etcd_history,
+        lifecycle: Lifecycle {
+            backup: Backup::Omitted(|state| state.etcd.forget_history()),
+            restore: Restore::Clear,
+            rebuild: Rebuild::Nobody,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "etcd's endpoints",
+        kind: "EtcdEndpoint",
+        of: |state| &state.etcd.endpoints,
+        load: |state, key, row| drop(state.etcd.endpoints.insert(key, row)),
+        lifecycle: Lifecycle {
+            backup: Backup::Omitted(|state| state.etcd.endpoints = Default::default()),
+            restore: Restore::Keep(|state, at| state.etcd.endpoints = at.own.etcd.endpoints.clone()),
+            rebuild: Rebuild::Servers,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "facts of the cluster",
+        kind: "Cluster",
+        of: |state| &state.facts,
+        load: |state, key, row| drop(state.facts.insert(key, row)),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::Merge(State::merge_facts),
+            rebuild: Rebuild::Servers,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        },
+    },
+    &Rows {
+        name: "lineages of copies",
+        kind: "Lineage",
+        of: |state| &state.replicas.lineages,
+        load: |state, key, row| drop(state.replicas.lineages.insert(key, row)),
+        lifecycle: Lifecycle {
+            backup: Backup::Saved,
+            restore: Restore::Replace(|row, _| Some(row.clone())),
+            rebuild: Rebuild::Servers,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Extended,
+            quota: AtQuota::Accepted,
+        },
+    },
+];
+
+/// A backup from before access control must not shut everybody out.
+pub(super) fn keeps_acl(at: &Restoring<'_>) -> bool {
+    at.backup.acl.tokens.len() == 0
+}
+
+/// Agents may have certificates of a root that can sign, so that one is preferred.
+fn keeps_root(at: &Restoring<'_>) -> bool {
+    let (own, backup) = (&at.own.authority, &at.backup.authority);
+    backup.root().is_none() || (backup.signer().is_none() && own.signer().is_some())
+}

@@ -1,0 +1,132 @@
+//! The settings that all servers must agree on.
+//!
+//! Access control is a fact of the cluster: each server raises it to what its configuration says, and none falls below
+//! it. The other settings stay with each server, so that they can change in a rolling restart. Differences are reported.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use crate::acl::{AccessControl, ClusterView};
+use crate::api::duration::GoDuration;
+use crate::config::Config;
+use crate::error::Result;
+use crate::limits;
+use crate::raft::SharedSettings;
+use crate::state::acl::Change;
+use crate::state::{AclMode, ClusterChange, Command, FACTS_VERSION, State};
+use crate::store::{ReadOptions, Store};
+
+/// The settings with which a request can get another answer at another server, or from another leader.
+pub(super) fn shared(config: &Config) -> SharedSettings {
+    let (acl, limits, replication) = (&config.acl, &config.limits, &config.replication);
+    let duration = |duration| GoDuration::from(duration).to_string();
+    let text = |text: Option<&str>| text.unwrap_or("unset").to_owned();
+    let prefixes =
+        replication.prefixes.iter().filter_map(|(prefix, source)| Some(format!("{prefix:?} = {}", source.as_ref()?)));
+    let primary = config.other_primary.as_deref().or(replication.is_primary.then_some(&config.datacenter));
+    let mut settings = vec![
+        ("acl.enabled", acl.enabled.to_string()),
+        ("audit", config.audit.is_some().to_string()),
+        ("connect.enabled", config.mesh.enabled.to_string()),
+        (
+            "default_intention_policy",
+            text(config.mesh.allows_by_default.map(|allows| if allows { "allow" } else { "deny" })),
+        ),
+        ("default_query_time", duration(config.default_query_time)),
+        ("history.bytes", config.history.bytes.to_string()),
+        ("history.revisions", config.history.revisions.to_string()),
+        ("limits.kv_max_value_size", limits.kv_max_value_size.to_string()),
+        ("limits.sessions_per_client", text(limits.sessions_per_client.map(|most| most.to_string()).as_deref())),
+        ("limits.txn_max_req_len", limits.txn_max_req_len.to_string()),
+        ("max_query_time", duration(config.max_query_time)),
+        ("performance.raft_multiplier", config.performance.raft_multiplier.to_string()),
+        ("primary_datacenter", text(primary)),
+        ("replication.overwrite", replication.overwrite.to_string()),
+        ("replication.prefixes", format!("{{{}}}", Vec::from_iter(prefixes).join(", "))),
+        ("session_ttl_min", duration(config.session_ttl_min)),
+    ];
+    if acl.enabled {
+        settings.extend([
+            ("acl.default_policy", super::access_control(config).configured_mode().to_string()),
+            ("acl.down_policy", format!("{:?}", acl.down_policy).to_lowercase()),
+            ("acl.enable_key_list_policy", acl.key_lists.to_string()),
+            ("acl.enable_token_replication", replication.tokens.to_string()),
+            ("acl.token_ttl", duration(acl.token_ttl)),
+        ]);
+    }
+    settings.into_iter().map(|(key, value)| (key.into(), value)).collect()
+}
+
+struct Cluster {
+    store: Store,
+    has_caught_up: Arc<AtomicBool>,
+}
+
+impl fmt::Debug for Cluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Cluster").field("has_caught_up", &self.has_caught_up).finish_non_exhaustive()
+    }
+}
+
+impl ClusterView for Cluster {
+    fn acl_mode(&self) -> AclMode {
+        self.store.here(State::acl_mode)
+    }
+
+    fn has_caught_up(&self) -> bool {
+        self.has_caught_up.load(Ordering::Acquire)
+    }
+
+    fn time(&self) -> u64 {
+        self.store.raft().time().0
+    }
+}
+
+/// Lets access control follow the cluster. Returns the task that tells the cluster of this server's configuration, and
+/// reports differences. `founded` has the first tokens and policies.
+pub(super) fn follow(
+    store: &Store,
+    access: &AccessControl,
+    founded: Option<Change>,
+) -> impl Future<Output = ()> + use<> {
+    let (store, configured, has_caught_up) = (store.clone(), access.configured_mode(), Arc::<AtomicBool>::default());
+    access.join(Box::new(Cluster { store: store.clone(), has_caught_up: has_caught_up.clone() }));
+    async move {
+        while store.glance(&ReadOptions::default(), |_| ()).await.is_err() {
+            store.world().sleep(limits::SETTINGS_POLL).await;
+        }
+        has_caught_up.store(true, Ordering::Release);
+        let mut reported = Vec::new();
+        loop {
+            if let Err(error) = raise_acl(&store, configured, founded.as_ref()).await {
+                tracing::debug!(%error, "cannot store the cluster's access control; trying again");
+            }
+            let conflicts = store.setting_conflicts();
+            for conflict in conflicts.iter().filter(|conflict| !reported.contains(*conflict)) {
+                tracing::warn!(%conflict, "servers differ in a setting: give all of them the same");
+            }
+            if conflicts.is_empty() && !reported.is_empty() {
+                tracing::info!("all servers have the same settings");
+            }
+            reported = conflicts;
+            store.world().sleep(limits::SETTINGS_POLL).await;
+        }
+    }
+}
+
+/// The leader does this for a new cluster, unless its own file lacks access control.
+async fn raise_acl(store: &Store, configured: AclMode, founded: Option<&Change>) -> Result<()> {
+    let (version, mode) = store.here(|state| (state.cluster_version(), state.acl_mode()));
+    if version < FACTS_VERSION {
+        return Ok(());
+    }
+    if mode < configured {
+        store.write(None, Command::Cluster(ClusterChange::RaiseAcl(configured))).await?;
+    } else if let Some(founded) =
+        founded.filter(|founded| store.here(|state| founded.is_missing(state)) && !store.figures().raft.leads)
+    {
+        store.write(None, Command::Acl(founded.clone().into())).await?;
+    }
+    Ok(())
+}
