@@ -53,7 +53,7 @@ pub(super) fn plan(scene: &mut Scene, allowed: &BTreeSet<Kind>) {
     scene
         .draw
         .plan
-        .retain(|planned| !repeats(planned) && !(planned.until >= from && planned.fault.kind == Kind::Brownout));
+        .retain(|planned| !(repeats(planned) || planned.until >= from && planned.fault.kind == Kind::Brownout));
     scene.draw.plan.extend(lasting.plan);
 }
 

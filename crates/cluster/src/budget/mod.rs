@@ -10,7 +10,7 @@
 //! Each connection also has a small allowance outside of the capacity. It needs no lock and is always there, so ordinary
 //! requests and renewals go on while a budget is exhausted. The number of connections bounds its sum.
 //!
-//! Start with [`Account::acquire`] and [`Ledger::available`].
+//! Start with [`Account::acquire`] and `Ledger::available`.
 
 #[cfg(test)]
 mod tests;
