@@ -77,7 +77,14 @@ impl Workload for Locks {
 
     async fn play(&self, mut client: Client) {
         client.turn();
-        let mut locker = Locker { client, book: &self.book, session: None, former: Vec::new(), astray: Vec::new() };
+        let mut locker = Locker {
+            client,
+            book: &self.book,
+            session: None,
+            former: Vec::new(),
+            astray: Vec::new(),
+            given_up: Vec::new(),
+        };
         while locker.client.goes_on() {
             if !locker.has_session() && !locker.create(self.ttl).await {
                 locker.client.turn();
@@ -181,6 +188,8 @@ struct Locker<'a> {
     former: Vec<(String, String, u64)>,
     /// Sessions and locks of requests that were not answered: they may be granted at any later time.
     astray: Vec<(String, String)>,
+    /// The holds that it has tried to end, by lock and fence.
+    given_up: Vec<(String, u64)>,
 }
 
 #[derive(Clone)]
@@ -373,6 +382,11 @@ impl Locker<'_> {
 
     /// Holds a lock that was granted, and ends the hold in one of the ways there are.
     async fn hold(&mut self, lock: &str, fence: u64) {
+        // A release without an answer can still arrive, and ends this hold then (G5).
+        if self.given_up.contains(&(lock.into(), fence)) {
+            event!("doubt", "{lock} is still held under fence {fence}");
+            return self.delete(lock, fence).await;
+        }
         let from = self.now();
         // Half of the holders do nothing but renew, as who leads and has no work to do: nothing else tells them the truth.
         let idle = self.client.rng.chance(500);
@@ -400,6 +414,7 @@ impl Locker<'_> {
         let now = self.now();
         let end = if self.has_session() { now } else { until };
         self.claim(lock, fence, from, end);
+        self.given_up.push((lock.into(), fence));
         self.let_go(lock, fence).await;
         self.write(lock, fence, 0).await;
     }
