@@ -128,9 +128,12 @@ impl Majority {
 
     /// Repeats a request until it succeeds, or the faults are over.
     async fn request(&self, client: &mut Client, method: Method, path: &str) {
-        let (began, node) = (trace::now(), client.http.server());
+        let (mut began, node) = (trace::now(), client.http.server());
         while client.shared.storms() {
             let sent = trace::now();
+            if !self.is_founded(&client.shared) {
+                began = sent;
+            }
             let timeout = TIMEOUT.min((began + BOUND).saturating_sub(sent));
             let failure = match client.send(method.clone(), path, "", timeout).await {
                 Reply::Answer { status: 200, .. } => {
@@ -143,7 +146,6 @@ impl Majority {
                 Reply::Lost | Reply::NotSent => format!("no answer within {timeout:?}"),
             };
             let why = match trace::now() - began {
-                waited if waited >= BOUND && !self.is_founded(&client.shared) => return,
                 waited if waited >= BOUND => format!("for {BOUND:?}"),
                 _ if !client.shared.is_agent(node) && self.has_led(&client.shared, sent) => {
                     "although one of them leads".into()
