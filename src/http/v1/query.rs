@@ -168,7 +168,8 @@ pub async fn execute(call: ServerCall) -> Outcome {
         let order = (call.asking(), seed, limit);
         Ok((failover::instances((state, &call.edge.access), (&call.caller, sight), &query, order)?, query))
     });
-    let (origin, headers, (nodes, query)) = found.await?;
+    let (origin, headers, found) = found.await?;
+    let Some((nodes, query)) = found else { return Ok(missing(&origin, headers)) };
     let (service, dns, datacenter) = (query.service.service.clone(), query.dns.clone(), identity.datacenter.clone());
     let mut execution = Execution { service, nodes, dns, datacenter, ..Execution::default() };
     if execution.nodes.is_empty() {
@@ -185,6 +186,7 @@ pub async fn explain(call: ServerCall) -> Outcome {
         Ok(Query { token: hidden(sight, query.token), ..query })
     })
     .await?;
+    let Some(query) = query else { return Ok(missing(&origin, headers)) };
     Ok(reply::json(&call.head.headers, headers, json::to_vec(&Explanation { query, origin }, call.style())))
 }
 
@@ -193,19 +195,28 @@ async fn resolved<T>(
     call: &ServerCall,
     end: &str,
     look: impl Fn(&State, &Authorizer, Query) -> Result<T, Failure>,
-) -> Result<(Origin, HeaderMap, T), Failure> {
+) -> Result<(Origin, HeaderMap, Option<T>), Failure> {
     let name = extract::rest(&call.head.uri, QUERY)?;
     let name = name.strip_suffix(end).unwrap_or(&name);
     let resolve = |state: &State, sight: &Authorizer| {
-        let query = prepared_query::resolve(state, name).map_err(Failure::internal)?.ok_or_else(unknown)?;
-        look(state, sight, query)
+        let query = prepared_query::resolve(state, name).map_err(Failure::internal)?;
+        query.map(|query| look(state, sight, query)).transpose()
     };
     let answer = call.glance(&call.query.freshness()?, resolve).await?;
     // This is no blocking query, so the index is always 1.
     let answer = Answer { index: 1, ..answer };
     let origin = origin(&answer);
     let headers = reply::discovered(&answer);
-    Ok((origin, headers, answer.value.ok_or_else(unknown)?))
+    Ok((origin, headers, answer.value.flatten()))
+}
+
+/// A server that lags may only not know the query yet, so it says how old its state can be (R7).
+fn missing(origin: &Origin, headers: HeaderMap) -> reply::Response {
+    let mut response = unknown().into_response();
+    if origin.last_contact > 0 {
+        response.headers_mut().extend(headers);
+    }
+    response
 }
 
 /// How fresh an answer is, for bodies that repeat their headers.
