@@ -33,6 +33,8 @@ export class Browser {
       '--headless=new',
       '--no-sandbox',
       '--disable-gpu',
+      '--disable-background-networking',
+      '--disable-component-update',
       '--disable-dev-shm-usage',
       '--hide-scrollbars',
       '--lang=en-US',

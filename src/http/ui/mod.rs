@@ -46,6 +46,7 @@ static FILES: &[(&str, &[u8])] = files! {
     "changes.js"
     "cluster.js"
     "code.js"
+    "commands.js"
     "difference.js"
     "drafts.js"
     "early.js"

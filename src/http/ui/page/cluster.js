@@ -10,7 +10,7 @@ const PAUSE = 2500;
 
 /** The agent's description of itself. */
 export const agent = shared(null);
-/** The servers: `{ servers, voters, alive, spare, leader }`. Null until the first answer. */
+/** The servers: `{ servers, voters, alive, spare, leader, conflicts }`. Null until the first answer. */
 export const cluster = shared(null);
 
 /** The error if the servers are not known. */
@@ -62,11 +62,12 @@ export function watchCluster() {
       for (const { status, reason } of [asked, self]) if (status === 'rejected') throw reason;
       const leader = asked.value.data;
       // Without a leader, the agent lists the servers that it knows.
-      const [members, { data: raft }] = await Promise.all([
-        elsewhere ? membersElsewhere(leader) : membersHere(),
+      const [here, health, { data: raft }] = await Promise.all([
+        elsewhere ? undefined : membersHere(),
+        leader ? serverHealth(elsewhere) : undefined,
         get(query('/v1/operator/raft/configuration', { stale: !leader })),
       ]);
-      cluster.value = together(members, raft, leader);
+      cluster.value = { ...together(here ?? membersElsewhere(health), raft, leader), conflicts: health?.SettingConflicts ?? [] };
       leaderless.value = !leader;
       unknown.value = undefined;
     } catch (error) {
@@ -85,15 +86,20 @@ async function membersHere() {
   return data.map(({ Tags, Status }) => ({ id: Tags.id, version: ownVersion(Tags.build), state: { 0: 'unknown', 1: 'passing' }[Status] ?? 'critical' }));
 }
 
-/** The agent knows only the members of its own datacenter. In another one, the leader tells which servers are alive. */
-async function membersElsewhere(leader) {
-  if (!leader) return [];
+/** What the leader knows about the servers. Undefined if it does not tell, and the page can do without. */
+async function serverHealth(needed) {
   const { data } = await get('/v1/operator/autopilot/health').catch((error) => {
     // If a server is not healthy, the same answer has this status.
     if (error.status === 429 && error.message.startsWith('{')) return { data: JSON.parse(error.message) };
-    throw error;
+    if (needed) throw error;
+    return {};
   });
-  return data.Servers.map(({ ID, Version, SerfStatus }) => ({
+  return data;
+}
+
+/** The agent knows only the members of its own datacenter. In another one, the leader tells which servers are alive. */
+function membersElsewhere(health) {
+  return (health?.Servers ?? []).map(({ ID, Version, SerfStatus }) => ({
     id: ID,
     version: ownVersion(Version),
     state: { none: 'unknown', alive: 'passing' }[SerfStatus] ?? 'critical',

@@ -1,11 +1,13 @@
 // Locks and sessions: the holders, their leases, and the waiting sessions.
 
-import { act, query } from './api.js';
+import { act, keyPath, query } from './api.js';
+import { useDatacenter } from './cluster.js';
+import { lockCommand, lockPrefix } from './commands.js';
 import { html, useEffect, useState } from './html.js';
 import { LongList } from './list.js';
 import { useLive } from './live.js';
 import { Copy, Question, Search, Trouble, say } from './parts.js';
-import { DATACENTER_FLAG, link, refine } from './place.js';
+import { link, refine } from './place.js';
 import { t } from './texts.js';
 import { When, number, span } from './time.js';
 
@@ -104,9 +106,20 @@ function Lock({ name }) {
         ${lock.Waiting > lock.Queue.length && html`<p class="faint">${t('more.n', { n: number(lock.Waiting - lock.Queue.length) })}</p>`}
       </section>
       <p><a href=${link('key', name)}>${t('lock.value')}</a></p>
-      <${Copy} text=${`quorate lock${DATACENTER_FLAG} ${/^[\w./-]+$/.test(name) ? name : `'${name.replaceAll("'", "'\\''")}'`} ./run.sh`} label=${t('lock.take')} />
+      <${Take} name=${name} />
     `}
   `;
+}
+
+/** The command that waits for this lock, if there is one. */
+function Take({ name }) {
+  const prefix = lockPrefix(name);
+  const held = useLive(prefix && keyPath('/v1/kv/', name)).data?.[0];
+  // The limit of a semaphore is not in the key that a contender holds.
+  const beside = useLive(prefix && name !== `${prefix}/.lock` && keyPath('/v1/kv/', `${prefix}/.lock`)).data?.[0];
+  const { shown } = useDatacenter();
+  const command = held && shown && lockCommand(held, beside ?? held, shown);
+  return command ? html`<${Copy} text=${command} label=${t('lock.take')} />` : null;
 }
 
 function Session({ id }) {

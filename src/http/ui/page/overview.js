@@ -88,7 +88,7 @@ function standing({ voters, alive, spare, leader }) {
 }
 
 /** The problems of the servers, worst first, with advice. */
-function concernsOf({ servers, majority, spare, leader }) {
+function concernsOf({ servers, majority, spare, leader, conflicts }) {
   const concerns = [];
   if (!leader) {
     concerns.push({
@@ -108,6 +108,14 @@ function concernsOf({ servers, majority, spare, leader }) {
       state: 'warning',
       title: t('concern.behind', { name, n: number(behind) }),
       advice: t('concern.behind.advice'),
+    });
+  }
+  for (const { Setting: setting, Values } of conflicts) {
+    const values = Object.entries(Values).map(([name, value]) => `${name} = ${value || '""'}`);
+    concerns.push({
+      state: 'warning',
+      title: t('concern.setting', { setting }),
+      advice: t('concern.setting.advice', { values: values.join(', ') }),
     });
   }
   const versions = [...new Set(servers.map((server) => server.version).filter(Boolean))].sort();

@@ -100,9 +100,9 @@ function Finding({ name }) {
   const config = useShared(agent)?.DebugConfig;
   if (!config) return null;
   const domain = config.DNSDomain.replace(/\.$/, '');
-  // A name with special characters of the shell must be in quotes.
   const host = [name, 'service', datacenter, domain].filter(Boolean).join('.');
-  const dns = /^[\w.-]+$/.test(host) && config.DNSPort > 0;
+  // DNS takes what comes before a dot for a tag, and dig takes a dash at the start for a flag.
+  const dns = /^\w[\w-]*$/.test(name) && /^[\w.-]+$/.test(host) && config.DNSPort > 0;
   const url = query(`${location.origin}/v1/health/service/${encodeURIComponent(name).replaceAll("'", '%27')}?passing`, { dc: datacenter });
   return html`<section class="finding" aria-label=${t('finding')}>
     ${dns && html`<${Copy} label="DNS" text=${`dig @${location.hostname.replaceAll(/[[\]]/g, '')} -p ${config.DNSPort} ${host} SRV`} />`}

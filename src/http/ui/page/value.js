@@ -2,15 +2,16 @@
 // never overwrites the change of another user.
 
 import { act, keyPath, query } from './api.js';
-import { useReplica } from './cluster.js';
+import { useDatacenter, useReplica } from './cluster.js';
 import { LANGUAGES, languageOf } from './code.js';
+import { commandLine } from './commands.js';
 import { Conflict } from './difference.js';
 import { useDraft } from './drafts.js';
 import { Editor } from './editor.js';
 import { folderOf, opened, replace, restored, write } from './entry.js';
 import { html, useEffect, useMemo, useState } from './html.js';
 import { useLive } from './live.js';
-import { Choices, Question, Trouble, say } from './parts.js';
+import { Choices, Copy, Question, Trouble, say } from './parts.js';
 import { go, link, linkIn, refine } from './place.js';
 import { t } from './texts.js';
 import { When, bytes as size } from './time.js';
@@ -24,12 +25,18 @@ export function Value({ name, search }) {
   const entry = live.data?.[0];
   const value = useMemo(() => opened(entry), [entry?.ModifyIndex]);
   const replica = useReplica(name);
+  const { shown } = useDatacenter();
   const history = Boolean(search.history);
   const close = link('keys', search.contains ? (search.in ?? '') : folderOf(name), { contains: search.contains });
 
   // Browsers remove these two names from every address.
-  if (name === '.' || name === '..')
-    return html`<h1 tabindex="-1">${name}</h1><p class="empty">${t('key.unnameable')}</p>`;
+  if (name === '.' || name === '..') {
+    return html`
+      <h1 tabindex="-1">${name}</h1>
+      <p class="empty">${t('key.unnameable')}</p>
+      ${shown && html`<${Copy} text=${commandLine('kv get', shown, name)} />`}
+    `;
+  }
   return html`
     <header class="detail-head">
       <h1 tabindex="-1" class="mono">${name}</h1>

@@ -1,0 +1,66 @@
+// The commands that the page offers for a lock or a key. `tests/page/commands.js` runs them.
+
+/** The flags by which clients recognize the keys of a lock and of a semaphore, rounded as `JSON.parse` rounds them. */
+const LOCK_FLAGS = Number(0x2ddccbc058a50c18n);
+const SEMAPHORE_FLAGS = Number(0xe0f69a2baa414de0n);
+
+/** @typedef {{ Key: string, Flags: number, Value: string | null, Session?: string }} Entry */
+
+/**
+ * One word for a shell.
+ * @param {string} word
+ */
+function quoted(word) {
+  return /^[\w./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+}
+
+/**
+ * A command line. It names the datacenter, because the reader's own agent can be in another one than that of the page.
+ * @param {string} command
+ * @param {string} datacenter
+ * @param {string[]} operands
+ */
+export function commandLine(command, datacenter, ...operands) {
+  const end = operands[0].startsWith('-') ? ['--'] : [];
+  return ['quorate', command, `-datacenter=${quoted(datacenter)}`, ...end, ...operands.map(quoted)].join(' ');
+}
+
+/**
+ * The PREFIX with which `quorate lock` uses this key or one beside it. Undefined if there is none: the command removes
+ * slashes from both ends, and nobody can paste a control character.
+ * @param {string} key
+ */
+export function lockPrefix(key) {
+  return /\p{Cc}/u.test(key) ? undefined : /^([^/](?:.*[^/])?)\/[^/]+$/.exec(key)?.[1];
+}
+
+/**
+ * The number of holders that the value of a semaphore's PREFIX/.lock allows.
+ * @param {Entry} entry
+ */
+function limitOf({ Value }) {
+  try {
+    return JSON.parse(atob(Value ?? '')).Limit;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * The command that contends with the holder of a key. Undefined if `quorate lock` would take another lock, or refuse.
+ * @param {Entry} held
+ * @param {Entry} lock PREFIX/.lock
+ * @param {string} datacenter
+ */
+export function lockCommand(held, lock, datacenter) {
+  const prefix = lockPrefix(held.Key);
+  if (!prefix || lock.Key !== `${prefix}/.lock`) return undefined;
+  if (held.Key === lock.Key) {
+    const isLock = lock.Flags === LOCK_FLAGS || (lock.Flags === 0 && !lock.Value);
+    return isLock ? commandLine('lock', datacenter, prefix, './run.sh') : undefined;
+  }
+  const isContender = held.Key === `${prefix}/${held.Session}` && lock.Flags === SEMAPHORE_FLAGS;
+  const limit = isContender ? limitOf(lock) : undefined;
+  // With -n=1 the command takes a lock, and no semaphore.
+  return Number.isSafeInteger(limit) && limit > 1 ? commandLine(`lock -n=${limit}`, datacenter, prefix, './run.sh') : undefined;
+}
