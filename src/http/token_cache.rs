@@ -193,10 +193,27 @@ mod tests {
             for async_cache in [false, true] {
                 let cache = TokenCache::new(&world, (Duration::ZERO, DownPolicy::Extend), async_cache);
                 cache.rights("t", || ready(Ok(Some(reader())))).await.unwrap();
-                assert_eq!(cache.rights("t", pending).now_or_never().is_some(), async_cache);
-                assert_eq!(cache.rights("t", pending).await.unwrap(), reader());
-                assert_eq!(cache.rights("t", pending).now_or_never().unwrap().unwrap(), reader());
+                assert_eq!(cache.rights("t", pending::<Resolved>).now_or_never().is_some(), async_cache);
+                assert_eq!(cache.rights("t", pending::<Resolved>).await.unwrap(), reader());
+                assert_eq!(cache.rights("t", pending::<Resolved>).now_or_never().unwrap().unwrap(), reader());
             }
+        })
+        .unwrap();
+    }
+
+    #[test]
+    fn cached_rights_end_with_their_token_and_with_the_generation() {
+        real::block_on(async |world| {
+            let cache = TokenCache::new(&world, (Duration::from_secs(600), DownPolicy::Extend), false);
+            for (secret, life) in [("expiring", Some(Duration::from_millis(20))), ("lasting", None)] {
+                cache.rights(secret, || ready(Ok(Resolution { rights: Some(reader()), life }))).await.unwrap();
+            }
+            world.sleep(Duration::from_millis(20)).await;
+            let down = || ready(Err::<Resolution, _>(timed_out()));
+            assert_eq!(cache.resolve("expiring", down).await, Ok(None));
+            assert_eq!(cache.resolve("lasting", down).await, Ok(Some(reader())));
+            cache.follow(1);
+            assert!(cache.resolve("lasting", down).await.is_err());
         })
         .unwrap();
     }
@@ -204,8 +221,8 @@ mod tests {
     #[test]
     fn wrong_secrets_do_not_evict_a_valid_token() {
         let mut tables = Tables::default();
-        tables.finish("valid".into(), Instant(0), &Ok(Some(reader())));
-        (0..=limits::RIGHTS_KEPT).for_each(|number| tables.finish(number.to_string(), Instant(1), &Ok(None)));
+        tables.finish("valid".into(), Instant(0), &Ok(Some(reader()).into()));
+        (0..=limits::RIGHTS_KEPT).for_each(|number| tables.finish(number.to_string(), Instant(1), &Ok(None.into())));
         assert_eq!(tables.cached.len(), limits::RIGHTS_KEPT);
         assert!(tables.cached.contains_key("valid"));
     }

@@ -13,7 +13,7 @@ use crate::config::Config;
 use crate::error::Result;
 use crate::limits;
 use crate::raft::SharedSettings;
-use crate::state::acl::Change;
+use crate::state::acl::{ANONYMOUS, Change};
 use crate::state::{AclMode, ClusterChange, Command, FACTS_VERSION, State};
 use crate::store::{ReadOptions, Store};
 
@@ -121,11 +121,13 @@ async fn raise_acl(store: &Store, configured: AclMode, founded: Option<&Change>)
     if version < FACTS_VERSION {
         return Ok(());
     }
+    let is_due = |founded: &&Change| {
+        store.here(|state| state.acl().token(ANONYMOUS).is_none() && founded.is_missing(state))
+            && !store.figures().raft.leads
+    };
     if mode < configured {
         store.write(None, Command::Cluster(ClusterChange::RaiseAcl(configured))).await?;
-    } else if let Some(founded) =
-        founded.filter(|founded| store.here(|state| founded.is_missing(state)) && !store.figures().raft.leads)
-    {
+    } else if let Some(founded) = founded.filter(is_due) {
         store.write(None, Command::Acl(founded.clone().into())).await?;
     }
     Ok(())

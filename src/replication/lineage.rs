@@ -87,3 +87,53 @@ impl Offer {
 fn continues(cluster: Uuid, earlier: Uuid) -> bool {
     cluster == earlier || rpc::supersedes(cluster, earlier)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::replica::{Record, ReplicaChange, Update};
+    use crate::state::restore::Stage;
+    use crate::state::{ClusterChange, Command, Entry, LogTime, STATE_FORMAT};
+
+    fn id(number: u128) -> Uuid {
+        Uuid::from_u128(number << 64)
+    }
+
+    fn lineage(ancestors: &[(&str, u128)]) -> Lineage {
+        Lineage(
+            ancestors.iter().map(|(name, number)| Ancestor { datacenter: (*name).into(), id: id(*number) }).collect(),
+        )
+    }
+
+    fn run(state: &mut State, command: Command) {
+        state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
+    }
+
+    #[test]
+    fn a_copy_is_replaced_only_by_what_descends_from_it() {
+        let (dataset, source) = (Dataset::Prefix("g/".into()), Source { datacenter: "dc1".into(), hashed: false });
+        let replica = |change: ReplicaChange| Command::Replica { dataset: dataset.clone(), change: change.into() };
+        let mut copy = State::default();
+        run(&mut copy, Command::Cluster(ClusterChange::Upgrade { version: STATE_FORMAT, new: true }));
+        run(&mut copy, replica(ReplicaChange::Start { source: source.clone(), overwrite: false }));
+        let (after, position) = (copy.replicas().get(&dataset).unwrap().cursor, Position { cluster: id(1), index: 2 });
+        let updates = vec![Update::Put(Record::Key { key: "g/a".into(), value: "v".into(), flags: 0 })];
+        run(&mut copy, replica(ReplicaChange::Apply { after, position, staged: None, updates }));
+        run(&mut copy, replica(ReplicaChange::SetLineage { cluster: id(1), lineage: lineage(&[("dc1", 1)]) }));
+        let (mut restored, mut promoted) = (copy.clone(), copy.clone());
+        run(&mut restored, Command::Restore { id: id(7), stage: Stage::Again });
+        run(&mut promoted, replica(ReplicaChange::Promote(lineage(&[("dc2", 5)]).0.remove(0))));
+
+        for (what, cluster, ancestors, expected) in [
+            ("the same cluster", 1, &[("dc1", 1)][..], [true, true, false]),
+            ("rebuilt from its backup", 3, &[("dc1", 1)], [true, true, false]),
+            ("rebuilt without one", 3, &[("dc1", 3)], [false, false, false]),
+            ("promoted after this one", 1, &[("dc1", 1), ("dc2", 5), ("dc1", 6)], [true, true, true]),
+        ] {
+            let description = Some(Description { lineage: lineage(ancestors), is_empty: false, lacks_secrets: false });
+            let offer = Offer { position: Position { cluster: id(cluster), index: 9 }, origin: None, description };
+            let follows = |state| offer.check(state, &dataset, &source, ("dc2", id(2))).is_ok();
+            assert_eq!([&copy, &restored, &promoted].map(follows), expected, "{what}");
+        }
+    }
+}

@@ -5,11 +5,11 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::state::restore::Stage;
-use crate::state::{ClusterChange, Command, Entry, LogTime, Reply, STATE_FORMAT, State};
+use crate::state::{ClusterChange, Command, Entry, LogTime, Reply, SETTINGS_VERSION, State};
 
 fn state() -> State {
     let mut state = State::default();
-    run(&mut state, Command::Cluster(ClusterChange::Upgrade { version: STATE_FORMAT, new: true }));
+    run(&mut state, Command::Cluster(ClusterChange::Upgrade { version: SETTINGS_VERSION, new: true }));
     state
 }
 

@@ -387,3 +387,35 @@ fn the_mesh_keeps_its_format() {
          211cdfc6"
     );
 }
+
+#[test]
+fn facts_and_lineages_keep_their_format() {
+    use crate::state::facts::{Facts, RestoreOrigin};
+    use crate::state::replica::{Ancestor, Dataset, Lineage, ReplicaChange};
+    use crate::state::{AclMode, ClusterChange};
+    let owner = Ancestor { datacenter: "d".into(), id: id() };
+    let lineage = Lineage(vec![owner.clone()]);
+    let replica = |change: ReplicaChange| Command::Replica { dataset: Dataset::Config, change: change.into() };
+    let entries = [
+        Command::Cluster(ClusterChange::RaiseAcl(AclMode::Deny)),
+        Command::Cluster(ClusterChange::LowerAcl(AclMode::Allow)),
+        Command::Cluster(ClusterChange::PrepareRestore { id: id(), time: 7, cluster: None }),
+        replica(ReplicaChange::SetLineage { cluster: id(), lineage: lineage.clone() }),
+        replica(ReplicaChange::Promote(owner)),
+    ]
+    .map(|command| {
+        assert_eq!(command.first_version(), 9);
+        codec::hex(&codec::seal(&entry(command)).unwrap())
+    });
+    let restore = Some(RestoreOrigin { id: id(), time: 7, cluster: None });
+    let facts = Facts { acl: AclMode::Deny, first_cluster: Some(id()), jumped_at: 8, restore };
+    let rows = [codec::seal(&facts), codec::seal(&lineage)].map(|row| codec::hex(&row.unwrap()));
+    assert_eq!(
+        format!("{} {}", entries.join(" "), rows.join(" ")),
+        "043cb591b4000019020200 04db8f3725000019030100 04b175004500001904100102030405060708090a0b0c0d0e0f1007\
+         0000 0479366e1000001a0204100102030405060708090a0b0c0d0e0f10010164100102030405060708090a0b0c0d0e0f100\
+         0 04da87fc3900001a02050164100102030405060708090a0b0c0d0e0f1000 0995f0d6a60201100102030405060708090a0\
+         b0c0d0e0f100801100102030405060708090a0b0c0d0e0f100700 099bf6d92a010164100102030405060708090a0b0c0d0e\
+         0f10"
+    );
+}

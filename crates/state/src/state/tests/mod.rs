@@ -2,8 +2,10 @@
 //! bytes of the stored formats.
 
 mod format;
+mod lifecycle;
 mod model;
 mod past;
+mod procedures;
 mod registrations;
 mod replicas;
 mod restored;

@@ -1,0 +1,350 @@
+//! Fills every table, goes through each procedure, and compares every table with its declaration.
+//!
+//! Each row has the mark of the cluster that wrote it, so a table shows whose rows it has.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::*;
+use crate::coordinate::Coordinate;
+use crate::secret::Secret;
+use crate::state::acl::{AuthMethod, BindingRule, Change, Extension, Policy, Role, Token};
+use crate::state::catalog::{Check, Node, Service};
+use crate::state::config::{ConfigChange, StoredEntry};
+use crate::state::declared::{Decisions, Declared, RestoreKind};
+use crate::state::lifecycle::{AtQuota, Backup, Import, Promotion, Rebuild, Replication};
+use crate::state::replica::{Ancestor, Dataset, Lineage, Position, ReplicaChange, Source, Staged, Update};
+use crate::state::restore::Stage;
+use crate::state::table::id;
+use crate::state::tables::TABLES;
+
+/// Eight bytes, so that they also fit into a number.
+const OWN: &str = "mark-own";
+const SAVED: &str = "mark-bak";
+
+fn uuid(mark: &str, number: u8) -> Uuid {
+    Uuid::from_slice(&[mark.as_bytes(), &[number; 8]].concat()).unwrap()
+}
+
+fn run(state: &mut State, command: Command) -> Reply {
+    state.apply(1, &entry(command), &mut Vec::new()).reply
+}
+
+fn must(state: &mut State, command: Command) {
+    let reply = run(state, command.clone());
+    assert!(!matches!(reply, Reply::Refused(_) | Reply::Done(false)), "{command:?}: {reply:?}");
+}
+
+fn empty() -> State {
+    let mut state = State::default();
+    state.upgrade(STATE_FORMAT, true);
+    state
+}
+
+fn replica(dataset: &Dataset, change: ReplicaChange) -> Command {
+    Command::Replica { dataset: dataset.clone(), change: change.into() }
+}
+
+/// Gives a state a complete copy with a lineage, and a part of the next batch.
+fn copy(state: &mut State, dataset: &Dataset, mark: &str, updates: Vec<Update>) {
+    let (source, cluster) = (Source { datacenter: mark.into(), hashed: false }, uuid(mark, 0));
+    must(state, replica(dataset, ReplicaChange::Start { source, overwrite: false }));
+    let (after, position) = (state.replicas().get(dataset).unwrap().cursor, Position { cluster, index: 1 });
+    must(state, replica(dataset, ReplicaChange::Apply { after, position, staged: None, updates }));
+    let lineage = Lineage(vec![Ancestor { datacenter: mark.into(), id: cluster }]);
+    must(state, replica(dataset, ReplicaChange::SetLineage { cluster, lineage }));
+    let staged = Staged { batch: cluster, parts: 0 };
+    must(state, replica(dataset, ReplicaChange::Stage { staged, updates: Vec::new() }));
+}
+
+/// Commands, each with the table that it adds to.
+fn commands(mark: &str) -> Vec<(u8, Command)> {
+    let (name, bytes) = (mark.to_owned(), <[u8; 8]>::try_from(mark.as_bytes()).unwrap());
+    let node = Node { name: name.clone(), address: "10.0.0.1".into(), ..Node::default() };
+    let on_node = |service, checks| {
+        Command::Register(Registration { node: node.clone(), skip_node: false, service, checks }.into())
+    };
+    let session = Session { node: name.clone(), lock_delay: Duration::from_secs(9), ..Session::default() };
+    let create = |number| Command::SessionCreate { id: uuid(mark, number), session: session.clone() };
+    let lock = |key: &str, number, wait| Command::LockQueue {
+        lock: format!("{mark}/{key}").as_str().into(),
+        session: uuid(mark, number),
+        wait,
+    };
+    let root = Root {
+        id: name.clone(),
+        name: name.clone(),
+        serial: 1,
+        signing_key_id: name.clone(),
+        trust_domain: uuid(mark, 0),
+        not_before: 0,
+        not_after: 1,
+        certificate: name.clone(),
+    };
+    let authority = AuthorityChange::Set {
+        seen: (name.clone(), 0),
+        configuration: Some((Secret(name.clone()), 1)),
+        rotation: None,
+    };
+    let autopilot = AutopilotConfig {
+        cleanup_dead_servers: true,
+        last_contact_threshold: Duration::ZERO,
+        max_trailing_logs: u64::from_le_bytes(bytes),
+        min_quorum: 0,
+        server_stabilization_time: Duration::ZERO,
+    };
+    let (acl, etcd) =
+        (|change: Change| Command::Acl(change.into()), |change: etcd::Change| Command::Etcd(change.into()));
+    let token = |number| Change::SetToken {
+        accessor: uuid(mark, number),
+        new: true,
+        token: Token { secret: Secret(format!("{mark}{number}")), ..Token::default() },
+        life: None,
+    };
+    let (id, new) = (uuid(mark, 0), true);
+    let query = Query { name: name.clone(), template: false, session: None, definition: "{}".into() };
+    let defaults = StoredEntry { kind: "service-defaults".into(), name: name.clone(), fields: "{}".into() };
+    let put =
+        etcd::Op::Put(etcd::Put { key: mark.into(), value: Some("v".into()), lease: Some(0), returns_old: false });
+    vec![
+        (id::FACTS, Command::Cluster(ClusterChange::RaiseAcl(AclMode::Allow))),
+        (id::KV, set(mark, "v")),
+        (id::KV, set(&format!("{mark}/deleted"), "v")),
+        (id::TOMBSTONES, Command::KvDelete { key: format!("{mark}/deleted").as_str().into(), cas: None }),
+        (id::NODES, on_node(None, Vec::new())),
+        (
+            id::SERVICES,
+            on_node(Some(Service { id: name.clone(), name: name.clone(), ..Service::default() }), Vec::new()),
+        ),
+        (id::CHECKS, on_node(None, vec![Check { id: name.clone(), ..Check::default() }])),
+        (id::PLACES, Command::Places(vec![(name.clone(), Coordinate::default())])),
+        (id::SESSIONS, create(1)),
+        (id::SESSIONS, create(2)),
+        (
+            id::OWNERS,
+            Command::SessionCreateWithin {
+                id: uuid(mark, 3),
+                session: session.clone().into(),
+                quota: Quota { client: name.clone(), sessions: 1 },
+            },
+        ),
+        (id::WAITERS, lock("held", 1, Duration::ZERO)),
+        (id::WAITERS, lock("held", 3, Duration::from_secs(9))),
+        (id::DELAYS, lock("delayed", 2, Duration::ZERO)),
+        (id::DELAYS, Command::SessionDestroy { id: uuid(mark, 2) }),
+        (id::ROOTS, Command::InstallRoot { root: root.into(), key: Secret(name.clone()) }),
+        (id::AUTHORITY, Command::Authority(authority.into())),
+        (id::AUTOPILOT, Command::AutopilotSet { config: autopilot, cas: None }),
+        (id::QUERIES, Command::QuerySet { id, new, query: query.into() }),
+        (id::TOKENS, acl(token(1))),
+        (id::POLICIES, acl(Change::SetPolicy { id, new, policy: Policy { name: name.clone(), ..Policy::default() } })),
+        (id::ROLES, acl(Change::SetRole { id, new, role: Role { name: name.clone(), ..Role::default() } })),
+        (id::AUTH_METHODS, acl(Change::SetAuthMethod(AuthMethod { name: name.clone(), ..AuthMethod::default() }))),
+        (
+            id::BINDING_RULES,
+            acl(Change::SetBindingRule {
+                id,
+                new,
+                rule: BindingRule { auth_method: name.clone(), ..BindingRule::default() },
+            }),
+        ),
+        (
+            id::ACL_EXTENSIONS,
+            acl(token(2).extended(Extension { auth_method: Some(name.clone()), templates: Vec::new() })),
+        ),
+        (id::CONFIG_ENTRIES, Command::Config(ConfigChange::Set { entry: defaults, cas: None }.into())),
+        (id::ETCD_KEYS, etcd(etcd::Change::Txn(etcd::Txn::of(put)))),
+        (id::ETCD_LEASES, etcd(etcd::Change::Grant { lease: i64::from_be_bytes(bytes), ttl: 9 })),
+        (id::ETCD_ENDPOINTS, etcd(etcd::Change::Advertise { server: id, url: Some(name) })),
+        (id::PARTS, Command::Restore { id, stage: Stage::Begin { foreign: false } }),
+        (id::PARTS, Command::Restore { id, stage: Stage::Part { number: 0, rows: bytes.to_vec().into() } }),
+    ]
+}
+
+fn filled(mark: &str) -> State {
+    let mut state = empty();
+    commands(mark).into_iter().for_each(|(_, command)| must(&mut state, command));
+    copy(&mut state, &Dataset::Prefix(format!("{mark}/copy/").as_str().into()), mark, Vec::new());
+    let request = Some(RequestId { incarnation: uuid(mark, 0), born: 0, sequence: 1, acknowledged_below: 0 });
+    state.apply(1, &Entry { request, ..entry(set(mark, "again")) }, &mut Vec::new());
+    for (table, Decisions { name, .. }) in tables() {
+        assert!(!rows_of(&state, table).is_empty(), "this test leaves the table of {name} empty");
+    }
+    state
+}
+
+fn tables() -> impl Iterator<Item = (&'static dyn Declared, Decisions)> {
+    TABLES.iter().map(|table| (*table, table.decisions()))
+}
+
+fn rows_of(state: &State, table: &dyn Declared) -> Vec<StoredRow> {
+    table.rows_after(state, None).collect()
+}
+
+/// Whose rows a table has.
+fn marks(state: &State, table: &dyn Declared) -> Vec<&'static str> {
+    let bytes = Vec::from_iter(rows_of(state, table).into_iter().flat_map(|row| [row.key, row.row.unwrap()].concat()));
+    [OWN, SAVED].into_iter().filter(|mark| bytes.windows(8).any(|window| window == mark.as_bytes())).collect()
+}
+
+fn restored(mut state: State, backup: &State) -> State {
+    let (id, mut parts) = (Uuid::max(), Vec::new());
+    backup.backup().pack(&mut |part| parts.push(part));
+    let seal = Stage::Seal { parts: parts.len() as u32 };
+    let parts = (0..).zip(parts).map(|(number, rows)| Stage::Part { number, rows });
+    for stage in [Stage::Begin { foreign: true }].into_iter().chain(parts).chain([seal, Stage::Switch]) {
+        must(&mut state, Command::Restore { id, stage });
+    }
+    load(rows(&state)).unwrap()
+}
+
+#[test]
+fn a_backup_has_the_tables_that_are_saved() {
+    let state = filled(OWN);
+    let backup = load(rows(&state.backup())).unwrap();
+    for (table, Decisions { name, backup: declared, import, .. }) in tables() {
+        let is_saved = matches!(declared, Backup::Saved);
+        assert_eq!(rows_of(&backup, table).len(), if is_saved { rows_of(&state, table).len() } else { 0 }, "{name}");
+        assert!(is_saved || import == Import::Skipped, "an import of {name} is a backup");
+    }
+}
+
+#[test]
+fn restores_rebuilds_and_recoveries_do_what_each_table_declares() {
+    let (own, backup) = (filled(OWN), filled(SAVED));
+    let mut recovered = own.clone();
+    recovered.recover().unwrap();
+    let results = [restored(own.clone(), &backup), restored(own, &empty()), restored(empty(), &backup), recovered];
+    for (table, Decisions { name, restore, .. }) in tables() {
+        // After a restore, that of an empty backup, a rebuild, and a recovery.
+        let expected: [&[&str]; 4] = match restore {
+            RestoreKind::Replace => [&[SAVED], &[], &[SAVED], &[OWN]],
+            RestoreKind::ReplaceUnless => [&[SAVED], &[OWN], &[SAVED], &[OWN]],
+            RestoreKind::Keep => [&[OWN], &[OWN], &[], &[OWN]],
+            RestoreKind::Clear => {
+                assert!(results.iter().all(|state| rows_of(state, table).is_empty()), "{name}");
+                continue;
+            }
+            RestoreKind::Merge => {
+                assert!(results.iter().all(|state| !rows_of(state, table).is_empty()), "{name}");
+                continue;
+            }
+        };
+        assert_eq!(results.each_ref().map(|state| marks(state, table)), expected, "{name}");
+    }
+    assert!(results.iter().all(|state| state.acl_mode() == AclMode::Allow));
+}
+
+#[test]
+fn replication_and_promotion_do_what_each_table_declares() {
+    let (source, mut copied) = (filled(SAVED), empty());
+    let datasets = [Dataset::Acl, Dataset::Config, Dataset::Prefix("mark".into())];
+    for dataset in &datasets {
+        copy(&mut copied, dataset, "a source", source.records(dataset).map(Update::Put).collect());
+    }
+    let mut promoted = copied.clone();
+    for dataset in &datasets {
+        must(
+            &mut promoted,
+            replica(dataset, ReplicaChange::Promote(Ancestor { datacenter: OWN.into(), id: Uuid::max() })),
+        );
+    }
+    for (table, Decisions { name, replication, promotion, .. }) in tables() {
+        let is_copied = matches!(replication, Replication::Copied(_));
+        assert_eq!(marks(&copied.backup(), table) == [SAVED], is_copied, "{name}");
+
+        let (before, after) = (rows_of(&copied, table), rows_of(&promoted, table));
+        let is_writable = |state: &State| {
+            let mut state = state.clone();
+            let replies = Vec::from_iter(commands(OWN).into_iter().map(|(id, command)| (id, run(&mut state, command))));
+            !replies.iter().any(|(id, reply)| *id == table.id() && matches!(reply, Reply::Refused(_)))
+        };
+        let found = match () {
+            () if before != after && after.is_empty() => Promotion::Removed,
+            () if before != after && marks(&promoted, table) == [OWN] => Promotion::Extended,
+            () if before == after && is_copied && !is_writable(&copied) && is_writable(&promoted) => {
+                Promotion::Writable
+            }
+            () if before == after => Promotion::Unchanged,
+            () => panic!("{name}"),
+        };
+        assert!(found == promotion, "{name}");
+    }
+}
+
+#[test]
+fn the_quota_refuses_what_each_table_declares() {
+    let mut state = empty();
+    must(&mut state, set("filler", &"x".repeat(10_000)));
+    let with_quota = |state: &State, quota| {
+        let mut state = state.clone();
+        must(
+            &mut state,
+            Command::Cluster(ClusterChange::Configure {
+                enforce_agent_tokens: None,
+                lock_delay: None,
+                quota: Some(quota),
+            }),
+        );
+        state
+    };
+    // So that the catalog alone fills the smallest quota.
+    must(&mut state, register("first"));
+    let mut refused = [BTreeSet::new(), BTreeSet::new()];
+    for (table, command) in commands(OWN) {
+        for (quota, refused) in [10_000, 1].into_iter().zip(&mut refused) {
+            if matches!(run(&mut with_quota(&state, quota), command.clone()), Reply::Refused(why) if why.starts_with(QUOTA_EXCEEDED))
+            {
+                refused.insert(table);
+            }
+        }
+        must(&mut state, command);
+    }
+    for (table, Decisions { name, quota, .. }) in tables() {
+        let expected = match quota {
+            AtQuota::Refused => [true, true],
+            // A node alone is always accepted, so that it can have sessions.
+            AtQuota::Reserved => [false, table.id() != id::NODES],
+            AtQuota::Accepted => [false, false],
+        };
+        assert_eq!(refused.each_ref().map(|refused| refused.contains(&table.id())), expected, "{name}");
+    }
+}
+
+#[test]
+fn the_manual_shows_the_declarations() {
+    let line = |Decisions { name, backup, restore, rebuild, import, replication, promotion, quota }| {
+        let yes = |holds| if holds { "yes" } else { "" };
+        let restore = match restore {
+            RestoreKind::Replace => "replaced",
+            RestoreKind::ReplaceUnless => "replaced or kept",
+            RestoreKind::Clear => "cleared",
+            RestoreKind::Keep => "kept",
+            RestoreKind::Merge => "merged",
+        };
+        let rebuild = match rebuild {
+            Rebuild::Nobody => "",
+            Rebuild::Agents => "agents",
+            Rebuild::Servers => "servers",
+        };
+        let promotion = match promotion {
+            Promotion::Unchanged => "",
+            Promotion::Writable => "writable",
+            Promotion::Removed => "removed",
+            Promotion::Extended => "extended",
+        };
+        let quota = match quota {
+            AtQuota::Refused => "refused",
+            AtQuota::Reserved => "reserve",
+            AtQuota::Accepted => "",
+        };
+        let (saved, copied) =
+            (yes(matches!(backup, Backup::Saved)), yes(matches!(replication, Replication::Copied(_))));
+        let imported = yes(import == Import::Imported);
+        format!("| {name} | {saved} | {restore} | {rebuild} | {imported} | {copied} | {promotion} | {quota} |\n")
+            .replace("  ", " ")
+    };
+    let table: String = tables().map(|(_, decisions)| line(decisions)).collect();
+    let manual = include_str!("../../../../../docs/operations.md");
+    assert!(manual.contains(&format!("---|\n{table}\n")), "docs/operations.md must have this table:\n{table}");
+}

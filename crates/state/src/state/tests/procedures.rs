@@ -1,0 +1,129 @@
+//! What a restore does to semaphores, fences, tokens and access control.
+
+use std::time::Duration;
+
+use super::*;
+use crate::secret::Secret;
+use crate::state::acl::{Change, Token};
+use crate::state::restore::Stage;
+
+const NOW: u64 = 1_800_000_000_000;
+
+fn run_at(state: &mut State, seconds: u64, command: Command) -> Reply {
+    state.apply(1, &Entry { time: LogTime(seconds * 1000), ..entry(command) }, &mut Vec::new()).reply
+}
+
+fn cluster(version: u8) -> State {
+    let mut state = State::default();
+    state.upgrade(version, true);
+    run_at(&mut state, 0, register("n"));
+    state
+}
+
+fn restore(mut state: State, backup: &State, time: u64) -> State {
+    let (id, mut parts) = (Uuid::max(), Vec::new());
+    backup.backup().pack(&mut |part| parts.push(part));
+    run_at(&mut state, 0, Command::Cluster(ClusterChange::PrepareRestore { id, time, cluster: None }));
+    let part = Stage::Part { number: 0, rows: parts.remove(0) };
+    for stage in [Stage::Begin { foreign: true }, part, Stage::Seal { parts: 1 }, Stage::Switch] {
+        assert_eq!(run_at(&mut state, 0, Command::Restore { id, stage }), Reply::Done(true));
+    }
+    state
+}
+
+/// Creates a session that lives for 20 s, and locks its own key as Consul's clients do.
+fn contend(state: &mut State, number: u128) -> Uuid {
+    let (id, session) =
+        (Uuid::from_u128(number), Session { node: "n".into(), ttl: Duration::from_secs(10), ..Session::default() });
+    run_at(state, 0, Command::SessionCreate { id, session });
+    let (key, flags) = (format!("pool/{id}").as_str().into(), 0xe0f6_9a2b_aa41_4de0);
+    let reply = run_at(state, 0, Command::KvAcquire { key, value: "".into(), flags, session: id });
+    assert!(matches!(reply, Reply::Granted { .. }), "{reply:?}");
+    id
+}
+
+fn list(state: &mut State, seconds: u64, holders: &[Uuid]) -> bool {
+    let cas = Some(state.kv().get(b"pool/.lock").map_or(0, |row| row.modify_index));
+    let value = serde_json::json!({"Limit": 2, "Holders": holders}).to_string().into();
+    run_at(state, seconds, Command::KvSet { key: "pool/.lock".into(), value, flags: 0, cas }) == Reply::Done(true)
+}
+
+#[test]
+fn a_restore_delays_the_slots_of_a_semaphore_that_the_cluster_or_the_backup_knows() {
+    let mut held = cluster(STATE_FORMAT);
+    let old = contend(&mut held, 1);
+    assert!(list(&mut held, 0, &[old]));
+    let free = cluster(STATE_FORMAT);
+    for mut state in [restore(held.clone(), &free, NOW), restore(free.clone(), &held, NOW)] {
+        let new = contend(&mut state, 2);
+        assert_eq!([19, 20].map(|seconds| list(&mut state, seconds, &[new])), [false, true]);
+    }
+}
+
+#[test]
+fn servers_of_version_8_get_the_same_state_so_no_semaphore_is_delayed() {
+    let mut state = cluster(SETTINGS_VERSION);
+    contend(&mut state, 1);
+    let mut state = restore(state.clone(), &state, NOW);
+    let new = contend(&mut state, 2);
+    assert!(list(&mut state, 0, &[new]));
+    assert!(rows(&state).iter().all(|row| row.table < table::id::FACTS));
+}
+
+#[test]
+fn while_all_locks_are_delayed_a_holder_can_leave_and_nobody_enters() {
+    let mut state = cluster(STATE_FORMAT);
+    let holders = [1, 2].map(|number| contend(&mut state, number));
+    assert!(list(&mut state, 0, &holders));
+    let lock_delay = Some(Duration::from_secs(60));
+    run_at(
+        &mut state,
+        0,
+        Command::Cluster(ClusterChange::Configure { enforce_agent_tokens: None, lock_delay, quota: Some(1) }),
+    );
+    let new = contend(&mut state, 3);
+    assert!(list(&mut state, 1, &holders[..1]));
+    assert_eq!(
+        [59, 60].map(|seconds| list(&mut state, seconds, &[holders[0], new])),
+        [false, true],
+        "also at the quota"
+    );
+}
+
+#[test]
+fn each_rebuild_from_one_backup_continues_above_the_one_before() {
+    let backup = cluster(STATE_FORMAT);
+    let [first, second] = [NOW, NOW + 1000].map(|time| restore(cluster(STATE_FORMAT), &backup, time));
+    assert_eq!(second.revision() - first.revision(), 256_000);
+
+    // The time counts once, however many clusters the data pass through.
+    let third = restore(cluster(STATE_FORMAT), &second, NOW + 2000);
+    assert_eq!(third.revision() - second.revision(), 1 + crate::limits::FOREIGN_JUMP + 256_000);
+}
+
+#[test]
+fn a_token_ends_by_the_clock_or_by_log_time() {
+    let mut state = cluster(STATE_FORMAT);
+    let token = Token { secret: Secret("s".into()), ends: Some(NOW + 60_000), ..Token::default() };
+    let change = Change::SetToken { accessor: Uuid::max(), new: true, token, life: Some(Duration::from_secs(60)) };
+    run_at(&mut state, 0, Command::Acl(change.into()));
+    let mut state = restore(cluster(STATE_FORMAT), &state, NOW);
+    let expired = |state: &State, now| state.acl().token(Uuid::max()).unwrap().has_expired(state, || now);
+    assert_eq!([NOW + 59_999, NOW + 60_000].map(|now| expired(&state, now)), [false, true]);
+    run_at(&mut state, 60, set("k", "v"));
+    assert!(expired(&state, 0));
+}
+
+#[test]
+fn only_an_operator_weakens_access_control() {
+    let mut closed = cluster(STATE_FORMAT);
+    for mode in [AclMode::Deny, AclMode::Allow] {
+        run_at(&mut closed, 0, Command::Cluster(ClusterChange::RaiseAcl(mode)));
+    }
+    let open = cluster(STATE_FORMAT);
+    for mut state in [closed.clone(), restore(closed.clone(), &open, NOW), restore(open.clone(), &closed, NOW)] {
+        assert_eq!(state.acl_mode(), AclMode::Deny);
+        run_at(&mut state, 0, Command::Cluster(ClusterChange::LowerAcl(AclMode::Off)));
+        assert_eq!(state.acl_mode(), AclMode::Off);
+    }
+}
