@@ -3,19 +3,27 @@
 
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "tests drive real processes from outside")]
 
+mod access_mode;
 mod autopilot;
 mod backups;
 mod closed;
 #[path = "../support/cluster.rs"]
 mod cluster;
+#[path = "../support/datacenter.rs"]
+mod datacenter;
 mod datacenters;
+mod expiry;
 mod failover;
 mod forgotten;
 mod gossip;
 mod hosts;
 mod life;
 mod lifecycle;
+mod lost_primary;
+mod quota;
 mod recovery;
+mod restores;
+mod secondaries;
 mod sessions;
 #[path = "../support/mod.rs"]
 mod support;

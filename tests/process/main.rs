@@ -15,6 +15,8 @@ mod client;
 mod commands;
 mod configuration;
 mod data_directory;
+#[path = "../support/datacenter.rs"]
+mod datacenter;
 mod dns;
 mod docker;
 mod durability;
@@ -37,6 +39,7 @@ mod run;
 mod services;
 mod snapshot;
 mod stream;
+mod suggestions;
 mod targets;
 mod telemetry;
 mod upgrade;

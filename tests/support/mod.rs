@@ -17,9 +17,9 @@ use std::time::{Duration, Instant};
 /// A test that waits longer than this hangs.
 pub const HANG: Duration = Duration::from_secs(60);
 
-/// The path of the program.
+/// The path of the program. `QUORATE_UNDER_TEST` names another one, such as a release that lacks a fix.
 pub fn program() -> PathBuf {
-    PathBuf::from(env!("CARGO_BIN_EXE_quorate"))
+    std::env::var_os("QUORATE_UNDER_TEST").unwrap_or_else(|| env!("CARGO_BIN_EXE_quorate").into()).into()
 }
 
 /// Runs the program to its end.
@@ -203,7 +203,7 @@ impl Drop for Agent {
 }
 
 /// The answer to a request.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Response {
     pub status: u16,
     headers: Vec<(String, String)>,

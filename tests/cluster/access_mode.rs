@@ -1,0 +1,86 @@
+//! Whether access control is on is a fact of the cluster. A server's file cannot weaken it.
+
+use std::net::{SocketAddr, UdpSocket};
+
+use bytes::Bytes;
+use domain::base::iana::Rtype;
+use domain::base::{Message, MessageBuilder, Name};
+use serde_json::{Value, json};
+
+use crate::datacenter::{Client, Datacenter, ROOT, retry, wait_for};
+use crate::support::{HANG, free_port, request};
+
+/// The number of addresses of the service `web`.
+fn addresses(port: u16) -> u16 {
+    let mut question = MessageBuilder::new_bytes().question();
+    question.push(("web.service.consul".parse::<Name<Bytes>>().unwrap(), Rtype::A)).unwrap();
+    let (socket, mut buffer) = (UdpSocket::bind("127.0.0.1:0").unwrap(), vec![0; 4096]);
+    socket.set_read_timeout(Some(HANG)).unwrap();
+    socket.send_to(&question.finish(), ("127.0.0.1", port)).unwrap();
+    let len = socket.recv(&mut buffer).unwrap();
+    Message::from_octets(&buffer[..len]).unwrap().header_counts().ancount()
+}
+
+/// What a client without a token gets from a server: a read, a write, a backup, a read and a write of etcd, and DNS.
+fn open_ways(client: &Client, etcd: SocketAddr, dns: u16) -> [bool; 6] {
+    let http = |method, path| client.with("").send(method, path, "").status;
+    let etcd = |path| request(etcd, "POST", path, &[], br#"{"key": "aw=="}"#).unwrap().status;
+    let statuses = [http("GET", "/v1/kv/secret"), http("PUT", "/v1/kv/new"), http("GET", "/v1/snapshot")];
+    let statuses = [&statuses[..], &[etcd("/v3/kv/range"), etcd("/v3/kv/put")]].concat();
+    assert!(statuses.iter().all(|status| [200, 400, 401, 403].contains(status)), "{statuses:?}");
+    std::array::from_fn(|way| statuses.get(way).map_or_else(|| addresses(dns) > 0, |status| *status == 200))
+}
+
+fn conflict_count(client: &Client) -> Option<f64> {
+    let text = client.must("GET", "/v1/agent/metrics?format=prometheus", "").text();
+    text.lines().find_map(|line| line.strip_prefix("quorate_setting_conflicts")?.rsplit(' ').next()?.parse().ok())
+}
+
+#[test]
+fn a_server_without_the_acl_block_stays_closed_and_is_reported_until_an_operator_opens_the_cluster() {
+    let mut dc = Datacenter::primary(1, &[]);
+    let first = dc.client();
+    first.put("/v1/kv/secret", "hidden");
+    first.put("/v1/catalog/register", json!({"Node": "host", "Address": "127.0.0.1", "Service": {"Service": "web"}}));
+
+    let (etcd, primary) = (SocketAddr::from(([127, 0, 0, 1], free_port())), r#"primary_datacenter = "dc1""#);
+    dc.files = vec![primary.into(), format!("ports {{ etcd = {} }}", etcd.port())];
+    let second = dc.start("s2");
+    let dns = dc.dns_port("s2");
+    wait_for("the new server to have the data", "hidden", || {
+        assert_ne!(second.with("").value("secret"), "hidden", "it is open while it joins");
+        second.value("secret")
+    });
+    wait_for("its vote", 2, || first.get("/v1/status/peers").as_array().unwrap().len());
+    assert_eq!(open_ways(&second, etcd, dns), [false; 6]);
+    assert_eq!(second.write_status(ROOT), 200);
+
+    let conflict = json!({"Setting": "acl.enabled", "Values": {"(cluster)": "true", "s1": "true", "s2": "false"}});
+    for (name, client) in [("s1", &first), ("s2", &second)] {
+        for path in ["/v1/operator/autopilot/health", "/v1/operator/cluster"] {
+            retry(&format!("the conflict in {path} of {name}"), || {
+                let conflicts = client.get(path)["SettingConflicts"].take();
+                let listed = conflicts.as_array().is_some_and(|all| all.contains(&conflict));
+                listed.then_some(()).ok_or(conflicts.to_string())
+            });
+        }
+        wait_for("the metric", true, || conflict_count(client) >= Some(1.0));
+        wait_for("the log", true, || dc.agents[name].log().contains("servers differ in a setting"));
+    }
+    let refusal = second.run("operator cluster set -acl=off").unwrap_err();
+    assert!(refusal.contains("s1"), "{refusal}");
+
+    dc.stop("s1");
+    dc.files.pop();
+    dc.start("s1");
+    dc.wait_until_ready();
+    assert_eq!(open_ways(&second, etcd, dns), [false; 6], "the files alone open nothing");
+    assert_eq!(first.write_status(""), 403);
+    assert_eq!(first.get("/v1/operator/cluster")["ACL"], "deny");
+
+    retry("the step that turns it off", || first.run("operator cluster set -acl=off"));
+    wait_for("the open cluster", [true; 6], || open_ways(&second, etcd, dns));
+    assert_eq!(first.with("").get("/v1/operator/cluster")["ACL"], "off");
+    wait_for("the end of the conflict", Value::Null, || first.get("/v1/operator/cluster")["SettingConflicts"].take());
+    wait_for("the metric", Some(0.0), || conflict_count(&first));
+}

@@ -1,0 +1,66 @@
+//! A token never works after its `ExpirationTime`, although log time stands still in a backup and in an outage.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use quorate::archive::{self, Archive, Origin};
+use quorate::state::acl::{Change, Token};
+use quorate::state::{Command, Entry};
+use uuid::Uuid;
+
+use crate::datacenter::{Datacenter, ROOT, wait_for};
+
+const SHORT: &str = "20000000-0000-4000-8000-000000000002";
+const LONG: &str = "30000000-0000-4000-8000-000000000003";
+
+fn now() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis().try_into().unwrap()
+}
+
+/// Adds two management tokens to a backup, and returns when the short one ends. The API would let it live for a minute.
+fn with_tokens(backup: &[u8]) -> (Vec<u8>, u64) {
+    let Archive { meta, mut state, .. } = archive::read(&mut &backup[..]).unwrap();
+    let (root, created, short) = (state.acl().borne(ROOT).unwrap().1.token.clone(), now(), 5_000);
+    for (number, secret, millis) in [(1 << 100, SHORT, short), (1 << 101, LONG, 3_600_000)] {
+        let mut token = Token { created, ends: Some(created + millis), ..root.clone() };
+        token.secret.0 = secret.into();
+        let life = Some(Duration::from_millis(millis));
+        let change = Change::SetToken { accessor: Uuid::from_u128(number), new: true, token, life };
+        let command = Command::Acl(Box::new(change));
+        state.apply(
+            meta.term,
+            &Entry { time: state.log_time(), request: None, command, rights: None },
+            &mut Vec::new(),
+        );
+        assert!(state.acl().borne(secret).is_some());
+    }
+    let origin = Origin { cluster: meta.own.cluster, index: meta.index, term: meta.term, servers: Vec::new() };
+    let mut file = Vec::new();
+    archive::write(&state, &origin, &mut file).unwrap();
+    (file, created + short)
+}
+
+#[test]
+fn an_expired_token_stays_refused_in_an_outage_after_it_and_after_a_restore() {
+    let mut dc = Datacenter::primary(1, &[r#"acl { token_ttl = "1h" }"#]);
+    let (server, host) = (dc.client(), dc.start("host"));
+    dc.wait_until_ready();
+    let (backup, ends) = with_tokens(&server.backup());
+    // The client agent answers this from the rights that it has cached.
+    let own_endpoint = |secret| host.with(secret).send("GET", "/v1/agent/self", "").status;
+    let statuses = |secret| [server.write_status(secret), host.write_status(secret), own_endpoint(secret)];
+
+    server.restore(&backup);
+    wait_for("the token to work while it lives", true, || statuses(SHORT) == [200; 3] || now() >= ends);
+    dc.stop("s1");
+    wait_for("its end", true, || now() > ends);
+    let works_in_outage = own_endpoint(SHORT) == 200;
+
+    dc.start("s1");
+    wait_for("the other token", [200; 3], || statuses(LONG));
+    let after_restart = statuses(SHORT);
+
+    server.restore(&backup);
+    let after_restore = statuses(SHORT);
+    assert_eq!((works_in_outage, after_restart, after_restore), (false, [403; 3], [403; 3]));
+    assert_eq!(statuses(LONG), [200; 3]);
+}

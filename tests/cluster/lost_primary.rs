@@ -1,0 +1,242 @@
+//! The steps of docs/recovery.md for a lost primary datacenter, with three servers in each datacenter. The commands and
+//! the settings come from the page. Only its example address and its word TOKEN are replaced.
+
+use std::collections::VecDeque;
+use std::path::Path;
+use std::process::Command;
+
+use crate::datacenter::{Client, Datacenter, ROOT, Token, retry, root_as, wait_for};
+use crate::support::{program, stderr};
+
+const PAGE: &str = include_str!("../../docs/recovery.md");
+
+/// The numbered steps of a section. A test must take each of them, in their order.
+struct Steps<'a> {
+    left: VecDeque<String>,
+    /// Where the commands run, and what they find on their path.
+    dir: &'a Path,
+    /// The address of a server of dc2.
+    address: String,
+}
+
+impl<'a> Steps<'a> {
+    fn of(heading: &str, dir: &'a Path, two: &Datacenter) -> Steps<'a> {
+        let section = PAGE.split_once(&format!("\n### {heading}\n")).unwrap().1.split("\n#").next().unwrap();
+        let mut left = VecDeque::<String>::new();
+        for line in section.lines() {
+            if let Some(text) = line.strip_prefix(&format!("{}. ", left.len() + 1)) {
+                left.push_back(text.into());
+            } else if let Some(text) = line.strip_prefix("   ") {
+                *left.back_mut().unwrap() += &format!("\n{text}");
+            } else {
+                assert!(!line.starts_with("```"), "{heading} has a block outside its steps");
+            }
+        }
+        Steps { left, dir, address: two.wan_address() }
+    }
+
+    /// Takes the next step, which must say `words`. Returns its block, which must be in this language.
+    #[track_caller]
+    fn next(&mut self, words: &str, language: Option<&str>) -> String {
+        let step = self.left.pop_front().unwrap();
+        assert!(step.replace('\n', " ").contains(words), "the next step does not say {words:?}: {step}");
+        let blocks = Vec::from_iter(step.split("```").skip(1).step_by(2).map(|block| block.split_once('\n').unwrap()));
+        assert_eq!(Vec::from_iter(blocks.iter().map(|block| block.0)), Vec::from_iter(language), "{step}");
+        let block = blocks.first().map_or("", |block| block.1);
+        let block = block.replace("198.51.100.7", &self.address).replace("TOKEN", ROOT);
+        let is_foreign = |word: &str| word.parse::<std::net::Ipv4Addr>().is_ok_and(|address| !address.is_loopback());
+        assert!(!block.split(|c: char| !c.is_ascii_digit() && c != '.').any(is_foreign), "another address: {block}");
+        block
+    }
+
+    /// A step without a block. The caller does what it says.
+    #[track_caller]
+    fn by_hand(&mut self, words: &str) {
+        self.next(words, None);
+    }
+
+    /// A step whose condition does not hold.
+    #[track_caller]
+    fn skip(&mut self, condition: &str) {
+        self.next(condition, Some("sh"));
+    }
+
+    #[track_caller]
+    fn configure(&mut self, words: &str, datacenter: &mut Datacenter) {
+        datacenter.files.push(self.next(words, Some("hcl")));
+    }
+
+    #[track_caller]
+    fn run(&mut self, words: &str, client: &Client) {
+        for line in self.next(words, Some("sh")).lines() {
+            // On a busy machine a command can meet an election. No other error is a reason to repeat it.
+            let output = retry(line, || {
+                let mut shell = Command::new("/bin/sh");
+                let output = client.output_of(shell.args(["-c", line]).current_dir(self.dir).env("PATH", self.dir));
+                if stderr(&output).contains("No cluster leader") { Err(stderr(&output)) } else { Ok(output) }
+            });
+            assert!(output.status.success(), "{line}: {}", stderr(&output));
+        }
+    }
+
+    #[track_caller]
+    fn finish(self) {
+        assert!(self.left.is_empty(), "steps are left: {:#?}", self.left);
+    }
+}
+
+#[track_caller]
+fn wait_for_failed_servers(two: &Datacenter) {
+    let failed = |line: &&str| line.contains(".dc1 ") && line.contains(" failed ");
+    wait_for("three failed servers", 3, || {
+        two.client().run("members -wan").unwrap_or_default().lines().filter(failed).count()
+    });
+}
+
+/// Changes tokens and intentions through each datacenter, and the keys of which it is the source. Every server must
+/// follow. Each of the `old` tokens must work everywhere until it is deleted.
+#[track_caller]
+fn check(round: &str, sources: &[(&Datacenter, &[&str])], old: &mut Vec<Token>) {
+    let all = Vec::from_iter(sources.iter().flat_map(|(datacenter, _)| datacenter.all()));
+    for (datacenter, prefixes) in sources {
+        let (client, what) = (datacenter.client(), format!("{round}, through {}", datacenter.name));
+        let (new, old, service) = (client.create_token(), old.pop().unwrap(), format!("{round}-{}", datacenter.name));
+        let write_all = |gone: Option<&str>| {
+            for prefix in *prefixes {
+                client.put(&format!("/v1/kv/{prefix}kept"), &what);
+                client.must(gone.map_or("DELETE", |_| "PUT"), &format!("/v1/kv/{prefix}gone"), gone.unwrap_or(""));
+            }
+        };
+        let wait_for_all = |status: u16, allowed: bool, gone: &str| {
+            for server in &all {
+                let statuses =
+                    || [&new, &old].map(|token| server.with(&token.secret).send("GET", "/v1/kv/probe", "").status);
+                wait_for(&format!("the tokens ({what})"), [status; 2], statuses);
+                wait_for(&format!("the intention ({what})"), allowed, || server.allows(&service));
+                for prefix in *prefixes {
+                    let values = || ["kept", "gone"].map(|key| server.value(&format!("{prefix}{key}")));
+                    wait_for(&format!("the keys under {prefix} ({what})"), [&*what, gone], values);
+                }
+            }
+        };
+        client.intend(&service, "allow");
+        write_all(Some("here"));
+        wait_for_all(200, true, "here");
+
+        client.delete_token(&new);
+        client.delete_token(&old);
+        client.intend(&service, "deny");
+        write_all(None);
+        wait_for_all(403, false, "status 404");
+    }
+}
+
+/// dc1 is the primary and the source of `global/`. dc2 is the source of `west/`.
+struct Federation {
+    one: Datacenter,
+    two: Datacenter,
+    /// Tokens from before the loss.
+    old: Vec<Token>,
+    /// Has the program, and `backup.snap` of dc1.
+    dir: tempfile::TempDir,
+}
+
+fn federation() -> Federation {
+    let prefixes = r#"replication { prefixes = { "global/" = "dc1", "west/" = "dc2" } }"#;
+    let replication = root_as("replication");
+    let one = Datacenter::primary(3, &[prefixes, &replication]);
+    let two = one.secondary(3, &[prefixes, &replication, "acl { enable_token_replication = true }"]);
+    let mut old = Vec::from_iter((0..10).map(|_| one.client().create_token()));
+    one.client().put("/v1/kv/own", "of dc1");
+    one.client().intend("db", "allow");
+    check("before", &[(&one, &["global/"]), (&two, &["west/"])], &mut old);
+    let dir = tempfile::tempdir().unwrap();
+    std::os::unix::fs::symlink(program(), dir.path().join("quorate")).unwrap();
+    std::fs::write(dir.path().join("backup.snap"), one.client().backup()).unwrap();
+    Federation { one, two, old, dir }
+}
+
+/// One test, because six servers are the largest part of its cost.
+#[test]
+fn a_lost_primary_is_rebuilt_and_then_replaced_and_comes_back_with_its_data_and_empty() {
+    let mut federation = federation();
+    rebuild(&mut federation);
+    promote(&mut federation);
+    bring_back(&mut federation);
+}
+
+fn rebuild(Federation { one, two, old, dir }: &mut Federation) {
+    let late = one.client().create_token();
+    one.client().put("/v1/kv/global/late", "in no backup");
+    wait_for("the copy", "in no backup", || two.client().value("global/late"));
+    wait_for("the copy", 200, || two.client().write_status(&late.secret));
+    one.lose_servers();
+
+    let mut steps = Steps::of("Rebuild the primary", dir.path(), two);
+    wait_for_failed_servers(two);
+    steps.run("In dc2, wait until `quorate members -wan` shows the lost servers as failed", &two.client());
+    steps.by_hand("Start the new servers of dc1 with the old configuration and empty data directories");
+    one.start_servers();
+    one.wait_until_ready();
+    steps.run("In dc1, restore the backup", &one.client());
+    steps.finish();
+
+    check("rebuilt", &[(one, &["global/"]), (two, &["west/"])], old);
+    wait_for("its own key", "of dc1", || one.client().value("own"));
+    for server in two.all() {
+        wait_for("the end of the late token", 403, || server.write_status(&late.secret));
+        wait_for("the end of the late key", "status 404", || server.value("global/late"));
+        assert!(server.allows("db"));
+    }
+}
+
+fn promote(Federation { one, two, old, dir }: &mut Federation) {
+    let mut steps = Steps::of("Promote a secondary", dir.path(), two);
+    steps.by_hand("Make sure that the servers of dc1 are down");
+    one.kill_servers();
+    steps.run("In dc2, save a backup", &two.client());
+    steps.configure("On all servers of dc2", two);
+    steps.by_hand("Restart these servers one at a time");
+    two.restart_servers();
+    steps.finish();
+
+    check("promoted", &[(two, &["global/", "west/"])], old);
+}
+
+fn bring_back(Federation { one, two, old, dir }: &mut Federation) {
+    // dc1 still has this token and allows this connection, in its data and in its backup.
+    let deleted = old.pop().unwrap();
+    two.client().delete_token(&deleted);
+    two.client().intend("db", "deny");
+
+    let files = one.files.clone();
+    for (round, has_data) in [("with-data", true), ("empty", false)] {
+        let mut steps = Steps::of("Bring the former primary back", dir.path(), two);
+        if has_data {
+            steps.skip("If dc1 has lost its data");
+        } else {
+            one.lose_servers();
+            wait_for_failed_servers(two);
+            steps.run("remove its old servers in dc2", &two.client());
+        }
+        one.files = files.clone();
+        steps.configure("On all servers of dc1", one);
+        steps.by_hand("Start the servers of dc1");
+        one.start_servers();
+        one.wait_until_ready();
+        if has_data {
+            steps.skip("If dc1 has lost its data");
+        } else {
+            wait_for("the copy in the empty dc1", 200, || one.client().write_status(&old[0].secret));
+            wait_for("its own key to be lost", "status 404", || one.client().value("own"));
+            steps.run("restore its own keys and services in dc1", &one.client());
+        }
+        steps.finish();
+
+        check(round, &[(two, &["global/", "west/"]), (one, &[])], old);
+        wait_for("its own key", "of dc1", || one.client().value("own"));
+        for server in one.all().into_iter().chain(two.all()) {
+            wait_for(round, (403, false), || (server.write_status(&deleted.secret), server.allows("db")));
+        }
+    }
+}

@@ -1,0 +1,32 @@
+//! What must go on at the storage quota, because it decides who gets requests and who works.
+
+use serde_json::json;
+
+use crate::datacenter::{Datacenter, retry, wait_for};
+
+#[test]
+fn maintenance_semaphores_and_the_services_of_a_restarted_agent_go_on_at_the_quota() {
+    let mut dc = Datacenter::primary(1, &[]);
+    let (server, host) = (dc.client(), dc.start("host"));
+    let instances = |query: &str| server.get(&format!("/v1/health/service/web{query}")).as_array().unwrap().len();
+    host.put("/v1/agent/service/register", json!({"Name": "web", "Port": 80}));
+    wait_for("the service", 1, || instances("?passing"));
+    retry("the quota", || server.run("operator cluster set -quota-bytes=100000"));
+    let is_full = |key: &u32| server.send("PUT", &format!("/v1/kv/filler/{key}"), [7; 60_000]).text().contains("quota");
+    assert!((0..4).any(|key| is_full(&key)));
+
+    assert_eq!(host.run("lock -n=2 pool echo held").as_deref(), Ok("held\n"));
+
+    for target in ["service/maintenance/web", "maintenance"] {
+        for (enable, passing) in [(true, 0), (false, 1)] {
+            host.put(&format!("/v1/agent/{target}?enable={enable}"), "");
+            wait_for(&format!("{target} to be {enable}"), passing, || instances("?passing"));
+        }
+    }
+
+    dc.stop("host");
+    wait_for("the agent to leave the catalog", 0, || instances(""));
+    dc.start("host");
+    wait_for("its service to be back", 1, || instances("?passing"));
+    assert!(is_full(&4), "the quota has held all the time");
+}

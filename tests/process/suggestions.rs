@@ -1,0 +1,183 @@
+//! The commands that the product suggests. Each `quorate …` in a message needs a row in [`ROWS`], which runs it. The
+//! examples of the help pages name other machines, so they are only compared with the commands and flags that exist.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use regex::Regex;
+
+use crate::datacenter::{Datacenter, ROOT, retry, wait_for};
+use crate::support::{free_port, program, quorate, stderr, stdout};
+
+/// What a message says, a line for the shell that adds real arguments, and a part of its output. They run in this order.
+const ROWS: &[(&str, &str, &str)] = &[
+    ("acl", "acl policy create -name=etcd -rules='etcd_key_prefix \"\" { policy = \"read\" }'", "etcd_key_prefix"),
+    ("acl policy update", "acl policy update -name=etcd -rules='etcd_key \"k\" { policy = \"write\" }'", "write"),
+    ("acl {0} list", "acl policy list && quorate acl role list && quorate acl token list", "global-management"),
+    ("acl auth-method list", "acl auth-method list -format=json", "[]"),
+    ("acl binding-rule list", "acl binding-rule list -format=json", "[]"),
+    ("acl templated-policy list", "acl templated-policy list", "builtin/service"),
+    ("acl set-agent-token", "acl set-agent-token agent $CONSUL_HTTP_TOKEN", "agent"),
+    ("connect ca rotate -revoke", "connect ca rotate -revoke", ""),
+    (
+        "connect proxy",
+        "connect proxy -service=web -upstream=db:$PORT >log 2>&1 & until_log 'the proxy is ready'",
+        "ready",
+    ),
+    ("info", "info", "digest"),
+    ("join", "join $S2_GOSSIP", "Successfully joined"),
+    ("keygen", "keygen", "="),
+    ("lock", "lock job echo held", "held"),
+    ("members", "members", "s2"),
+    ("members -wan", "members -wan", "s1.dc1"),
+    ("operator cluster set -enforce-agent-tokens=true", "operator cluster set -enforce-agent-tokens=true", "updated"),
+    ("operator cluster set -quota-bytes", "operator cluster set -quota-bytes=4000000000", "updated"),
+    ("operator cluster status", "operator cluster status", "QuotaBytes = 4000000000"),
+    ("reload", "reload", "reload"),
+    ("snapshot save", "snapshot save backup.snap", "Saved"),
+    ("snapshot restore", "snapshot restore backup.snap", "Restored"),
+    ("tls ca create", "tls ca create", "consul-agent-ca.pem"),
+    ("tls cert create -server", "tls cert create -server", "dc1-server-consul-0.pem"),
+    ("txn -help", "txn -help", "Verb"),
+    ("watch", "watch -type=key -key=probe", "probe"),
+    ("operator raft list-peers", "operator raft list-peers", "s3"),
+    ("operator raft transfer-leader", "operator raft transfer-leader", "Success"),
+    ("operator raft remove-peer", "operator raft remove-peer -id=$(cat $S3_DATA/node-id)", "Removed peer"),
+    ("operator raft recover", "operator raft recover -data-dir=$S3_DATA", "Held locks"),
+];
+
+/// Waits until the command in the background has logged a text or has ended, and then ends it.
+const UNTIL_LOG: &str = r#"until_log() {
+    for _ in $(seq 600); do grep -s "$1" log && break; kill -0 $! || break; sleep 0.1; done
+    kill $!; cat log
+}"#;
+
+/// Texts in which the program and a command are only a name.
+const NAMES: &[&str] =
+    &["==> quorate agent running", "==> Starting quorate agent", "quorate agent: the HTTP API", "quorate exec"];
+
+/// The texts of the string literals of a Rust file.
+fn literals(source: &str) -> Vec<String> {
+    // Comments and characters match, too, so that a quote in them begins no literal.
+    let tokens =
+        r####"(?s)//[^\n]*|'(?:\\.|[^\\'])'|\bb?r##"(.*?)"##|\bb?r#"(.*?)"#|\bb?r"([^"]*)"|"((?:\\.|[^\\"])*)""####;
+    static PATTERNS: std::sync::OnceLock<[Regex; 2]> = std::sync::OnceLock::new();
+    let [tokens, continued] = PATTERNS.get_or_init(|| [tokens, r"\\\n\s*"].map(|pattern| Regex::new(pattern).unwrap()));
+    let texts = tokens.captures_iter(source).filter_map(|token| token.iter().skip(1).flatten().next());
+    texts.map(|text| continued.replace_all(text.as_str(), "").replace("\\n", "\n")).collect()
+}
+
+/// The literals of the product below a path that name the program, each with its file.
+fn product_literals(path: &Path) -> Vec<(String, String)> {
+    if ["tests", "tests.rs", "examples", "target"].iter().any(|name| path.ends_with(name)) {
+        return Vec::new();
+    }
+    if path.is_dir() {
+        return fs::read_dir(path).unwrap().flat_map(|entry| product_literals(&entry.unwrap().path())).collect();
+    }
+    let is_rust = path.extension().is_some_and(|extension| extension == "rs");
+    let source = if is_rust { fs::read_to_string(path).unwrap() } else { String::new() };
+    let product = source.split("#[cfg(test)]\nmod tests {").next().filter(|product| product.contains("quorate "));
+    let texts = literals(product.unwrap_or_default()).into_iter().filter(|text| text.contains("quorate "));
+    texts.map(|text| (path.display().to_string(), text)).collect()
+}
+
+/// The help pages of the program, by the words of their commands.
+#[derive(Default)]
+struct Help(BTreeMap<Vec<String>, String>);
+
+impl Help {
+    /// Empty for an unknown command.
+    fn page(&mut self, command: &[String]) -> &str {
+        let words = Vec::from_iter(command.iter().map(String::as_str).chain(["-help"]));
+        self.0.entry(command.to_vec()).or_insert_with(|| stdout(&quorate(&words)))
+    }
+
+    fn subcommands(&mut self, command: &[String]) -> Vec<String> {
+        let list = self.page(command).split_once("\nCommands:\n").map_or("", |(_, rest)| rest);
+        let lines = list.lines().take_while(|line| !line.is_empty()).filter(|line| !line.starts_with("   "));
+        lines.filter_map(|line| line.split_whitespace().next().map(String::from)).collect()
+    }
+
+    /// The commands in a text: the words that name each, and its flags up to the first other argument.
+    fn commands_in(&mut self, text: &str) -> Vec<(Vec<String>, Vec<String>)> {
+        let mut found = Vec::new();
+        for (at, program) in text.match_indices("quorate ") {
+            let line = text[at + program.len()..].split(['\n', '`', ',', ';', ')']).next().unwrap();
+            let line = [". ", ": ", "  "].iter().fold(line, |line, end| line.split(end).next().unwrap());
+            let mut words = line.trim_end_matches('.').split_whitespace().map(String::from).peekable();
+            // A word that is no command is prose, as in "quorate lacks", unless the text marks it as a command.
+            let is_marked = ["`", " run ", " use ", " see "].iter().any(|mark| text[..at].ends_with(mark));
+            let Some(first) = words.next_if(|word| is_marked || self.subcommands(&[]).contains(word)) else { continue };
+            let mut command = vec![first];
+            while command.last().unwrap().starts_with('{') || !self.subcommands(&command).is_empty() {
+                let Some(word) = words.next() else { break };
+                command.push(word);
+            }
+            found.push((command, words.take_while(|word| word.starts_with('-') && word.len() > 1).collect()));
+        }
+        found
+    }
+}
+
+#[test]
+fn each_command_of_a_message_has_a_row_and_each_example_names_real_flags() {
+    let (mut help, mut wrong, mut suggested, mut examples) = (Help::default(), Vec::new(), BTreeSet::new(), 0);
+    let placeholder = Regex::new(r"=(\{.*|[A-Z]+)$").unwrap();
+    for (file, text) in ["src", "crates"].into_iter().flat_map(|dir| product_literals(Path::new(dir))) {
+        if NAMES.iter().any(|name| text.starts_with(name)) {
+            continue;
+        }
+        for (command, flags) in help.commands_in(&text) {
+            let words = command.iter().chain(&flags).map(|word| placeholder.replace(word, ""));
+            let said = Vec::from_iter(words).join(" ");
+            if !text.contains("Examples:") && !text.contains("Try it:") {
+                if !ROWS.iter().any(|row| row.0 == said) {
+                    wrong.push(format!("{file}: `quorate {said}` has no row"));
+                }
+                suggested.insert(said);
+                continue;
+            }
+            examples += 1;
+            let page = help.page(&command);
+            let options =
+                BTreeSet::from_iter(page.split([' ', '[', ']', ',', '\n']).filter_map(|w| w.strip_prefix('-')));
+            if page.is_empty() || !flags.iter().all(|flag| options.contains(flag.split('=').next().unwrap())) {
+                wrong.push(format!("{file}: the example `quorate {said}` has an unknown command or flag"));
+            }
+        }
+    }
+    for (said, line, _) in ROWS {
+        if !suggested.contains(*said) {
+            wrong.push(format!("no message says `quorate {said}`: remove its row"));
+        }
+        assert!(line.starts_with(said.split('{').next().unwrap()), "the row of `{said}` runs another command");
+    }
+    assert!(wrong.is_empty() && examples > 100, "{examples} examples\n{}", wrong.join("\n"));
+}
+
+#[test]
+fn each_suggested_command_works() {
+    let mut dc = Datacenter::primary(3, &["autopilot { cleanup_dead_servers = false }"]);
+    let (client, dir) = (dc.client(), tempfile::tempdir().unwrap());
+    std::os::unix::fs::symlink(program(), dir.path().join("quorate")).unwrap();
+    let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").unwrap());
+    let (gossip, data, port) = (dc.lan_address("s2"), dc.data("s3"), free_port().to_string());
+    wait_for("a root", true, || client.get("/v1/connect/ca/roots")["Roots"][0].is_object());
+    for (said, line, expected) in ROWS {
+        if *said == "operator raft remove-peer" {
+            dc.stop("s3");
+            wait_for("a leader", 200, || client.write_status(ROOT));
+        }
+        // Some commands wait for the cluster version, or for healthy followers.
+        let output = retry(&format!("quorate {line}"), || {
+            let mut shell = Command::new("/bin/sh");
+            shell.args(["-c", &format!("{UNTIL_LOG}\nquorate {line}")]).current_dir(&dir).env("PATH", &path);
+            let output = client.output_of(shell.env("S2_GOSSIP", &gossip).env("S3_DATA", &data).env("PORT", &port));
+            if output.status.success() { Ok(stdout(&output)) } else { Err(stderr(&output)) }
+        });
+        assert!(output.contains(expected), "quorate {line}: {output}");
+    }
+}
