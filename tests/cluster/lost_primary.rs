@@ -107,27 +107,30 @@ fn check(round: &str, sources: &[(&Datacenter, &[&str])], old: &mut Vec<Token>) 
                 client.must(gone.map_or("DELETE", |_| "PUT"), &format!("/v1/kv/{prefix}gone"), gone.unwrap_or(""));
             }
         };
-        let wait_for_all = |status: u16, allowed: bool, gone: &str| {
+        let wait_for_all = |status: u16, allowed: bool, gone: Option<&str>| {
+            // Stale reads show the server's own state, and need no round of the leader.
             for server in &all {
-                let statuses =
-                    || [&new, &old].map(|token| server.with(&token.secret).send("GET", "/v1/kv/probe", "").status);
-                wait_for(&format!("the tokens ({what})"), [status; 2], statuses);
-                wait_for(&format!("the intention ({what})"), allowed, || server.allows(&service));
+                let read = |token: &Token| server.with(&token.secret).send("GET", "/v1/kv/probe?stale", "").status;
+                wait_for(&format!("the tokens ({what})"), [status; 2], || [&new, &old].map(read));
+                let path = format!("/v1/connect/intentions/check?source=web&destination={service}&stale");
+                wait_for(&format!("the intention ({what})"), allowed, || server.get(&path)["Allowed"].take());
                 for prefix in *prefixes {
-                    let values = || ["kept", "gone"].map(|key| server.value(&format!("{prefix}{key}")));
-                    wait_for(&format!("the keys under {prefix} ({what})"), [&*what, gone], values);
+                    let value = |key| server.send("GET", &format!("/v1/kv/{prefix}{key}?raw&stale"), "");
+                    let values = || ["kept", "gone"].map(value).map(|response| (response.status, response.text()));
+                    let expected = [(200, what.clone()), gone.map_or((404, String::new()), |text| (200, text.into()))];
+                    wait_for(&format!("the keys under {prefix} ({what})"), expected, values);
                 }
             }
         };
         client.intend(&service, "allow");
         write_all(Some("here"));
-        wait_for_all(200, true, "here");
+        wait_for_all(200, true, Some("here"));
 
         client.delete_token(&new);
         client.delete_token(&old);
         client.intend(&service, "deny");
         write_all(None);
-        wait_for_all(403, false, "status 404");
+        wait_for_all(403, false, None);
     }
 }
 

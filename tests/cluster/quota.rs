@@ -15,7 +15,7 @@ fn maintenance_semaphores_and_the_services_of_a_restarted_agent_go_on_at_the_quo
     let is_full = |key: &u32| server.send("PUT", &format!("/v1/kv/filler/{key}"), [7; 60_000]).text().contains("quota");
     assert!((0..4).any(|key| is_full(&key)));
 
-    assert_eq!(host.run("lock -n=2 pool echo held").as_deref(), Ok("held\n"));
+    assert_eq!(host.run("lock -n=2 -timeout=60s pool echo held").as_deref(), Ok("held\n"));
 
     for target in ["service/maintenance/web", "maintenance"] {
         for (enable, passing) in [(true, 0), (false, 1)] {
