@@ -24,7 +24,7 @@ use quorate::world::World;
 use tokio::sync::Notify;
 use uuid::Uuid;
 
-pub use self::setup::{Autopilot, KEY, MANAGEMENT, Setup, Timeouts, WAN_TIMING};
+pub use self::setup::{Autopilot, Edit, KEY, MANAGEMENT, Setup, Timeouts, WAN_TIMING, apply_edits};
 use crate::event;
 use crate::world::primitives::{Primitives, Time};
 use crate::world::{Machine, hold};
@@ -70,6 +70,8 @@ pub struct Node {
     peers: Mutex<Option<String>>,
     /// Whether it has got one, and has not set its data aside yet.
     recovers: AtomicBool,
+    /// What the operator has changed in its configuration.
+    edits: Mutex<Vec<Edit>>,
 }
 
 /// Where a node is. Each time that it moves, it listens on other ports.
@@ -134,6 +136,7 @@ impl Node {
                 exit: Mutex::default(),
                 peers: Mutex::default(),
                 recovers: AtomicBool::new(false),
+                edits: Mutex::default(),
             })
         });
         nodes.collect()
@@ -163,6 +166,16 @@ impl Node {
     pub fn recover_with(&self, peers: String) {
         *hold(&self.peers) = Some(peers);
         self.recovers.store(true, Ordering::Relaxed);
+    }
+
+    /// Changes the configuration of its next processes.
+    pub fn edit(&self, edits: &[Edit]) {
+        hold(&self.edits).extend_from_slice(edits);
+    }
+
+    /// Its next processes have the configuration that the seed drew.
+    pub fn undo_edits(&self) {
+        hold(&self.edits).clear();
     }
 
     /// Where its HTTP API listens.

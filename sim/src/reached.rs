@@ -57,6 +57,13 @@ situations! {
     EtcdNoLeader "a server without a leader ends an etcd watch";
     EtcdExpiry "an etcd lease runs out";
     OldCopy "a copy of another datacenter is more than 5 s old";
+    Promotion "a secondary datacenter is promoted, and the first one again";
+    EmptyRebuild "a datacenter is rebuilt empty";
+    RebuildFromBackup "a datacenter is rebuilt from its backup";
+    SecondRebuild "one backup founds a second cluster";
+    FullQuota "the storage quota refuses a write";
+    SemaphoreOverRestore "a restore ends the session of a semaphore's holder";
+    WrongConfiguration "a server without access control in its file refuses";
     LostUpdate "a write without a fence loses an update";
 }
 

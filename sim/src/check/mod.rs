@@ -12,6 +12,7 @@ pub mod raft;
 mod realtime;
 mod register;
 pub mod revision_order;
+pub mod semaphores;
 pub mod stream;
 #[cfg(test)]
 mod tests;

@@ -18,6 +18,19 @@ pub const MANAGEMENT: &str = "10000000-0000-4000-8000-000000000001";
 /// So fast that a server of the WAN pool fails within a run.
 pub const WAN_TIMING: [(&str, &str); 2] = [("gossip_wan.probe_interval", "1500ms"), ("gossip_wan.probe_timeout", "1s")];
 
+/// A key of a configuration, and its new value. Null removes the key, or the block of this name.
+pub type Edit = (&'static str, Value);
+
+/// Applies edits in their order.
+pub fn apply_edits(scalars: &mut Vec<FlagValue>, edits: &[Edit]) {
+    for (key, value) in edits {
+        scalars.retain(|flag| flag.key != *key && !flag.key.starts_with(&format!("{key}.")));
+        if !value.is_null() {
+            scalars.push(FlagValue { flag: "-simulated", key, value: value.clone() });
+        }
+    }
+}
+
 /// How all nodes of a run are set up.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Setup {
@@ -57,6 +70,10 @@ pub struct Setup {
     pub federated: bool,
     /// Whether the servers speak etcd's protocol.
     pub etcd: bool,
+    /// Whether a client fills the storage quota.
+    pub fills_quota: bool,
+    /// The place of the server whose file loses its access control.
+    pub misconfigured: Option<usize>,
 }
 
 /// The settings of autopilot.
@@ -171,10 +188,7 @@ impl Node {
                     set("acl.tokens.replication", json!(MANAGEMENT)),
                 ]);
             }
-            scalars.extend([
-                set("replication.prefixes", json!({"dc2/": "dc2"})),
-                set("replication.overwrite", json!(true)),
-            ]);
+            scalars.push(set("replication.prefixes", json!({"dc2/": "dc2"})));
         }
         if self.setup.encrypted {
             scalars.push(set("encrypt", json!(KEY)));
@@ -189,6 +203,7 @@ impl Node {
         } else if self.place < self.setup.founders {
             scalars.push(set("bootstrap_expect", json!(self.setup.founders)));
         }
+        apply_edits(&mut scalars, &hold(&self.edits));
         // A new node names the servers that were there before it; they need not name it.
         let port = if self.setup.gossip { GOSSIP } else { RPC };
         let known = places.iter().take(self.setup.founders).enumerate().filter(|(place, _)| *place != self.place);

@@ -497,6 +497,9 @@ impl Cluster {
 
     fn happens(&mut self, fault: &Fault) {
         *self.happened.entry(fault.kind).or_default() += 1;
+        if fault.kind == Kind::Clock {
+            self.shared.machines.mislead();
+        }
         for place in fault.affected(&self.size) {
             self.shared.machines.affect(self.nodes[place].ip, fault.is_bridged(&self.size));
         }

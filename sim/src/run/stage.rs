@@ -124,8 +124,8 @@ impl Stage {
             let client = Client::new(player, world, machine, shared.clone(), rng);
             Box::pin(async move {
                 match (workload, player.role) {
-                    (Some(workload), _) => shared.until_quiet(workload.play(client)).await,
-                    (None, OPERATOR) => shared.until_quiet(operator::run(client, nodes)).await,
+                    (Some(workload), _) => shared.until_quiet(workload.has_servers(), workload.play(client)).await,
+                    (None, OPERATOR) => shared.until_quiet(false, operator::run(client, nodes)).await,
                     (None, OBSERVER) => observer::observe(client, nodes, workloads).await,
                     (None, role) => unreachable!("{role} is of no workload"),
                 }

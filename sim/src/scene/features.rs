@@ -9,6 +9,7 @@ use crate::nemesis::{Fault, Host, Kind, Planned};
 use crate::node::{Autopilot, Timeouts};
 use crate::rng::Rng;
 use crate::workload::datacenters::Datacenters;
+use crate::workload::{misconfigured, quota};
 
 /// Something that a cluster has or has not.
 #[derive(Debug)]
@@ -42,7 +43,9 @@ pub const FEATURES: &[Feature] = &[
     }),
     row("session-limit", 20, "a client has at most 40 sessions", |scene, _| scene.setup.sessions_per_client = Some(40)),
     row("read-replica", 20, "a server that joins later gets no vote", |scene, _| scene.setup.read_replica = true),
-    row("datacenters", 25, "one or two other datacenters, whose links fail", datacenters),
+    row("datacenters", 25, "one or two other datacenters, whose links fail; promotions and rebuilds", datacenters),
+    row(quota::NAME, 20, "the storage quota is full for a while", |scene, _| scene.setup.fills_quota = true),
+    row(misconfigured::NAME, 25, "with acl, a server joins or restarts without it in its file", misconfigure),
     row(lasting::FEATURE, 33, "faults outside a majority never end, and this majority must serve", lasting::enable),
 ];
 
@@ -111,6 +114,16 @@ fn timeouts(scene: &mut Scene, rng: &mut Rng) {
         max_query_time: time(rng, 5, 12),
         reconnect: time(rng, 20, 30),
     });
+}
+
+/// The file changes once the cluster has access control, and counts from the next start of its server.
+fn misconfigure(scene: &mut Scene, rng: &mut Rng) {
+    let joins = scene.spare > 0 && rng.chance(600);
+    let place = if joins { scene.founders } else { rng.below(scene.founders as u64) as usize };
+    scene.setup.misconfigured = Some(place);
+    let at = time(rng, 4, 12);
+    let (kind, until) = if joins { (Kind::Grow, at) } else { (Kind::Kill, at + time(rng, 0, 2)) };
+    scene.draw.plan.push(Planned { at, until, fault: Fault::of(kind, place) });
 }
 
 /// Each has a site of its own. Its link is cut again and again: in both directions or in one, from all servers or some.

@@ -8,6 +8,7 @@ use super::Scene;
 use crate::nemesis::{Fault, Kind, Planned, ROUND_TRIP};
 use crate::rng::Rng;
 use crate::workload::majority::{BOUND, Majority};
+use crate::workload::quota::Quota;
 
 /// The name of the feature.
 pub const FEATURE: &str = "lasting-faults";
@@ -26,6 +27,8 @@ pub(super) fn enable(scene: &mut Scene, rng: &mut Rng) {
     let nodes = (0..scene.founders).filter(|place| !faulty.contains(place)).chain(agent).collect();
     let is_small = scene.small_portions;
     scene.the::<Majority>().set(nodes, faulty, from, is_small);
+    // Every write to the majority must succeed.
+    scene.the::<Quota>().in_storm = false;
 }
 
 /// Ends the faults of the plan where they would strike the majority, and adds those that last.

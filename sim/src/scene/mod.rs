@@ -24,7 +24,7 @@ use crate::node::Setup;
 use crate::record::player::{OBSERVER, OPERATOR, Player};
 use crate::rng::Rng;
 use crate::workload::registers::Registers;
-use crate::workload::{WORKLOADS, Workload, datacenters, majority};
+use crate::workload::{WORKLOADS, Workload, datacenters, majority, misconfigured, quota};
 
 /// Cluster sizes, as often as they are to be drawn.
 const DRAWN_NODES: &[usize] = &[1, 3, 3, 5];
@@ -34,6 +34,8 @@ const WITH_SCENARIO: u64 = 550;
 const BESIDE_SCENARIO: u64 = 350;
 /// These always do.
 const ALWAYS: [&str; 3] = ["locks", "bystanders", "minority"];
+/// These play whenever their features are on.
+const OF_FEATURES: [&str; 4] = [datacenters::NAME, majority::NAME, quota::NAME, misconfigured::NAME];
 
 /// What a person asked for. What is not said here, the seed draws; and it draws the same whatever is said.
 #[derive(Debug, Clone, PartialEq)]
@@ -245,7 +247,7 @@ impl Scene {
             let name = workload.about().name;
             let drawn = Rng::named(self.seed, &format!("beside/{name}")).chance(BESIDE_SCENARIO);
             let beside = options.scenario.is_none() && (drawn || ALWAYS.contains(&name));
-            (only.is_empty() || only.contains(&name) || beside || [datacenters::NAME, majority::NAME].contains(&name))
+            (only.is_empty() || only.contains(&name) || beside || OF_FEATURES.contains(&name))
                 && workload.fits(&self.setup)
                 && workload.clients() > 0
         });

@@ -12,7 +12,7 @@ use crate::nemesis::Kind;
 use crate::rng::Rng;
 use crate::workload::counters::Counters;
 use crate::workload::crowd::Crowd;
-use crate::workload::datacenters::Datacenters;
+use crate::workload::datacenters::{Datacenters, Procedures};
 use crate::workload::locks::Locks;
 use crate::workload::members::Members;
 use crate::workload::readers::Readers;
@@ -635,7 +635,8 @@ pub const SCENARIOS: &[Scenario] = &[
         only: &["registers", "locks"],
         shape: |scene| {
             real_processes(scene);
-            scene.the::<Datacenters>().others = 1;
+            let datacenters = scene.the::<Datacenters>();
+            (datacenters.others, datacenters.procedures) = (1, Procedures::default());
         },
         aim: AS_DRAWN,
         weight: 0,

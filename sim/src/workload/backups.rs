@@ -14,10 +14,12 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use hyper::Method;
 use quorate::archive;
+use quorate::state::FACTS_VERSION;
 use serde_json::Value;
 
 use self::tables::{LEFT_OUT, OF_VERSION_8, TABLES, Table};
 use super::http::{Http, Reply};
+use super::semaphores::Semaphore;
 use super::{About, Calm, Client, Workload};
 use crate::record::restores::Attempt;
 use crate::rng::Rng;
@@ -80,7 +82,8 @@ impl Workload for Backups {
             TABLES.iter().filter(|table| calm.shared.setup.access || !table.kind.starts_with("ACL")).collect();
         let (mut client, retry) = (calm.client(), calm.retry(PATIENCE * 2));
         while retry.again(client.put("/v1/kv/backups/ready", Value::Null).await).await? {}
-        if client.get::<Value>("/v1/operator/cluster").await?["Version"].as_u64() < Some(8) {
+        let version = client.version().await?;
+        if version < 8 {
             tables.retain(|table| !OF_VERSION_8.contains(&table.kind));
         }
         let mut saved = Vec::new();
@@ -96,14 +99,19 @@ impl Workload for Backups {
         for (table, row) in tables.iter().zip(&saved).rev() {
             table.change(calm, &mut client, row).await?;
         }
+        let semaphore = Semaphore { prefix: "restored", limit: 1 };
+        semaphore.try_acquire(&mut client).await?.ok_or("a free slot is not granted")?;
         restore(calm, &mut client, backup.clone(), &tables).await?;
+        if version >= FACTS_VERSION && semaphore.try_acquire(&mut client).await?.is_some() {
+            return Err("G1: after a restore, a slot is granted that its holder still relies on".into());
+        }
         compare(calm, &tables, &saved, SOON).await.map_err(|why| format!("R4: after a restore, {why}"))?;
         let recovered = match self.disaster {
             Disaster::None => false,
             Disaster::MajorityLost => recovery::recover(calm).await?,
-            // A rebuild ends all clients, and the other datacenters with them.
+            // `datacenters` rebuilds it then.
             Disaster::AllLost if calm.shared.setup.federated => recovery::recover(calm).await?,
-            Disaster::AllLost => recovery::rebuild(calm, backup).await.map(|()| true)?,
+            Disaster::AllLost => recovery::rebuild(calm, backup, version).await.map(|()| true)?,
         };
         if recovered {
             compare(calm, &tables, &saved, recovery::TIME)
@@ -119,7 +127,7 @@ impl Workload for Backups {
 }
 
 /// A backup, and the kinds of its rows.
-async fn save(client: &mut Client, mode: &str) -> Result<(Bytes, BTreeSet<&'static str>), String> {
+pub(super) async fn save(client: &mut Client, mode: &str) -> Result<(Bytes, BTreeSet<&'static str>), String> {
     let reply = client.send(Method::GET, &format!("/v1/snapshot{mode}"), "", PATIENCE).await;
     let Reply::Answer { status: 200, body, .. } = reply else { return Err(format!("a backup is answered {reply:?}")) };
     let archive = archive::read(&mut &body[..]).map_err(|why| format!("a backup cannot be read: {why}"));
@@ -127,6 +135,14 @@ async fn save(client: &mut Client, mode: &str) -> Result<(Bytes, BTreeSet<&'stat
     let mut kinds = BTreeSet::new();
     archive.state.rows(&mut |row| kinds.extend([row.kind()]));
     Ok((body, kinds))
+}
+
+/// Restores a backup after all other clients have ended.
+pub(super) async fn restore_into(client: &mut Client, backup: Bytes) -> Result<(), String> {
+    match client.send(Method::PUT, "/v1/snapshot", backup, PATIENCE).await {
+        Reply::Answer { status: 200, .. } => Ok(()),
+        reply => Err(format!("a restore at {} is answered {reply:?}", client.http.server())),
+    }
 }
 
 /// Tells the other clients that all content is about to be replaced; returns the number of the attempt.

@@ -120,6 +120,23 @@ impl Client {
         serde_json::from_value(answer).map_err(|error| format!("{path}: {error}"))
     }
 
+    /// The cluster version.
+    ///
+    /// # Errors
+    /// What came in its place.
+    pub async fn version(&mut self) -> Result<u8, String> {
+        let cluster: Value = self.get("/v1/operator/cluster").await?;
+        serde_json::from_value(cluster["Version"].clone()).map_err(|error| error.to_string())
+    }
+
+    /// Waits until the cluster has this version, or the storm is over.
+    pub async fn await_version(&mut self, wanted: u8) {
+        while self.shared.storms() && !self.version().await.is_ok_and(|version| version >= wanted) {
+            self.turn();
+            self.pause(300, 1_000).await;
+        }
+    }
+
     /// Waits until no backup is being restored.
     pub async fn await_restores(&self) {
         while self.shared.restored_since(crate::trace::now()) {

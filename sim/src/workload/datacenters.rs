@@ -2,10 +2,12 @@
 //!
 //! The cluster is dc1, and the primary datacenter. Clients on both sides write over the link (`visitor.rs`), and read
 //! what is replicated in both directions (`copies.rs`). In calm, after all other audits, everything must work over the
-//! link. Then the other datacenters stop, and requests for them must fail at once (D2).
+//! link, also after a promotion or a rebuild (`procedures.rs`). Then the other datacenters stop, and requests for them
+//! must fail at once (D2).
 
 mod copies;
 mod host;
+mod procedures;
 mod visitor;
 
 use std::collections::BTreeMap;
@@ -18,7 +20,9 @@ use hyper::Method;
 use serde_json::{Value, json};
 
 use self::copies::Copies;
-use self::host::Settings;
+use self::host::{Host, Settings};
+use self::procedures::Operator;
+pub use self::procedures::Procedures;
 use self::visitor::Visits;
 use super::http::Reply;
 use super::{About, Calm, Client, Workload, dns};
@@ -43,11 +47,12 @@ const AT_ONCE: Duration = Duration::from_secs(1);
 pub struct Datacenters {
     /// Besides dc1.
     pub others: u32,
+    /// What the operator does in calm.
+    pub procedures: Procedures,
     settings: [Settings; 2],
     /// The HTTP address of each other datacenter that runs.
     running: Mutex<BTreeMap<String, SocketAddr>>,
-    /// Those that are to stop for good.
-    stopped: Mutex<Vec<String>>,
+    hosts: Mutex<BTreeMap<String, Host>>,
     visits: Visits,
     copies: Copies,
 }
@@ -61,11 +66,16 @@ fn name(nth: u32) -> String {
 impl Workload for Datacenters {
     fn draw(seed: u64) -> Self {
         let mut rng = Rng::named(seed, NAME);
+        let others = if rng.chance(350) { 2 } else { 1 };
+        let mut settings = [Settings::draw(&mut rng), Settings::draw(&mut rng)];
+        let procedures = Procedures::draw(&mut rng);
+        settings.iter_mut().for_each(|settings| settings.token_replication |= procedures.loses_primary());
         Datacenters {
-            others: if rng.chance(350) { 2 } else { 1 },
-            settings: [Settings::draw(&mut rng), Settings::draw(&mut rng)],
+            others,
+            procedures,
+            settings,
             running: Mutex::default(),
-            stopped: Mutex::default(),
+            hosts: Mutex::default(),
             visits: Visits::default(),
             copies: Copies::default(),
         }
@@ -76,7 +86,7 @@ impl Workload for Datacenters {
     }
 
     fn about(&self) -> About {
-        let what = "are other datacenters, write over the link, and read replicated keys and tokens";
+        let what = "are other datacenters, write over the link, read copies, and are promoted or rebuilt";
         About { name: NAME, letter: "dc", what, verdict: "copies in other datacenters were whole", checkers: &[] }
     }
 
@@ -104,6 +114,10 @@ impl Workload for Datacenters {
         );
     }
 
+    fn has_servers(&self) -> bool {
+        true
+    }
+
     async fn audit(&self, calm: &Calm) -> Result<(), String> {
         let others: Vec<String> = (1..=self.others).map(name).collect();
         let all_run =
@@ -121,6 +135,7 @@ impl Workload for Datacenters {
         }
         self.visits.audit(calm, calm.client(), HOME).await?;
         self.copies.audit(calm, (&others[0], calm.client_of(running[&others[0]])), calm.client()).await?;
+        Operator { of: self, calm, addresses: &running }.run(self.procedures).await?;
         self.fail_over(calm, &running).await
     }
 
@@ -140,6 +155,13 @@ async fn connect(calm: &Calm, datacenter: &str, address: SocketAddr) -> Result<(
 }
 
 impl Datacenters {
+    /// Starts or stops another datacenter, and waits for that.
+    async fn turn(&self, calm: &Calm, datacenter: &str, on: bool) -> Result<(), String> {
+        hold(&self.hosts).entry(datacenter.into()).or_default().is_off = !on;
+        let late = || format!("{datacenter} does not {}", if on { "start" } else { "stop" });
+        calm.until(SOON, || (hold(&self.running).contains_key(datacenter) == on).then_some(()).ok_or_else(late)).await
+    }
+
     /// One datacenter after the other stops. A prepared query goes on to the next, by HTTP and by DNS.
     async fn fail_over(&self, calm: &Calm, running: &BTreeMap<String, SocketAddr>) -> Result<(), String> {
         let mut client = calm.client();
@@ -161,9 +183,7 @@ impl Datacenters {
                 let retry = calm.retry(DOWN);
                 while retry.again(resolves(&mut client, name, port).await).await? {}
             }
-            hold(&self.stopped).push(datacenter.clone());
-            calm.until(SOON, || hold(&self.running).get(datacenter).map_or(Ok(()), |_| Err("it does not stop".into())))
-                .await?;
+            self.turn(calm, datacenter, false).await?;
             calm.world.sleep(DOWN).await;
             let sent = trace::now();
             match client.send(Method::PUT, &format!("/v1/kv/wan/late?dc={datacenter}"), "", AT_ONCE).await {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::trace;
@@ -21,6 +22,7 @@ pub struct Machines {
     removed: Mutex<BTreeSet<IpAddr>>,
     /// When the connections of clients last broke without a word.
     severed: Mutex<Moments>,
+    wrong_clock: AtomicBool,
     /// `reconnect_timeout`
     reconnect: Option<Duration>,
     /// What audits have asked for, until the run has done it.
@@ -85,6 +87,16 @@ impl Machines {
     /// When this node first had a cause to seem dead to all others.
     pub fn unreachable_since(&self, machine: IpAddr) -> Option<Duration> {
         hold(&self.affected).get(&machine)?.1
+    }
+
+    /// The wall clock of a node jumps.
+    pub fn mislead(&self) {
+        self.wrong_clock.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether all wall clocks have been right so far.
+    pub fn clocks_were_right(&self) -> bool {
+        !self.wrong_clock.load(Ordering::Relaxed)
     }
 
     /// Autopilot removes this server. It joins again if it lives.

@@ -125,11 +125,11 @@ async fn decide(client: &mut Client, round: u32) -> Result<(), String> {
 async fn follows(client: &mut Client, is_allowed: bool) -> Result<(), String> {
     let roots: Value = client.get("/v1/connect/ca/roots?consistent").await?;
     let active = roots["Roots"].as_array().into_iter().flatten().find(|root| root["Active"] == true);
-    let cross_signed =
-        active.and_then(|root| root["IntermediateCerts"][0].as_str()).ok_or("M3: no root is cross-signed")?;
+    let chain = active.and_then(|root| root["IntermediateCerts"].as_array()).filter(|chain| !chain.is_empty());
+    let cross_signed: String = chain.ok_or("M3: no root is cross-signed")?.iter().filter_map(Value::as_str).collect();
     asks_cache(client, ["roots", "intentions"]);
     let leaf: Value = client.get(LEAF).await?;
-    if !leaf["CertPEM"].as_str().is_some_and(|chain| chain.ends_with(cross_signed)) {
+    if !leaf["CertPEM"].as_str().is_some_and(|chain| chain.ends_with(&cross_signed)) {
         return Err("M3: the certificate is of an earlier root".into());
     }
     let asked = json!({"Target": "vault", "ClientCertURI": leaf["ServiceURI"]});

@@ -27,12 +27,15 @@ pub mod majority;
 pub mod members;
 pub mod mesh;
 pub mod minority;
+pub mod misconfigured;
 pub mod operator;
 pub mod outsiders;
 pub mod queries;
+pub mod quota;
 pub mod readers;
 pub mod registers;
 pub mod rights;
+pub mod semaphores;
 pub mod services;
 pub mod shared;
 pub mod stale;
@@ -59,6 +62,7 @@ pub type Drawn = fn(u64) -> Arc<dyn Workload>;
 
 /// All workloads. Their clients are numbered, and their audits run, in this order.
 pub const WORKLOADS: &[Drawn] = &[
+    draw::<quota::Quota>,
     draw::<registers::Registers>,
     draw::<answers::Answers>,
     draw::<locks::Locks>,
@@ -79,11 +83,13 @@ pub const WORKLOADS: &[Drawn] = &[
     draw::<outsiders::Outsiders>,
     draw::<bystanders::Bystanders>,
     draw::<minority::Minority>,
+    draw::<semaphores::Semaphores>,
+    draw::<misconfigured::Misconfigured>,
     draw::<backups::Backups>,
-    draw::<datacenters::Datacenters>,
     draw::<logins::Logins>,
     draw::<mesh::Mesh>,
     draw::<etcd::Etcd>,
+    draw::<datacenters::Datacenters>,
     draw::<majority::Majority>,
 ];
 
@@ -136,6 +142,11 @@ pub trait Workload: Any + Send + Sync {
 
     /// Whether its clients count time on which something depends: their clocks run up to 1 % fast or slow.
     fn has_clocks(&self) -> bool {
+        false
+    }
+
+    /// Whether its clients run servers, and so go on after [`Shared::end_clients`].
+    fn has_servers(&self) -> bool {
         false
     }
 

@@ -163,14 +163,19 @@ impl Shared {
         }
     }
 
-    /// All clients but the observer hang up.
+    /// All clients hang up, but for the observer and those that run servers.
     pub fn end_clients(&self) {
         self.quiet.notify_waiters();
     }
 
     /// Runs a client until it ends, or hangs up for it when all is to be quiet.
-    pub async fn until_quiet(&self, client: impl Future<Output = ()>) {
-        let quiet = self.quiet.notified();
+    pub async fn until_quiet(&self, has_servers: bool, client: impl Future<Output = ()>) {
+        let quiet = async {
+            self.quiet.notified().await;
+            while has_servers && self.phase() < Phase::Quiet {
+                self.quiet.notified().await;
+            }
+        };
         tokio::select! {
             biased;
             () = quiet => {}

@@ -2,7 +2,8 @@
 //! lose it before it deregisters. What its token does not allow never reaches the catalog.
 //!
 //! In calm, each agent gets a token for its node and one for DNS. A deleted token stops working at a client agent after
-//! `acl.token_ttl`, and one with an `ExpirationTTL` after that time.
+//! `acl.token_ttl`. One with an `ExpirationTTL` is used until the run is over, through all its restores and outages: while
+//! the wall clocks are right, it works until its time and never after it.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -12,6 +13,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use hyper::Method;
 use quorate::limits;
+use quorate::state::FACTS_VERSION;
 use serde_json::{Value, json};
 
 use super::http::Reply;
@@ -19,6 +21,7 @@ use super::{About, Calm, Client, Workload, dns};
 use crate::node::Setup;
 use crate::reached::{self, Situation};
 use crate::rng::Rng;
+use crate::trace;
 
 /// The service that the tokens allow. The ids of all instances begin with it.
 const SERVICE: &str = "deployed";
@@ -28,6 +31,10 @@ const FORBIDDEN: &str = "forbidden";
 const SOON: Duration = Duration::from_secs(3);
 /// How soon in calm every agent reaches a server.
 const CONNECTED: Duration = Duration::from_secs(40);
+/// How far the cluster's clock can be from right wall clocks, which are compared over a slow network.
+const SKEW: Duration = Duration::from_secs(1);
+/// Until all servers have compared their clocks twice.
+const COMPARED: Duration = Duration::from_secs(12);
 
 /// What the seed drew, and what came of it.
 #[derive(Debug, Default)]
@@ -64,15 +71,19 @@ impl Workload for Tokens {
     }
 
     async fn play(&self, mut client: Client) {
-        for number in 0.. {
-            if !client.goes_on() {
-                return;
+        let expiring = use_expiring_token(client.beside("expiring", &client.nodes));
+        let deployments = async {
+            for number in 0.. {
+                if !client.goes_on() {
+                    return;
+                }
+                client.turn();
+                client.http.token.clear();
+                self.deployments.fetch_add(deploy(&mut client, number).await.is_ok().into(), Ordering::Relaxed);
+                client.pause(100, 1_000).await;
             }
-            client.turn();
-            client.http.token.clear();
-            self.deployments.fetch_add(deploy(&mut client, number).await.is_ok().into(), Ordering::Relaxed);
-            client.pause(100, 1_000).await;
-        }
+        };
+        tokio::join!(deployments, expiring);
     }
 
     async fn audit(&self, calm: &Calm) -> Result<(), String> {
@@ -96,6 +107,9 @@ impl Workload for Tokens {
             all_answer(calm, &secret, false).await.map_err(|why| format!("A4: acl.token_ttl is over, and {why}"))?;
         }
         if client.rng.chance(200) {
+            if !calm.shared.machines.clocks_were_right() {
+                calm.world.sleep(COMPARED).await;
+            }
             let life = limits::TOKEN_LIFE_MIN;
             let body = json!({"Policies": [{"Name": "agents"}], "ExpirationTTL": format!("{}s", life.as_secs())});
             let (_, secret) = create(&mut client, body).await?;
@@ -117,6 +131,45 @@ async fn create(client: &mut Client, body: Value) -> Result<(String, String), St
     let token = client.put("/v1/acl/token", body).await?;
     let [accessor, secret] = ["AccessorID", "SecretID"].map(|field| token[field].as_str().unwrap_or_default());
     Ok((format!("/v1/acl/token/{accessor}"), secret.into()))
+}
+
+/// Creates a token with an `ExpirationTTL`, and uses it at any node for as long as all wall clocks are right (A3).
+async fn use_expiring_token(mut client: Client) {
+    let (shared, life) = (client.shared.clone(), limits::TOKEN_LIFE_MIN);
+    client.await_version(FACTS_VERSION).await;
+    let rights = json!([{"Name": "builtin/global-read-only"}]);
+    let body = json!({"Policies": rights, "ExpirationTTL": format!("{}s", life.as_secs())});
+    let born = trace::now();
+    if !client.goes_on() {
+        return;
+    }
+    let Ok((_, secret)) = create(&mut client, body).await else { return };
+    // Log time can run fast.
+    let (valid_until, expired_from) = (born + life.mul_f64(0.98) - SKEW, trace::now() + life + SKEW);
+    client.http.token = secret;
+    loop {
+        client.pause(300, 2_000).await;
+        client.turn();
+        let (node, sent) = (client.http.server(), trace::now());
+        let path = match client.rng.below(3) {
+            0 if shared.is_agent(node) && !shared.setup.has_down_policy("allow") => "/v1/agent/self",
+            1 => "/v1/acl/token/self?stale",
+            _ => "/v1/acl/token/self",
+        };
+        let Reply::Answer { status, .. } = client.send(Method::GET, path, "", SOON).await else { continue };
+        if !shared.machines.clocks_were_right() {
+            return;
+        }
+        let wrong = format!("{node} answers {path} with {status}, and its token ends at about {expired_from:?}");
+        match status {
+            200 if sent > expired_from => shared.contradict("A3", wrong),
+            403 if sent > expired_from => reached::note(Situation::ExpiredToken),
+            403 if trace::now() < valid_until && path.ends_with("token/self") => {
+                shared.contradict_since(born, "A1", wrong);
+            }
+            _ => {}
+        }
+    }
 }
 
 /// The life of one instance at the client's node, until a step fails.

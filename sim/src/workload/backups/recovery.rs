@@ -8,17 +8,21 @@ use bytes::Bytes;
 use hyper::Method;
 use quorate::api::operator::RaftConfiguration;
 use quorate::limits;
+use quorate::state::FACTS_VERSION;
 use serde_json::{Value, json};
 
-use super::{PATIENCE, announce};
+use super::{PATIENCE, announce, restore_into};
+use crate::reached::{self, Situation};
 use crate::trace;
 use crate::workload::http::Reply;
+use crate::workload::semaphores::Semaphore;
 use crate::workload::{Calm, Client, Switch};
 use crate::world::hold;
 
 /// How soon the cluster works again.
 pub const TIME: Duration = Duration::from_secs(60);
 const LOCK: &str = "/v1/kv/recovered";
+const SEMAPHORE: Semaphore = Semaphore { prefix: "recovered-pool", limit: 1 };
 
 /// A minority continues with `peers.json`. Returns false if this cluster cannot be recovered: it has too few servers, or old ones.
 pub async fn recover(calm: &Calm) -> Result<bool, String> {
@@ -54,7 +58,11 @@ pub async fn recover(calm: &Calm) -> Result<bool, String> {
     if let Some(fence) = lock(&mut client).await? {
         return Err(format!("G1: a lock is granted with the fence {fence} just after a recovery"));
     }
+    if SEMAPHORE.try_acquire(&mut client).await?.is_some() {
+        return Err("G1: a slot of a semaphore is granted just after a recovery".into());
+    }
     client.put("/v1/operator/cluster", json!({"LockDelay": "0s"})).await?;
+    SEMAPHORE.acquire_and_release(&mut client).await?;
     let after = lock(&mut client).await?;
     if after < Some(before + limits::FOREIGN_JUMP) {
         return Err(format!("G2: the fence is {before} before a recovery, and {after:?} after it"));
@@ -65,8 +73,25 @@ pub async fn recover(calm: &Calm) -> Result<bool, String> {
     Ok(true)
 }
 
+/// Rebuilds the cluster from a backup. Sometimes it is lost again, and the same backup must give higher fences (G2).
+pub async fn rebuild(calm: &Calm, backup: Bytes, version: u8) -> Result<(), String> {
+    let mut client = rebuild_once(calm, backup.clone()).await?;
+    // Only the time tells two rebuilds apart.
+    if version >= FACTS_VERSION && calm.shared.machines.clocks_were_right() && client.rng.chance(500) {
+        // The first cluster gets further than the second will.
+        lock(&mut client).await?;
+        let first = lock(&mut client).await?.ok_or("a free lock is not granted")?;
+        let second = lock(&mut rebuild_once(calm, backup).await?).await?;
+        if second <= Some(first) {
+            return Err(format!("G2: the fence is {first} after one rebuild, and {second:?} after the next"));
+        }
+        reached::note(Situation::SecondRebuild);
+    }
+    Ok(())
+}
+
 /// New servers found a cluster, and get the backup. The client agents must follow them without a restart.
-pub async fn rebuild(calm: &Calm, backup: Bytes) -> Result<(), String> {
+async fn rebuild_once(calm: &Calm, backup: Bytes) -> Result<Client, String> {
     let shared = &calm.shared;
     // Until the restore, they would see an empty cluster.
     shared.end_clients();
@@ -77,10 +102,7 @@ pub async fn rebuild(calm: &Calm, backup: Bytes) -> Result<(), String> {
     }
     let (mut client, retry) = (calm.client_of(shared.nodes[0]), calm.retry(TIME));
     while retry.again(client.put("/v1/kv/recovery", Value::Null).await).await? {}
-    match client.send(Method::PUT, "/v1/snapshot", backup, PATIENCE).await {
-        Reply::Answer { status: 200, .. } => Ok(()),
-        reply => Err(format!("a restore into a new cluster is answered {reply:?}")),
-    }
+    restore_into(&mut client, backup).await.map(|()| client)
 }
 
 /// Tries the lock with a new session, and releases it; the fence if it was granted.

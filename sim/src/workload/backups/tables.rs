@@ -8,7 +8,7 @@ use crate::workload::http::Reply;
 use crate::workload::{Calm, Client};
 
 /// Kinds of rows that a restore does not bring back as they were.
-pub const LEFT_OUT: [&str; 5] = ["Index", "Session", "LockDelay", "EtcdRevision", "EtcdLease"];
+pub const LEFT_OUT: [&str; 7] = ["Index", "Session", "LockDelay", "EtcdRevision", "EtcdLease", "Cluster", "Lineage"];
 
 /// Kinds that need cluster version 8.
 pub const OF_VERSION_8: [&str; 5] = ["ACLExtension", "ACLAuthMethod", "ACLBindingRule", "ConfigEntry", "EtcdKey"];

@@ -40,7 +40,7 @@ pub struct Copies {
 ///
 /// # Errors
 /// The keys are not those of one version.
-async fn version(client: &mut Client, source: &str) -> Result<Option<(u64, u64)>, String> {
+pub async fn version(client: &mut Client, source: &str) -> Result<Option<(u64, u64)>, String> {
     let rows: Vec<Value> = match client.send(Method::GET, &format!("/v1/kv/{source}/?recurse"), "", PATIENCE).await {
         Reply::Answer { status: 200, body, .. } => serde_json::from_slice(&body).map_err(|error| error.to_string())?,
         _ => return Ok(None),
@@ -87,7 +87,7 @@ async fn complete_until(client: &mut Client, is_of_keys: bool) -> Option<Duratio
 }
 
 /// Whether a token works here. `None` without an answer.
-async fn works(client: &mut Client, secret: &str) -> Option<bool> {
+pub async fn works(client: &mut Client, secret: &str) -> Option<bool> {
     client.http.token = secret.into();
     let reply = client.send(Method::GET, "/v1/kv/wan/none", "", PATIENCE).await;
     client.http.token.clear();
@@ -98,7 +98,7 @@ async fn works(client: &mut Client, secret: &str) -> Option<bool> {
 }
 
 /// Returns the accessor id and the secret.
-async fn create_token(client: &mut Client) -> Result<(String, String), String> {
+pub async fn create_token(client: &mut Client) -> Result<(String, String), String> {
     let token = client.put("/v1/acl/token", json!({"Policies": [{"Name": "builtin/global-read-only"}]})).await?;
     Ok(["AccessorID", "SecretID"].map(|field| token[field].as_str().unwrap_or_default().to_string()).into())
 }

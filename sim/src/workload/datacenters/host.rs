@@ -1,5 +1,6 @@
 //! Another datacenter: one whole server, which runs in a client's world and restarts now and then, and its clients.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::{Datacenters, HOME, name};
 use crate::event;
-use crate::node::{DATA, HTTP, KEY, MANAGEMENT, WAN_TIMING};
+use crate::node::{DATA, Edit, HTTP, KEY, MANAGEMENT, WAN_TIMING, apply_edits};
 use crate::rng::Rng;
 use crate::workload::Client;
 use crate::world::hold;
@@ -36,6 +37,17 @@ impl Settings {
     }
 }
 
+/// What the operator has done to it.
+#[derive(Debug, Clone, Default)]
+pub struct Host {
+    /// Of its server.
+    pub name: String,
+    pub is_off: bool,
+    /// How many disks it has lost. Each disk is a directory, because the server shares its world with clients.
+    pub disk: u32,
+    pub edits: Vec<Edit>,
+}
+
 pub async fn run(of: &Datacenters, mut client: Client, settings: &Settings) {
     let Some(ip) = client.world.net.interfaces().ok().and_then(|all| Some(all.first()?.addr)) else { return };
     let (own, address) = (name(client.player.nth), SocketAddr::new(ip, HTTP));
@@ -51,17 +63,23 @@ pub async fn run(of: &Datacenters, mut client: Client, settings: &Settings) {
         )
     };
     let server = async {
-        client.machine.disk.prepare(Path::new(DATA));
-        let checkpoint = Arc::new(MemoryCheckpoint::default());
-        while !hold(&of.stopped).contains(&own) {
-            let node = match start(&client, &own, address, settings, checkpoint.clone()).await {
+        hold(&of.hosts).insert(own.clone(), Host { name: client.machine.name.clone(), ..Host::default() });
+        let is_off = || hold(&of.hosts)[&own].is_off;
+        let mut checkpoints: BTreeMap<u32, Arc<MemoryCheckpoint>> = BTreeMap::new();
+        loop {
+            while is_off() {
+                client.world.sleep(AGAIN).await;
+            }
+            let host = hold(&of.hosts)[&own].clone();
+            let checkpoint = checkpoints.entry(host.disk).or_default().clone();
+            let node = match start(&client, &own, address, settings, &host, checkpoint).await {
                 Ok(node) => node,
                 Err(error) => return client.shared.contradict("D1", format!("{own} does not start: {error}")),
             };
             hold(&of.running).insert(own.clone(), address);
             let until = client.world.clock.now() + Duration::from_millis(client.rng.between(4_000, 30_000));
             let restarts = || settings.restarts && client.shared.storms() && client.world.clock.now() > until;
-            while !hold(&of.stopped).contains(&own) && !restarts() {
+            while !is_off() && !restarts() {
                 client.world.sleep(AGAIN).await;
             }
             event!("datacenter", "{own} stops");
@@ -78,8 +96,11 @@ async fn start(
     own: &str,
     address: SocketAddr,
     settings: &Settings,
+    host: &Host,
     checkpoint: Arc<dyn CheckpointStore>,
 ) -> quorate::error::Result<Node> {
+    let data = format!("{DATA}{}", host.disk);
+    client.machine.disk.prepare(Path::new(&data));
     let (shared, setup) = (&client.shared, &client.shared.setup);
     let founders: Vec<String> =
         shared.hosts.iter().filter(|node| node.founds()).map(|node| node.ip.to_string()).collect();
@@ -88,7 +109,7 @@ async fn start(
         ("bootstrap", json!(true)),
         ("datacenter", json!(own)),
         ("node_name", json!(client.machine.name)),
-        ("data_dir", json!(DATA)),
+        ("data_dir", json!(data)),
         ("bind_addr", json!(address.ip())),
         ("client_addr", json!(address.ip())),
         ("ports.dns", json!(-1)),
@@ -113,7 +134,8 @@ async fn start(
             ("acl.tokens.replication", json!(MANAGEMENT)),
         ]);
     }
-    let scalars = keys.into_iter().map(|(key, value)| FlagValue { flag: "-simulated", key, value }).collect();
+    let mut scalars = keys.into_iter().map(|(key, value)| FlagValue { flag: "-simulated", key, value }).collect();
+    apply_edits(&mut scalars, &host.edits);
     let config = Config::load(&client.world, &Flags { scalars, ..Flags::default() }).await?;
     let open: OpenCheckpoint = Box::new(|_, _| Box::pin(async { Ok(checkpoint) }));
     client.world.enter(start_with(client.world.clone(), config, open)).await

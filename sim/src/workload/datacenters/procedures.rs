@@ -1,0 +1,274 @@
+//! In calm, the operator promotes a secondary datacenter or rebuilds a lost one, as `docs/datacenters.md` and
+//! `docs/recovery.md` say. No last copy is erased on the way, and afterwards all copies follow their sources (D3, D4).
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::Method;
+use quorate::state::FACTS_VERSION;
+use serde_json::{Value, json};
+
+use super::copies::{create_token, version, works};
+use super::{Datacenters, HOME, SOON, connect};
+use crate::event;
+use crate::node::{Edit, Node};
+use crate::reached::{self, Situation};
+use crate::rng::Rng;
+use crate::workload::backups::{restore_into, save};
+use crate::workload::{Calm, Client, Switch};
+use crate::world::hold;
+
+/// The datacenter whose keys dc1 copies.
+const SECOND: &str = "dc2";
+/// Several attempts of a replica to follow its source.
+const ATTEMPTS: Duration = Duration::from_secs(4);
+
+/// What the seed drew.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Procedures {
+    /// It needs access control.
+    promotion: bool,
+    /// The datacenter that loses all its servers.
+    lost: Option<&'static str>,
+    from_backup: bool,
+}
+
+impl Procedures {
+    pub(super) fn draw(rng: &mut Rng) -> Procedures {
+        let lost = *rng.pick(&[None, Some(HOME), Some(HOME), Some(SECOND)]);
+        Procedures { promotion: rng.chance(500), lost, from_backup: rng.chance(600) }
+    }
+
+    /// Whether the secondary datacenters must know the tokens without the primary one.
+    pub(super) fn loses_primary(self) -> bool {
+        self.lost == Some(HOME)
+    }
+}
+
+pub(super) struct Operator<'a> {
+    pub of: &'a Datacenters,
+    pub calm: &'a Calm,
+    /// The other datacenters.
+    pub addresses: &'a BTreeMap<String, SocketAddr>,
+}
+
+impl Operator<'_> {
+    pub async fn run(&self, procedures: Procedures) -> Result<(), String> {
+        let promotion = procedures.promotion && self.calm.shared.setup.access;
+        if (!promotion && procedures.lost.is_none()) || self.client(HOME).version().await? < FACTS_VERSION {
+            return Ok(());
+        }
+        // They would see an empty cluster.
+        self.calm.shared.end_clients();
+        if promotion {
+            let kept = create_token(&mut self.client(HOME)).await?;
+            for (old, new) in [(HOME, SECOND), (SECOND, HOME)] {
+                let promoted = self.promote(old, new, &kept).await;
+                promoted.map_err(|why| format!("after the promotion of {new}: {why}"))?;
+            }
+            self.all_follow().await.map_err(|why| format!("after two promotions: {why}"))?;
+            reached::note(Situation::Promotion);
+        }
+        if let Some(lost) = procedures.lost {
+            let rebuilt = self.rebuild(lost, procedures.from_backup).await;
+            rebuilt.map_err(|why| format!("after the rebuild of {lost}: {why}"))?;
+        }
+        Ok(())
+    }
+
+    /// `kept` is a token that dc1 has made. Without token replication, only dc1 has its secret.
+    async fn promote(&self, old: &str, new: &str, (accessor, secret): &(String, String)) -> Result<(), String> {
+        let pair = format!("source={old}&destination=promoted");
+        let intention = format!("/v1/connect/intentions/exact?{pair}");
+        let (revoked, revoked_secret) = create_token(&mut self.client(old)).await?;
+        self.call(old, Method::PUT, &intention, json!({"Action": "allow"})).await?;
+        self.all_show(&pair, &revoked_secret, true).await?;
+
+        event!("procedure", "{new} becomes the primary datacenter");
+        for datacenter in [new].into_iter().chain(self.all_but(new)) {
+            let mut edits = vec![("primary_datacenter", json!(new))];
+            edits.extend((datacenter == HOME).then(|| ("acl.enable_token_replication", json!(true))));
+            self.restart(datacenter, &edits).await?;
+        }
+        self.connect().await?;
+        self.call(new, Method::PUT, &intention, json!({"Action": "deny"})).await?;
+        self.call(new, Method::DELETE, &format!("/v1/acl/token/{revoked}"), Value::Null).await?;
+        self.all_show(&pair, &revoked_secret, false).await?;
+        for datacenter in self.names() {
+            self.await_token(datacenter, secret, true).await?;
+        }
+        match self.call(HOME, Method::GET, &format!("/v1/acl/token/{accessor}"), Value::Null).await? {
+            token if token["SecretID"] == *secret => Ok(()),
+            _ => Err(format!("D4: {HOME} has lost the secret of a token")),
+        }
+    }
+
+    async fn rebuild(&self, lost: &str, from_backup: bool) -> Result<(), String> {
+        let (calm, keeper) = (self.calm, if lost == HOME { SECOND } else { HOME });
+        let mut secret = None;
+        if calm.shared.setup.access {
+            let (_, created) = create_token(&mut self.client(HOME)).await?;
+            self.await_token(keeper, secret.insert(created), true).await?;
+        }
+        let copied = self.copied(keeper, lost).await?;
+        let (backup, _) = save(&mut self.client(lost), "").await?;
+        let (own_backup, _) = save(&mut self.client(keeper), "").await?;
+
+        event!("procedure", "{lost} is rebuilt");
+        self.stop(lost).await?;
+        for server in self.wipe(lost) {
+            let path = format!("/v1/agent/force-leave/{server}.{lost}?wan=1");
+            // A server that has joined late may be unknown there.
+            let _ = self.client(keeper).put(&path, Value::Null).await;
+        }
+        self.start(lost, &[]).await?;
+        self.connect().await?;
+        calm.world.sleep(ATTEMPTS).await;
+        if calm.client().rng.chance(500) {
+            restore_into(&mut self.client(keeper), own_backup).await?;
+            calm.world.sleep(ATTEMPTS).await;
+        }
+        if self.copied(keeper, lost).await? != copied {
+            return Err(format!("D3: the empty {lost} has replaced the last copy of its keys"));
+        }
+        if let Some(secret) = &secret {
+            self.await_token(keeper, secret, true).await?;
+        }
+
+        if from_backup {
+            restore_into(&mut self.client(lost), backup).await?;
+        } else {
+            for datacenter in self.all_but(lost) {
+                self.restart(datacenter, &[("replication.overwrite", json!(true))]).await?;
+            }
+        }
+        self.all_follow().await?;
+        if let Some(secret) = &secret {
+            for datacenter in self.names() {
+                self.await_token(datacenter, secret, from_backup || lost != HOME).await?;
+            }
+        }
+        reached::note(if from_backup { Situation::RebuildFromBackup } else { Situation::EmptyRebuild });
+        Ok(())
+    }
+
+    fn names(&self) -> Vec<&str> {
+        [HOME].into_iter().chain(self.addresses.keys().map(String::as_str)).collect()
+    }
+
+    fn all_but(&self, datacenter: &str) -> Vec<&str> {
+        self.names().into_iter().filter(|name| *name != datacenter).collect()
+    }
+
+    /// A client of a server.
+    fn client(&self, datacenter: &str) -> Client {
+        self.calm.client_of(*self.addresses.get(datacenter).unwrap_or(&self.calm.nodes[0]))
+    }
+
+    /// Repeats a request until it succeeds.
+    async fn call(&self, datacenter: &str, method: Method, path: &str, body: Value) -> Result<Value, String> {
+        let (mut client, retry) = (self.client(datacenter), self.calm.retry(SOON));
+        loop {
+            let answer = client.call(method.clone(), path, body.clone()).await;
+            if !retry.again(answer.clone()).await? {
+                return answer;
+            }
+        }
+    }
+
+    /// The version of a copy. 0 if it has no keys.
+    async fn copied(&self, keeper: &str, source: &str) -> Result<u64, String> {
+        self.call(keeper, Method::PUT, "/v1/kv/wan/ready", Value::Null).await?;
+        Ok(version(&mut self.client(keeper), source).await?.map_or(0, |(version, _)| version))
+    }
+
+    async fn await_token(&self, datacenter: &str, secret: &str, wanted: bool) -> Result<(), String> {
+        let (mut client, retry) = (self.client(datacenter), self.calm.retry(SOON));
+        let wrong = || format!("D4: a token {} in {datacenter}", if wanted { "is lost" } else { "still works" });
+        while retry.again(works(&mut client, secret).await.filter(|found| *found == wanted).ok_or_else(wrong)).await? {}
+        Ok(())
+    }
+
+    /// Soon every datacenter allows or denies both a connection and a token.
+    async fn all_show(&self, pair: &str, secret: &str, allowed: bool) -> Result<(), String> {
+        let path = format!("/v1/connect/intentions/check?{pair}");
+        for datacenter in self.names() {
+            let (mut client, retry) = (self.client(datacenter), self.calm.retry(SOON));
+            let is_right = |found: Value| {
+                let wrong = format!("M1: {datacenter} does not follow an intention: {found}");
+                (found["Allowed"] == allowed).then_some(()).ok_or(wrong)
+            };
+            while retry.again(client.get(&path).await.and_then(is_right)).await? {}
+            self.await_token(datacenter, secret, allowed).await?;
+        }
+        Ok(())
+    }
+
+    /// New servers of dc1 know no other datacenter, so the operator joins them.
+    async fn connect(&self) -> Result<(), String> {
+        let (join, retry) = (format!("/v1/agent/join/{}?wan=1", self.calm.nodes[0].ip()), self.calm.retry(SOON * 2));
+        for (datacenter, address) in self.addresses {
+            while retry.again(connect(self.calm, datacenter, *address).await).await? {
+                let _ = self.client(datacenter).put(&join, Value::Null).await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn all_follow(&self) -> Result<(), String> {
+        self.connect().await?;
+        for datacenter in self.names() {
+            self.call(datacenter, Method::PUT, "/v1/kv/wan/ready", Value::Null).await?;
+        }
+        let (calm, copies) = (self.calm, &self.of.copies);
+        for datacenter in self.addresses.keys() {
+            copies.audit(calm, (HOME, self.client(HOME)), self.client(datacenter)).await?;
+            copies.audit_tokens(calm, self.client(datacenter)).await?;
+        }
+        copies.audit(calm, (SECOND, self.client(SECOND)), self.client(HOME)).await
+    }
+
+    fn servers(&self) -> impl Iterator<Item = &Arc<Node>> {
+        self.calm.shared.hosts.iter().filter(|host| host.is_server() && host.enlisted())
+    }
+
+    fn switch(&self, switch: Switch) {
+        self.servers().for_each(|host| self.calm.shared.machines.switch(host.ip, switch));
+    }
+
+    async fn restart(&self, datacenter: &str, edits: &[Edit]) -> Result<(), String> {
+        self.stop(datacenter).await?;
+        self.start(datacenter, edits).await
+    }
+
+    async fn stop(&self, datacenter: &str) -> Result<(), String> {
+        if datacenter != HOME {
+            return self.of.turn(self.calm, datacenter, false).await;
+        }
+        self.switch(Switch::Off);
+        self.calm.client().pause(100, 2_000).await;
+        Ok(())
+    }
+
+    /// Returns the names of the lost servers.
+    fn wipe(&self, datacenter: &str) -> Vec<String> {
+        if let Some(host) = hold(&self.of.hosts).get_mut(datacenter) {
+            host.disk += 1;
+            return vec![host.name.clone()];
+        }
+        self.switch(Switch::Wipe);
+        self.servers().map(|host| host.machine.name.clone()).collect()
+    }
+
+    async fn start(&self, datacenter: &str, edits: &[Edit]) -> Result<(), String> {
+        if datacenter != HOME {
+            hold(&self.of.hosts).entry(datacenter.into()).or_default().edits.extend_from_slice(edits);
+            return self.of.turn(self.calm, datacenter, true).await;
+        }
+        self.servers().for_each(|host| host.edit(edits));
+        self.switch(Switch::On);
+        Ok(())
+    }
+}

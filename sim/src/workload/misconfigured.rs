@@ -1,0 +1,167 @@
+//! One server's file lacks access control in a cluster with default deny. Nobody gets in through it (A1), also while it
+//! joins or restarts.
+//!
+//! In the storm the file keeps its `acl.tokens`, so all other clients use this server like any other, and check it. In
+//! calm the whole block is missing, and requests come without a token.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures_util::future::join_all;
+use hyper::Method;
+use quorate::state::FACTS_VERSION;
+use serde_json::{Value, json};
+
+use super::http::Reply;
+use super::{About, Calm, Client, Switch, Workload};
+use crate::node::{Node, Setup};
+use crate::reached::{self, Situation};
+
+/// The name of the workload, and of its feature.
+pub const NAME: &str = "wrong-configuration";
+/// Longer than a request waits for a leader: the server learns of its cluster while it has the request.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// How soon in calm a server works after a restart, and the others know its settings.
+const SOON: Duration = Duration::from_secs(40);
+const CLUSTER: &str = "/v1/operator/cluster";
+/// It is written when the cluster has access control, so every state that has it knows of that.
+const SECRET: &str = "/v1/kv/misconfigured/secret";
+/// None of these may be answered with 200.
+const REQUESTS: [(Method, &str, &str); 7] = [
+    (Method::GET, SECRET, ""),
+    (Method::GET, "/v1/kv/misconfigured/secret?stale", ""),
+    (Method::GET, "/v1/kv/misconfigured/secret?stale&index=1&wait=2s", ""),
+    (Method::GET, "/v1/snapshot", ""),
+    (Method::GET, "/v1/acl/tokens", ""),
+    (Method::PUT, "/v1/kv/misconfigured/intruder", ""),
+    (Method::PUT, "/v1/txn", r#"[{"KV": {"Verb": "get", "Key": "misconfigured/secret"}}]"#),
+];
+
+/// The feature draws the server.
+#[derive(Debug)]
+pub struct Misconfigured;
+
+#[async_trait]
+impl Workload for Misconfigured {
+    fn draw(_: u64) -> Self {
+        Misconfigured
+    }
+
+    fn fits(&self, setup: &Setup) -> bool {
+        setup.access && setup.misconfigured.is_some()
+    }
+
+    fn about(&self) -> About {
+        let what = "take access control out of the file of one server, and ask it without rights";
+        About { name: NAME, letter: "wc", what, verdict: "a wrong file let nobody in", checkers: &[] }
+    }
+
+    fn clients(&self) -> u32 {
+        1
+    }
+
+    fn drawn(&self) -> String {
+        "which asks a server whose file lacks access control".into()
+    }
+
+    async fn play(&self, mut client: Client) {
+        let Some(server) = client.shared.setup.misconfigured.map(|place| client.shared.hosts[place].clone()) else {
+            return;
+        };
+        client.await_version(FACTS_VERSION).await;
+        while client.shared.storms() && hide_secret(&mut client).await.is_err() {
+            client.turn();
+            client.pause(100, 500).await;
+        }
+        if !client.goes_on() {
+            return;
+        }
+        server.edit(&[("acl.enabled", Value::Null), ("acl.default_policy", Value::Null)]);
+        let boots = server.machine.boots();
+        while client.goes_on() {
+            let is_wrong = server.machine.boots() > boots;
+            if is_wrong && intrude(&client, &server, "anonymous").await.is_ok() {
+                client.pause(500, 1_500).await;
+            }
+            client.pause(20, 150).await;
+        }
+    }
+
+    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+        let shared = &calm.shared;
+        let drawn = shared.setup.misconfigured.map(|place| &shared.hosts[place]).filter(|host| host.enlisted());
+        let server = drawn.unwrap_or(&shared.hosts[0]);
+        let (mut client, retry) = (calm.client(), calm.retry(SOON));
+        while retry.again(client.version().await).await? {}
+        if client.version().await? < FACTS_VERSION {
+            return Ok(());
+        }
+        while retry.again(hide_secret(&mut client).await).await? {}
+        server.edit(&[("acl", Value::Null)]);
+        restart(calm, server).await;
+        let retry = calm.retry(SOON);
+        while retry.again(intrude(&client, server, "").await).await? {}
+        if let Some(other) = calm.nodes.iter().find(|node| !shared.is_agent(**node) && node.ip() != server.ip) {
+            client.http.turn_to(*other);
+            while retry.again(is_reported(&mut client).await).await? {}
+        }
+        server.undo_edits();
+        restart(calm, server).await;
+        let retry = calm.retry(SOON);
+        for node in &calm.nodes {
+            client.http.turn_to(*node);
+            while retry.again(hide_secret(&mut client).await).await? {}
+        }
+        match client.get::<Vec<String>>("/v1/kv/misconfigured/?keys").await? {
+            keys if keys.len() == 1 => Ok(()),
+            keys => Err(format!("A1: a write without rights was applied: {keys:?}")),
+        }
+    }
+}
+
+async fn hide_secret(client: &mut Client) -> Result<(), String> {
+    let cluster: Value = client.get(CLUSTER).await?;
+    if cluster["ACL"] != "deny" {
+        return Err(format!("A1: the cluster does not know its default policy: {cluster}"));
+    }
+    client.put(SECRET, json!("hidden")).await.map(drop)
+}
+
+async fn restart(calm: &Calm, server: &Node) {
+    let boots = server.machine.boots();
+    [Switch::Off, Switch::On].into_iter().for_each(|switch| calm.shared.machines.switch(server.ip, switch));
+    while server.machine.boots() == boots {
+        calm.world.sleep(Duration::from_millis(10)).await;
+    }
+}
+
+/// Sends all requests at once.
+///
+/// # Errors
+/// The server does not refuse the first one, because it does not serve yet.
+async fn intrude(client: &Client, server: &Node, token: &str) -> Result<(), String> {
+    let requests = REQUESTS.map(|(method, path, body)| async move {
+        let mut intruder = client.beside("intruder", &[server.http_addr()]);
+        intruder.http.token = token.into();
+        let reply = intruder.send(method.clone(), path, body, TIMEOUT).await;
+        if let Reply::Answer { status: 200, .. } = reply {
+            let sentence = format!("{} answers {method} {path} without rights with 200", server.machine.name);
+            client.shared.contradict("A1", sentence);
+        }
+        reply
+    });
+    match join_all(requests).await.first() {
+        Some(Reply::Answer { status: 403, .. }) => {
+            reached::note(Situation::WrongConfiguration);
+            Ok(())
+        }
+        reply => Err(format!("A1: {} answers a read without rights with {reply:?}", server.machine.name)),
+    }
+}
+
+async fn is_reported(client: &mut Client) -> Result<(), String> {
+    let cluster: Value = client.get(CLUSTER).await?;
+    let mut conflicts = cluster["SettingConflicts"].as_array().into_iter().flatten();
+    let found = conflicts.find(|conflict| conflict["Setting"] == "acl.enabled");
+    found.map(drop).ok_or(format!("the servers differ in acl.enabled, and do not report it: {cluster}"))
+}

@@ -1,0 +1,258 @@
+//! Semaphores by Consul's recipe, with the requests of its Go client (G1, G1.8, G1.9).
+//!
+//! A contender locks `PREFIX/SESSION`, lists the prefix, drops the holders without a session, and adds itself to
+//! `PREFIX/.lock` by a check-and-set. It then relies on its slot for as long as its lease allows, like a holder that is
+//! cut off: no answer ends its belief.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use hyper::Method;
+use quorate::client::lock::SEMAPHORE_FLAGS;
+use quorate::state::{FACTS_VERSION, QUOTA_EXCEEDED};
+use quorate::world::Instant;
+use serde_json::{Value, json};
+
+use super::http::Reply;
+use super::{About, Calm, Client, Workload};
+use crate::check::{self, Checker, Report};
+use crate::reached::{self, Situation};
+use crate::record::book::Claim;
+use crate::record::evidence::Evidence;
+use crate::rng::Rng;
+use crate::world::hold;
+use crate::{event, trace};
+
+const CHECKER: Checker = ("semaphores", "G1: no more clients rely on a semaphore than its limit allows");
+const TIMEOUT: Duration = Duration::from_secs(3);
+/// How soon in calm a slot is free: the longest lease, the delay of a restore, and an election.
+const FREE: Duration = Duration::from_secs(30);
+
+/// What the seed drew, and what came of it.
+#[derive(Debug)]
+pub struct Semaphores {
+    clients: u32,
+    semaphore: Semaphore,
+    claims: Mutex<Vec<Claim>>,
+}
+
+#[async_trait]
+impl Workload for Semaphores {
+    fn draw(seed: u64) -> Self {
+        let mut rng = Rng::named(seed, "semaphores");
+        let limit = rng.between(1, 2) as usize;
+        let clients = if rng.chance(500) { limit as u32 + 2 } else { 0 };
+        Semaphores { clients, semaphore: Semaphore { prefix: "pool", limit }, claims: Mutex::default() }
+    }
+
+    fn about(&self) -> About {
+        let what =
+            "share a semaphore as Consul's Go client does, and rely on their slots as long as their leases allow";
+        let verdict = "no semaphore had too many holders";
+        About { name: "semaphores", letter: "se", what, verdict, checkers: &[CHECKER] }
+    }
+
+    fn clients(&self) -> u32 {
+        self.clients
+    }
+
+    fn drawn(&self) -> String {
+        format!("which contend for a semaphore with a limit of {}", self.semaphore.limit)
+    }
+
+    async fn play(&self, mut client: Client) {
+        // An earlier version does not know what a restore or the quota does to a semaphore.
+        client.await_version(FACTS_VERSION).await;
+        while client.goes_on() {
+            match self.contend(&mut client).await {
+                Ok(()) => {}
+                Err(why) if why.contains(QUOTA_EXCEEDED) => client.shared.contradict("quota", why),
+                Err(_) => client.turn(),
+            }
+            client.pause(50, 600).await;
+        }
+    }
+
+    fn has_clocks(&self) -> bool {
+        true
+    }
+
+    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+        let (mut client, retry) = (calm.client(), calm.retry(FREE));
+        while retry.again(self.semaphore.acquire_and_release(&mut client).await).await? {}
+        Ok(())
+    }
+
+    fn check(&self, _: &Evidence, report: &mut Report) {
+        report.add(CHECKER.0, None, check::semaphores::check(&hold(&self.claims), self.semaphore.limit));
+    }
+
+    fn counts(&self) -> Vec<(&'static str, u64)> {
+        vec![("slots of semaphores acquired", hold(&self.claims).len() as u64)]
+    }
+}
+
+impl Semaphores {
+    /// The life of one session.
+    async fn contend(&self, client: &mut Client) -> Result<(), String> {
+        let (born, mut lease) = (trace::now(), Lease::create(client).await?);
+        let fence = self.semaphore.enter(client, &lease.session).await?;
+        let mut index = 0;
+        while !self.semaphore.take(client, &lease.session, &mut index).await? {
+            if !lease.renew(client).await || !client.shared.storms() {
+                return Ok(());
+            }
+        }
+        let from = client.world.clock.now();
+        let stop = from + Duration::from_millis(client.rng.below(4_000));
+        while client.world.clock.now() < stop && lease.renew(client).await && client.shared.storms() {
+            client.pause(100, 400).await;
+        }
+        let releases = client.rng.chance(800);
+        let until = if releases { lease.until.min(client.world.clock.now()) } else { lease.until };
+        if from < until {
+            let [from, until] = [from, until].map(|moment| client.machine.drift.true_time(moment));
+            let claim = Claim { client: client.player, lock: self.semaphore.prefix.into(), fence, from, until };
+            event!("claim", "{claim}");
+            hold(&self.claims).push(claim);
+            if client.shared.restored_since(born) {
+                reached::note(Situation::SemaphoreOverRestore);
+            }
+        }
+        if releases { self.semaphore.release(client, &lease.session).await } else { Ok(()) }
+    }
+}
+
+/// A session of a client that was written for Consul.
+struct Lease {
+    session: String,
+    /// Twice the TTL, less what two clocks may differ by.
+    life: Duration,
+    until: Instant,
+}
+
+impl Lease {
+    async fn create(client: &mut Client) -> Result<Lease, String> {
+        let (ttl, sent) = (Duration::from_millis(client.rng.between(1_000, 3_000)), client.world.clock.now());
+        let life = (ttl * 2).mul_f64(0.98) - Duration::from_millis(10);
+        Ok(Lease { session: create_session(client, ttl).await?, life, until: sent + life })
+    }
+
+    /// Renews it after half of its TTL. Returns whether it still runs.
+    async fn renew(&mut self, client: &mut Client) -> bool {
+        let sent = client.world.clock.now();
+        if sent < self.until && self.until.since(sent) < self.life * 3 / 4 {
+            match client.put(&format!("/v1/session/renew/{}", self.session), Value::Null).await {
+                Ok(_) => self.until = sent + self.life,
+                Err(_) => client.turn(),
+            }
+        }
+        client.world.clock.now() < self.until
+    }
+}
+
+async fn create_session(client: &mut Client, ttl: Duration) -> Result<String, String> {
+    let ttl = format!("{}ms", ttl.as_millis());
+    let body = json!({"Name": "Consul API Semaphore", "TTL": ttl, "Behavior": "delete", "NodeChecks": []});
+    Ok(client.put("/v1/session/create", body).await?["ID"].as_str().unwrap_or_default().to_owned())
+}
+
+/// The keys of a semaphore.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Semaphore {
+    pub prefix: &'static str,
+    pub limit: usize,
+}
+
+/// What a list of the prefix shows.
+#[derive(Default)]
+struct Listing {
+    holders: BTreeMap<String, bool>,
+    /// The `ModifyIndex` of `.lock`, or 0.
+    modified: u64,
+    /// The sessions that hold a key.
+    alive: Vec<String>,
+}
+
+impl Semaphore {
+    /// Asks once, with a new session that lives for a minute. Returns the session if it has got a slot.
+    pub async fn try_acquire(self, client: &mut Client) -> Result<Option<String>, String> {
+        let session = create_session(client, Duration::from_secs(30)).await?;
+        self.enter(client, &session).await?;
+        if self.take(client, &session, &mut 0).await? {
+            return Ok(Some(session));
+        }
+        self.release(client, &session).await.map(|()| None)
+    }
+
+    pub async fn acquire_and_release(self, client: &mut Client) -> Result<(), String> {
+        let session = self.try_acquire(client).await?.ok_or(format!("G4: {} has no free slot", self.prefix))?;
+        self.release(client, &session).await
+    }
+
+    /// Locks the session's own key, and returns the fence.
+    async fn enter(self, client: &mut Client, session: &str) -> Result<u64, String> {
+        let path = format!("/v1/kv/{}/{session}?acquire={session}&flags={SEMAPHORE_FLAGS}", self.prefix);
+        match client.send(Method::PUT, &path, "", TIMEOUT).await {
+            Reply::Answer { status: 200, fence: Some(fence), .. } => Ok(fence),
+            reply => Err(format!("the key of a contender is answered {reply:?}")),
+        }
+    }
+
+    /// One round of the recipe, after a change since `index`. Returns whether the session has got a slot.
+    async fn take(self, client: &mut Client, session: &str, index: &mut u64) -> Result<bool, String> {
+        let (mut listing, newest) = self.list(client, *index).await?;
+        listing.holders.retain(|holder, _| listing.alive.contains(holder));
+        if listing.holders.len() >= self.limit {
+            *index = newest;
+            return Ok(false);
+        }
+        listing.holders.insert(session.into(), true);
+        self.write(client, &listing).await
+    }
+
+    async fn release(self, client: &mut Client, session: &str) -> Result<(), String> {
+        loop {
+            let (mut listing, _) = self.list(client, 0).await?;
+            if listing.holders.remove(session).is_none() || self.write(client, &listing).await? {
+                break;
+            }
+        }
+        client.call(Method::DELETE, &format!("/v1/kv/{}/{session}", self.prefix), Value::Null).await?;
+        client.put(&format!("/v1/session/destroy/{session}"), Value::Null).await.map(drop)
+    }
+
+    /// Also returns the index of the answer.
+    async fn list(self, client: &mut Client, index: u64) -> Result<(Listing, u64), String> {
+        let path = format!("/v1/kv/{}/?recurse&index={index}&wait=500ms", self.prefix);
+        let (pairs, index): (Vec<Value>, u64) = match client.send(Method::GET, &path, "", TIMEOUT).await {
+            Reply::Answer { status: 200 | 404, index, body, .. } => {
+                (serde_json::from_slice(&body).unwrap_or_default(), index)
+            }
+            reply => return Err(format!("{path} is answered {reply:?}")),
+        };
+        let alive = pairs.iter().filter_map(|pair| Some(pair["Session"].as_str()?.to_owned())).collect();
+        let mut listing = Listing { alive, ..Listing::default() };
+        if let Some(lock) = pairs.iter().find(|pair| pair["Key"] == format!("{}/.lock", self.prefix)) {
+            let value = STANDARD.decode(lock["Value"].as_str().unwrap_or_default()).unwrap_or_default();
+            let value: Value = serde_json::from_slice(&value).unwrap_or_default();
+            listing.holders = serde_json::from_value(value["Holders"].clone()).map_err(|error| error.to_string())?;
+            listing.modified = lock["ModifyIndex"].as_u64().unwrap_or_default();
+        }
+        Ok((listing, index))
+    }
+
+    async fn write(self, client: &mut Client, listing: &Listing) -> Result<bool, String> {
+        let path = format!("/v1/kv/{}/.lock?cas={}&flags={SEMAPHORE_FLAGS}", self.prefix, listing.modified);
+        let written = client.put(&path, json!({"Limit": self.limit, "Holders": listing.holders})).await? == true;
+        if !written {
+            // The Go client asks again at once, which would only cost time here.
+            client.pause(20, 200).await;
+        }
+        Ok(written)
+    }
+}
