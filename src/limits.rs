@@ -189,9 +189,9 @@ pub const BENCH_RECONNECT: Duration = Duration::from_millis(20);
 pub const BENCH_VERIFY: Duration = Duration::from_secs(60);
 /// How long one blocking query of `quorate watch` waits. A dead connection is noticed within this time.
 pub const WATCH_WAIT: Duration = Duration::from_secs(60);
-/// Pause of `quorate watch` after a failed query. After n failures in a row it is n² times as long. Consul's number.
+/// Pause of `quorate watch` after a failed query. After n refusals in a row it is n² times as long. Consul's number.
 pub const WATCH_RETRY: Duration = Duration::from_secs(5);
-/// Longest pause of `quorate watch` after a failed query. Consul's number.
+/// Longest pause of `quorate watch` after a refused query. Consul's number.
 pub const WATCH_RETRY_CAP: Duration = Duration::from_secs(180);
 /// How long the HTTP handler of a watch may take to answer. Consul's number.
 pub const HANDLER_PATIENCE: Duration = Duration::from_secs(10);
@@ -551,3 +551,12 @@ pub(crate) const ETCD_IMPORT_BYTES: usize = MIB;
 pub(crate) const ETCD_IMPORT_PAGE: (i64, i64, usize) = (100, 10_000, 4 * MIB);
 /// How long the source may take for them.
 pub(crate) const ETCD_IMPORT_TIMEOUT: Duration = Duration::from_secs(60);
+
+// --- Settings and procedures -----------------------------------------------------------------------------------------
+
+/// How often a server compares its configuration with the facts of the cluster, and with the other servers.
+pub(crate) const SETTINGS_POLL: Duration = Duration::from_millis(500);
+/// How long the refusal of a delayed semaphore is held back. Consul's clients try again at once.
+pub(crate) const SEMAPHORE_PAUSE: Duration = Duration::from_millis(500);
+/// The tokens of an auth method that are deleted in the primary datacenter at a time.
+pub(crate) const TOKEN_DELETIONS: usize = 16;
