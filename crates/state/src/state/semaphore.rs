@@ -35,6 +35,12 @@ pub(super) fn delay_key(key: &Key, session: Uuid) -> Option<Key> {
     prefix_of(key, session).map(|prefix| Key::from(&[DELAY, prefix].concat()[..]))
 }
 
+/// The ids that a value has as text.
+fn ids_in(value: &[u8]) -> BTreeSet<Uuid> {
+    let texts = value.windows(Hyphenated::LENGTH).filter(|text| text[8] == b'-');
+    texts.filter_map(|text| Uuid::try_parse_ascii(text).ok()).collect()
+}
+
 impl State {
     /// Whether a key is the list of a semaphore whose slots are delayed, as of the last entry.
     pub fn is_delayed_semaphore(&self, key: &Key) -> bool {
@@ -51,10 +57,12 @@ impl State {
     }
 
     /// Whether a check-and-set would give a session a slot during the delay. Holders can still leave.
+    ///
+    /// Sessions that have ended count, too: a client that waited during the restore does not know that its own has.
     pub(super) fn takes_delayed_slot(&self, key: &Key, value: &[u8], now: LogTime) -> bool {
         self.delays_slots(key, now) && {
-            let before = self.kv.get(key.as_bytes()).map(|row| self.sessions_in(&row.value)).unwrap_or_default();
-            !self.sessions_in(value).is_subset(&before)
+            let before = self.kv.get(key.as_bytes()).map(|row| ids_in(&row.value)).unwrap_or_default();
+            !ids_in(value).is_subset(&before)
         }
     }
 
@@ -83,10 +91,6 @@ impl State {
 
     /// The existing sessions whose ids are in a value.
     fn sessions_in(&self, value: &[u8]) -> BTreeSet<Uuid> {
-        let texts = value.windows(Hyphenated::LENGTH).filter(|text| text[8] == b'-');
-        texts
-            .filter_map(|text| Uuid::try_parse_ascii(text).ok())
-            .filter(|id| self.sessions.get(*id).is_some())
-            .collect()
+        ids_in(value).into_iter().filter(|id| self.sessions.get(*id).is_some()).collect()
     }
 }
