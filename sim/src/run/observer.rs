@@ -32,7 +32,7 @@ const TOGETHER: Duration = Duration::from_secs(60);
 const AGENT_WAITS: u64 = 2;
 /// Tasks that a server has when nobody asks it for anything; for gossip, for each other server, and for each client agent, which waits
 /// there for changes. A connection that has moved to the workers has two.
-const TASKS: usize = 35;
+const TASKS: usize = 37;
 const TASKS_FOR_GOSSIP: usize = 10;
 const TASKS_FOR_SERVER: usize = 9;
 const TASKS_FOR_AGENT: usize = 7;
