@@ -198,7 +198,7 @@ test('quick: the overview names settings that differ, and its commands show and 
       await third.kill();
       await run(await offer(page, 'remove-peer'), first);
       assert.equal((await first.get('/v1/status/peers')).length, 2);
-      await page.seesNo('The servers differ');
+      await page.seesNo('n3 = true');
     });
   } finally {
     await Promise.all(servers.map((server) => server.stop()));
