@@ -556,6 +556,8 @@ pub(crate) const ETCD_IMPORT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How often a server compares its configuration with the facts of the cluster, and with the other servers.
 pub(crate) const SETTINGS_POLL: Duration = Duration::from_millis(500);
+/// How often a leader with a wrong configuration looks for a successor.
+pub(crate) const SETTINGS_HANDOVER: Duration = Duration::from_secs(5);
 /// How long the refusal of a delayed semaphore is held back. Consul's clients try again at once.
 pub(crate) const SEMAPHORE_PAUSE: Duration = Duration::from_millis(500);
 /// The tokens of an auth method that are deleted in the primary datacenter at a time.

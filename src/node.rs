@@ -423,6 +423,7 @@ fn access_control(config: &Config) -> AccessControl {
             .secondary_to(config.other_primary.clone()),
         false => AccessControl::off_in(&config.datacenter),
     };
+    access.key_lists = acl.key_lists;
     access.async_cache = config.async_token_cache;
     access
 }

@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::acl::{AccessControl, ClusterView};
+use crate::acl::{AccessControl, ClusterView, Purpose};
 use crate::api::duration::GoDuration;
 use crate::config::Config;
 use crate::error::Result;
@@ -53,6 +53,7 @@ pub(super) fn shared(config: &Config) -> SharedSettings {
             ("acl.enable_key_list_policy", acl.key_lists.to_string()),
             ("acl.enable_token_replication", replication.tokens.to_string()),
             ("acl.token_ttl", duration(acl.token_ttl)),
+            ("acl.tokens.replication", text(acl.tokens.contains_key(&Purpose::Replication).then_some("set"))),
         ]);
     }
     settings.into_iter().map(|(key, value)| (key.into(), value)).collect()
@@ -97,10 +98,13 @@ pub(super) fn follow(
             store.world().sleep(limits::SETTINGS_POLL).await;
         }
         has_caught_up.store(true, Ordering::Release);
-        let mut reported = Vec::new();
+        let (mut reported, mut next_handover) = (Vec::new(), store.world().clock.now());
         loop {
             if let Err(error) = raise_acl(&store, configured, founded.as_ref()).await {
                 tracing::debug!(%error, "cannot store the cluster's access control; trying again");
+            }
+            if configured == AclMode::Off && store.world().clock.now() >= next_handover && hand_over(&store).await {
+                next_handover = store.world().clock.now() + limits::SETTINGS_HANDOVER;
             }
             let conflicts = store.setting_conflicts();
             for conflict in conflicts.iter().filter(|conflict| !reported.contains(*conflict)) {
@@ -113,6 +117,26 @@ pub(super) fn follow(
             store.world().sleep(limits::SETTINGS_POLL).await;
         }
     }
+}
+
+/// A leader without the block `acl` has no replication token, so its datacenter would not hear of deleted tokens. Returns
+/// whether it has tried to find a successor.
+async fn hand_over(store: &Store) -> bool {
+    if !store.here(|state| state.replicas().acl().is_some()) || !store.figures().raft.leads {
+        return false;
+    }
+    let (configured, alive) = (store.servers_stricter_than(AclMode::Off).await, store.raft().alive());
+    let mut servers = store.servers(true).await.unwrap_or_default().into_iter();
+    if let Some(next) = servers.find(|it| it.voter && alive.contains(&it.id) && configured.contains(&it.member.name)) {
+        tracing::warn!(
+            to = next.member.name,
+            "this leader cannot copy the tokens without the block acl, and hands over"
+        );
+        if let Err(error) = store.hand_over(Some(next.id)).await {
+            tracing::warn!(%error, "cannot hand over");
+        }
+    }
+    true
 }
 
 /// The leader does this for a new cluster, unless its own file lacks access control.

@@ -8,12 +8,12 @@ use futures_util::stream::FuturesOrdered;
 
 use super::Replica;
 use super::lineage::Offer;
-use super::messages::{Message, parts, receive, send};
+use super::messages::{Message, Subscription, parts, receive, send};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::StreamKind;
-use crate::state::State;
 use crate::state::replica::{Cursor, Dataset, Position, ReplicaChange, Staged, Update};
+use crate::state::{FACTS_VERSION, State};
 use crate::store::ReadOptions;
 
 /// What an attempt to follow the source has achieved.
@@ -95,7 +95,8 @@ impl Replica {
         drop(state);
         let mut offer = self.accept(self.ask().await??)?;
         let (outgoing, mut incoming) = self.link().await?.stream(StreamKind::Replica).await?;
-        send(&outgoing, &self.subscription(cursor.position)).await?;
+        let describe = offer.description.is_some() && self.node.store.here(State::cluster_version) >= FACTS_VERSION;
+        send(&outgoing, &Subscription { describe, ..self.subscription(cursor.position) }).await?;
         // Batches do not wait for each other, so that a replica can take as many writes as its source.
         let mut proposed = FuturesOrdered::new();
         let mut batch = Vec::new();

@@ -1,5 +1,6 @@
 //! Decides whether the data of a source may replace those of this datacenter (D4). The last copy is never erased unasked.
 
+use twox_hash::XxHash3_128;
 use uuid::Uuid;
 
 use super::messages::Description;
@@ -26,6 +27,13 @@ pub(super) fn of(state: &State, dataset: &Dataset, (datacenter, cluster): Here<'
     state.replicas().lineage(dataset).cloned().unwrap_or_else(|| Lineage(vec![own()]))
 }
 
+/// This datacenter as the next owner of a copy. It is the same again after a rebuild from a backup that has the copy.
+pub(super) fn successor(state: &State, dataset: &Dataset, (datacenter, cluster): Here<'_>) -> Option<Ancestor> {
+    let (owner, own) = (state.replicas().lineage(dataset)?.0.last()?, state.first_cluster().unwrap_or(cluster));
+    let id = XxHash3_128::oneshot(&[owner.id.into_bytes(), own.into_bytes()].concat());
+    Some(Ancestor { datacenter: datacenter.into(), id: Uuid::from_u128(id) })
+}
+
 /// The datacenter of which a dataset is a complete copy, also in a backup.
 pub(super) fn owner<'a>(state: &'a State, dataset: &Dataset) -> Option<&'a str> {
     Some(&state.replicas().lineage(dataset)?.0.last()?.datacenter)
@@ -43,7 +51,7 @@ impl Offer {
     /// Whether the source has continued these data: it has them from a backup, a recovery or a copy.
     fn descends_from(&self, source: &Source, Lineage(own): &Lineage) -> bool {
         let mut theirs = self.lineage(source).0.into_iter().chain([self.cluster(source)]);
-        own.last().is_some_and(|own| theirs.any(|it| it.datacenter == own.datacenter && continues(it.id, own.id)))
+        own.last().is_some_and(|own| theirs.any(|it| it.datacenter == own.datacenter && is_same_data(it.id, own.id)))
     }
 
     /// Checks that a copy loses nothing, without `replication.overwrite`.
@@ -53,8 +61,17 @@ impl Offer {
     pub fn check(&self, state: &State, dataset: &Dataset, source: &Source, here: Here<'_>) -> Result<()> {
         let (row, name) = (state.replicas().get(dataset), &source.datacenter);
         let position = row.filter(|row| row.source.datacenter == *name).and_then(|row| row.cursor.position);
-        // Before lineages, only the tokens showed that a former primary datacenter follows the one that has copied it.
-        let has_same_tokens = *dataset == Dataset::Acl && self.origin.is_some() && self.origin == state.acl_origin();
+        if self.lineage(source).0.last().is_some_and(|owner| owner.datacenter == here.0) && state.has_own(dataset) {
+            return Err(Error::Operator(format!(
+                "{name} has only a copy of those here: correct this server's configuration"
+            )));
+        }
+        // A datacenter that was promoted before cluster version 9 has no lineage, and only its tokens show that it has
+        // copied these. They cannot show that this one was promoted since.
+        let has_same_tokens = *dataset == Dataset::Acl
+            && self.origin.is_some()
+            && self.origin == state.acl_origin()
+            && owner(state, dataset) != Some(here.0);
         if position.is_some_and(|own| continues(self.position.cluster, own.cluster))
             || self.descends_from(source, &of(state, dataset, here))
             || has_same_tokens
@@ -82,6 +99,11 @@ impl Offer {
             "{why}: restore a backup in {name}, or, to lose the copy, restart the servers here with replication.overwrite"
         )))
     }
+}
+
+/// A recovery changes the id of a cluster, and a backup from before it has the earlier one.
+fn is_same_data(one: Uuid, other: Uuid) -> bool {
+    continues(one, other) || continues(other, one)
 }
 
 fn continues(cluster: Uuid, earlier: Uuid) -> bool {
@@ -128,6 +150,7 @@ mod tests {
             ("the same cluster", 1, &[("dc1", 1)][..], [true, true, false]),
             ("rebuilt from its backup", 3, &[("dc1", 1)], [true, true, false]),
             ("rebuilt without one", 3, &[("dc1", 3)], [false, false, false]),
+            ("a copy of this one", 1, &[("dc1", 1), ("dc2", 5)], [false, false, false]),
             ("promoted after this one", 1, &[("dc1", 1), ("dc2", 5), ("dc1", 6)], [true, true, true]),
         ] {
             let description = Some(Description { lineage: lineage(ancestors), is_empty: false, lacks_secrets: false });

@@ -17,7 +17,7 @@ pub(super) struct Subscription {
     pub token: Secret,
     /// What the replica has.
     pub position: Option<Position>,
-    /// Whether the replica can read [`Newest::Described`].
+    /// Whether the replica can read [`Newest::Described`]. In a stream: whether all its servers end tokens by the clock.
     #[serde(default)]
     pub describe: bool,
 }

@@ -23,7 +23,7 @@ use crate::error::{Error, Result};
 use crate::forward::{Forwarder, Retry};
 use crate::limits;
 use crate::secret::Secret;
-use crate::state::replica::{self, Ancestor, Dataset, Position, ReplicaChange, ReplicaRow};
+use crate::state::replica::{self, Dataset, Position, ReplicaChange, ReplicaRow};
 use crate::state::{Command, FACTS_VERSION, Reply};
 use crate::store::Store;
 use crate::sync::{Mutex, MutexGuard, PoisonError};
@@ -129,18 +129,20 @@ impl Node {
         self.store.here(|state| state.replicas().get(dataset).cloned())
     }
 
+    fn here(&self) -> lineage::Here<'_> {
+        (&self.store.identity().datacenter, self.store.raft().cluster().unwrap_or_default())
+    }
+
     /// Makes a copy this datacenter's own, if there is one and this server leads.
     async fn promote(&self, dataset: &Dataset) {
-        let datacenter = &self.store.identity().datacenter;
-        let (is_copy, has_lineage) = self.store.here(|state| {
-            let owner = lineage::owner(state, dataset);
-            (state.replicas().get(dataset).is_some() || owner.is_some_and(|owner| owner != datacenter), owner.is_some())
+        let here = self.here();
+        let change = self.store.here(|state| {
+            let is_foreign = lineage::owner(state, dataset).is_some_and(|owner| owner != here.0);
+            let change =
+                || lineage::successor(state, dataset, here).map_or(ReplicaChange::Stop, ReplicaChange::Promote);
+            (state.replicas().get(dataset).is_some() || is_foreign).then(change)
         });
-        if !is_copy || !self.store.figures().raft.leads {
-            return;
-        }
-        let owner = || Ancestor { datacenter: datacenter.clone(), id: self.store.world().entropy.uuid() };
-        let change = if has_lineage { ReplicaChange::Promote(owner()) } else { ReplicaChange::Stop };
+        let Some(change) = change.filter(|_| self.store.figures().raft.leads) else { return };
         if self.change(dataset, change).await.is_ok() {
             tracing::info!("{dataset} are no longer replicated, and can be written here");
         }
@@ -191,8 +193,7 @@ impl Replica {
 
     /// Checks that the data of the source may replace those of this datacenter.
     fn accept(&self, offer: Offer) -> Result<Offer> {
-        let store = &self.node.store;
-        let here = (&*store.identity().datacenter, store.raft().cluster().unwrap_or_default());
+        let (store, here) = (&self.node.store, self.node.here());
         store.here(|state| {
             state.check_replica(&self.dataset, true)?;
             if self.node.config.overwrite { Ok(()) } else { offer.check(state, &self.dataset, &self.source, here) }

@@ -228,8 +228,8 @@ impl Source {
         complete: bool,
     ) -> Result<()> {
         let (world, hashed) = (self.store.world(), subscription.hashed);
-        // The replica deletes a token when its life is over, so one clock alone must not shorten that.
-        let now = self.store.raft().confirmed_time().map_or(0, |time| time.0);
+        // A replica deletes a token when its life is over. So a clock shortens that only for one that has no other way.
+        let now = if subscription.describe { 0 } else { self.store.raft().time().0 };
         let exported = updates.into_iter().map(move |update: Update| update.exported(hashed, now));
         for (updates, last) in parts(exported, world.entropy.portion(limits::REPLICA_PART)) {
             send(stream, &if last { Message::Batch { updates, position, complete } } else { Message::Part(updates) })

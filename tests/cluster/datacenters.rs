@@ -84,7 +84,8 @@ fn a_secondary_gets_its_replication_token_from_an_operator_and_never_stores_a_se
     as_root(&secondary, "PUT", "/v1/agent/token/replication", json!({"Token": ROOT}));
     let token = as_root(&secondary, "PUT", "/v1/acl/token", json!({"Policies": [{"Name": "global-management"}]}));
     let secret = token["SecretID"].as_str().unwrap();
-    wait_until("the copy", || secondary.put(&format!("/v1/kv/k?token={secret}"), "v").status == 200);
+    wait_until("the copy", || secondary.get("/v1/acl/replication").json()["ReplicatedIndex"].as_u64() > Some(0));
+    assert_eq!(secondary.put(&format!("/v1/kv/k?token={secret}"), "v").status, 200);
     assert_eq!(secondary.get(&format!("/v1/acl/token/self?token={secret}")).json()["SecretID"], secret);
 
     let backup = secondary.get(&format!("/v1/snapshot?token={secret}")).body;

@@ -315,7 +315,7 @@ struct KeyListing {
 
 impl KeyListing {
     fn new(call: &Call, prefix: Key) -> KeyListing {
-        KeyListing { needs_list: call.edge.access.key_lists, prefix }
+        KeyListing { needs_list: call.edge.access.key_lists && call.edge.access.is_on(), prefix }
     }
 
     fn shows(&self, sight: &Authorizer, key: &Key) -> bool {

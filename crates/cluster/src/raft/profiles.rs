@@ -53,14 +53,13 @@ impl Sample {
 /// A server's name, the time on its clock, and its settings.
 pub(crate) type Described = (String, WallTime, SharedSettings);
 
-/// The median of the clocks, and how many of them agree with it. This server's own clock stands for the median if it
-/// is one of those. Of two, the earlier counts, because a token must not end early.
-fn median(own: u64, others: impl Iterator<Item = u64>) -> (u64, usize) {
+/// The median of the clocks, or this server's own clock if that agrees with it. Of two, the earlier counts, because a
+/// token must not end early.
+fn median(own: u64, others: impl Iterator<Item = u64>) -> u64 {
     let mut times = Vec::from_iter(others.chain([own]));
     times.sort_unstable();
     let median = times[(times.len() - 1) / 2];
-    let agrees = |time: u64| Duration::from_millis(time.abs_diff(median)) <= limits::CLOCK_TOLERANCE;
-    (if agrees(own) { own } else { median }, times.into_iter().filter(|time| agrees(*time)).count())
+    if Duration::from_millis(own.abs_diff(median)) <= limits::CLOCK_TOLERANCE { own } else { median }
 }
 
 impl Raft {
@@ -88,23 +87,13 @@ impl Raft {
         others.chain([(self.inner.joining.member.name.clone(), WallTime(own.time), own.settings)]).collect()
     }
 
-    fn median_time(&self) -> (u64, usize) {
-        let (clock, others) = (&self.inner.world.clock, self.inner.profiles.others.load());
-        let now = clock.now();
-        median(clock.wall().0, others.values().filter(|sample| sample.is_current(now)).map(|sample| sample.time(now)))
-    }
-
     /// The time of the cluster.
     #[doc(hidden)]
     pub fn time(&self) -> WallTime {
-        WallTime(self.median_time().0)
-    }
-
-    /// The same, if at least two clocks show it.
-    #[doc(hidden)]
-    pub fn confirmed_time(&self) -> Option<WallTime> {
-        let (time, clocks) = self.median_time();
-        (clocks > 1).then_some(WallTime(time))
+        let (clock, others) = (&self.inner.world.clock, self.inner.profiles.others.load());
+        let now = clock.now();
+        let others = others.values().filter(|sample| sample.is_current(now));
+        WallTime(median(clock.wall().0, others.map(|sample| sample.time(now))))
     }
 
     /// This server's world, in which the wall clock shows the time of the cluster.
@@ -172,12 +161,12 @@ mod tests {
         const NOW: u64 = 1_800_000_000_000;
         const HOURS: u64 = 7_200_000;
         for (own, others, expected) in [
-            (NOW + 40, vec![NOW, NOW - 30], (NOW + 40, 3)),
-            (NOW + HOURS, vec![NOW, NOW], (NOW, 2)),
-            (NOW - HOURS, vec![NOW, NOW], (NOW, 2)),
-            (NOW, vec![NOW + HOURS, NOW + 5], (NOW, 2)),
-            (NOW + HOURS, vec![NOW], (NOW, 1)),
-            (NOW + HOURS, vec![], (NOW + HOURS, 1)),
+            (NOW + 40, vec![NOW, NOW - 30], NOW + 40),
+            (NOW + HOURS, vec![NOW, NOW], NOW),
+            (NOW - HOURS, vec![NOW, NOW], NOW),
+            (NOW, vec![NOW + HOURS, NOW + 5], NOW),
+            (NOW + HOURS, vec![NOW], NOW),
+            (NOW + HOURS, vec![], NOW + HOURS),
         ] {
             assert_eq!(median(own, others.iter().copied()), expected, "{own} {others:?}");
         }

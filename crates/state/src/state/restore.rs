@@ -356,27 +356,32 @@ impl State {
 
 /// How far a restore moves the revisions ahead (G2).
 ///
-/// Nobody knows how far the cluster of a foreign backup has come, so they jump by [`FOREIGN_JUMP`]. An earlier restore of
-/// the same backup has jumped as far. So they also advance with the time, faster than any cluster writes.
+/// Nobody knows how far the cluster of a foreign backup has come, nor an earlier restore of the same backup. So the
+/// revisions advance with the time, faster than any cluster writes. [`FOREIGN_JUMP`] is added where the time cannot show
+/// that: at the first jump of the data, and with a clock that has gone back. If every jump added it, a cluster that has
+/// jumped twice would be ahead of the next one that is rebuilt from the same backup.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Jump {
-    fixed: u64,
-    /// For the time that the revision of the backup does not account for yet.
-    elapsed: u64,
+    own: u64,
+    backup: u64,
     /// In milliseconds since 1970. 0 if it is not known.
     pub time: u64,
 }
 
 impl Jump {
     fn foreign(backup: &State, time: u64) -> Jump {
-        let time = time.min(*JUMP_TIMES.end());
-        let since = backup.facts().jumped_at.max(*JUMP_TIMES.start());
-        Jump { fixed: FOREIGN_JUMP, elapsed: time.saturating_sub(since) * JUMP_PER_MILLISECOND, time }
+        let (time, last) = (time.min(*JUMP_TIMES.end()), backup.facts().jumped_at);
+        let elapsed = time.saturating_sub(last.max(*JUMP_TIMES.start())) * JUMP_PER_MILLISECOND;
+        match (elapsed, last) {
+            (0, _) => Jump { own: FOREIGN_JUMP, backup: FOREIGN_JUMP, time: 0 },
+            (_, 0) => Jump { own: 0, backup: FOREIGN_JUMP + elapsed, time },
+            _ => Jump { own: 0, backup: elapsed, time },
+        }
     }
 
     /// The revision that follows these two.
     pub fn beyond(self, own: u64, backup: u64) -> u64 {
-        own.max(backup.saturating_add(self.elapsed)).saturating_add(self.fixed)
+        own.saturating_add(self.own).max(backup.saturating_add(self.backup))
     }
 }
 

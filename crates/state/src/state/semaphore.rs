@@ -53,7 +53,9 @@ impl State {
     }
 
     fn semaphore_prefix<'a>(&self, key: &'a Key) -> Option<&'a [u8]> {
-        key.as_bytes().strip_suffix(HOLDERS).filter(|_| self.cluster_version() >= FACTS_VERSION)
+        let prefix =
+            key.as_bytes().strip_suffix(HOLDERS).filter(|prefix| prefix.last().is_none_or(|last| *last == b'/'));
+        prefix.filter(|_| self.cluster_version() >= FACTS_VERSION)
     }
 
     /// Whether a check-and-set would give a session a slot during the delay. Holders can still leave.
@@ -85,8 +87,8 @@ impl State {
 
     /// Whether a value can be the list of a semaphore, which the quota does not refuse.
     pub(super) fn is_list_of_holders(&self, key: &Key, value: &[u8]) -> bool {
-        self.semaphore_prefix(key).is_some()
-            && value.len() <= LOCK_VALUE_ABOVE_QUOTA + self.sessions_in(value).len() * SEMAPHORE_SLOT_BYTES
+        let holders = self.semaphore_prefix(key).map_or(0, |_| self.sessions_in(value).len());
+        holders > 0 && value.len() <= LOCK_VALUE_ABOVE_QUOTA + holders * SEMAPHORE_SLOT_BYTES
     }
 
     /// The existing sessions whose ids are in a value.

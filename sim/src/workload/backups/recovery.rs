@@ -7,7 +7,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::Method;
 use quorate::api::operator::RaftConfiguration;
-use quorate::limits;
 use quorate::state::FACTS_VERSION;
 use serde_json::{Value, json};
 
@@ -64,7 +63,8 @@ pub async fn recover(calm: &Calm) -> Result<bool, String> {
     client.put("/v1/operator/cluster", json!({"LockDelay": "0s"})).await?;
     SEMAPHORE.acquire_and_release(&mut client).await?;
     let after = lock(&mut client).await?;
-    if after < Some(before + limits::FOREIGN_JUMP) {
+    // Data that have jumped before advance only with the time, by more than a run can write.
+    if after < Some(before + 100_000) {
         return Err(format!("G2: the fence is {before} before a recovery, and {after:?} after it"));
     }
     for host in servers().filter(|host| !survives(&host.machine.name)) {

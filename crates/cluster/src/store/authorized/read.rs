@@ -150,6 +150,10 @@ impl AuthorizedStore {
         let subject = if self.0.access.primary.is_some() { Subject::Acl } else { Subject::Revoked };
         let changes = |state: &State| Found { value: Some(()), index: state.index_of(subject) };
         let following = async {
+            // Without access control, this would be a blocking query that no client has sent.
+            while !self.0.access.is_on() {
+                store.world().sleep(limits::RECONCILE).await;
+            }
             loop {
                 let index = (*seen.borrow()).max(1);
                 let options = ReadOptions { consistency: Consistency::Stale, index, ..ReadOptions::default() };

@@ -17,7 +17,7 @@ use crate::state::table::{self, Row};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ancestor {
     pub datacenter: String,
-    /// For the first one, the cluster in which its data began. A promotion draws a new id.
+    /// For the first one, the cluster in which its data began. A promotion makes a new id.
     pub id: Uuid,
 }
 

@@ -96,9 +96,14 @@ fn each_rebuild_from_one_backup_continues_above_the_one_before() {
     let [first, second] = [NOW, NOW + 1000].map(|time| restore(cluster(STATE_FORMAT), &backup, time));
     assert_eq!(second.revision() - first.revision(), 256_000);
 
-    // The time counts once, however many clusters the data pass through.
+    // Neither a repeated restore nor the way through another cluster gets ahead of a later rebuild.
+    assert_eq!(restore(first, &backup, NOW + 1000).revision(), second.revision());
     let third = restore(cluster(STATE_FORMAT), &second, NOW + 2000);
-    assert_eq!(third.revision() - second.revision(), 1 + crate::limits::FOREIGN_JUMP + 256_000);
+    assert_eq!(third.revision() - second.revision(), 1 + 256_000);
+    assert!(restore(cluster(STATE_FORMAT), &backup, NOW + 2001).revision() > third.revision());
+
+    let with_old_clock = restore(cluster(STATE_FORMAT), &third, NOW);
+    assert_eq!(with_old_clock.revision() - third.revision(), 1 + crate::limits::FOREIGN_JUMP);
 }
 
 #[test]
