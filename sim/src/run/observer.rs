@@ -30,6 +30,8 @@ const TOGETHER: Duration = Duration::from_secs(60);
 
 /// Queries that wait at an idle server: each agent waits for changes of its services and of its checks.
 const AGENT_WAITS: u64 = 2;
+/// Every server waits for changes of rights, because its cluster can turn access control on.
+const FOLLOWS_RIGHTS: usize = 1;
 /// Tasks that a server has when nobody asks it for anything; for gossip, for each other server, and for each client agent, which waits
 /// there for changes. A connection that has moved to the workers has two.
 const TASKS: usize = 37;
@@ -136,7 +138,7 @@ async fn let_go(world: &World, nodes: &[Arc<Node>], cached: usize) -> Result<(),
         // First the queries, because asking for them takes a connection. The agents of hosts without a server wait at servers.
         while node.is_server() {
             let waits = blocked(world, node).await;
-            let others = AGENT_WAITS as usize * agents + follows_rights(node) + cached;
+            let others = AGENT_WAITS as usize * agents + FOLLOWS_RIGHTS + cached;
             if waits.is_some_and(|waits| waits <= AGENT_WAITS + others as u64) {
                 break;
             }
@@ -154,11 +156,6 @@ async fn let_go(world: &World, nodes: &[Arc<Node>], cached: usize) -> Result<(),
     Ok(())
 }
 
-/// How many tasks of a server wait for changes of rights.
-fn follows_rights(server: &Node) -> usize {
-    usize::from(server.setup.access)
-}
-
 /// How many tasks a node has at most when nobody asks it for anything.
 fn idle_tasks(node: &Node, servers: usize, agents: usize) -> usize {
     let names = if node.setup.names.is_some() { TASKS_FOR_NAMES } else { 0 };
@@ -170,7 +167,7 @@ fn idle_tasks(node: &Node, servers: usize, agents: usize) -> usize {
             TASKS
                 + upgrade
                 + usize::from(node.setup.etcd)
-                + follows_rights(node)
+                + FOLLOWS_RIGHTS
                 + gossip
                 + usize::from(node.setup.federated) * (TASKS_FOR_WAN.0 + TASKS_FOR_WAN.1 * (servers - 1))
                 + TASKS_FOR_SERVER * (servers - 1)

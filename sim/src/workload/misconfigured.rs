@@ -34,7 +34,7 @@ const REQUESTS: [(Method, &str, &str); 7] = [
     (Method::GET, "/v1/snapshot", ""),
     (Method::GET, "/v1/acl/tokens", ""),
     (Method::PUT, "/v1/kv/misconfigured/intruder", ""),
-    (Method::PUT, "/v1/txn", r#"[{"KV": {"Verb": "get", "Key": "misconfigured/secret"}}]"#),
+    (Method::PUT, "/v1/txn", r#"[{"KV": {"Verb": "set", "Key": "misconfigured/intruder"}}]"#),
 ];
 
 /// The feature draws the server.
