@@ -30,7 +30,7 @@ const TOGETHER: Duration = Duration::from_secs(60);
 
 /// Queries that wait at an idle server: each agent waits for changes of its services and of its checks.
 const AGENT_WAITS: u64 = 2;
-/// Every server waits for changes of rights, because its cluster can turn access control on.
+/// Every server has a task for changes of rights, because its cluster can turn access control on.
 const FOLLOWS_RIGHTS: usize = 1;
 /// Tasks that a server has when nobody asks it for anything; for gossip, for each other server, and for each client agent, which waits
 /// there for changes. A connection that has moved to the workers has two.
@@ -138,7 +138,7 @@ async fn let_go(world: &World, nodes: &[Arc<Node>], cached: usize) -> Result<(),
         // First the queries, because asking for them takes a connection. The agents of hosts without a server wait at servers.
         while node.is_server() {
             let waits = blocked(world, node).await;
-            let others = AGENT_WAITS as usize * agents + FOLLOWS_RIGHTS + cached;
+            let others = AGENT_WAITS as usize * agents + usize::from(node.setup.access) + cached;
             if waits.is_some_and(|waits| waits <= AGENT_WAITS + others as u64) {
                 break;
             }
