@@ -56,6 +56,7 @@ fn a_restore_delays_the_slots_of_a_semaphore_that_the_cluster_or_the_backup_know
     let free = cluster(STATE_FORMAT);
     for mut state in [restore(held.clone(), &free, NOW), restore(free.clone(), &held, NOW)] {
         let new = contend(&mut state, 2);
+        assert!(!list(&mut state, 0, &[Uuid::from_u128(3)]), "a waiter whose session the restore has ended");
         assert_eq!([19, 20].map(|seconds| list(&mut state, seconds, &[new])), [false, true]);
     }
 }
@@ -88,6 +89,17 @@ fn while_all_locks_are_delayed_a_holder_can_leave_and_nobody_enters() {
         [false, true],
         "also at the quota"
     );
+}
+
+#[test]
+fn at_the_quota_a_key_is_no_semaphore_by_its_name_alone() {
+    let mut state = cluster(STATE_FORMAT);
+    let holder = contend(&mut state, 1);
+    let full = ClusterChange::Configure { enforce_agent_tokens: None, lock_delay: None, quota: Some(1) };
+    run_at(&mut state, 0, Command::Cluster(full));
+    let write = Command::KvSet { key: "Cargo.lock".into(), value: holder.to_string().into(), flags: 0, cas: Some(0) };
+    assert!(matches!(run_at(&mut state, 0, write), Reply::Refused(_)));
+    assert_eq!([&[][..], &[holder]].map(|holders| list(&mut state, 0, holders)), [false, true]);
 }
 
 #[test]
