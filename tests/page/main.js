@@ -340,7 +340,8 @@ test('quick: intentions are listed by precedence, checked, made, changed and del
 
       await page.click('Source, destination or description');
       await page.type('ORDERS');
-        await page.click('api → db');
+      await page.seesNo('precedence 5');
+      await page.click('api → db');
       await enter(page, { Description: 'mine' });
       await own.put(exact('api', 'db'), { Action: 'deny', Description: 'orders leak' });
       await page.sees('Somebody else has changed this since', 'orders leak');
