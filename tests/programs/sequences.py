@@ -217,6 +217,9 @@ class Sequence:
         server.revision()
         streams = [gateway.watch(request) for gateway in (self.etcd, server)]
         theirs, ours = (comparable(next(stream)) for stream in streams)
+        # Unlike etcd's, the header is below every event that is still to come, so that a client can resume after it.
+        if not theirs.get("canceled") and 0 < request.get("start_revision", 0) <= int(theirs["header"]["revision"]):
+            theirs["header"]["revision"] = str(request["start_revision"] - 1)
         self.agree(server, f"watch {request}", theirs, ours)
         if not theirs.get("canceled"):
             self.watches.append((server, request, streams))
