@@ -6,7 +6,7 @@
 #![allow(clippy::disallowed_methods, reason = "tests drive real processes from outside")]
 
 use std::fs::File;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, ErrorKind, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
@@ -118,9 +118,18 @@ impl Agent {
         });
     }
 
-    /// Sends a request. The test fails if there is no answer.
+    /// Sends a request, as soon as an agent that is starting listens. The test fails if there is no answer.
     pub fn request(&self, method: &str, path: &str, body: &[u8]) -> Response {
-        request(self.http, method, path, &[], body).unwrap_or_else(|e| panic!("{method} {path}: {e}\n{}", self.log()))
+        let start = Instant::now();
+        loop {
+            match request(self.http, method, path, &[], body) {
+                Ok(response) => return response,
+                Err(error) if error.kind() == ErrorKind::ConnectionRefused && start.elapsed() < HANG => {
+                    thread::sleep(Duration::from_millis(10));
+                }
+                Err(error) => panic!("{method} {path}: {error}\n{}", self.log()),
+            }
+        }
     }
 
     pub fn get(&self, path: &str) -> Response {
