@@ -341,10 +341,17 @@ impl Raft {
         age > limits::LAG + limits::ELECTION * 4 * inner.multiplier
     }
 
-    /// The addresses and the ids of the other servers.
+    /// The addresses and the ids of the other servers. A server whose log lacks them, or has old ones, knows those that
+    /// it asks to join.
     pub fn other_servers(&self) -> Vec<(std::net::SocketAddr, Uuid)> {
-        let others = self.servers_here().into_iter().filter(|server| server.id != self.inner.joining.id);
-        others.filter_map(|server| Some((links::address(&server.member).ok()?, server.id))).collect()
+        let joining = &self.inner.joining;
+        let mut all: BTreeMap<Uuid, Member> =
+            self.servers_here().into_iter().map(|server| (server.id, server.member)).collect();
+        if self.cluster().is_some() {
+            all.extend(joining.answered());
+        }
+        all.remove(&joining.id);
+        all.iter().filter_map(|(id, member)| Some((links::address(member).ok()?, *id))).collect()
     }
 
     /// How this server introduces itself to the others.

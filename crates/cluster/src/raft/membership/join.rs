@@ -65,16 +65,18 @@ pub(crate) struct Joining {
     /// Members of a cluster that have greeted this server. It can ask them to join, even if the configuration does not
     /// name them.
     hosts: Mutex<BTreeMap<Uuid, Member>>,
+    /// While this server asks to join: the members of the cluster that have answered its last greetings.
+    answered: Mutex<Vec<(Uuid, Member)>>,
     /// One permit for each check of a server that asks to join.
     visits: Semaphore,
 }
 
 impl Joining {
     pub(crate) fn new(id: Uuid, member: Member, discovery: Discovery) -> Self {
-        let (met, hosts) = (Mutex::default(), Mutex::default());
+        let (met, hosts, answered) = Default::default();
         let gave_up = watch::Sender::new(None);
         let (leaving, visits) = (tokio::sync::Mutex::default(), Semaphore::new(limits::MAX_SERVERS));
-        Joining { id, member, discovery, gave_up, leaving, met, hosts, visits }
+        Joining { id, member, discovery, gave_up, leaving, met, hosts, answered, visits }
     }
 
     /// Remembers a member of a cluster.
@@ -87,6 +89,16 @@ impl Joining {
 
     fn hosts(&self) -> Vec<Member> {
         self.hosts.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+    }
+
+    pub(crate) fn answered(&self) -> Vec<(Uuid, Member)> {
+        self.answered.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn set_answered(&self, greetings: &[(SocketAddr, Greeting)]) {
+        let members = greetings.iter().map(|(_, greeting)| greeting).filter(|greeting| greeting.initialized);
+        let members = members.map(|greeting| (greeting.id, greeting.member.clone())).collect();
+        *self.answered.lock().unwrap_or_else(PoisonError::into_inner) = members;
     }
 
     /// Remembers a server that can found a cluster, for a while. Ignores a server that only joins.
@@ -373,6 +385,7 @@ pub(crate) async fn run(raft: Raft) {
         let lost = raft.is_lost(started);
         let looks = has_left() || !raft.is_member(joining.id, &joining.member);
         if !looks && !lost {
+            joining.set_answered(&[]);
             answered = world.clock.now();
             world.sleep(limits::GREETING_PAUSE).await;
             continue;
@@ -383,6 +396,7 @@ pub(crate) async fn run(raft: Raft) {
             return;
         }
         let greetings = raft.greet().await;
+        joining.set_answered(&greetings);
         let members: Vec<_> =
             greetings.iter().filter(|(_, greeting)| greeting.initialized).map(|(at, _)| *at).collect();
         let tried = match members.is_empty() {

@@ -151,6 +151,21 @@ fn a_server_that_has_stepped_down_names_the_age_of_a_follower() {
     });
 }
 
+/// It relays the requests of its clients to them (R9).
+#[test]
+fn a_server_without_a_log_knows_the_servers_that_it_asks_to_join() {
+    run(1, |world, servers| async move {
+        let one = &servers[0];
+        // Prevents that the leader adds the new server.
+        let _turn = one.raft.inner.membership.lock().await;
+        let two = start(&world, 2, Some(one)).await;
+        two.raft.inner.links.cluster.adopt(one.raft.cluster().unwrap()).await.unwrap();
+        until(&world, || !two.raft.other_servers().is_empty()).await;
+        assert_eq!(two.raft.other_servers(), [(one.member.address.parse().unwrap(), one.id)]);
+        assert!(two.raft.servers_here().is_empty());
+    });
+}
+
 /// Members have connections, calls and memory that nobody else can use up.
 #[test]
 fn a_member_is_known_by_its_id_and_where_it_comes_from() {
