@@ -420,7 +420,7 @@ impl Gossip {
         fired.await.map_err(|error| Error::Bug(error.to_string()))
     }
 
-    /// Marks a failed node as left. With `forget`, it also disappears from all lists.
+    /// Marks the failed nodes of this name as left. With `forget`, they also disappear from all lists.
     ///
     /// # Errors
     /// [`Error::Request`] if no node has this name.
@@ -597,20 +597,23 @@ impl Inner {
         done
     }
 
-    /// Marks a node as left. Returns false if there is no such node.
+    /// Marks nodes as left. Returns false if there is no such node.
     async fn dismiss(&self, is: impl Fn(&Card) -> bool, gone: Gone) -> Result<bool> {
-        let known = |swim: &Swim| {
-            // A host that was rebuilt has the name of its dead predecessor.
-            let all = swim.iter_membership_state().filter(|known| is(known.id()) && known.id().gone <= gone);
-            all.min_by_key(|known| (swim::lives(known), known.id().gone)).map(|known| known.id().clone())
-        };
-        let Some(card) = known(&self.core().swim) else { return Ok(false) };
-        let card = Card { issue: card.issue + 1, gone, ..card };
-        let told = self.act(|swim, wishes| {
-            swim.apply_many([swim::Known::down(card)].into_iter(), true, &mut *wishes)?;
-            swim.gossip(wishes)
-        });
-        told.await.map(|()| true).map_err(|error| Error::Bug(error.to_string()))
+        let selected = |known: &&swim::Known| is(known.id()) && known.id().gone <= gone;
+        let all: Vec<swim::Known> = self.core().swim.iter_membership_state().filter(selected).cloned().collect();
+        for known in &all {
+            // A host that was rebuilt has the name of its dead predecessors. It stays if it answers.
+            if all.len() > 1 && swim::lives(known) && !self.probe_leaver(known.id().id).await {
+                continue;
+            }
+            let card = Card { issue: known.id().issue + 1, gone, ..known.id().clone() };
+            let told = self.act(|swim, wishes| {
+                swim.apply_many([swim::Known::down(card)].into_iter(), true, &mut *wishes)?;
+                swim.gossip(wishes)
+            });
+            told.await.map_err(|error| Error::Bug(error.to_string()))?;
+        }
+        Ok(!all.is_empty())
     }
 
     /// Whether nodes at this address may take part.

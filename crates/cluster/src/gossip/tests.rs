@@ -115,6 +115,26 @@ fn whoever_joins_one_knows_all_and_is_known_by_all() {
     .unwrap();
 }
 
+/// A failed server that is left over keeps its lost cluster as the one of its datacenter.
+#[test]
+fn a_name_is_dismissed_with_all_its_dead_hosts_but_not_with_the_live_one() {
+    real::block_on(|world: World| async move {
+        let one = start(&world, 0, &[]).await;
+        let two = start(&world, 1, &[&one]).await;
+        knows(&one, &[("one", Life::Alive), ("two", Life::Alive)]).await;
+        let dead = |number| Card { name: "two".into(), address: ([127, 0, 0, 1], 1).into(), ..card(number) };
+        // The last one has died a moment ago.
+        let dead = [swim::Known::down(dead(7)), swim::Known::down(dead(8)), swim::Known::alive(dead(9))];
+        one.inner.act(|swim, wishes| swim.apply_many(dead.into_iter(), false, wishes)).await.unwrap();
+        one.dismiss("two", false).await.unwrap();
+        let lives: BTreeMap<_, _> = one.members().iter().map(|member| (member.id.as_u128(), member.life)).collect();
+        let left = [7, 8, 9].map(|id| (id, Life::Left));
+        assert_eq!(lives, BTreeMap::from_iter([(1, Life::Alive), (2, Life::Alive)].into_iter().chain(left)));
+        two.shutdown().await;
+    })
+    .unwrap();
+}
+
 #[test]
 fn a_node_finds_those_again_whom_it_knew() {
     real::block_on(|mut world: World| async move {
