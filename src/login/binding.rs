@@ -6,6 +6,9 @@ use crate::filter::Filter;
 use crate::state::Acl;
 use crate::state::acl::{AuthMethod, BindingRule, Grants, NodeIdentity, ServiceIdentity, TemplatedPolicy};
 
+/// The maps of [`Claims`].
+const KINDS: [&str; 3] = ["value", "list", "serviceaccount"];
+
 /// What a login gets.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Bound {
@@ -33,10 +36,12 @@ pub fn check(rule: &BindingRule, method: &AuthMethod) -> Result<(), String> {
     target(rule, &|name| is_text(name).then(|| "claim".into())).map(drop)
 }
 
-/// Refuses a claim that the method lacks, because `!=` would select every login with it.
+/// Refuses a claim that the method lacks, because `!=` would select every login with it. A selector can also name all
+/// claims of a kind, to ask whether a login has one: `"job" in value`.
 fn selector(rule: &BindingRule, known: &[String]) -> Result<Filter<Claims>, String> {
     let filter = Filter::parse(&rule.selector).map_err(|error| format!("Selector: {error}"))?;
-    match crate::filter::paths(&rule.selector).into_iter().find(|path| !known.contains(path)) {
+    let is_known = |path: &String| known.contains(path) || KINDS.contains(&path.as_str());
+    match crate::filter::paths(&rule.selector).into_iter().find(|path| !is_known(path)) {
         Some(path) => Err(format!("Selector: the auth method has no claim {path}; it has {}", known.join(", "))),
         None => Ok(filter),
     }

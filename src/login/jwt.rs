@@ -171,14 +171,13 @@ impl Verifier {
             Value::Bool(_) | Value::Number(_) => Ok(value.to_string()),
             _ => Err(format!("the claim {name} is no text, number or truth value")),
         };
-        // A missing claim is empty. If it were left out, `!= ""` and `is not empty` would select it.
         let mut mapped = Claims::default();
         for (name, target) in &self.config.claim_mappings {
-            let value = find(name).map(|value| text(name, value)).transpose()?;
-            mapped.value.insert(target.clone(), value.unwrap_or_default());
+            let Some(value) = find(name) else { continue };
+            mapped.value.insert(target.clone(), text(name, value)?);
         }
         for (name, target) in &self.config.list_claim_mappings {
-            let values = find(name).map(list).unwrap_or_default();
+            let Some(values) = find(name).map(list) else { continue };
             let texts: Result<Vec<String>, String> = values.iter().map(|value| text(name, value)).collect();
             mapped.list.insert(target.clone(), texts?.into_iter().filter(|text| !text.is_empty()).collect());
         }

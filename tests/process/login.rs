@@ -91,6 +91,22 @@ fn a_wrong_jwt_gets_no_token_and_is_never_repeated() {
     assert!(agent.put("/v1/acl/binding-rule?token=root", mistyped.to_string()).text().contains("no claim value.jop"));
 }
 
+/// The rules of `nomad setup consul` do.
+#[test]
+fn a_selector_asks_whether_a_login_has_a_claim() {
+    let agent = agent_with(json!({"JWTValidationPubKeys": [FIRST_PEM]}));
+    for (selector, name) in [("\"job\" in value", "with"), ("\"job\" not in value", "without")] {
+        let rule = json!({"AuthMethod": "ci", "Selector": selector, "BindType": "node", "BindName": name});
+        let response = agent.put("/v1/acl/binding-rule?token=root", rule.to_string());
+        assert_eq!(response.status, 200, "{}", response.text());
+    }
+    for (changes, name) in [(json!({}), "with"), (json!({"job": null}), "without")] {
+        let token = login(&agent, &jwt(0, changes)).json();
+        assert_eq!(token["ServiceIdentities"].is_array(), name == "with", "a missing claim is empty");
+        assert_eq!(token["NodeIdentities"], json!([{"NodeName": name, "Datacenter": "dc1"}]));
+    }
+}
+
 #[test]
 fn keys_follow_their_issuer() {
     let published = Arc::new(Mutex::new(PUBLIC[0]));

@@ -68,7 +68,28 @@ fields!(CatalogService:
 
 fields!(Member: Name name Addr addr Port port Tags tags Status status);
 
-fields!(Claims: value value list list serviceaccount serviceaccount);
+impl Selected for Claims {
+    fn test(path: &[Word], question: &Match) -> Result<Test<Self>, Mistake> {
+        match path.split_first() {
+            Some((name, rest)) if name.text == "value" => claims(|all| &all.value, rest, question),
+            Some((name, rest)) if name.text == "list" => claims(|all| &all.list, rest, question),
+            Some((name, rest)) if name.text == "serviceaccount" => claims(|all| &all.serviceaccount, rest, question),
+            other => Err(question.no_field(other.map(|(name, _)| name), &["value", "list", "serviceaccount"])),
+        }
+    }
+}
+
+/// A missing claim is not `in` its map, and reads as empty. Otherwise `!= ""` would select it.
+fn claims<T: Selected + Default>(
+    kind: fn(&Claims) -> &std::collections::BTreeMap<String, T>,
+    path: &[Word],
+    question: &Match,
+) -> Result<Test<Claims>, Mistake> {
+    let Some((key, rest)) = path.split_first() else { return inside(kind, path, question) };
+    let (key, test) = (key.text.clone(), T::test(rest, question)?);
+    let missing = test(&T::default());
+    Ok(Box::new(move |all| kind(all).get(&key).map_or(missing, &test)))
+}
 
 fields!(Intention:
     ID id Description description SourceNS source_ns SourceName source_name DestinationNS destination_ns
