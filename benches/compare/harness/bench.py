@@ -59,6 +59,7 @@ class Bench:
     data: Path
     seconds: float
     rounds: int
+    sizes: dict[str, int]
     report: Report
 
     def installed(self, *names: str) -> dict[str, str]:

@@ -9,7 +9,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness import load, namespace
@@ -25,6 +25,8 @@ class Scenario:
     # The defaults of --seconds and --rounds. Without rounds, a scenario is one long run.
     seconds: float
     rounds: int | None = None
+    # What --size can change, with the defaults.
+    sizes: dict[str, int] = field(default_factory=dict)
 
 
 def positive(kind: Callable[[str], float]) -> Callable[[str], float]:
@@ -36,11 +38,20 @@ def positive(kind: Callable[[str], float]) -> Callable[[str], float]:
     return number
 
 
+def size(text: str) -> tuple[str, int]:
+    name, _, number = text.partition("=")
+    if not number.isdecimal() or not int(number):
+        raise argparse.ArgumentTypeError("must be NAME=N, with a number above 0")
+    return name, int(number)
+
+
 def parse(description: str, scenarios: dict[str, Scenario]) -> argparse.Namespace:
-    listing = ["scenarios, with the defaults of --rounds and --seconds:"]
+    listing = ["scenarios, with the defaults of --rounds, --seconds and --size:"]
     for name, scenario in scenarios.items():
         rounds = f"{scenario.rounds} x " if scenario.rounds else ""
         listing.append(f"  {name:<11} {f'{rounds}{scenario.seconds:g} s':>9}  {scenario.summary}")
+        if scenario.sizes:
+            listing.append(" " * 25 + " ".join(f"{key}={number}" for key, number in scenario.sizes.items()))
     parser = argparse.ArgumentParser(
         prog="benches/compare/run",
         description=description,
@@ -56,6 +67,7 @@ def parse(description: str, scenarios: dict[str, Scenario]) -> argparse.Namespac
     add("--zookeeper", metavar="JAR", default="/usr/share/java/zookeeper.jar", help="ZooKeeper (%(default)s)")
     add("--seconds", type=positive(float), help="the duration of one measurement")
     add("--rounds", type=positive(int), help="how often the systems take turns; the tables have the median")
+    add("--size", metavar="NAME=N", type=size, action="append", default=[], help="see below; can be repeated")
     add("--out", metavar="DIR", type=Path, default=TARGET / "compare", help="for the results (target/compare)")
     add("--data", metavar="DIR", type=Path, default=Path("/var/tmp"), help="on the disk for the servers (%(default)s)")
     options = parser.parse_intermixed_args()
@@ -63,6 +75,9 @@ def parse(description: str, scenarios: dict[str, Scenario]) -> argparse.Namespac
         options.scenarios = list(scenarios)
     if unknown := [name for name in options.scenarios if name not in scenarios]:
         parser.error(f"there is no scenario {unknown[0]}; choose from {', '.join(scenarios)}")
+    for name, _ in options.size:
+        if not any(name in scenarios[chosen].sizes for chosen in options.scenarios):
+            parser.error(f"there is no size {name} in {', '.join(options.scenarios)}")
     if not shutil.which(options.quorate):
         parser.error(f"{options.quorate} is not a program; run `cargo build --profile dist`, or use --quorate")
     if not options.data.is_dir():
@@ -81,9 +96,10 @@ def run(name: str, scenario: Scenario, options: argparse.Namespace) -> bool:
     """Writes what was measured, also if the scenario fails. Returns whether it finished."""
     begun, finished = time.monotonic(), True
     seconds, rounds = options.seconds or scenario.seconds, scenario.rounds and (options.rounds or scenario.rounds)
+    sizes = scenario.sizes | dict(options.size)
     report = Report(name, options.out, seconds, rounds)
     try:
-        scenario.run(Bench(find_programs(options), options.data, seconds, rounds or 1, report))
+        scenario.run(Bench(find_programs(options), options.data, seconds, rounds or 1, sizes, report))
     except Failure as failure:
         report.note(f"**The scenario did not finish.**\n\n```\n{failure}\n```")
         finished = False
