@@ -5,6 +5,7 @@ import math
 import subprocess
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from typing import Self
 
 from harness.support import HOME, TARGET, Failure, progress
 
@@ -83,6 +84,12 @@ class Result:
     @property
     def failed(self) -> int:
         return sum(self.errors.values())
+
+    def checked(self) -> Self:
+        """For figures that mean nothing if a request fails."""
+        if self.errors or not self.served:
+            raise Failure(f"{self.served:,} requests were served, and {self.failed:,} failed: {self.examples}")
+        return self
 
 
 class Run:

@@ -4,6 +4,7 @@ import json
 import math
 import os
 import re
+import statistics
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
@@ -22,6 +23,14 @@ def duration(seconds: float) -> str:
 
 def ratio(above: float, below: float) -> str:
     return f"{above / below:.2f}" if below > 0 and not math.isnan(above) else "none"
+
+
+def spread(pairs: Sequence[tuple[float, float]]) -> str:
+    """The median and the range of the ratios of several rounds."""
+    if not all(below > 0 for _, below in pairs):
+        return "none"
+    ratios = [above / below for above, below in pairs]
+    return f"{statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
 
 
 def megabytes(size: float) -> str:
