@@ -1,13 +1,14 @@
 """The scenarios, by their names on the command line."""
 
 from harness.cli import Scenario
-from scenarios import builds, costs, disk, etcd, overload, production, proxy, routes, scale, stores, workers
+from scenarios import builds, costs, disk, etcd, overload, production, proxy, routes, scale, services, stores, workers
 
 SCENARIOS = {
     "stores": Scenario(stores.run, "reads and writes beside Consul, etcd and ZooKeeper; draws stores.svg", 1.5, 5),
     "builds": Scenario(builds.run, "the CPU time of a write and a read, beside --baseline", 1, 8, builds.SIZES),
     "etcd": Scenario(etcd.run, "etcd's protocol beside etcd, and old pages of a million keys", 2, 3),
     "production": Scenario(production.run, "three servers and a client agent with ACL, beside Consul", 1.5, 3),
+    "services": Scenario(services.run, "reading, registering and watching services, beside Consul", 5, 3, services.SIZES),
     "costs": Scenario(costs.run, "work that must not grow with tokens, history or other services", 1, 3),
     "routes": Scenario(routes.run, "each read route and DNS question, at a usual size and at ten times that", 0.3, 3),
     "workers": Scenario(workers.run, "expensive reads with one and two worker threads", 3, 5),
