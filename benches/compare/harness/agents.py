@@ -79,10 +79,10 @@ class Agents(Cluster):
             self.call(leader, "PUT", "/v1/acl/policy", {"Name": name, "Rules": rules})
             self.call(leader, "PUT", "/v1/acl/token", {"SecretID": secret, "Policies": [{"Name": name}]})
 
-    def call(self, agent: str, method: str, path: str, body: object = None) -> Any:
-        """One request, with all rights."""
+    def call(self, agent: str, method: str, path: str, body: object = None, anonymous: bool = False) -> Any:
+        """One request, with all rights unless it is anonymous."""
         connection = http.client.HTTPConnection(agent, 8500, timeout=30)
-        headers = {"X-Consul-Token": self.management_token} if self.management_token else {}
+        headers = {"X-Consul-Token": self.management_token} if self.management_token and not anonymous else {}
         try:
             connection.request(method, path, None if body is None else json.dumps(body), headers)
             response = connection.getresponse()

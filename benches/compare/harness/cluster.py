@@ -89,9 +89,9 @@ class Cluster:
         self.check_running()
         return [resident_memory(process.pid) for process in self.processes.values()]
 
-    def rest(self) -> None:
-        """Waits until the processes use at most a fifth of a core, but no longer than 20 s."""
-        for _ in range(80):
+    def rest(self, seconds: int = 20) -> None:
+        """Waits until the processes use at most a fifth of a core, but no longer than `seconds`."""
+        for _ in range(seconds * 4):
             before = self.cpu()
             time.sleep(0.25)
             if self.cpu() - before <= 0.05:

@@ -21,9 +21,11 @@ def progress(text: str) -> None:
     print(time.strftime("%H:%M:%S"), text, file=sys.stderr, flush=True)
 
 
-def wait_for(what: str, attempt: Callable[[], T | None], check: Callable[[], None]) -> T:
+def wait_for(
+    what: str, attempt: Callable[[], T | None], check: Callable[[], None], seconds: float = 90, pause: float = 0.1
+) -> T:
     """Repeats `attempt` until it returns something true. `check` raises if more waiting is in vain."""
-    deadline, reason = time.monotonic() + 90, ""
+    deadline, reason = time.monotonic() + seconds, ""
     while time.monotonic() < deadline:
         check()
         try:
@@ -31,5 +33,5 @@ def wait_for(what: str, attempt: Callable[[], T | None], check: Callable[[], Non
                 return outcome
         except (OSError, http.client.HTTPException, Failure) as error:
             reason = f": {error}"
-        time.sleep(0.1)
+        time.sleep(pause)
     raise Failure(f"waited in vain for {what}{reason}")
