@@ -4,6 +4,7 @@
 //! `UPDATE_GOLDENFILES=1` writes the page again, with an empty row for each new key.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
+#![allow(clippy::disallowed_methods, reason = "the page is a real file")]
 
 use std::collections::BTreeMap;
 use std::fs;
