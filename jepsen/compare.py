@@ -13,7 +13,6 @@ transaction. An increment is lost if the store acknowledged it, but the number d
 import argparse
 import base64
 import functools
-import json
 import multiprocessing
 import os
 import random
@@ -25,7 +24,10 @@ import tempfile
 import threading
 import time
 import urllib.error
-import urllib.request
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.realpath(__file__)), "../tests/lib"))
+import harness
 
 # Seconds. Consul allows no shorter TTL.
 TTL = 10
@@ -38,15 +40,7 @@ COUNTERS = 8
 CLIENTS = 3
 ADDRESSES = ["127.0.0.11", "127.0.0.12", "127.0.0.13"]
 
-# The environment may name a proxy, which does not reach these servers.
-HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-
-
-def call(method, url, body=None, patience=15):
-    """The answer. Every failure is an OSError, also an answer that reports one."""
-    data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
-    with HTTP.open(urllib.request.Request(url, data, method=method), timeout=patience) as answer:
-        return json.loads(answer.read() or "null")
+call = functools.partial(harness.call, timeout=15)
 
 
 def base(text):
@@ -111,7 +105,7 @@ class Quorate(Consul):
 
     def lock(self, name, session):
         url = f"{self.url}/lock/{name}/lock?session={session}&wait={LONGEST_STOP}s"
-        return call("PUT", url, patience=2 * LONGEST_STOP)["Fence"]
+        return call("PUT", url, timeout=2 * LONGEST_STOP)["Fence"]
 
     def unlock(self, name, session, fence):
         call("DELETE", f"{self.url}/lock/{name}/lock?session={session}&fence={fence}")
@@ -137,7 +131,7 @@ class Etcd:
 
     def lock(self, name, session):
         wanted = {"name": base(f"{name}/lock"), "lease": session}
-        return call("POST", f"{self.url}/lock/lock", wanted, patience=2 * LONGEST_STOP)["key"]
+        return call("POST", f"{self.url}/lock/lock", wanted, timeout=2 * LONGEST_STOP)["key"]
 
     def unlock(self, _name, _session, key):
         call("POST", f"{self.url}/lock/unlock", {"key": key})
@@ -258,20 +252,7 @@ def start(program, kind, directory):
             arguments = ["agent", "-server", "-bootstrap-expect=3", f"-node=n{address[-1]}", f"-bind={address}"]
             arguments += [f"-client={address}", f"-data-dir={directory}/{address}"]
             arguments += [f"-retry-join={other}" for other in ADDRESSES if other != address]
-        with open(f"{directory}/{address}.log", "w") as output:
-            yield subprocess.Popen([program, *arguments], stdout=output, stderr=output)
-
-
-def wait_for(stores):
-    """Waits until each server answers."""
-    patience = time.monotonic() + 60
-    while True:
-        try:
-            return [store.read("ready") for store in stores]
-        except OSError:
-            if time.monotonic() > patience:
-                raise
-            time.sleep(0.5)
+        yield harness.spawn(f"{directory}/{address}.log", program, *arguments)
 
 
 def measure(program, kind, span, directory):
@@ -280,7 +261,7 @@ def measure(program, kind, span, directory):
     try:
         servers.extend(start(program, kind, directory))
         locks = list(LOCKS[kind].items())
-        wait_for([locks[0][1](address) for address in ADDRESSES])
+        harness.wait_until("each server", lambda: [locks[0][1](address).read("ready") for address in ADDRESSES], 60)
         log = os.open(f"{directory}/log", os.O_CREAT | os.O_WRONLY | os.O_APPEND)
         until = time.monotonic() + span
         for place, (_, lock) in enumerate(locks):

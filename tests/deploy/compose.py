@@ -8,7 +8,8 @@ import os
 from pathlib import Path
 
 from containers import DOCKERFILE, Container, exercise, make_network, volume
-from support import ROOT, get, install_program, isolate, run, wait_until
+from harness import run, wait_until
+from support import ROOT, get, install_program, isolate
 
 isolate()
 install_program()

@@ -11,7 +11,8 @@ import re
 import signal
 from pathlib import Path
 
-from support import FILES, ROOT, as_user, child_of, confined, get, request, run, start, wait_until
+from harness import run, wait_until
+from support import FILES, ROOT, as_user, child_of, confined, get, request, start
 
 DOCKERFILE = dict(re.findall(r"^(ENTRYPOINT|CMD|USER) (.*)$", (ROOT / "deploy/Dockerfile").read_text(), re.MULTILINE))
 ENTRYPOINT, USER = json.loads(DOCKERFILE["ENTRYPOINT"]), DOCKERFILE["USER"].split(":")[0]

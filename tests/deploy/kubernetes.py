@@ -12,7 +12,8 @@ import os
 import uuid
 
 from containers import USER, Container, exercise, make_network, volume
-from support import FILES, ROOT, install_program, isolate, request, run, start, wait_until
+from harness import run, wait_until
+from support import FILES, ROOT, install_program, isolate, request, start
 
 
 def kubectl(*arguments, **options):

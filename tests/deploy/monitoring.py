@@ -13,7 +13,8 @@ import time
 import urllib.parse
 
 import yaml
-from support import FILES, ROOT, get, install_program, isolate, request, run, start, wait_until
+from harness import run, wait_until
+from support import FILES, ROOT, get, install_program, isolate, request, start
 
 RULES, RULE_TESTS = ROOT / "deploy/monitoring/alerts.yml", ROOT / "tests/deploy/alerts.test.yml"
 PROMETHEUS = "http://127.0.0.1:9090/api/v1"

@@ -13,7 +13,8 @@ import signal
 import socket
 from pathlib import Path
 
-from support import FILES, LOGS, as_user, child_of, confined, isolate, run, start, wait_until
+from harness import run, wait_until
+from support import FILES, LOGS, as_user, child_of, confined, isolate, start
 from tour import NOBODY, dig, hide_repository, tour, tour_with_new_server, wait_for_node
 
 CONFIG = Path("/etc/quorate.d/quorate.hcl")

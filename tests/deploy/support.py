@@ -6,32 +6,18 @@
 import json
 import os
 import shutil
-import subprocess
 import sys
-import time
-import urllib.request
 from pathlib import Path
+
+from harness import run, send, spawn, wait_until
 
 ROOT = Path(__file__).resolve().parents[2]
 LOGS = Path(os.environ["LOGS"])
 FILES = Path("/run/test")
 
-# No proxy of the environment applies to addresses of this test.
-OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-
-
-def run(*command, check=True, **options):
-    """Returns what a command has printed. With `check=False`, returns the whole result."""
-    done = subprocess.run([str(word) for word in command], capture_output=True, text=True, timeout=900, **options)
-    if not check:
-        return done
-    assert done.returncode == 0, f"{command} ended with {done.returncode}:\n{done.stdout}{done.stderr}"
-    return done.stdout
-
 
 def start(name, *command, **options):
-    with open(LOGS / f"{name}.log", "ab") as log:
-        return subprocess.Popen([str(word) for word in command], stdin=subprocess.DEVNULL, stdout=log, stderr=log, **options)
+    return spawn(LOGS / f"{name}.log", *command, **options)
 
 
 def child_of(process):
@@ -77,21 +63,10 @@ def confined(mounts):
 def request(url, method="GET", body=None, timeout=20):
     """The text of an answer, or None if the request fails."""
     try:
-        with OPENER.open(urllib.request.Request(url, body and body.encode(), method=method), timeout=timeout) as answer:
-            return answer.read().decode()
+        return send(method, url, body and body.encode(), timeout=timeout)[0].decode()
     except OSError:
         return None
 
 
 def get(url):
     return json.loads(request(url) or "null")
-
-
-def wait_until(what, ready, seconds=240):
-    """Waits until `ready()` is true, and returns its value. The limit only reports a test that hangs."""
-    end = time.monotonic() + seconds
-    while time.monotonic() < end:
-        if value := ready():
-            return value
-        time.sleep(0.2)
-    raise TimeoutError(f"waited {seconds} s for {what}")

@@ -2,7 +2,8 @@
 
 import re
 
-from support import FILES, ROOT, as_user, get, request, run, start, wait_until
+from harness import run, wait_until
+from support import FILES, ROOT, as_user, get, request, start
 
 AGENT = "http://127.0.0.1:8500"
 NOBODY = as_user(65534)

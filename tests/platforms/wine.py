@@ -5,15 +5,15 @@ WINEPREFIX a new directory. Arguments select tests, as for unittest.
 """
 
 import base64
-import json
 import os
 import signal
 import subprocess
 import tempfile
 import time
 import unittest
-import urllib.request
 from pathlib import Path
+
+from harness import call, run, spawn, wait_until
 
 PROGRAM = Path(os.environ["QUORATE"])
 HANG = 90
@@ -25,23 +25,8 @@ def windows(path):
     return "Z:" + str(path).replace("/", "\\")
 
 
-def wait_until(what, ready):
-    end = time.monotonic() + HANG
-    while True:
-        try:
-            if found := ready():
-                return found
-        except OSError:
-            pass
-        assert time.monotonic() < end, f"waited {HANG} s for {what}"
-        time.sleep(0.05)
-
-
 def http(path, body=None, port=8500):
-    data = json.dumps(body).encode() if isinstance(body, dict) else body
-    request = urllib.request.Request(f"http://127.0.0.1:{port}/v1/{path}", data, method="GET" if body is None else "PUT")
-    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=HANG) as answer:
-        return json.loads(answer.read() or "null")
+    return call("GET" if body is None else "PUT", f"http://127.0.0.1:{port}/v1/{path}", body, timeout=HANG)
 
 
 def value(key):
@@ -74,7 +59,7 @@ def waiter(key):
 
 
 def dig(*words):
-    return subprocess.check_output(["dig", "@127.0.0.1", "-p", "8600", "+short", *words], text=True).split()
+    return run("dig", "@127.0.0.1", "-p", "8600", "+short", *words).split()
 
 
 class Windows(unittest.TestCase):
@@ -86,8 +71,8 @@ class Windows(unittest.TestCase):
     def start(self, *args):
         """Returns the process. Its `said` returns the output so far."""
         handle, log = tempfile.mkstemp(dir=self.dir)
-        process = subprocess.Popen(["wine", PROGRAM, *args], stdin=subprocess.DEVNULL, stdout=handle, stderr=handle)
         os.close(handle)
+        process = spawn(log, "wine", PROGRAM, *args)
         process.said = Path(log).read_text
         self.addCleanup(lambda: (process.kill(), process.wait(), print(process.said())))
         return process

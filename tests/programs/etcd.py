@@ -10,7 +10,8 @@ import os
 from pathlib import Path
 
 from gateway import Gateway, certificate, endpoints, start_agent, start_etcd, start_secure_servers, start_servers
-from loopback import Host, eventually, prepare
+from harness import wait_until
+from loopback import Host, prepare
 from sequences import EVERYTHING, Sequence
 
 OPEN = {"enabled": False}
@@ -76,7 +77,7 @@ def use_keys(servers):
     assert lease in host.run("etcdctl lease list")
     host.run(f"etcdctl lease revoke {lease}")
     events = "PUT app/a 3 DELETE app/b PUT app/c 4 DELETE app/c 4 app/c"
-    eventually("the events", lambda: said(host).split() == events.split())
+    wait_until("the events", lambda: said(host).split() == events.split())
     watch.kill()
     say("etcdctl reads, writes, watches and has leases")
 
@@ -90,7 +91,7 @@ def inspect(servers):
         found = json.loads(host.run("etcdctl member list -w json"))["members"]
         return {member["name"]: member.get("clientURLs") for member in found}
 
-    eventually("all members", lambda: members() == {server.name: [endpoints([server])] for server in servers})
+    wait_until("all members", lambda: members() == {server.name: [endpoints([server])] for server in servers})
     statuses = [answer["Status"] for answer in json.loads(host.run("etcdctl endpoint status -w json"))]
     assert [status["leader"] == status["header"]["member_id"] for status in statuses].count(True) == 1, statuses
     assert host.run("etcdctl endpoint health").count("is healthy") == len(servers)
@@ -110,17 +111,17 @@ def take_over(servers, name, arguments):
         return first.run(f"etcdctl get --prefix {name}/ --keys-only --sort-by=CREATE").split()
 
     holder = first.start(f"etcdctl {arguments}")
-    eventually("the first holder", lambda: f"{name}/" in said(first))
+    wait_until("the first holder", lambda: f"{name}/" in said(first))
     waiter = second.start(f"etcdctl {arguments}")
-    eventually("the waiter", lambda: len(queue()) == 2)
+    wait_until("the waiter", lambda: len(queue()) == 2)
     assert not said(second)
     waiting = queue()[1]
     holder.kill()
     yield
-    eventually("the second holder", lambda: waiting in said(second), seconds=240)
+    wait_until("the second holder", lambda: waiting in said(second), seconds=240)
     assert queue() == [waiting]
     waiter.terminate()
-    eventually("an empty queue", lambda: not queue())
+    wait_until("an empty queue", lambda: not queue())
     say(f"etcdctl {name}: the waiter follows a holder that was killed")
 
 
@@ -144,11 +145,11 @@ def control_access():
     refused(stranger, "etcdctl --user=anybody:wrong get app/a", "authentication failed")
 
     watch = stranger.start(f"{reader} watch app/a --rev=1")
-    eventually("the first event", lambda: "app/a" in said(stranger))
+    wait_until("the first event", lambda: "app/a" in said(stranger))
     accessor = servers[0].request("GET", 8500, "/v1/acl/token/self", headers={"X-Consul-Token": secret})[0]["AccessorID"]
     servers[0].run(f"quorate acl token delete -accessor-id={accessor}")
     app.run("etcdctl put app/a hidden")
-    eventually("the end of the watch", lambda: watch.poll() is not None)
+    wait_until("the end of the watch", lambda: watch.poll() is not None)
     assert "hidden" not in said(stranger)
     say("Certificates and passwords have the rights of their tokens, and a watch ends with its token")
 
@@ -171,7 +172,7 @@ def copy(etcd):
             host = Host("agent")
             host.configure_agent([server], acl=OPEN)
             start_agent(host)
-            eventually("the client agent", lambda host=host: host.ask("/v1/status/leader"))
+            wait_until("the client agent", lambda host=host: host.ask("/v1/status/leader"))
         command = f"quorate etcd import {endpoints([etcd])}"
         say(f"Through the {way}: {host.run(command).strip()}")
         target = Gateway(server)

@@ -5,8 +5,9 @@ import json
 import os
 from http.client import HTTPConnection
 
+from harness import wait_until
 from hosts import FILES
-from loopback import Host, eventually
+from loopback import Host
 
 CERTIFICATES = f"{FILES}/certificates"
 
@@ -53,7 +54,7 @@ def start_etcd(name):
         f"etcd --name={name} --data-dir=data --listen-client-urls={clients} --advertise-client-urls={clients} "
         f"--listen-peer-urls={peers} --initial-advertise-peer-urls={peers} --initial-cluster={name}={peers}"
     )
-    eventually("etcd", lambda: host.request("GET", 2379, "/health")[0]["health"] == "true")
+    wait_until("etcd", lambda: host.request("GET", 2379, "/health")[0]["health"] == "true")
     return host
 
 
@@ -68,7 +69,7 @@ def start_servers(name, count, **settings):
         server.configure_agent(servers, ports={"etcd": 2379}, **settings)
         start_agent(server)
     for server in servers:
-        eventually("a leader", lambda server=server: server.ask("/v1/status/leader"))
+        wait_until("a leader", lambda server=server: server.ask("/v1/status/leader"))
     return servers
 
 
@@ -88,7 +89,7 @@ def start_secure_servers(name, count, clients):
         done""")
     files = dict(zip(("ca_file", "cert_file", "key_file"), certificate("server"), strict=True))
     servers = start_servers(name, count, tls={"etcd": files | {"verify_incoming": True}})
-    management = eventually("the first token", lambda: servers[0].ask("/v1/acl/bootstrap", {}))["SecretID"]
+    management = wait_until("the first token", lambda: servers[0].ask("/v1/acl/bootstrap", {}))["SecretID"]
     for server in servers:
         server.environment["CONSUL_HTTP_TOKEN"] = management
     tokens = {client: servers[0].create_token(client, rules) for client, rules in clients.items()}

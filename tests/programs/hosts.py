@@ -6,12 +6,11 @@ namespaces, so everything that it has started ends with it.
 """
 
 import itertools
-import json
 import os
 import shutil
 import subprocess
-import time
-import urllib.request
+
+from harness import call, send, spawn, wait_until
 
 # The files of hosts are in memory, and are lost at the end of the test. If the test fails, the logs stay.
 FILES = "/run/hosts"
@@ -60,10 +59,8 @@ class Host:
     def start(self, *command):
         # Real-time priority, so that programs keep their time limits even on a busy machine.
         as_user = ["chrt", "--rr", "1", "setpriv", f"--reuid={self.user}", f"--regid={self.user}", "--init-groups"]
-        with open(self.log, "ab") as log:
-            run = ["ip", "netns", "exec", self.name, *as_user, *command]
-            # Not every user has access to the directory in which the test was started.
-            self.program = subprocess.Popen(run, cwd=self.files, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        # Not every user has access to the directory in which the test was started.
+        self.program = spawn(self.log, "ip", "netns", "exec", self.name, *as_user, *command, cwd=self.files)
 
     def start_agent(self, others, *options):
         """Starts an agent of the store that joins other hosts. Without `-server`, it is a client agent."""
@@ -74,14 +71,12 @@ class Host:
     def get(self, port, path):
         """The JSON answer of a program on this host, or None."""
         try:
-            with urllib.request.urlopen(f"http://{self.address}:{port}{path}", timeout=10) as answer:
-                return json.load(answer)
+            return call("GET", f"http://{self.address}:{port}{path}", timeout=10)
         except OSError:
             return None
 
     def put(self, port, path, value=None):
-        request = urllib.request.Request(f"http://{self.address}:{port}{path}", json.dumps(value).encode(), method="PUT")
-        urllib.request.urlopen(request, timeout=10).close()
+        send("PUT", f"http://{self.address}:{port}{path}", value)
 
     def said(self):
         with open(self.log) as log:
@@ -95,13 +90,3 @@ def make_store(*options):
         server.start_agent(servers, "-server", "-bootstrap-expect=3", *options)
     leader = wait_until("the store's leader", lambda: servers[0].get(8500, "/v1/status/leader"))
     return sorted(servers, key=lambda server: not leader.startswith(f"{server.shared}:"))
-
-
-def wait_until(what, ready, seconds=180):
-    """Waits until `ready()` is true, and returns its value. The limit only reports a test that hangs."""
-    end = time.monotonic() + seconds
-    while time.monotonic() < end:
-        if value := ready():
-            return value
-        time.sleep(0.02)
-    raise TimeoutError(f"waited {seconds} s for {what}")

@@ -20,7 +20,8 @@ from http.client import HTTPException, HTTPSConnection
 from multiprocessing.pool import ThreadPool
 
 from gateway import certificate, endpoints, start_agent, start_secure_servers
-from loopback import Host, eventually, prepare
+from harness import wait_until
+from loopback import Host, prepare
 
 KINDS = ("secrets", "configmaps")
 KILLS = 5
@@ -145,7 +146,7 @@ def start_api_server(servers):
         f"--service-account-signing-key-file={own_key}"
     )
     for path in ("/readyz", "/api/v1/namespaces/default"):
-        eventually("the API server", lambda path=path: Api(host).send("GET", path).status == 200, seconds=300)
+        wait_until("the API server", lambda path=path: Api(host).send("GET", path).status == 200, seconds=300)
     return host
 
 
@@ -156,21 +157,21 @@ def changes():
 def kill_leaders(servers, work):
     def more_changes():
         wanted = changes() + 150
-        eventually("more changes", lambda: changes() >= wanted or any(job.ready() for job in work))
+        wait_until("more changes", lambda: changes() >= wanted or any(job.ready() for job in work))
         for job in work:
             if job.ready():
                 job.get()
 
     for _ in range(KILLS):
         more_changes()
-        address = eventually("a leader", lambda: servers[0].ask("/v1/status/leader"))
+        address = wait_until("a leader", lambda: servers[0].ask("/v1/status/leader"))
         (leader,) = (server for server in servers if address.startswith(f"{server.address}:"))
         leader.agent.kill()
         leader.agent.wait()
         print(f"{leader.name} is killed, after {changes()} changes", flush=True)
         more_changes()
         start_agent(leader)
-        eventually("healthy servers", lambda leader=leader: leader.ask("/v1/operator/autopilot/health")["Healthy"])
+        wait_until("healthy servers", lambda leader=leader: leader.ask("/v1/operator/autopilot/health")["Healthy"])
 
 
 def main():
@@ -181,7 +182,7 @@ def main():
     watching = [pool.apply_async(watcher.run) for watcher in watchers]
     writing = [pool.apply_async(write, (host, kind, writer)) for kind in KINDS for writer in range(2)]
     kill_leaders(servers, watching + writing)
-    eventually("a compaction", lambda: servers[0].ask("/v1/etcd/keys?limit=1")["Compacted"])
+    wait_until("a compaction", lambda: servers[0].ask("/v1/etcd/keys?limit=1")["Compacted"])
     finished.set()
     for job in writing:
         job.get(180)

@@ -4,11 +4,11 @@ import itertools
 import json
 import os
 import subprocess
-import time
-import urllib.error
-import urllib.request
 
+from harness import run, send, spawn
 from hosts import FILES, LOGS, ip
+
+SHELL = ("bash", "-euo", "pipefail", "-c")
 
 
 def prepare():
@@ -36,40 +36,24 @@ class Host:
         with open(f"{self.files}/{name}", "w") as file:
             file.write(content if isinstance(content, str) else json.dumps(content))
 
-    def shell(self, command, **options):
-        return subprocess.Popen(
-            ["bash", "-euo", "pipefail", "-c", command],
-            cwd=self.files,
-            env=os.environ | self.environment,
-            stdin=subprocess.DEVNULL,
-            text=True,
-            **options,
-        )
+    def surroundings(self):
+        return {"cwd": self.files, "env": os.environ | self.environment}
 
     def run(self, command):
         """What a shell command prints. It must succeed."""
-        process = self.shell(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-        output, _ = process.communicate(timeout=180)
-        assert process.returncode == 0, f"{self.name}: {command}\n{output}"
-        return output
+        return run(*SHELL, command, timeout=240, stdin=subprocess.DEVNULL, stderr=subprocess.STDOUT, **self.surroundings())
 
     def start(self, command):
         """Starts a program, and returns its process. Each program has its own log."""
-        with open(self.log(command.split()[0]), "a") as log:
-            return self.shell(f"exec {command}", stdout=log, stderr=log)
+        return spawn(self.log(command.split()[0]), *SHELL, f"exec {command}", **self.surroundings())
 
     def log(self, program):
         return f"{LOGS}/{self.name}-{program}.log"
 
     def request(self, method, port, path, value=None, headers=None):
         """The JSON answer of a program on this host, and its headers."""
-        body = None if value is None else json.dumps(value).encode()
-        request = urllib.request.Request(f"http://{self.address}:{port}{path}", body, headers or {}, method=method)
-        try:
-            with urllib.request.urlopen(request, timeout=60) as answer:
-                return json.loads(answer.read() or "null"), answer.headers
-        except urllib.error.HTTPError as error:
-            raise OSError(f"{self.name}: {method} {path}: {error.code} {error.read().decode()}") from None
+        body, headers = send(method, f"http://{self.address}:{port}{path}", value, headers)
+        return json.loads(body or "null"), headers
 
     def ask(self, path, value=None):
         """Asks this host's agent with this host's token. With a value, the request is a PUT."""
@@ -100,16 +84,3 @@ class Host:
     def give_agent_token(self):
         rules = f'node "{self.name}" {{ policy = "write" }} service_prefix "" {{ policy = "read" }}'
         self.ask("/v1/agent/token/agent", {"Token": self.create_token(self.name, rules)})
-
-
-def eventually(what, ready, seconds=120):
-    """Waits until `ready()` is true, and returns its value. A request that fails counts as false."""
-    end, last = time.monotonic() + seconds, None
-    while time.monotonic() < end:
-        try:
-            if last := ready():
-                return last
-        except OSError as error:
-            last = error
-        time.sleep(0.1)
-    raise TimeoutError(f"waited {seconds} s for {what}, and last got: {last}")

@@ -14,7 +14,8 @@ import subprocess
 import threading
 from collections import Counter
 
-from loopback import Host, eventually, prepare
+from harness import wait_until
+from loopback import Host, prepare
 
 # The program that is the sidecar proxy of each service, and its port.
 SERVICES = {"web": ("quorate", 21000), "wiki": ("consul", 21001)}
@@ -73,7 +74,7 @@ def expect(what, port, *answers):
             raise OSError(answer)
         return True
 
-    eventually(what, ready)
+    wait_until(what, ready)
 
 
 def identity(host, name):
@@ -146,7 +147,7 @@ def rotation(agents, front, back):
 
     def more_connections():
         goal = len(answers) + CONNECTIONS
-        eventually(f"{goal} connections", lambda: len(answers) >= goal)
+        wait_until(f"{goal} connections", lambda: len(answers) >= goal)
 
     old = active_root(front)
     assert all(signed_by(old, *proxy) for proxy in proxies.values())
@@ -160,11 +161,11 @@ def rotation(agents, front, back):
     before = len(answers)
     leader.request("POST", 8500, "/v1/connect/ca/rotate", headers=leader.token())
     agents[leader].kill()
-    eventually("a new leader", lambda: front.ask("/v1/status/leader") not in ("", address))
-    new = eventually("the roots", lambda: active_root(front))
+    wait_until("a new leader", lambda: front.ask("/v1/status/leader") not in ("", address))
+    new = wait_until("the roots", lambda: active_root(front))
     assert new != old, "the rotation was acknowledged, and is lost"
     for name, proxy in proxies.items():
-        eventually(f"a leaf of the new root for {name}", lambda proxy=proxy: signed_by(new, *proxy))
+        wait_until(f"a leaf of the new root for {name}", lambda proxy=proxy: signed_by(new, *proxy))
         assert not signed_by(old, *proxy)
     during = len(answers) - before
     more_connections()
@@ -178,7 +179,7 @@ def rotation(agents, front, back):
     print(f"None of {len(answers)} connections failed; {during} came between the rotation and the last new leaf")
 
     for host, port in ((front, CLIENTS["cron"][1]), (back, SERVICES["wiki"][1])):
-        eventually("a new leaf in Consul's proxy", lambda host=host, port=port: signed_by(new, host, port))
+        wait_until("a new leaf in Consul's proxy", lambda host=host, port=port: signed_by(new, host, port))
     for (client, service), port in UPSTREAMS.items():
         expect(f"{client} to reach {service} with the new root", port, service)
     # The end of its open connection makes Traefik show its certificate again.
@@ -198,12 +199,12 @@ def main():
         host.configure_agent(servers, connect={"enabled": True}, retry_interval="1s")
         agents[host] = host.start("quorate agent -config-dir consul.d")
     for host in agents:
-        eventually("a leader", lambda host=host: host.ask("/v1/status/leader"))
+        wait_until("a leader", lambda host=host: host.ask("/v1/status/leader"))
     management = servers[0].ask("/v1/acl/bootstrap", {})["SecretID"]
     for host in agents:
         host.environment["CONSUL_HTTP_TOKEN"] = management
         host.give_agent_token()
-    eventually("three voters", lambda: len(front.ask("/v1/status/peers")) == 3)
+    wait_until("three voters", lambda: len(front.ask("/v1/status/peers")) == 3)
 
     for name, (program, port) in SERVICES.items():
         start_sidecar(back, name, program, port, Port=serve(name), Tags=TRAEFIK_TAGS if name == "web" else [])

@@ -13,8 +13,10 @@ import os
 import re
 import time
 from pathlib import Path
+from urllib.error import HTTPError
 
-from loopback import Host, eventually, prepare
+from harness import wait_until
+from loopback import Host, prepare
 
 PAGE = Path("../../docs/migrating.md").read_text()
 VAULT_RULES = """
@@ -55,7 +57,7 @@ class Vault:
         self.host, self.root = host, ""
         storage = {"address": f"{host.address}:8500", "token": host.create_token("vault", VAULT_RULES)}
         own = {"X-Consul-Token": storage["token"]}
-        eventually("Vault's token", lambda: host.request("DELETE", 8500, "/v1/kv/vault/nothing", headers=own))
+        wait_until("Vault's token", lambda: host.request("DELETE", 8500, "/v1/kv/vault/nothing", headers=own))
         config = {
             "storage": {"consul": storage},
             "listener": {"tcp": {"address": f"{host.address}:8200", "tls_disable": True}},
@@ -70,14 +72,14 @@ class Vault:
 
     def start(self):
         self.process = self.host.start("vault server -config=vault.json")
-        status = eventually("Vault", lambda: self.ask("sys/seal-status"))
+        status = wait_until("Vault", lambda: self.ask("sys/seal-status"))
         if not self.root:
             made = self.ask("sys/init", {"secret_shares": 1, "secret_threshold": 1})
             self.key, self.root = made["keys"][0], made["root_token"]
         else:
             assert status["initialized"], "Vault has lost its data"
         assert not self.ask("sys/unseal", {"key": self.key})["sealed"]
-        eventually("an active Vault", lambda: self.ask("sys/mounts"))
+        wait_until("an active Vault", lambda: self.ask("sys/mounts"))
 
     def secrets(self):
         return {name: self.ask(f"secret/{name}")["data"] for name in self.ask("secret?list=true")["data"]["keys"]}
@@ -89,7 +91,7 @@ def start_consul(servers, client):
 
     for server in servers:
         start(server)
-    eventually("Consul's leader", lambda: servers[0].ask("/v1/status/leader"))
+    wait_until("Consul's leader", lambda: servers[0].ask("/v1/status/leader"))
     start(client)
 
     def client_answers():
@@ -98,7 +100,7 @@ def start_consul(servers, client):
             start(client)
         return client.ask("/v1/status/leader")
 
-    eventually("Consul's client agent", client_answers)
+    wait_until("Consul's client agent", client_answers)
 
 
 def indexes(host):
@@ -111,15 +113,15 @@ def check_services(server, client):
     assert client.ask("/v1/agent/checks")["service:web"]["Type"] == "tcp"
     for output in (str(time.time()), ""):
         client.ask("/v1/agent/check/update/heartbeat", {"Status": "warning" if output else "passing", "Output": output})
-        eventually(
+        wait_until(
             "the check's result in the catalog",
             lambda output=output: any(
                 (check["CheckID"], check["Output"]) == ("heartbeat", output) for check in server.ask("/v1/health/checks/web")
             ),
         )
     for name in ("web", "vault"):
-        eventually(f"a healthy {name}", lambda name=name: server.ask(f"/v1/health/service/{name}?passing"))
-    eventually("four members", lambda: [member["Status"] for member in server.ask("/v1/agent/members")] == [1] * 4)
+        wait_until(f"a healthy {name}", lambda name=name: server.ask(f"/v1/health/service/{name}?passing"))
+    wait_until("four members", lambda: [member["Status"] for member in server.ask("/v1/agent/members")] == [1] * 4)
 
 
 def main():
@@ -130,10 +132,10 @@ def main():
     for host in hosts:
         host.configure_agent(servers, encrypt=key)
     start_consul(servers, client)
-    management = eventually("Consul's first token", lambda: first.ask("/v1/acl/bootstrap", {}))["SecretID"]
+    management = wait_until("Consul's first token", lambda: first.ask("/v1/acl/bootstrap", {}))["SecretID"]
     for host in hosts:
         host.environment["CONSUL_HTTP_TOKEN"] = management
-        eventually("access control", lambda host=host: host.ask("/v1/acl/token/self"))
+        wait_until("access control", lambda host=host: host.ask("/v1/acl/token/self"))
         host.give_agent_token()
 
     own = {"X-Consul-Token": first.create_token("web", 'service "web" { policy = "write" }')}
@@ -143,7 +145,7 @@ def main():
     ]
     web = {"Name": "web", "Tags": ["blue"], "Port": 80, "Checks": checks}
     # Consul may ask a server that does not know a new token yet.
-    eventually("the registration", lambda: client.request("PUT", 8500, "/v1/agent/service/register", web, own))
+    wait_until("the registration", lambda: client.request("PUT", 8500, "/v1/agent/service/register", web, own))
     first.ask("/v1/kv/motd", "hello")
     vault = Vault(client)
     vault.start()
@@ -172,12 +174,12 @@ def main():
     for server in servers:
         follow(server, "**6. ")
         server.agent = server.start(commands(server, "**7. "))
-    eventually("quorate's leader", lambda: first.ask("/v1/status/leader"))
+    wait_until("quorate's leader", lambda: first.ask("/v1/status/leader"))
     print(follow(first, "**8. "), end="")
     assert first.ask("/v1/kv/motd")
     restored = time.monotonic()
     client.agent = client.start(commands(client, "**7. "))
-    eventually("quorate's client agent", lambda: client.ask("/v1/kv/motd"))
+    wait_until("quorate's client agent", lambda: client.ask("/v1/kv/motd"))
     vault.start()
     assert vault.ask("secret/s0")["data"] == secrets["s0"]
     ended = time.monotonic()
@@ -191,8 +193,8 @@ def main():
     assert {node["Node"]: node["ID"] for node in first.ask("/v1/catalog/nodes")} == nodes
     try:
         client.request("GET", 8500, "/v1/kv/vault/core/keyring", headers=own)
-    except OSError as error:
-        assert " 403 " in str(error), error
+    except HTTPError as error:
+        assert error.code == 403, error
     else:
         raise AssertionError("the token of `web` reads Vault's keys")
     secrets["newer"] = {"password": "written on quorate"}
@@ -206,7 +208,7 @@ def main():
     for server in servers:
         follow(server, "**3. On each server, give")
     start_consul(servers, client)
-    eventually("Consul's keys", lambda: first.ask("/v1/kv/motd"))
+    wait_until("Consul's keys", lambda: first.ask("/v1/kv/motd"))
     follow(first, "**5. Import")
     vault.start()
     assert vault.secrets() == secrets

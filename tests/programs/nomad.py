@@ -11,7 +11,8 @@ Conda: nomad=1.11.3
 import re
 from pathlib import Path
 
-from loopback import Host, eventually, prepare
+from harness import wait_until
+from loopback import Host, prepare
 
 # The rights that Nomad's documentation gives to a server and a client.
 NOMAD_RULES = """
@@ -97,7 +98,7 @@ def main():
     for host in (server, client):
         host.configure_agent([server])
         host.start("quorate agent -config-dir consul.d")
-        eventually("a leader", lambda host=host: host.ask("/v1/status/leader"))
+        wait_until("a leader", lambda host=host: host.ask("/v1/status/leader"))
     management = server.ask("/v1/acl/bootstrap", {})["SecretID"]
     for host in (server, client):
         host.environment["CONSUL_HTTP_TOKEN"] = management
@@ -116,24 +117,24 @@ def main():
     def logins():
         return [token for token in server.ask("/v1/acl/tokens") if token.get("AuthMethod")]
 
-    eventually("Nomad's node", lambda: [node for node in ask("/v1/nodes") if node["Status"] == "ready"])
+    wait_until("Nomad's node", lambda: [node for node in ask("/v1/nodes") if node["Status"] == "ready"])
     client.run(f"nomad setup consul -y -jwks-url=http://{client.address}:4646/.well-known/jwks.json")
     client.write("web.hcl", JOB)
     client.run("nomad job run -detach web.hcl")
     for name in ("web", "nomad", "nomad-client"):
-        eventually(f"a healthy {name}", lambda name=name: server.ask(f"/v1/health/service/{name}?passing"))
+        wait_until(f"a healthy {name}", lambda name=name: server.ask(f"/v1/health/service/{name}?passing"))
     assert client.request("GET", 8080, "/greeting")[0] == "hello"
     assert len(logins()) == 2, f"the service and the task each log in once: {logins()}"
     print("The job runs, and its service is healthy", flush=True)
 
     server.ask("/v1/kv/web/greeting", "changed")
-    eventually("the new value in the template", lambda: client.request("GET", 8080, "/greeting")[0] == "changed")
-    eventually("a successful deployment", lambda: ask("/v1/job/web/deployment")["Status"] == "successful")
+    wait_until("the new value in the template", lambda: client.request("GET", 8080, "/greeting")[0] == "changed")
+    wait_until("a successful deployment", lambda: ask("/v1/job/web/deployment")["Status"] == "successful")
     print("The template follows its key, and the deployment is healthy", flush=True)
 
     client.run("nomad job stop -detach web")
-    eventually("the service to leave", lambda: not server.ask("/v1/health/service/web"))
-    eventually("the job's tokens to be deleted", lambda: not logins())
+    wait_until("the service to leave", lambda: not server.ask("/v1/health/service/web"))
+    wait_until("the job's tokens to be deleted", lambda: not logins())
     print("The job has stopped, and its service and tokens are gone")
 
     assert nomad.poll() is None, "Nomad has stopped"

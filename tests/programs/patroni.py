@@ -21,7 +21,8 @@ from multiprocessing.pool import ThreadPool
 
 import psycopg2
 
-from hosts import Host, make_networks, make_store, wait_until
+from harness import wait_until
+from hosts import Host, make_networks, make_store
 
 STREAMS = "SELECT count(*) = 1 FROM pg_stat_replication WHERE state = 'streaming'"
 
@@ -145,7 +146,7 @@ def fail_over(servers, kind, delay):
     say("a primary and a replica")
 
     before = old.renewals()
-    wait_until("a renewal", lambda: old.renewals() > before)
+    wait_until("a renewal", lambda: old.renewals() > before, pause=0.02)
     renewed = time.monotonic()
     time.sleep(delay)
     old.fail()

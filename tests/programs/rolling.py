@@ -17,7 +17,8 @@ from collections import Counter
 from http.client import HTTPConnection
 from multiprocessing.pool import ThreadPool
 
-from hosts import Host, make_networks, make_store, wait_until
+from harness import wait_until
+from hosts import Host, make_networks, make_store
 
 COUNTER = "/v1/kv/counter"
 INSTANCES = "/v1/health/service/web?passing"

@@ -4,7 +4,8 @@ Instances of `web` start, stop and fail, and the leader of the servers fails, to
 catalog.
 """
 
-from hosts import Host, make_networks, make_store, wait_until
+from harness import wait_until
+from hosts import Host, make_networks, make_store
 
 
 class Web(Host):
