@@ -1,6 +1,6 @@
 """promtool tests the alerts. A real Prometheus scrapes a cluster, answers every query, and notices real faults.
 
-Grafana does not run here: the test replaces the variables of the dashboard itself.
+Grafana does not run here: the test replaces the variables of the dashboard itself. The short trial has no faults.
 
 Packages: bind9-dnsutils prometheus python3-yaml
 """
@@ -8,12 +8,13 @@ Packages: bind9-dnsutils prometheus python3-yaml
 import json
 import math
 import re
+import sys
 import threading
 import time
 import urllib.parse
 
 import yaml
-from harness import run, wait_until
+from harness import QUICK, run, wait_until
 from support import FILES, ROOT, get, install_program, isolate, request, start
 
 RULES, RULE_TESTS = ROOT / "deploy/monitoring/alerts.yml", ROOT / "tests/deploy/alerts.test.yml"
@@ -106,6 +107,8 @@ queries = [query.replace("$job", "quorate").replace("$__rate_interval", "1m") fo
 for query in [*queries, *selectors(dashboard["templating"]["list"][1]["query"])]:
     wait_until(f"numbers for {query}", lambda query=query: has_numbers(query))
 print(f"Prometheus has numbers for all {len(queries)} queries of the dashboard")
+if QUICK:
+    sys.exit()
 
 # A busy machine can be slow, and can cause elections and failures, whose alerts last for minutes.
 LOAD = {"QuorateSlowDisk", "QuorateSlowKeys", "QuorateFrequentElections", "QuorateRequestsFail", "QuorateBackupFails"}

@@ -1,6 +1,6 @@
 """quorate answers as a real etcd does, etcdctl works with it, and `quorate etcd import` copies an etcd.
 
-`sequences.py` has the comparison. SEEDS is the number of its sequences, 10 by default.
+`sequences.py` has the comparison. SEEDS is the number of its sequences, 10 by default and 1 in the short trial.
 
 Packages: iproute2 openssl etcd-server etcd-client
 """
@@ -10,7 +10,7 @@ import os
 from pathlib import Path
 
 from gateway import Gateway, certificate, endpoints, start_agent, start_etcd, start_secure_servers, start_servers
-from harness import wait_until
+from harness import QUICK, wait_until
 from loopback import Host, prepare
 from sequences import EVERYTHING, Sequence
 
@@ -45,7 +45,7 @@ def said(host):
 
 def compare(etcd, servers):
     sequence = Sequence(etcd, servers)
-    for seed in range(int(os.environ.get("SEEDS", "10"))):
+    for seed in range(int(os.environ.get("SEEDS", 1 if QUICK else 10))):
         sequence.play(seed)
     say("The same answers as etcd:")
     for what, count in sorted(sequence.seen.items()):
@@ -165,7 +165,7 @@ def copy(etcd):
         assert source.call("kv/put", {"key": key, "value": os.urandom(1_500_000)})[0] == 200
     _, theirs = source.call("kv/range", EVERYTHING)
 
-    for way in ("server", "agent"):
+    for way in ["server"] if QUICK else ["server", "agent"]:
         (server,) = start_servers(f"copy-by-{way}", 1, acl=OPEN)
         host = server
         if way == "agent":
@@ -191,7 +191,9 @@ def main():
     compare(etcd, servers)
     use_keys(servers)
     # The lease of `elect` has 60 s. The other tests run meanwhile.
-    holders = [take_over(servers, "lock", "lock --ttl=10 lock"), take_over(servers, "elect", "elect elect me")]
+    holders = [take_over(servers, "lock", "lock --ttl=10 lock")]
+    if not QUICK:
+        holders.append(take_over(servers, "elect", "elect elect me"))
     for holder in holders:
         next(holder)
     inspect(servers)

@@ -10,7 +10,7 @@ import os
 import shutil
 import subprocess
 
-from harness import call, send, spawn, wait_until
+from harness import QUICK, call, send, spawn, wait_until
 
 # The files of hosts are in memory, and are lost at the end of the test. If the test fails, the logs stay.
 FILES = "/run/hosts"
@@ -57,8 +57,10 @@ class Host:
         ip(f"link set shared{self.number} master shared")
 
     def start(self, *command):
-        # Real-time priority, so that programs keep their time limits even on a busy machine.
-        as_user = ["chrt", "--rr", "1", "setpriv", f"--reuid={self.user}", f"--regid={self.user}", "--init-groups"]
+        # Real-time priority, so that programs keep their time limits even on a busy machine. A short trial depends on no
+        # such limit, and must not starve those beside it.
+        priority = [] if QUICK else ["chrt", "--rr", "1"]
+        as_user = [*priority, "setpriv", f"--reuid={self.user}", f"--regid={self.user}", "--init-groups"]
         # Not every user has access to the directory in which the test was started.
         self.program = spawn(self.log, "ip", "netns", "exec", self.name, *as_user, *command, cwd=self.files)
 
@@ -88,5 +90,6 @@ def make_store(*options):
     servers = [Host(f"store{number}") for number in range(3)]
     for server in servers:
         server.start_agent(servers, "-server", "-bootstrap-expect=3", *options)
-    leader = wait_until("the store's leader", lambda: servers[0].get(8500, "/v1/status/leader"))
+    for server in servers:
+        leader = wait_until("the store's leader", lambda: server.get(8500, "/v1/status/leader"))
     return sorted(servers, key=lambda server: not leader.startswith(f"{server.shared}:"))

@@ -20,11 +20,11 @@ from http.client import HTTPException, HTTPSConnection
 from multiprocessing.pool import ThreadPool
 
 from gateway import certificate, endpoints, start_agent, start_secure_servers
-from harness import wait_until
+from harness import QUICK, wait_until
 from loopback import Host, prepare
 
 KINDS = ("secrets", "configmaps")
-KILLS = 5
+KILLS = 1 if QUICK else 5
 TOKEN = uuid.uuid4()
 
 finished = threading.Event()

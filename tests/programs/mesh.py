@@ -1,7 +1,8 @@
 """The service mesh with Traefik, with Consul's own proxy, and with a root that rotates while the leader dies.
 
 quorate has three servers and two client agents, and denies by default. The clients run on one host and the services on
-the other. Each proxy has a token with only the identity of its service.
+the other. Each proxy has a token with only the identity of its service. The short trial has one server, and no
+rotation.
 
 Packages: iproute2 openssl
 Conda: consul=1.7.3 traefik=3.7.1
@@ -14,7 +15,7 @@ import subprocess
 import threading
 from collections import Counter
 
-from harness import wait_until
+from harness import QUICK, wait_until
 from loopback import Host, prepare
 
 # The program that is the sidecar proxy of each service, and its port.
@@ -192,7 +193,7 @@ def rotation(agents, front, back):
 
 def main():
     prepare()
-    servers = [Host(f"server{number}") for number in range(3)]
+    servers = [Host(f"server{number}") for number in range(1 if QUICK else 3)]
     front, back = Host("front"), Host("back")
     agents = {}
     for host in (*servers, front, back):
@@ -204,7 +205,7 @@ def main():
     for host in agents:
         host.environment["CONSUL_HTTP_TOKEN"] = management
         host.give_agent_token()
-    wait_until("three voters", lambda: len(front.ask("/v1/status/peers")) == 3)
+    wait_until("all voters", lambda: len(front.ask("/v1/status/peers")) == len(servers))
 
     for name, (program, port) in SERVICES.items():
         start_sidecar(back, name, program, port, Port=serve(name), Tags=TRAEFIK_TAGS if name == "web" else [])
@@ -214,7 +215,8 @@ def main():
 
     traefik(front)
     both_proxies(front)
-    rotation(agents, front, back)
+    if not QUICK:
+        rotation(agents, front, back)
 
 
 main()

@@ -2,7 +2,7 @@
 
 Consul has three servers and a client agent, access control and a gossip key. Vault keeps its data there. A service is
 registered at the client agent by the API. The page's commands run unchanged, except that its two directories are those
-of each host.
+of each host. The short trial has one server.
 
 Packages: iproute2
 Conda: consul=1.7.3 vault=2.0.1
@@ -15,10 +15,11 @@ import time
 from pathlib import Path
 from urllib.error import HTTPError
 
-from harness import wait_until
+from harness import QUICK, wait_until
 from loopback import Host, prepare
 
 PAGE = Path("../../docs/migrating.md").read_text()
+SERVERS = 1 if QUICK else 3
 VAULT_RULES = """
 key_prefix "vault/" { policy = "write" }
 service "vault" { policy = "write" }
@@ -121,12 +122,12 @@ def check_services(server, client):
         )
     for name in ("web", "vault"):
         wait_until(f"a healthy {name}", lambda name=name: server.ask(f"/v1/health/service/{name}?passing"))
-    wait_until("four members", lambda: [member["Status"] for member in server.ask("/v1/agent/members")] == [1] * 4)
+    wait_until("all members", lambda: [member["Status"] for member in server.ask("/v1/agent/members")] == [1] * (SERVERS + 1))
 
 
 def main():
     prepare()
-    servers, client = [Host(f"server{number}") for number in range(3)], Host("client")
+    servers, client = [Host(f"server{number}") for number in range(SERVERS)], Host("client")
     hosts, first = [*servers, client], servers[0]
     key = base64.b64encode(os.urandom(32)).decode()
     for host in hosts:
@@ -150,7 +151,7 @@ def main():
     vault = Vault(client)
     vault.start()
     vault.ask("sys/mounts/secret", {"type": "kv"})
-    secrets = {f"s{number}": {"password": os.urandom(16).hex()} for number in range(100)}
+    secrets = {f"s{number}": {"password": os.urandom(16).hex()} for number in range(10 if QUICK else 100)}
     for name, secret in secrets.items():
         vault.ask(f"secret/{name}", secret)
     check_services(first, client)
@@ -159,7 +160,7 @@ def main():
 
     for host in hosts:
         report = follow(host, "**1. ")
-        assert "warn" not in report.lower(), report
+        assert "warn" not in report.replace("Warning: bootstrap_expect is 1", "").lower(), report
     report = follow(first, "**2. ")
     assert "snapshot of Consul" in report, report
 

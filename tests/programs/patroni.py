@@ -8,6 +8,9 @@ the primary is killed or stopped.
 At the end, each server is disconnected for a while. No primary may step down, except those that talk to this server
 directly. Patroni has its default settings.
 
+The short trial has one cluster, and ends after its failover. It does not compare the times of the two databases, because
+Patroni can step down late on a busy machine.
+
 Packages: patroni python3-consul python3-psycopg2 postgresql iproute2
 """
 
@@ -21,7 +24,7 @@ from multiprocessing.pool import ThreadPool
 
 import psycopg2
 
-from harness import wait_until
+from harness import QUICK, wait_until
 from hosts import Host, make_networks, make_store
 
 STREAMS = "SELECT count(*) = 1 FROM pg_stat_replication WHERE state = 'streaming'"
@@ -86,7 +89,7 @@ class Database(Host):
             if self.ask("INSERT INTO writes VALUES (1) RETURNING 1"):
                 self.first_write = self.first_write or time.monotonic()
                 self.last_write = sent
-            time.sleep(0.1)
+            time.sleep(1 if QUICK else 0.1)
 
     def renewals(self):
         return len(re.findall(self.renewal, self.said()))
@@ -132,9 +135,9 @@ def fail_over(servers, kind, delay):
         print(f"{failure}: {text}", flush=True)
 
     old = kind(servers[1], cluster, "a")
-    wait_until("a primary", old.leads)
+    wait_until("a primary", old.leads, pause=0.5)
     new = kind(servers[2], cluster, "b")
-    wait_until("a replica", lambda: old.ask(STREAMS))
+    wait_until("a replica", lambda: old.ask(STREAMS), pause=0.5)
 
     def replica_has_table():
         old.ask("CREATE TABLE IF NOT EXISTS writes (value int)")
@@ -143,6 +146,7 @@ def fail_over(servers, kind, delay):
     wait_until("the table on the replica", replica_has_table)
     for database in (old, new):
         threading.Thread(target=database.write_all_the_time, daemon=True).start()
+    wait_until("a write", lambda: old.last_write)
     say("a primary and a replica")
 
     before = old.renewals()
@@ -155,10 +159,12 @@ def fail_over(servers, kind, delay):
     say("the other database takes writes")
     # Patroni works in rounds of 10 s. A database without a write for longer has stepped down.
     wait_until("the old primary to step down", lambda: time.monotonic() > old.last_write + 15)
+    say("the old primary has stepped down")
 
-    old.recover()
-    wait_until("one primary and one replica", lambda: new.leads() and old.leads() is False and new.ask(STREAMS))
-    say("healed: one primary, one replica")
+    if not QUICK:
+        old.recover()
+        wait_until("one primary and one replica", lambda: new.leads() and old.leads() is False and new.ask(STREAMS))
+        say("healed: one primary, one replica")
     return new, old.last_write - renewed, new.first_write - renewed
 
 
@@ -182,6 +188,9 @@ def step_down(primaries, server):
 def main():
     make_networks()
     servers = make_store()
+    if QUICK:
+        fail_over(servers, *FAILURES[0])
+        return False
     results = ThreadPool(len(FAILURES)).starmap(fail_over, [(servers, *failure) for failure in FAILURES])
     primaries = [primary for primary, _, _ in results]
     # No primary talks to the first server.

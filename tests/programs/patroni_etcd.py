@@ -2,7 +2,7 @@
 
 As in `patroni.py`, each primary is disconnected from the servers and from the other database, each at a different time
 after it has renewed its lease. At the end, each server is disconnected for a while. Patroni knows all servers from the
-list of members, so no primary may step down.
+list of members, so no primary may step down. The short trial ends after one failover.
 
 Packages: patroni python3-etcd python3-psycopg2 postgresql iproute2
 """
@@ -10,6 +10,7 @@ Packages: patroni python3-etcd python3-psycopg2 postgresql iproute2
 import sys
 from multiprocessing.pool import ThreadPool
 
+from harness import QUICK
 from hosts import make_networks, make_store
 from patroni import Database, fail_over, report, step_down
 
@@ -24,6 +25,9 @@ FAILURES = [(DatabaseWithEtcd, delay) for delay in (0, 4, 8)]
 def main():
     make_networks()
     servers = make_store("-hcl=ports { etcd = 2379 }")
+    if QUICK:
+        fail_over(servers, *FAILURES[0])
+        return False
     results = ThreadPool(len(FAILURES)).starmap(fail_over, [(servers, *failure) for failure in FAILURES])
     primaries = [primary for primary, _, _ in results]
     return report(FAILURES, results, [name for server in servers for name in step_down(primaries, server)])

@@ -35,7 +35,7 @@ def follow(start):
 
     def expect(event, *instances):
         names = {instance.name for instance in instances}
-        wait_until(f"{names} after this: {event}", lambda: program.known() == names)
+        wait_until(f"{names} after this: {event}", lambda: program.known() == names, pause=0.5)
         print(f"{event}: it uses {', '.join(sorted(names))}", flush=True)
 
     expect("two instances are well", first, second)
