@@ -5,7 +5,7 @@ import json
 import os
 import subprocess
 
-from harness import run, send, spawn
+from harness import run, send, spawn, wait_until
 from hosts import FILES, LOGS, ip
 
 SHELL = ("bash", "-euo", "pipefail", "-c")
@@ -17,7 +17,7 @@ def prepare():
     os.makedirs(f"{FILES}/bin")
     os.symlink(os.environ["QUORATE"], f"{FILES}/bin/quorate")
     for name in list(os.environ):
-        if name.startswith(("CONSUL_", "VAULT_", "NOMAD_", "ETCD")) or name.upper().endswith("_PROXY"):
+        if name.startswith(("CONSUL_", "VAULT_", "NOMAD_", "ETCD", "TF_")) or name.upper().endswith("_PROXY"):
             del os.environ[name]
     os.environ.update(PATH=f"{FILES}/bin:{os.environ['PATH']}", HOME=FILES, CHECKPOINT_DISABLE="1")
 
@@ -75,6 +75,10 @@ class Host:
         }
         role = {"server": True, "bootstrap_expect": len(servers)} if self in servers else {}
         self.write("consul.d/agent.json", common | role | settings)
+
+    def start_dev_agent(self, options=""):
+        self.start(f"quorate agent -dev -node={self.name} -bind={self.address} -client={self.address} {options}")
+        wait_until("the agent's node", lambda: self.ask("/v1/health/service/consul?passing"))
 
     def create_token(self, name, rules):
         """The secret of a new token with a policy of its own."""
