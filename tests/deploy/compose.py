@@ -1,6 +1,8 @@
 """Compose reads deploy/compose.yaml, and the command lines that it finds there and in the Dockerfile work.
 
-Conda: docker-compose docker-compose=5
+The short trial ends when Compose has read the file.
+
+Conda: docker-compose=5
 """
 
 import json
@@ -8,7 +10,7 @@ import os
 from pathlib import Path
 
 from containers import DOCKERFILE, Container, exercise, make_network, volume
-from harness import run, wait_until
+from harness import QUICK, run, wait_until
 from support import ROOT, get, install_program, isolate
 
 isolate()
@@ -38,4 +40,6 @@ for name, service in project["services"].items():
     servers.append(Container(service["hostname"], name, service["command"], mounts))
     checks[name] = service["healthcheck"]["test"][1:]
 assert len(servers) == 3
-exercise(servers, lambda server: server.succeeds(checks[server.dns_name]), "backups")
+print("Compose reads the file, and finds three servers")
+if not QUICK:
+    exercise(servers, lambda server: server.succeeds(checks[server.dns_name]), "backups")

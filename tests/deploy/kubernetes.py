@@ -1,18 +1,20 @@
 """A real control plane takes deploy/kubernetes and makes pods of it. Their command lines and their probe work.
 
-There is no kubelet: the test runs each pod as a plain process, and reports its readiness to the API server.
+There is no kubelet: the test runs each pod as a plain process, and reports its readiness to the API server. The short
+trial runs no pod.
 
 Packages: etcd-server openssl
-Conda: kube-apiserver kubernetes-server=1.34 kubernetes-client=1.34
+Conda: kube-apiserver:kubernetes-server=1.34 kubectl:kubernetes-client=1.34
 """
 
 import base64
 import json
 import os
+import sys
 import uuid
 
 from containers import USER, Container, exercise, make_network, volume
-from harness import run, wait_until
+from harness import QUICK, run, wait_until
 from support import FILES, ROOT, install_program, isolate, request, start
 
 
@@ -102,6 +104,8 @@ for service in read("services")["items"]:
     assert service["spec"]["selector"].items() <= pods[0]["metadata"]["labels"].items()
     assert all(port["targetPort"] in [*ports, *ports.values()] for port in service["spec"]["ports"])
 assert read("service", pods[0]["spec"]["subdomain"])["spec"]["publishNotReadyAddresses"]
+if QUICK:
+    sys.exit()
 
 probe = container["readinessProbe"]
 target = f"{ports[probe['httpGet']['port']]}{probe['httpGet']['path']}"

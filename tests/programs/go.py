@@ -1,6 +1,7 @@
 """A load balancer with Consul's Go client registers itself, and follows a service with blocking queries.
 
 Packages: iproute2
+Sources: go
 Build: go build -C go -o "$BUILT/balancer" .
 """
 

@@ -3,6 +3,7 @@
 `prometheus/main.go` explains why the discovery is a separate program here.
 
 Packages: prometheus iproute2
+Sources: prometheus
 Build: go build -C prometheus -o "$BUILT/discovery" .
 """
 
