@@ -85,11 +85,11 @@ class Host:
             return log.read()
 
 
-def make_store(*options):
-    """Starts three servers, and returns the leader first."""
-    servers = [Host(f"store{number}") for number in range(3)]
+def make_store(*options, count=3):
+    """Starts servers, and returns the leader first."""
+    servers = [Host(f"store{number}") for number in range(count)]
     for server in servers:
-        server.start_agent(servers, "-server", "-bootstrap-expect=3", *options)
+        server.start_agent(servers, "-server", f"-bootstrap-expect={count}", *options)
     for server in servers:
         leader = wait_until("the store's leader", lambda: server.get(8500, "/v1/status/leader"))
     return sorted(servers, key=lambda server: not leader.startswith(f"{server.shared}:"))

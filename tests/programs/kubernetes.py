@@ -3,7 +3,7 @@
 The servers ask for certificates, and deny by default. Clients create, change and delete objects, and repeat a request
 until they know its outcome. Every acknowledged object must be there at the end. A watch must have every change, once and
 in order. Watches of Secrets go to the store. Those of ConfigMaps go to the API server's cache, which can tell its clients to
-list again. The API server compacts meanwhile.
+list again. The API server compacts meanwhile. The short trial has one server, which is killed once.
 
 Packages: iproute2 openssl
 Conda: kube-apiserver:kubernetes-server=1.34
@@ -24,7 +24,7 @@ from harness import QUICK, wait_until
 from loopback import Host, prepare
 
 KINDS = ("secrets", "configmaps")
-KILLS = 1 if QUICK else 5
+SERVERS, KILLS = (1, 1) if QUICK else (3, 5)
 TOKEN = uuid.uuid4()
 
 finished = threading.Event()
@@ -137,7 +137,7 @@ def start_api_server(servers):
     authority, own, own_key = certificate("server")
     _, client, client_key = certificate("kube-apiserver")
     host.write("tokens", f"{TOKEN},test,test,system:masters\n")
-    host.start(
+    process = host.start(
         f"kube-apiserver --etcd-servers={endpoints(servers, 'https')} --etcd-cafile={authority} --etcd-certfile={client} "
         f"--etcd-keyfile={client_key} --etcd-compaction-interval=20s --watch-cache-sizes=secrets#0 "
         f"--bind-address={host.address} --advertise-address={host.address} --endpoint-reconciler-type=none "
@@ -145,8 +145,12 @@ def start_api_server(servers):
         f"--token-auth-file=tokens --service-account-issuer=test --service-account-key-file={own} "
         f"--service-account-signing-key-file={own_key}"
     )
-    for path in ("/readyz", "/api/v1/namespaces/default"):
-        wait_until("the API server", lambda path=path: Api(host).send("GET", path).status == 200, seconds=300)
+
+    def serves():
+        assert process.poll() is None, "the API server has stopped"
+        return all(Api(host).send("GET", path).status == 200 for path in ("/readyz", "/api/v1/namespaces/default"))
+
+    wait_until("the API server", serves, seconds=300, pause=0.5)
     return host
 
 
@@ -169,14 +173,16 @@ def kill_leaders(servers, work):
         leader.agent.kill()
         leader.agent.wait()
         print(f"{leader.name} is killed, after {changes()} changes", flush=True)
-        more_changes()
+        if len(servers) > 1:
+            more_changes()
         start_agent(leader)
         wait_until("healthy servers", lambda leader=leader: leader.ask("/v1/operator/autopilot/health")["Healthy"])
+    more_changes()
 
 
 def main():
     prepare()
-    servers = start_secure_servers("server", 3, {"kube-apiserver": 'etcd_key_prefix "" { policy = "write" }'})
+    servers = start_secure_servers("server", SERVERS, {"kube-apiserver": 'etcd_key_prefix "" { policy = "write" }'})
     host = start_api_server(servers)
     watchers, pool = [Watcher(host, kind) for kind in KINDS], ThreadPool(6)
     watching = [pool.apply_async(watcher.run) for watcher in watchers]

@@ -8,8 +8,8 @@ the primary is killed or stopped.
 At the end, each server is disconnected for a while. No primary may step down, except those that talk to this server
 directly. Patroni has its default settings.
 
-The short trial has one cluster, and ends after its failover. It does not compare the times of the two databases, because
-Patroni can step down late on a busy machine.
+The short trial has one server and one cluster, and ends after its failover. It does not compare the times of the two
+databases, because Patroni can step down late on a busy machine.
 
 Packages: patroni python3-consul python3-psycopg2 postgresql iproute2
 """
@@ -134,9 +134,9 @@ def fail_over(servers, kind, delay):
     def say(text):
         print(f"{failure}: {text}", flush=True)
 
-    old = kind(servers[1], cluster, "a")
+    old = kind(servers[1 % len(servers)], cluster, "a")
     wait_until("a primary", old.leads, pause=0.5)
-    new = kind(servers[2], cluster, "b")
+    new = kind(servers[-1], cluster, "b")
     wait_until("a replica", lambda: old.ask(STREAMS), pause=0.5)
 
     def replica_has_table():
@@ -187,7 +187,7 @@ def step_down(primaries, server):
 
 def main():
     make_networks()
-    servers = make_store()
+    servers = make_store(count=1 if QUICK else 3)
     if QUICK:
         fail_over(servers, *FAILURES[0])
         return False

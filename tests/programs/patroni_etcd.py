@@ -2,7 +2,7 @@
 
 As in `patroni.py`, each primary is disconnected from the servers and from the other database, each at a different time
 after it has renewed its lease. At the end, each server is disconnected for a while. Patroni knows all servers from the
-list of members, so no primary may step down. The short trial ends after one failover.
+list of members, so no primary may step down. The short trial has one server, and ends after one failover.
 
 Packages: patroni python3-etcd python3-psycopg2 postgresql iproute2
 """
@@ -24,7 +24,7 @@ FAILURES = [(DatabaseWithEtcd, delay) for delay in (0, 4, 8)]
 
 def main():
     make_networks()
-    servers = make_store("-hcl=ports { etcd = 2379 }")
+    servers = make_store("-hcl=ports { etcd = 2379 }", count=1 if QUICK else 3)
     if QUICK:
         fail_over(servers, *FAILURES[0])
         return False
