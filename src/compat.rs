@@ -1,53 +1,99 @@
 //! The paths of released versions whose code has moved. `tests/released` lists them all.
 //!
-//! Only other programs use these paths.
+//! Only other programs use these paths. The names are listed, so that a new item of a crate below becomes no promise.
 
 pub mod access {
+    pub use quorate_agent::tokens::{RESET, TOKENS, Tokens, has_reset, reset};
+    use quorate_state::acl;
+    pub use quorate_state::acl::{AccessControl, DownPolicy, Named, Purpose, UnknownToken, permit, refused_parts};
+
     use crate::secret::Secret;
     use crate::state::acl::{Change, Token};
     use crate::world::World;
 
-    pub use crate::acl::{AccessControl, DownPolicy, Named, Purpose, UnknownToken, permit, refused_parts};
-    pub use crate::agent::tokens::{RESET, TOKENS, Tokens, has_reset, reset};
-
     pub fn founded(management: Option<Secret>, world: &World) -> Change {
-        crate::acl::founded(management.map(|secret| (world.entropy.uuid(), secret)), world.clock.wall().0)
+        acl::founded(management.map(|secret| (world.entropy.uuid(), secret)), world.clock.wall().0)
     }
 
     pub fn manager(secret: Secret, description: &str, world: &World) -> Token {
-        crate::acl::manager(secret, description, world.clock.wall().0)
+        acl::manager(secret, description, world.clock.wall().0)
+    }
+}
+
+pub mod agent {
+    pub use quorate_agent::agent::{Agent, Cluster, Defined, Distant, Events, pattern};
+
+    pub mod local {
+        pub use quorate_agent::agent::local::{
+            Due, Item, Kept, Local, NODE_MAINTENANCE, OwnCheck, OwnService, Refused, SERVICE_MAINTENANCE, Source, What,
+        };
+    }
+
+    pub mod probe {
+        pub use quorate_agent::agent::probe::{Found, Probe, Target, Tls, Unended, look, run};
     }
 }
 
 pub mod carry {
-    pub use crate::forward::Forwarder as Carrier;
-    pub use crate::forward::*;
+    pub use quorate_agent::forward::{
+        AGENT, Age, AnswerCache, CLIENT, Content, Data, ELSEWHERE, Forwarder, Forwarder as Carrier, ITSELF, STREAM,
+        SharedQueries, Streams,
+    };
+}
+
+pub mod dns {
+    pub use quorate_node::compat::dns::{Server, look, serve};
+    pub use quorate_node::dns::CALL;
 }
 
 pub mod exec {
-    pub use crate::agent::exec::*;
+    pub use quorate_agent::agent::exec::{Exec, serve};
+}
+
+pub mod http {
+    pub use quorate_node::compat::http::{Carried, HttpConfig, Served, Server, serve};
+    pub use quorate_node::http::{Ask, Rates, Secure, parameters, routes};
+
+    pub mod remote_rights {
+        pub use quorate_agent::context::remote_rights::CALL;
+    }
 }
 
 pub mod queries {
-    pub use crate::prepared_query::*;
+    pub use quorate_state::prepared_query::{checked, find, id, near, resolve, shown, ttl};
 }
 
 pub mod registration {
-    pub use crate::convert::to_state::*;
+    pub use quorate_state::convert::to_state::{check, node, registration, service, validated};
 }
 
 pub mod rights {
-    pub use crate::acl::{Access, Bearer, Denied, Resource, Rights, Rules};
+    pub use quorate_state::acl::{Access, Bearer, Denied, Resource, Rights, Rules};
 }
 
 pub mod shown {
-    pub use crate::convert::to_api::*;
+    pub use quorate_state::convert::to_api::{
+        all, answers_for, catalog_service, check, check_on, instance, is_native, node, service, service_entry, session,
+        status, status_named,
+    };
+}
+
+pub mod telemetry {
+    pub use quorate_agent::telemetry::audit;
+
+    pub mod log {
+        pub use quorate_agent::telemetry::log::{Logs, level, level_named, logger, timestamp};
+    }
+
+    pub mod readers {
+        pub use quorate_agent::telemetry::readers::Reader;
+    }
 }
 
 pub mod ui {
-    pub use crate::http::ui::*;
+    pub use quorate_node::http::ui::{File, Ui};
 }
 
 pub mod watches {
-    pub use crate::agent::watches::*;
+    pub use quorate_agent::agent::watches::{Watch, Watches, plan, query, read};
 }

@@ -21,8 +21,11 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use goldenscript::Command;
-use quorate::config::{Config, FlagValue, Flags};
+use quorate::config::Config;
 use quorate::world::real;
+use tokio::sync::oneshot;
+
+use crate::support::dev_flags;
 
 /// A request that takes longer hangs.
 const GUARD: Duration = Duration::from_secs(60);
@@ -53,27 +56,28 @@ scripts! { agent any_key bad_parameters blocking catalog consistency coordinate 
 const INDEXES: [&str; 5] = ["CreateIndex", "ModifyIndex", "Index", "Oldest", "Fence"];
 
 /// Starts a node in `-dev` mode: one server in memory, with indented JSON.
-fn start_dev_node() -> SocketAddr {
-    let (send, addr) = mpsc::channel();
-    #[expect(clippy::disallowed_methods, reason = "the node runs beside the test, for as long as the process does")]
+/// The node stops when the sender is dropped.
+fn start_dev_node() -> (SocketAddr, oneshot::Sender<()>) {
+    let ((send, addr), (stop, stopped)) = (mpsc::channel(), oneshot::channel());
+    #[expect(clippy::disallowed_methods, reason = "the node runs beside the test")]
     std::thread::spawn(move || {
         real::block_on(|world| async move {
-            let port = FlagValue { flag: "-http-port", key: "ports.http", value: 0.into() };
-            let rpc = FlagValue { flag: "-server-port", key: "ports.server", value: (-1).into() };
-            let dns = FlagValue { flag: "-dns-port", key: "ports.dns", value: (-1).into() };
-            let gossip = FlagValue { flag: "-serf-lan-port", key: "ports.serf_lan", value: 0.into() };
-            let flags = Flags { dev: true, scalars: vec![port, rpc, dns, gossip], ..Flags::default() };
-            let config = Config::load(&world, &flags).await.unwrap();
+            let config = Config::load(&world, &dev_flags()).await.unwrap();
             let mut node = quorate::node::start(world, config).await.unwrap();
             send.send(node.http_addrs()[0]).unwrap();
-            panic!("the node has failed: {}", node.stopped().await);
+            tokio::select! {
+                error = node.stopped() => panic!("the node has failed: {error}"),
+                _ = stopped => {}
+            }
+            node.shutdown().await;
         })
     });
-    addr.recv_timeout(GUARD).unwrap()
+    (addr.recv_timeout(GUARD).unwrap(), stop)
 }
 
 struct Runner {
     addr: SocketAddr,
+    _stop: oneshot::Sender<()>,
     /// The index before the first change of the script.
     base: u64,
     later: BTreeMap<String, TcpStream>,
@@ -84,13 +88,9 @@ struct Runner {
 
 impl Runner {
     fn start() -> Self {
-        let mut runner = Runner {
-            addr: start_dev_node(),
-            base: 0,
-            later: BTreeMap::new(),
-            streams: BTreeMap::new(),
-            ids: Vec::new(),
-        };
+        let (addr, _stop) = start_dev_node();
+        let mut runner =
+            Runner { addr, _stop, base: 0, later: BTreeMap::new(), streams: BTreeMap::new(), ids: Vec::new() };
         // The node first registers itself and creates the root certificate, which changes the index.
         let roots = "GET /v1/agent/connect/ca/roots HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
         while !runner.exchange(roots).has("BEGIN CERTIFICATE") {}

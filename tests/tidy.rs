@@ -12,13 +12,16 @@ use std::process::Command;
 
 /// The modules of each crate. A module may import those before it, and what its crate's `lib.rs` imports.
 const LAYERS: &[(&str, &[&str])] = &[
-    ("crates/base", &["limits", "error", "sync", "secret", "identity", "meter", "seats", "codec", "coordinate"]),
+    (
+        "crates/base",
+        &["limits", "error", "sync", "secret", "identity", "meter", "seats", "codec", "coordinate", "backoff", "lru"],
+    ),
     ("crates/world", &["limits", "world", "tls"]),
     ("crates/api", &["limits", "text", "pattern", "hcl", "api", "filter", "validate"]),
     ("crates/state", &["limits", "state", "archive", "convert", "prepared_query", "acl", "import"]),
     ("crates/cluster", &["limits", "budget", "storage", "rpc", "gossip", "raft", "leader", "store"]),
     (
-        ".",
+        "crates/agent",
         &[
             "limits",
             "config",
@@ -26,23 +29,37 @@ const LAYERS: &[(&str, &[&str])] = &[
             "backup",
             "forward",
             "wan",
+            "tokens",
+            "context",
             "agent",
             "login",
-            "proxy",
             "replication",
-            "dns",
-            "http",
-            "etcd",
-            "node",
-            "cli",
             "compat",
-            "main",
         ],
     ),
+    ("crates/node", &["limits", "serve", "dns", "http", "etcd", "node", "compat"]),
+    (".", &["limits", "proxy", "cli", "compat", "main"]),
 ];
 
+/// The modules of `crates/node` that are no protocol.
+const AROUND_PROTOCOLS: &[&str] = &["limits", "serve", "node", "compat"];
+
 /// The modules of `src/compat.rs`, which are for other programs.
-const MOVED: &[&str] = &["access", "carry", "exec", "queries", "registration", "rights", "shown", "ui", "watches"];
+const MOVED: &[&str] = &[
+    "access",
+    "agent",
+    "carry",
+    "dns",
+    "exec",
+    "http",
+    "queries",
+    "registration",
+    "rights",
+    "shown",
+    "telemetry",
+    "ui",
+    "watches",
+];
 
 /// The folders with the sources of the product.
 const PRODUCT: [&str; 2] = ["src", "crates"];
@@ -126,6 +143,20 @@ fn imports_point_one_way() {
         }
     }
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+}
+
+#[test]
+fn no_protocol_imports_another() {
+    let (_, modules) = LAYERS.iter().find(|(folder, _)| *folder == "crates/node").unwrap();
+    let protocols: Vec<&str> = modules.iter().copied().filter(|name| !AROUND_PROTOCOLS.contains(name)).collect();
+    let mut wrong = Vec::new();
+    for protocol in &protocols {
+        let others: Vec<&str> = protocols.iter().copied().filter(|other| other != protocol).collect();
+        for (file, text) in files(&format!("crates/node/src/{protocol}"), ".rs") {
+            wrong.extend(imports(&text, &others).iter().map(|name| format!("{file}: imports `{name}`")));
+        }
+    }
+    assert!(wrong.is_empty(), "move what they share to `serve` or `context`:\n{}", wrong.join("\n"));
 }
 
 #[test]

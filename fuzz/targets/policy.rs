@@ -3,7 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use quorate::rights::{Access, Resource, Rules};
+use quorate::acl::{Access, Resource, Rules};
 
 const HCL: &str = r#"key_prefix "secret/" { policy = "deny" }"#;
 const JSON: &str = r#""key_prefix": {"secret/": {"policy": "deny"}}"#;

@@ -18,7 +18,7 @@ use crate::api::duration::GoDuration;
 use crate::client::http::{Http, Request};
 use crate::limits;
 use crate::storage::small;
-use crate::telemetry::log::timestamp;
+use quorate_agent::telemetry::log::timestamp;
 
 /// Records an agent's settings, metrics and log for a report
 ///

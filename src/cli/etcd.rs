@@ -18,10 +18,12 @@ use super::http_flags::HttpFlags;
 use crate::api::etcd::{self as api, Entry, Keys, Lease, lease_text};
 use crate::client::address::Address;
 use crate::client::http::{Http, Request};
-use crate::etcd::client::Client;
-use crate::etcd::messages::{KeyValue, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, RangeRequest, RangeResponse};
 use crate::limits;
 use crate::tls::{self, Certificates, Files, Trust};
+use quorate_node::etcd::client::Client;
+use quorate_node::etcd::messages::{
+    KeyValue, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, RangeRequest, RangeResponse,
+};
 
 #[derive(Subcommand)]
 pub enum Etcd {

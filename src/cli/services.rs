@@ -13,8 +13,8 @@ use super::table::columns;
 use crate::api::agent::AgentCheck;
 use crate::api::catalog::{Service, ServiceAddress};
 use crate::api::definition::ServiceDefinition;
-use crate::config::services_in;
 use crate::limits;
+use quorate_agent::config::services_in;
 
 /// Registers, removes and lists the services of an agent
 #[derive(Subcommand)]

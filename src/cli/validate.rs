@@ -8,9 +8,9 @@ use clap::Args;
 
 use super::agent::flags::format;
 use super::context::Context;
-use crate::config::raw::Format;
-use crate::config::{Config, Flags};
-use crate::node;
+use quorate_agent::config::raw::Format;
+use quorate_agent::config::{Config, Flags};
+use quorate_node::node;
 
 /// Checks configuration files
 ///

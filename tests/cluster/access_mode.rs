@@ -7,7 +7,7 @@ use domain::base::iana::Rtype;
 use domain::base::{Message, MessageBuilder, Name};
 use serde_json::{Value, json};
 
-use crate::datacenter::{Client, Datacenter, ROOT, retry, wait_for};
+use crate::support::datacenter::{Client, Datacenter, ROOT, retry, wait_for};
 use crate::support::{HANG, free_port, request};
 
 /// The number of addresses of the service `web`.

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::cluster::{Cluster, get, put};
+use crate::support::cluster::{Cluster, get, put};
 use crate::support::{Agent, request, stderr, stdout, wait_until};
 
 /// The servers as the leader sees them, sorted by name. Waits until there are `count`.

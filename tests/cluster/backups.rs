@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use crate::cluster::{Cluster, get, put};
+use crate::support::cluster::{Cluster, get, put};
 use crate::support::{Agent, stderr, wait_until};
 
 const AGE: &str = "quorate_backup_age_seconds";

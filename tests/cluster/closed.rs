@@ -14,9 +14,9 @@ use quorate::tls::{Credential, Files};
 use quorate::world::{World, real};
 use uuid::Uuid;
 
-use crate::cluster::{Cluster, get, put};
+use crate::support::cluster::{Cluster, get, put};
+use crate::support::witness::Witness;
 use crate::support::{Agent, free_port, program, stdout, wait_until};
-use crate::witness::Witness;
 
 const KEY: &str = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=";
 const OTHER: &str = "WbL6oaTPom+7RG7Q/INbJWKy09OLar/Hf2SuOAdoQE4=";

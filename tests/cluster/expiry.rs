@@ -7,7 +7,7 @@ use quorate::state::acl::{Change, Token};
 use quorate::state::{Command, Entry};
 use uuid::Uuid;
 
-use crate::datacenter::{Datacenter, ROOT, wait_for};
+use crate::support::datacenter::{Datacenter, ROOT, wait_for};
 
 const SHORT: &str = "20000000-0000-4000-8000-000000000002";
 const LONG: &str = "30000000-0000-4000-8000-000000000003";

@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use crate::cluster::{Cluster, get, put, stat};
+use crate::support::cluster::{Cluster, get, put, stat};
 use crate::support::{Agent, stderr, wait_until};
 
 /// The server that gets the requests of a host.

@@ -10,7 +10,7 @@ use quorate::storage::CheckpointStore;
 use quorate::storage::checkpoint::{CheckpointRow, FjallCheckpoint};
 use quorate::world::real;
 
-use crate::cluster::{Cluster, get, put, stat};
+use crate::support::cluster::{Cluster, get, put, stat};
 use crate::support::{stderr, wait_until};
 
 /// Copies like an operator, with owners, modes and times.

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::cluster::{Cluster, get, put};
+use crate::support::cluster::{Cluster, get, put};
 use crate::support::{Agent, free_port, quorate, stderr, stdout, wait_until};
 
 /// Failures are detected in about a second.

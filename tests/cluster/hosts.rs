@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use crate::cluster::{Cluster, get, put, stat};
+use crate::support::cluster::{Cluster, get, put, stat};
 use crate::support::{Agent, Response, free_port, request, stdout, wait_until};
 
 fn register(agent: &Agent, name: &str) {

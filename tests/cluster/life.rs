@@ -1,8 +1,8 @@
 //! Servers are added, replaced, moved and removed while clients write and read. There is no downtime.
 
-use crate::cluster::Cluster;
+use crate::support::cluster::Cluster;
+use crate::support::witness::Witness;
 use crate::support::{free_port, stderr, stdout, wait_until};
-use crate::witness::Witness;
 
 #[test]
 fn servers_are_added_replaced_moved_and_removed_under_load() {

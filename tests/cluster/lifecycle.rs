@@ -1,6 +1,6 @@
 //! Servers that are added and replaced.
 
-use crate::cluster::Cluster;
+use crate::support::cluster::Cluster;
 use crate::support::{Agent, wait_until};
 
 #[test]

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::path::Path;
 use std::process::Command;
 
-use crate::datacenter::{Client, Datacenter, ROOT, Token, retry, root_as, wait_for};
+use crate::support::datacenter::{Client, Datacenter, ROOT, Token, retry, root_as, wait_for};
 use crate::support::{program, stderr};
 
 const PAGE: &str = include_str!("../../docs/recovery.md");

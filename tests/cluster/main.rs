@@ -7,10 +7,6 @@ mod access_mode;
 mod autopilot;
 mod backups;
 mod closed;
-#[path = "../support/cluster.rs"]
-mod cluster;
-#[path = "../support/datacenter.rs"]
-mod datacenter;
 mod datacenters;
 mod expiry;
 mod failover;
@@ -28,15 +24,13 @@ mod sessions;
 #[path = "../support/mod.rs"]
 mod support;
 mod waits;
-#[path = "../support/witness.rs"]
-mod witness;
 
 use std::net::SocketAddr;
 use std::thread;
 
-use cluster::{Cluster, get, put, stat};
+use support::cluster::{Cluster, get, put, stat};
+use support::witness::Witness;
 use support::{free_port, request, wait_until};
-use witness::Witness;
 
 #[test]
 fn what_one_server_acknowledges_every_server_reads_at_once() {

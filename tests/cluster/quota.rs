@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::datacenter::{Datacenter, retry, wait_for};
+use crate::support::datacenter::{Datacenter, retry, wait_for};
 
 #[test]
 fn maintenance_semaphores_and_the_services_of_a_restarted_agent_go_on_at_the_quota() {

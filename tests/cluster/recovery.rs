@@ -3,8 +3,8 @@
 use std::fs;
 use std::process::Output;
 
-use crate::cluster::{Cluster, get, put};
 use crate::forgotten::{copy, refusal};
+use crate::support::cluster::{Cluster, get, put};
 use crate::support::{Agent, quorate, stderr, stdout, wait_until};
 
 fn recover(cluster: &Cluster, number: usize, more: &[&str]) -> Output {

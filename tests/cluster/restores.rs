@@ -8,7 +8,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use serde_json::{Value, json};
 
-use crate::datacenter::{Client, Datacenter, retry, wait_for};
+use crate::support::datacenter::{Client, Datacenter, retry, wait_for};
 
 const SEMAPHORE_FLAGS: u64 = 0xe0f6_9a2b_aa41_4de0;
 

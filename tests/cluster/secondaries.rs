@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::json;
 
-use crate::datacenter::{Client, Datacenter, ROOT, Token, retry, root_as, wait_for};
+use crate::support::datacenter::{Client, Datacenter, ROOT, Token, retry, root_as, wait_for};
 
 const TOKEN_REPLICATION: &str = "acl { enable_token_replication = true }";
 const GLOBAL: &str = r#"replication { prefixes = { "global/" = "dc1" } }"#;

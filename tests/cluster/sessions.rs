@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::thread;
 
 use super::Cluster;
-use super::support::{Response, request, wait_until};
+use crate::support::{Response, request, wait_until};
 
 /// Much longer than an election, even on a busy machine.
 const TTL: &str = "10s";

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::thread::{self, JoinHandle};
 
 use super::Cluster;
-use super::support::{Connection, Response, request, stderr, wait_until};
 use super::{put, stat};
+use crate::support::{Connection, Response, request, stderr, wait_until};
 
 fn ask(http: SocketAddr, path: &str) -> Response {
     request(http, "GET", path, &[], b"").unwrap_or_else(|e| panic!("GET {path}: {e}"))

@@ -9,7 +9,7 @@ use quorate::client::semaphore::Semaphore;
 use quorate::error::Error;
 use quorate::world::{World, real};
 
-use super::support::{Agent, HANG};
+use crate::support::{Agent, HANG};
 
 fn http(world: &World, agent: &Agent) -> Http {
     Http::new(world.clone(), agent.http.to_string().parse().unwrap(), None).unwrap()

@@ -1,7 +1,7 @@
 //! What a user of `quorate lock` sees: one child at a time, exit codes, and the environment.
 
 use super::holder::{Holder, Log, signal, wait_for_end_of, writes};
-use super::support::{Agent, quorate, stderr, stdout, wait_until};
+use crate::support::{Agent, quorate, stderr, stdout, wait_until};
 
 const SHORT: &str = "-ttl=2s";
 

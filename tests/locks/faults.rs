@@ -4,9 +4,9 @@
 use std::thread;
 use std::time::Duration;
 
-use super::cluster::Cluster;
 use super::holder::{Holder, Log, signal, wait_for_end_of, writes};
-use super::support::{Agent, wait_until};
+use crate::support::cluster::Cluster;
+use crate::support::{Agent, wait_until};
 
 /// Short, so that leases end during a test.
 const TTL: &str = "-ttl=2s";

@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use super::support::{Agent, Response, wait_until};
+use crate::support::{Agent, Response, wait_until};
 
 fn session(agent: &Agent, behavior: &str) -> String {
     let body = format!(r#"{{"TTL": "60s", "LockDelay": "0s", "Behavior": "{behavior}"}}"#);

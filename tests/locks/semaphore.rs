@@ -1,7 +1,7 @@
 //! `quorate lock -n`: several children at a time, but not more than allowed.
 
 use super::holder::{Holder, Log, signal};
-use super::support::{Agent, stderr, wait_until};
+use crate::support::{Agent, stderr, wait_until};
 
 const WAITS: &str = "echo start; while [ ! -e $DIR/go ]; do sleep 0.02; done; echo end";
 

@@ -6,7 +6,7 @@ use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::thread;
 
 use super::holder::{Holder, Log, signal, wait_for_end_of, writes};
-use super::support::{Agent, wait_until};
+use crate::support::{Agent, wait_until};
 
 /// A proxy that hides what Consul does not have.
 fn consul(agent: &Agent) -> SocketAddr {

@@ -5,8 +5,8 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use super::cluster::Cluster;
 use super::support::{Agent, free_port, program, stdout, wait_until};
+use crate::support::cluster::Cluster;
 
 /// The firewall knows the packets of the isolated agent by this group, because all agents have one address.
 const GROUP: u32 = 4242;
@@ -118,7 +118,7 @@ fn a_server_that_was_cut_off_and_then_leads_ends_no_session() {
         }
         wait_until("it to lead", || {
             cluster.agents[&0].request("POST", &format!("/v1/operator/raft/transfer-leader?id={id}"), b"");
-            super::cluster::stat(victim.agent.http, "consul", "leader") == "true"
+            crate::support::cluster::stat(victim.agent.http, "consul", "leader") == "true"
         });
         thread::sleep(Duration::from_secs(1));
         heal();

@@ -5,11 +5,7 @@
 
 mod backup;
 mod checkpoint;
-#[path = "../support/cluster.rs"]
-mod cluster;
 mod gossip;
-#[path = "../support/grpc.rs"]
-mod grpc;
 #[path = "../locks/holder.rs"]
 mod holder;
 mod memory;
@@ -18,8 +14,6 @@ mod replication;
 mod scale;
 #[path = "../support/mod.rs"]
 mod support;
-#[path = "../support/witness.rs"]
-mod witness;
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};

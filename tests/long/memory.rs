@@ -12,7 +12,7 @@ use quorate::http::routes::{self, Content};
 use quorate::limits::{MAX_BODY, MAX_ETCD_REQUEST};
 use serde_json::json;
 
-use crate::grpc::{Grpc, field};
+use crate::support::grpc::{Grpc, field};
 use crate::support::{Agent, free_port, program, request, wait_until};
 
 const CLIENTS: usize = 50;

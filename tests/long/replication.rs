@@ -4,10 +4,10 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::cluster::{Cluster, get, stat};
 use super::report;
 use super::support::{program, wait_until};
-use super::witness::{Pace, Witness};
+use crate::support::cluster::{Cluster, get, stat};
+use crate::support::witness::{Pace, Witness};
 
 #[test]
 fn leaders_killed_twenty_times_and_all_servers_five_times_lose_nothing() {

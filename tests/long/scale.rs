@@ -12,9 +12,9 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::cluster::{Cluster, stat};
 use super::support::{Agent, wait_until};
 use super::{durable, resident};
+use crate::support::cluster::{Cluster, stat};
 
 /// The number of blocking queries.
 const QUERIES: usize = 10_000;

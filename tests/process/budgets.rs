@@ -5,8 +5,8 @@ use std::net::TcpStream;
 
 use serde_json::json;
 
-use crate::etcd::{ACL, Etcd};
-use crate::grpc::{Grpc, field, framed};
+use crate::process::etcd::{ACL, Etcd};
+use crate::support::grpc::{Grpc, field, framed};
 use crate::support::{raw_request, request, wait_until};
 
 const MIB: usize = 1 << 20;

@@ -12,8 +12,8 @@ use quorate::rpc;
 use quorate::world::real;
 use uuid::Uuid;
 
+use crate::process::telemetry::figures;
 use crate::support::{Agent, Connection, free_port, program, wait_until};
-use crate::telemetry::figures;
 
 /// Random bytes, which cannot be compressed.
 fn noise(length: usize) -> Vec<u8> {

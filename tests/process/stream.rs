@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 
-use super::support::Agent;
+use crate::support::Agent;
 
 const VALUE: usize = 100_000;
 const WRITES: usize = 400;

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use regex::Regex;
 
-use crate::datacenter::{Datacenter, ROOT, retry, wait_for};
+use crate::support::datacenter::{Datacenter, ROOT, retry, wait_for};
 use crate::support::{free_port, program, quorate, stderr, stdout};
 
 /// What a message says, a line for the shell that adds real arguments, and a part of its output. They run in this order.

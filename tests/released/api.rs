@@ -1,203 +1,316 @@
-//! The released names of the bodies of the HTTP API.
+//! The released names of the crate `quorate-api`.
 
 released! {
-    items quorate::api { NO_LEADER acl agent authority autopilot catalog coordinate decode definition duration event
-        exec host json kv lock metrics operator query register session summary time txn }
-    items quorate::api::acl { AgentToken Bootstrap Copied Expanded Link NodeIdentity Policy PolicyHead Replication Role
-        ServiceIdentity Token }
-    items quorate::api::agent { AgentCheck AgentConfig AgentSelf AgentService BUILD_DATE CONSUL_VERSION CheckUpdate
-        DebugConfig Member Protocol REVISION STATUS ServiceHealth Version }
-    items quorate::api::authority { Root Roots }
-    items quorate::api::autopilot { Configuration Health ServerHealth ServerState State time }
-    items quorate::api::catalog { CatalogService Check Connect Locality Mesh Node NodeServiceList NodeServices Proxy
-        Service ServiceAddress ServiceEntry Weights }
-    items quorate::api::coordinate { Coord Datacenter Number Place Update }
-    items quorate::api::decode { DecodeError Unknown from_value read same_name says_nothing }
-    items quorate::api::definition { CheckDefinition HttpHandler ServiceDefinition WatchDefinition written }
-    items quorate::api::duration { DurationError GoDuration }
-    items quorate::api::event { UserEvent }
-    items quorate::api::exec { Call EVENT Job PREFIX Word }
-    items quorate::api::host { Cpu Disk Host Memory System }
-    items quorate::api::json { Style Writer or_null to_vec }
-    items quorate::api::json::or_null { deserialize serialize }
-    items quorate::api::kv { KvEntry KvEntryRef }
-    items quorate::api::lock { Granted Lock Waiting }
-    items quorate::api::metrics { Family Figure Labels Metrics PROMETHEUS prometheus }
-    items quorate::api::operator { CONNECT Counts Key Keyring PROTOCOL RaftConfiguration RaftServer TransferLeader Usage
+    items [quorate_api] { api filter hcl limits pattern text }
+    items [quorate_api::api, quorate_client::api, quorate::api, quorate::client::api] { NO_LEADER acl agent authority
+        autopilot ca catalog cluster config_entry coordinate datacenter decode definition duration etcd event exec host
+        intention json kv lock login metrics operator query register session sidecar summary time txn }
+    items [quorate_api::api::acl, quorate_client::api::acl, quorate::api::acl, quorate::client::api::acl] { AgentToken
+        Bootstrap Copied Expanded Link NodeIdentity Policy PolicyHead Replication Role ServiceIdentity Token }
+    fields [quorate_api::api::acl::AgentToken] { id token }
+    fields [quorate_api::api::acl::Bootstrap] { bootstrap_secret }
+    fields [quorate_api::api::acl::Copied] { description }
+    fields [quorate_api::api::acl::Expanded] { agent_acl_default_policy agent_acl_down_policy expanded_policies
+        expanded_roles namespace_default_policy_ids namespace_default_role_ids resolved_by_agent token }
+    fields [quorate_api::api::acl::Link] { id name }
+    fields [quorate_api::api::acl::NodeIdentity] { datacenter node_name }
+    fields [quorate_api::api::acl::Policy] { create_index datacenters description hash id modify_index name rules }
+    fields [quorate_api::api::acl::PolicyHead] { create_index datacenters description hash id modify_index name }
+    fields [quorate_api::api::acl::Replication] { enabled last_error last_error_message last_success replicated_index
+        replicated_role_index replicated_token_index replication_type running source_datacenter }
+    fields [quorate_api::api::acl::Role] { create_index description hash id modify_index name node_identities policies
+        service_identities }
+    fields [quorate_api::api::acl::ServiceIdentity] { datacenters service_name }
+    fields [quorate_api::api::acl::Token] { accessor_id create_index create_time description expiration_time
+        expiration_ttl hash id local modify_index node_identities policies roles secret_id service_identities }
+    items [quorate_api::api::agent, quorate_client::api::agent, quorate::api::agent, quorate::client::api::agent] {
+        AgentCheck AgentConfig AgentSelf AgentService BUILD_DATE CONSUL_VERSION CheckUpdate DebugConfig Member Protocol
+        REVISION STATUS ServiceHealth Version compatible_version }
+    fields [quorate_api::api::agent::AgentCheck] { changes check }
+    fields [quorate_api::api::agent::AgentConfig] { build_date datacenter node_id node_name primary_datacenter revision
+        server version }
+    fields [quorate_api::api::agent::AgentSelf] { config coord debug_config member meta stats }
+    fields [quorate_api::api::agent::AgentService] { address connect content_hash datacenter enable_tag_override id kind
+        locality meta port proxy service socket_path tagged_addresses tags weights }
+    fields [quorate_api::api::agent::CheckUpdate] { output status }
+    fields [quorate_api::api::agent::DebugConfig] { acl_default_policy dev_mode dns_domain dns_port
+        http_max_conns_per_client kv_max_value_size serf_advertise_addr_lan txn_max_req_len }
+    fields [quorate_api::api::agent::Member] { addr name port protocol status tags }
+    fields [quorate_api::api::agent::ServiceHealth] { aggregated_status checks service }
+    fields [quorate_api::api::agent::Version] { build_date fips human_version sha }
+    items [quorate_api::api::authority, quorate_client::api::authority, quorate::api::authority,
+        quorate::client::api::authority] { Root Roots }
+    fields [quorate_api::api::authority::Root] { active create_index external_trust_domain id intermediate_certs
+        modify_index name not_after not_before private_key_bits private_key_type root_cert serial_number signing_key_id
         }
-    items quorate::api::query { Created Dns Execution Explanation Failover NAME_PREFIX Origin Query Service Target
-        Template }
-    items quorate::api::register { Deregistration NewCheck NewNode NewService Registration Status }
-    items quorate::api::session { Behavior Created NewSession SERF_HEALTH ServiceCheck Session }
-    items quorate::api::summary { Failing Health Key List Lock Moment Node Overview Service Session Version }
-    items quorate::api::time { unix_millis }
-    items quorate::api::txn { CheckOperation KvOperation NodeOperation Operation ServiceOperation SessionOperation
-        TxnAnswer TxnError TxnResult }
-    fields quorate::api::acl::Link { id name }
-    fields quorate::api::acl::ServiceIdentity { service_name datacenters }
-    fields quorate::api::acl::NodeIdentity { node_name datacenter }
-    fields quorate::api::acl::Token { id accessor_id secret_id description policies roles service_identities
-        node_identities local expiration_time expiration_ttl create_time hash create_index modify_index }
-    fields quorate::api::acl::Expanded { token expanded_policies expanded_roles agent_acl_default_policy
-        agent_acl_down_policy resolved_by_agent namespace_default_policy_ids namespace_default_role_ids }
-    fields quorate::api::acl::Policy { id name description rules datacenters hash create_index modify_index }
-    fields quorate::api::acl::PolicyHead { id name description datacenters hash create_index modify_index }
-    fields quorate::api::acl::Role { id name description policies service_identities node_identities hash create_index
-        modify_index }
-    fields quorate::api::acl::Copied { description }
-    fields quorate::api::acl::Bootstrap { bootstrap_secret }
-    fields quorate::api::acl::AgentToken { token id }
-    fields quorate::api::acl::Replication { enabled running source_datacenter replication_type replicated_index
-        replicated_role_index replicated_token_index last_success last_error last_error_message }
-    fields quorate::api::agent::AgentSelf { config debug_config coord member stats meta }
-    fields quorate::api::agent::AgentConfig { datacenter primary_datacenter node_name node_id revision server version
-        build_date }
-    fields quorate::api::agent::DebugConfig { dev_mode kv_max_value_size txn_max_req_len http_max_conns_per_client
-        acl_default_policy serf_advertise_addr_lan dns_domain dns_port }
-    fields quorate::api::agent::Member { name addr port tags status protocol }
-    fields quorate::api::agent::Version { sha build_date human_version fips }
-    fields quorate::api::agent::AgentService { kind id service tags meta port address socket_path tagged_addresses
-        weights enable_tag_override proxy connect locality datacenter content_hash }
-    fields quorate::api::agent::AgentCheck { check changes }
-    fields quorate::api::agent::ServiceHealth { aggregated_status checks service }
-    fields quorate::api::agent::CheckUpdate { status output }
-    fields quorate::api::authority::Roots { active_root_id trust_domain roots }
-    fields quorate::api::authority::Root { id name serial_number signing_key_id external_trust_domain not_before
-        not_after root_cert intermediate_certs active private_key_type private_key_bits create_index modify_index }
-    fields quorate::api::autopilot::Configuration { cleanup_dead_servers last_contact_threshold max_trailing_logs
-        min_quorum server_stabilization_time redundancy_zone_tag disable_upgrade_migration upgrade_version_tag
-        create_index modify_index }
-    fields quorate::api::autopilot::Health { healthy failure_tolerance servers }
-    fields quorate::api::autopilot::ServerHealth { id name address serf_status version leader last_contact last_term
-        last_index healthy voter stable_since }
-    fields quorate::api::autopilot::State { healthy failure_tolerance optimistic_failure_tolerance servers leader voters
-        read_replicas }
-    fields quorate::api::autopilot::ServerState { id name address node_status version last_contact last_term last_index
-        healthy stable_since read_replica status meta node_type }
-    fields quorate::api::catalog::Node { id node address datacenter tagged_addresses meta create_index modify_index }
-    fields quorate::api::catalog::ServiceAddress { address port }
-    fields quorate::api::catalog::Weights { passing warning }
-    fields quorate::api::catalog::Proxy { destination_service_name destination_service_id local_service_address
-        local_service_port local_service_socket_path mode transparent_proxy config upstreams mesh_gateway expose
-        access_logs envoy_extensions }
-    fields quorate::api::catalog::Connect { native }
-    fields quorate::api::catalog::Locality { region zone }
-    fields quorate::api::catalog::Mesh { proxy connect locality socket_path }
-    fields quorate::api::catalog::Service { kind id service tags address tagged_addresses meta port weights socket_path
-        enable_tag_override proxy connect locality peer_name create_index modify_index }
-    fields quorate::api::catalog::CatalogService { id node address datacenter tagged_addresses node_meta service_kind
-        service_id service_name service_tags service_address service_tagged_addresses service_weights service_meta
-        service_port service_socket_path service_enable_tag_override service_proxy service_connect service_locality
-        create_index modify_index }
-    fields quorate::api::catalog::Check { node check_id name status notes output service_id service_name service_tags
-        kind interval timeout exposed_port definition create_index modify_index }
-    fields quorate::api::catalog::ServiceEntry { node service checks }
-    fields quorate::api::catalog::NodeServices { node services }
-    fields quorate::api::catalog::NodeServiceList { node services }
-    fields quorate::api::coordinate::Place { node segment coord }
-    fields quorate::api::coordinate::Coord { vec error adjustment height }
-    fields quorate::api::coordinate::Update { datacenter node segment coord }
-    fields quorate::api::coordinate::Datacenter { datacenter area_id coordinates }
-    items quorate::api::decode::Unknown { Refused Ignored }
-    fields quorate::api::definition::ServiceDefinition { id name tags address tagged_addresses meta port socket_path
-        weights enable_tag_override check checks token kind proxy connect locality }
-    members quorate::api::definition::ServiceDefinition { own_id }
-    fields quorate::api::definition::CheckDefinition { id name notes status service_id token ttl interval timeout args
-        script docker_container_id shell http method header body disable_redirects tcp tcp_use_tls udp grpc grpc_use_tls
-        h2_ping h2_ping_use_tls tls_server_name tls_skip_verify os_service alias_node alias_service
-        success_before_passing failures_before_warning failures_before_critical output_max_size
-        deregister_critical_service_after }
-    members quorate::api::definition::CheckDefinition { is_empty }
-    fields quorate::api::definition::WatchDefinition { kind key prefix service tag passing_only state name filter
-        datacenter token stale handler_type args handler http timeout }
-    fields quorate::api::definition::HttpHandler { path method header timeout tls_skip_verify }
-    members quorate::api::duration::GoDuration { to_std }
-    items quorate::api::duration::DurationError { Malformed NoUnit UnknownUnit TooLong }
-    fields quorate::api::event::UserEvent { id name payload node_filter service_filter tag_filter version time }
-    fields quorate::api::exec::Call { prefix session }
-    members quorate::api::exec::Call { job below key word }
-    fields quorate::api::exec::Job { command args script wait }
-    members quorate::api::exec::Job { of_script script }
-    items quorate::api::exec::Word { Begins Prints Ended }
-    fields quorate::api::host::Host { memory cpu host disk collection_time errors }
-    fields quorate::api::host::Memory { total available used used_percent free active inactive buffers cached dirty
-        shared slab swap_total swap_free }
-    fields quorate::api::host::Cpu { cpu vendor_id family model stepping physical_id core_id cores model_name mhz flags
+    fields [quorate_api::api::authority::Roots] { active_root_id roots trust_domain }
+    items [quorate_api::api::autopilot, quorate_client::api::autopilot, quorate::api::autopilot,
+        quorate::client::api::autopilot] { Configuration Health ServerHealth ServerState State time }
+    fields [quorate_api::api::autopilot::Configuration] { cleanup_dead_servers create_index disable_upgrade_migration
+        last_contact_threshold max_trailing_logs min_quorum modify_index redundancy_zone_tag server_stabilization_time
+        upgrade_version_tag }
+    fields [quorate_api::api::autopilot::Health] { failure_tolerance healthy servers }
+    fields [quorate_api::api::autopilot::ServerHealth] { address healthy id last_contact last_index last_term leader name
+        serf_status stable_since version voter }
+    fields [quorate_api::api::autopilot::ServerState] { address healthy id last_contact last_index last_term meta name
+        node_status node_type read_replica stable_since status version }
+    fields [quorate_api::api::autopilot::State] { failure_tolerance healthy leader optimistic_failure_tolerance
+        read_replicas servers voters }
+    items [quorate_api::api::ca, quorate_client::api::ca, quorate::api::ca, quorate::client::api::ca] { Configuration Leaf
+        PROVIDER Root Roots Settings SignRequest SignResponse }
+    fields [quorate_api::api::ca::Configuration] { config create_index force_without_cross_signing modify_index provider
+        state }
+    members [quorate_api::api::ca::Configuration] { defaults of public_fields settings }
+    fields [quorate_api::api::ca::Leaf] { cert_pem create_index modify_index private_key_pem serial_number service
+        service_uri valid_after valid_before }
+    fields [quorate_api::api::ca::Root] { active create_index external_trust_domain id intermediate_certs modify_index
+        name not_after not_before private_key_bits private_key_type root_cert serial_number signing_key_id }
+    fields [quorate_api::api::ca::Roots] { active_root_id roots trust_domain }
+    fields [quorate_api::api::ca::Settings] { key_bits leaf_life private_key root_cert root_life }
+    fields [quorate_api::api::ca::SignRequest] { public_key service }
+    fields [quorate_api::api::ca::SignResponse] { leaf lifetime root_id roots_index }
+    items [quorate_api::api::catalog, quorate_client::api::catalog, quorate::api::catalog, quorate::client::api::catalog]
+        { CatalogService Check Connect Locality Mesh Node NodeServiceList NodeServices Proxy Service ServiceAddress
+        ServiceEntry Weights }
+    fields [quorate_api::api::catalog::CatalogService] { address create_index datacenter id modify_index node node_meta
+        service_address service_connect service_enable_tag_override service_id service_kind service_locality
+        service_meta service_name service_port service_proxy service_socket_path service_tagged_addresses service_tags
+        service_weights tagged_addresses }
+    fields [quorate_api::api::catalog::Check] { check_id create_index definition exposed_port interval kind modify_index
+        name node notes output service_id service_name service_tags status timeout }
+    fields [quorate_api::api::catalog::Connect] { native }
+    members [quorate_api::api::catalog::Connect] { is_sidecar shown }
+    fields [quorate_api::api::catalog::Locality] { region zone }
+    fields [quorate_api::api::catalog::Mesh] { connect locality proxy socket_path }
+    fields [quorate_api::api::catalog::Node] { address create_index datacenter id meta modify_index node tagged_addresses
         }
-    fields quorate::api::host::System { hostname uptime boot_time procs os platform platform_version kernel_version
-        kernel_arch }
-    fields quorate::api::host::Disk { path total free used used_percent inodes_total inodes_used inodes_free
-        inodes_used_percent }
-    items quorate::api::json::Style { Compact Indented Pretty }
-    members quorate::api::json::Writer { new len is_empty take begin end element field number null between string base64
+    fields [quorate_api::api::catalog::NodeServiceList] { node services }
+    fields [quorate_api::api::catalog::NodeServices] { node services }
+    fields [quorate_api::api::catalog::Proxy] { access_logs config destination_service_id destination_service_name
+        envoy_extensions expose local_service_address local_service_port local_service_socket_path mesh_gateway mode
+        transparent_proxy upstreams }
+    members [quorate_api::api::catalog::Proxy] { checked_upstreams }
+    fields [quorate_api::api::catalog::Service] { address connect create_index enable_tag_override id kind locality meta
+        modify_index peer_name port proxy service socket_path tagged_addresses tags weights }
+    fields [quorate_api::api::catalog::ServiceAddress] { address port }
+    fields [quorate_api::api::catalog::ServiceEntry] { checks node service }
+    fields [quorate_api::api::catalog::Weights] { passing warning }
+    items [quorate_api::api::cluster, quorate_client::api::cluster, quorate::api::cluster, quorate::client::api::cluster]
+        { ClusterSettings ClusterStatus ServerVersion }
+    fields [quorate_api::api::cluster::ClusterSettings] { enforce_agent_tokens lock_delay quota_bytes }
+    fields [quorate_api::api::cluster::ClusterStatus] { enforce_agent_tokens lock_delay quota_bytes servers stored_bytes
+        version }
+    fields [quorate_api::api::cluster::ServerVersion] { id node supported_version }
+    items [quorate_api::api::config_entry, quorate_client::api::config_entry, quorate::api::config_entry,
+        quorate::client::api::config_entry] { ConfigEntry GLOBAL Invalid MESH PROXY_DEFAULTS Requirement SERVICE_DEFAULTS
+        SERVICE_INTENTIONS SERVICE_RESOLVER SERVICE_ROUTER SERVICE_SPLITTER check_kind is_http }
+    fields [quorate_api::api::config_entry::ConfigEntry] { fields kind name }
+    members [quorate_api::api::config_entry::ConfigEntry] { has_subset protocol read requirements set_sources shown
+        sources }
+    items [quorate_api::api::config_entry::Invalid] { Malformed Rejected Unsupported }
+    items [quorate_api::api::config_entry::Requirement] { Http Subset }
+    items [quorate_api::api::coordinate, quorate_client::api::coordinate, quorate::api::coordinate,
+        quorate::client::api::coordinate] { Coord Datacenter Number Place Update }
+    fields [quorate_api::api::coordinate::Coord] { adjustment error height vec }
+    fields [quorate_api::api::coordinate::Datacenter] { area_id coordinates datacenter }
+    fields [quorate_api::api::coordinate::Place] { coord node segment }
+    fields [quorate_api::api::coordinate::Update] { coord datacenter node segment }
+    items [quorate_api::api::datacenter, quorate_client::api::datacenter, quorate::api::datacenter,
+        quorate::client::api::datacenter] { Federation Link NO_PATH Replica }
+    fields [quorate_api::api::datacenter::Federation] { datacenter links replicas server }
+    fields [quorate_api::api::datacenter::Link] { alive_servers datacenter queued_requests reachable round_trip_seconds
+        servers }
+    fields [quorate_api::api::datacenter::Replica] { error index kind lag_seconds prefix read_only source_datacenter }
+    items [quorate_api::api::decode, quorate_client::api::decode, quorate::api::decode, quorate::client::api::decode] {
+        DecodeError Unknown document from_value read same_name says_nothing }
+    items [quorate_api::api::decode::Unknown] { Ignored Refused }
+    items [quorate_api::api::definition, quorate_client::api::definition, quorate::api::definition,
+        quorate::client::api::definition] { CheckDefinition HttpHandler ServiceDefinition WatchDefinition written }
+    fields [quorate_api::api::definition::CheckDefinition] { alias_node alias_service args body
+        deregister_critical_service_after disable_redirects docker_container_id failures_before_critical
+        failures_before_warning grpc grpc_use_tls h2_ping h2_ping_use_tls header http id interval method name notes
+        os_service output_max_size script service_id shell status success_before_passing tcp tcp_use_tls timeout
+        tls_server_name tls_skip_verify token ttl udp }
+    members [quorate_api::api::definition::CheckDefinition] { is_empty }
+    fields [quorate_api::api::definition::HttpHandler] { header method path timeout tls_skip_verify }
+    fields [quorate_api::api::definition::ServiceDefinition] { address check checks connect enable_tag_override id kind
+        locality meta name port proxy socket_path tagged_addresses tags token weights }
+    members [quorate_api::api::definition::ServiceDefinition] { add_sidecar_checks check_proxy own_id }
+    fields [quorate_api::api::definition::WatchDefinition] { args datacenter filter handler handler_type http key kind
+        name passing_only prefix service stale state tag timeout token }
+    items [quorate_api::api::duration, quorate_client::api::duration, quorate::api::duration,
+        quorate::client::api::duration] { DurationError GoDuration }
+    items [quorate_api::api::duration::DurationError] { Malformed NoUnit TooLong UnknownUnit }
+    members [quorate_api::api::duration::GoDuration] { to_std }
+    items [quorate_api::api::etcd, quorate_client::api::etcd, quorate::api::etcd, quorate::client::api::etcd] { Entry
+        Import Keys Lease lease_id lease_text }
+    fields [quorate_api::api::etcd::Entry] { create_revision key lease mod_revision size value version }
+    fields [quorate_api::api::etcd::Import] { keys leases revision }
+    fields [quorate_api::api::etcd::Keys] { compacted count keys revision }
+    fields [quorate_api::api::etcd::Lease] { id ttl }
+    items [quorate_api::api::event, quorate_client::api::event, quorate::api::event, quorate::client::api::event] {
+        UserEvent }
+    fields [quorate_api::api::event::UserEvent] { id name node_filter payload service_filter tag_filter time version }
+    items [quorate_api::api::exec, quorate_client::api::exec, quorate::api::exec, quorate::client::api::exec] { Call EVENT
+        Job PREFIX Word }
+    fields [quorate_api::api::exec::Call] { prefix session }
+    members [quorate_api::api::exec::Call] { below job key word }
+    fields [quorate_api::api::exec::Job] { args command script wait }
+    members [quorate_api::api::exec::Job] { of_script script }
+    items [quorate_api::api::exec::Word] { Begins Ended Prints }
+    items [quorate_api::api::host, quorate_client::api::host, quorate::api::host, quorate::client::api::host] { Cpu Disk
+        Host Memory System }
+    fields [quorate_api::api::host::Cpu] { core_id cores cpu family flags mhz model model_name physical_id stepping
+        vendor_id }
+    fields [quorate_api::api::host::Disk] { free inodes_free inodes_total inodes_used inodes_used_percent path total used
+        used_percent }
+    fields [quorate_api::api::host::Host] { collection_time cpu disk errors host memory }
+    fields [quorate_api::api::host::Memory] { active available buffers cached dirty free inactive shared slab swap_free
+        swap_total total used used_percent }
+    fields [quorate_api::api::host::System] { boot_time hostname kernel_arch kernel_version os platform platform_version
+        procs uptime }
+    items [quorate_api::api::intention, quorate_client::api::intention, quorate::api::intention,
+        quorate::client::api::intention] { ALLOW ANY AuthorizeRequest DEFAULT_HEADER DENY Decision Intention Source
+        complete decide service_in }
+    fields [quorate_api::api::intention::AuthorizeRequest] { client_cert_serial client_cert_uri target }
+    fields [quorate_api::api::intention::Decision] { authorized reason }
+    fields [quorate_api::api::intention::Intention] { action create_index created_at description destination_name
+        destination_ns hash id meta modify_index permissions precedence source_name source_ns source_type updated_at }
+    members [quorate_api::api::intention::Intention] { into_source new order }
+    fields [quorate_api::api::intention::Source] { action description kind legacy_create_time legacy_id legacy_meta
+        legacy_update_time name permissions precedence }
+    members [quorate_api::api::intention::Source] { towards }
+    items [quorate_api::api::json, quorate_client::api::json, quorate::api::json, quorate::client::api::json] { Style
+        Writer or_null to_vec }
+    items [quorate_api::api::json::Style] { Compact Indented Pretty }
+    members [quorate_api::api::json::Writer] { base64 begin between element end field is_empty len new null number string
+        take }
+    items [quorate_api::api::json::or_null, quorate_client::api::json::or_null, quorate::api::json::or_null,
+        quorate::client::api::json::or_null] { deserialize serialize }
+    items [quorate_api::api::kv, quorate_client::api::kv, quorate::api::kv, quorate::client::api::kv] { KvEntry KvEntryRef
         }
-    fields quorate::api::kv::KvEntry { lock_index key flags value session create_index modify_index }
-    fields quorate::api::kv::KvEntryRef { lock_index key flags value session fence create_index modify_index }
-    members quorate::api::kv::KvEntryRef { write }
-    fields quorate::api::lock::Granted { fence index }
-    fields quorate::api::lock::Lock { key session fence queue }
-    fields quorate::api::lock::Waiting { session place }
-    fields quorate::api::metrics::Family { name help figures }
-    members quorate::api::metrics::Family { one }
-    items quorate::api::metrics::Figure { Gauge Age Counter Time }
-    members quorate::api::metrics::Metrics { new }
-    fields quorate::api::operator::RaftConfiguration { servers index }
-    fields quorate::api::operator::RaftServer { id node address leader protocol_version voter last_index }
-    fields quorate::api::operator::TransferLeader { success }
-    fields quorate::api::operator::Usage { usage origin }
-    fields quorate::api::operator::Counts { nodes services service_instances connect_service_instances
-        billable_service_instances }
-    fields quorate::api::operator::Keyring { wan datacenter segment keys primary_keys num_nodes }
-    fields quorate::api::operator::Key { key }
-    fields quorate::api::query::Query { id name session token template service dns create_index modify_index }
-    fields quorate::api::query::Template { kind regexp remove_empty_tags }
-    fields quorate::api::query::Service { service sameness_group failover only_passing ignore_check_ids near tags
-        node_meta service_meta connect peer }
-    fields quorate::api::query::Failover { nearest_n datacenters targets }
-    fields quorate::api::query::Target { peer datacenter }
-    fields quorate::api::query::Dns { ttl }
-    fields quorate::api::query::Created { id }
-    fields quorate::api::query::Origin { backend consistency_level index known_leader last_contact not_modified
+    fields [quorate_api::api::kv::KvEntry] { create_index flags key lock_index modify_index session value }
+    fields [quorate_api::api::kv::KvEntryRef] { create_index fence flags key lock_index modify_index session value }
+    members [quorate_api::api::kv::KvEntryRef] { write }
+    items [quorate_api::api::lock, quorate_client::api::lock, quorate::api::lock, quorate::client::api::lock] { Granted
+        Lock Waiting }
+    fields [quorate_api::api::lock::Granted] { fence index }
+    fields [quorate_api::api::lock::Lock] { fence key queue session }
+    fields [quorate_api::api::lock::Waiting] { place session }
+    items [quorate_api::api::login, quorate_client::api::login, quorate::api::login, quorate::client::api::login] {
+        AuthMethod BindingRule Claims Extended Extension Login Template TemplatedPolicy Variables }
+    fields [quorate_api::api::login::AuthMethod] { config create_index description display_name kind max_token_ttl
+        modify_index name token_locality }
+    fields [quorate_api::api::login::BindingRule] { auth_method bind_name bind_type bind_vars create_index description id
+        modify_index selector }
+    fields [quorate_api::api::login::Claims] { list serviceaccount value }
+    fields [quorate_api::api::login::Extension] { auth_method templated_policies }
+    members [quorate_api::api::login::Extension] { is_empty }
+    fields [quorate_api::api::login::Login] { auth_method bearer_token meta }
+    fields [quorate_api::api::login::Template] { description schema template template_name }
+    fields [quorate_api::api::login::TemplatedPolicy] { datacenters template_name template_variables }
+    fields [quorate_api::api::login::Variables] { name }
+    items [quorate_api::api::metrics, quorate_client::api::metrics, quorate::api::metrics, quorate::client::api::metrics]
+        { Family Figure Labels Metrics PROMETHEUS prometheus }
+    fields [quorate_api::api::metrics::Family] { figures help name }
+    members [quorate_api::api::metrics::Family] { one }
+    items [quorate_api::api::metrics::Figure] { Age Counter Gauge Time }
+    members [quorate_api::api::metrics::Metrics] { new }
+    items [quorate_api::api::operator, quorate_client::api::operator, quorate::api::operator,
+        quorate::client::api::operator] { CONNECT Counts Key Keyring PROTOCOL RaftConfiguration RaftServer TransferLeader
+        Usage }
+    fields [quorate_api::api::operator::Counts] { billable_service_instances connect_service_instances nodes
+        service_instances services }
+    fields [quorate_api::api::operator::Key] { key }
+    fields [quorate_api::api::operator::Keyring] { datacenter keys num_nodes primary_keys segment wan }
+    fields [quorate_api::api::operator::RaftConfiguration] { index servers }
+    fields [quorate_api::api::operator::RaftServer] { address id last_index leader node protocol_version voter }
+    fields [quorate_api::api::operator::TransferLeader] { success }
+    fields [quorate_api::api::operator::Usage] { origin usage }
+    items [quorate_api::api::query, quorate_client::api::query, quorate::api::query, quorate::client::api::query] {
+        Created Dns Execution Explanation Failover NAME_PREFIX Origin Query Service Target Template }
+    fields [quorate_api::api::query::Created] { id }
+    fields [quorate_api::api::query::Dns] { ttl }
+    fields [quorate_api::api::query::Execution] { datacenter dns failovers nodes origin peer_name service }
+    fields [quorate_api::api::query::Explanation] { origin query }
+    fields [quorate_api::api::query::Failover] { datacenters nearest_n targets }
+    fields [quorate_api::api::query::Origin] { backend consistency_level index known_leader last_contact not_modified
         results_filtered_by_acls }
-    fields quorate::api::query::Execution { service nodes dns datacenter peer_name failovers origin }
-    fields quorate::api::query::Explanation { query origin }
-    fields quorate::api::register::Registration { id node address datacenter tagged_addresses node_meta skip_node_update
-        service check checks }
-    members quorate::api::register::Registration { into_parts }
-    fields quorate::api::register::Deregistration { node service_id check_id datacenter }
-    fields quorate::api::register::NewNode { id node address datacenter tagged_addresses meta modify_index }
-    fields quorate::api::register::NewService { id service tags address tagged_addresses meta port weights
-        enable_tag_override modify_index kind }
-    members quorate::api::register::NewService { take_mesh }
-    fields quorate::api::register::NewCheck { node check_id name status notes output service_id kind interval timeout
-        definition modify_index }
-    members quorate::api::register::NewCheck { own_id own_kind }
-    items quorate::api::register::Status { Passing Warning Critical }
-    items quorate::api::session::Behavior { Release Delete }
-    fields quorate::api::session::Session { id name node lock_delay behavior ttl exact node_checks service_checks
-        create_index modify_index }
-    fields quorate::api::session::ServiceCheck { id namespace }
-    fields quorate::api::session::Created { id }
-    fields quorate::api::session::NewSession { name node lock_delay behavior ttl node_checks checks service_checks exact
-        }
-    members quorate::api::session::NewSession { bound_to parsed_ttl }
-    fields quorate::api::summary::Health { passing warning critical }
-    fields quorate::api::summary::Overview { services instances nodes checks keys sessions locks waiting failing }
-    fields quorate::api::summary::Failing { node check_id name status output service_id service_name modify_index }
-    fields quorate::api::summary::Service { name status instances tags }
-    fields quorate::api::summary::Node { node address status instances }
-    fields quorate::api::summary::Key { key folder size session modify_index }
-    fields quorate::api::summary::Version { index modify_index exists size session }
-    fields quorate::api::summary::Lock { key fence holder waiting queue }
-    fields quorate::api::summary::Session { session lease_ms holds locks }
-    fields quorate::api::summary::Moment { time index writes reads }
-    items quorate::api::txn::Operation { Kv Session Node Service Check }
-    fields quorate::api::txn::KvOperation { verb key value flags index session }
-    fields quorate::api::txn::SessionOperation { verb id }
-    fields quorate::api::txn::NodeOperation { verb node }
-    fields quorate::api::txn::ServiceOperation { verb node service }
-    fields quorate::api::txn::CheckOperation { verb check }
-    fields quorate::api::txn::TxnAnswer { results errors filtered }
-    items quorate::api::txn::TxnResult { Kv Node Service Check }
-    fields quorate::api::txn::TxnError { op_index what }
+    fields [quorate_api::api::query::Query] { create_index dns id modify_index name service session template token }
+    fields [quorate_api::api::query::Service] { connect failover ignore_check_ids near node_meta only_passing peer
+        sameness_group service service_meta tags }
+    fields [quorate_api::api::query::Target] { datacenter peer }
+    fields [quorate_api::api::query::Template] { kind regexp remove_empty_tags }
+    items [quorate_api::api::register, quorate_client::api::register, quorate::api::register,
+        quorate::client::api::register] { Deregistration NewCheck NewNode NewService Registration Status }
+    fields [quorate_api::api::register::Deregistration] { check_id datacenter node service_id }
+    fields [quorate_api::api::register::NewCheck] { check_id definition interval kind modify_index name node notes output
+        service_id status timeout }
+    members [quorate_api::api::register::NewCheck] { own_id own_kind }
+    fields [quorate_api::api::register::NewNode] { address datacenter id meta modify_index node tagged_addresses }
+    fields [quorate_api::api::register::NewService] { address enable_tag_override id kind meta modify_index port service
+        tagged_addresses tags weights }
+    members [quorate_api::api::register::NewService] { take_mesh }
+    fields [quorate_api::api::register::Registration] { address check checks datacenter id node node_meta service
+        skip_node_update tagged_addresses }
+    members [quorate_api::api::register::Registration] { into_parts }
+    items [quorate_api::api::register::Status] { Critical Passing Warning }
+    items [quorate_api::api::session, quorate_client::api::session, quorate::api::session, quorate::client::api::session]
+        { Behavior Created NewSession SERF_HEALTH ServiceCheck Session }
+    items [quorate_api::api::session::Behavior] { Delete Release }
+    fields [quorate_api::api::session::Created] { id }
+    fields [quorate_api::api::session::NewSession] { behavior checks exact lock_delay name node node_checks service_checks
+        ttl }
+    members [quorate_api::api::session::NewSession] { bound_to parsed_ttl }
+    fields [quorate_api::api::session::ServiceCheck] { id namespace }
+    fields [quorate_api::api::session::Session] { behavior create_index exact id lock_delay modify_index name node
+        node_checks service_checks ttl }
+    items [quorate_api::api::sidecar, quorate_client::api::sidecar, quorate::api::sidecar, quorate::client::api::sidecar]
+        { LOOPBACK PROXY Registration SUFFIX Upstream host_and_port whole }
+    fields [quorate_api::api::sidecar::Registration] { service sidecar }
+    members [quorate_api::api::sidecar::Registration] { definitions read }
+    fields [quorate_api::api::sidecar::Upstream] { config datacenter destination_name destination_type local_bind_address
+        local_bind_port local_bind_socket_mode local_bind_socket_path }
+    members [quorate_api::api::sidecar::Upstream] { local_address local_host }
+    items [quorate_api::api::summary, quorate_client::api::summary, quorate::api::summary, quorate::client::api::summary]
+        { Failing Health Key List Lock Moment Node Overview Service Session Version }
+    fields [quorate_api::api::summary::Failing] { check_id modify_index name node output service_id service_name status }
+    fields [quorate_api::api::summary::Health] { critical passing warning }
+    fields [quorate_api::api::summary::Key] { folder key modify_index session size }
+    fields [quorate_api::api::summary::Lock] { fence holder key queue waiting }
+    fields [quorate_api::api::summary::Moment] { index reads time writes }
+    fields [quorate_api::api::summary::Node] { address instances node status }
+    fields [quorate_api::api::summary::Overview] { checks failing instances keys locks nodes services sessions waiting }
+    fields [quorate_api::api::summary::Service] { instances name status tags }
+    fields [quorate_api::api::summary::Session] { holds lease_ms locks session }
+    fields [quorate_api::api::summary::Version] { exists index modify_index session size }
+    items [quorate_api::api::time, quorate_client::api::time, quorate::api::time, quorate::client::api::time] { date
+        unix_millis }
+    items [quorate_api::api::txn, quorate_client::api::txn, quorate::api::txn, quorate::client::api::txn] { CheckOperation
+        KvOperation NodeOperation Operation ServiceOperation SessionOperation TxnAnswer TxnError TxnResult }
+    fields [quorate_api::api::txn::CheckOperation] { check verb }
+    fields [quorate_api::api::txn::KvOperation] { flags index key session value verb }
+    fields [quorate_api::api::txn::NodeOperation] { node verb }
+    items [quorate_api::api::txn::Operation] { Check Kv Node Service Session }
+    fields [quorate_api::api::txn::ServiceOperation] { node service verb }
+    fields [quorate_api::api::txn::SessionOperation] { id verb }
+    fields [quorate_api::api::txn::TxnAnswer] { errors filtered results }
+    fields [quorate_api::api::txn::TxnError] { op_index what }
+    items [quorate_api::api::txn::TxnResult] { Check Kv Node Service }
+    items [quorate_api::filter, quorate::filter] { Error Filter Selected implement paths }
+    items [quorate_api::filter::implement, quorate::filter::implement] { Match Mistake Test Word inside }
+    fields [quorate_api::filter::implement::Match] { negated path relation value }
+    members [quorate_api::filter::implement::Match] { no_field }
+    fields [quorate_api::filter::implement::Mistake] { at said }
+    members [quorate_api::filter::implement::Mistake] { shown }
+    fields [quorate_api::filter::implement::Word] { at text }
+    items [quorate_api::hcl, quorate::hcl] { Entry Node check_encoding document group is_json lenient parse }
+    items [quorate_api::hcl::Node] { List Object Scalar }
+    members [quorate_api::hcl::Node] { combine elements entries scalar to_value }
+    items [quorate_api::limits] { BOOKMARK_INTERVAL DEFAULT_QUERY_TIME FARTHEST FILES_KEPT FILTER_DEPTH FILTER_PATTERN
+        FILTER_PATTERNS FILTER_TEXT KIB LAST_CONTACT_THRESHOLD LEAF_LIFE LEAF_LIVES LEAST_HEIGHT LEAST_MOVE MAX_ENTRY
+        MAX_INTENTION_DESCRIPTION MAX_QUERY_TIME MAX_ROOT_LIFE MAX_TRAILING_LOGS MAX_VALUE_CEILING MIB ROOT_LIFE
+        SIDECAR_CHECK_INTERVAL SIDECAR_PORTS STABILIZATION_TIME WAIT_JITTER_FRACTION WORST_ESTIMATE }
+    items [quorate_api::pattern] { compile }
+    items [quorate_api::text] { decode strict_json }
 }

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::Command;
 
-use super::support::{Agent, free_port, program, request, wait_until};
+use super::{Agent, free_port, program, request, wait_until};
 
 /// Servers that know each other's addresses. Each has its own data directory.
 pub struct Cluster {

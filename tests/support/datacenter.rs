@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use super::support::{Agent, HANG, Response, free_port, program, request, stderr, stdout};
+use super::{Agent, HANG, Response, free_port, program, request, stderr, stdout};
 
 /// The secret of the first management token.
 pub const ROOT: &str = "10000000-0000-4000-8000-000000000001";

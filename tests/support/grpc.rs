@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
-use crate::support::HANG;
+use super::HANG;
 
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;

@@ -3,7 +3,12 @@
 //! Nothing here checks how long something takes. Waits have a limit only so that a test that hangs fails.
 
 #![allow(dead_code, reason = "each test binary uses its own part")]
-#![allow(clippy::disallowed_methods, reason = "tests drive real processes from outside")]
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "tests drive real processes from outside")]
+
+pub mod cluster;
+pub mod datacenter;
+pub mod grpc;
+pub mod witness;
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, ErrorKind, Write};
@@ -50,6 +55,18 @@ pub fn free_port() -> u16 {
             return port;
         }
     }
+}
+
+/// The flags of a node inside the test's process, whose ports the system chooses.
+pub fn dev_flags() -> quorate::config::Flags {
+    let ports = [
+        ("-http-port", "ports.http", 0),
+        ("-server-port", "ports.server", -1),
+        ("-dns-port", "ports.dns", -1),
+        ("-serf-lan-port", "ports.serf_lan", 0),
+    ];
+    let scalars = ports.map(|(flag, key, port)| quorate::config::FlagValue { flag, key, value: port.into() }).into();
+    quorate::config::Flags { dev: true, scalars, ..Default::default() }
 }
 
 /// Waits until `ready` returns true.

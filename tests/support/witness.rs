@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use super::support::{Connection, Response, wait_until};
+use super::{Connection, Response, wait_until};
 
 /// The prefix of all keys.
 const FOLDER: &str = "/v1/kv/witness/";

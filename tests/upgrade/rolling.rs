@@ -2,22 +2,18 @@
 
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "tests drive real processes from outside")]
 
-#[path = "../support/cluster.rs"]
-mod cluster;
 #[path = "../support/mod.rs"]
 mod support;
-#[path = "../support/witness.rs"]
-mod witness;
 
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use cluster::Cluster;
 use quorate::state::STATE_FORMAT;
 use serde_json::Value;
+use support::cluster::Cluster;
+use support::witness::Witness;
 use support::{Agent, free_port, program, request, stderr, wait_until};
-use witness::Witness;
 
 const FLAGS: &[&str] = &[
     "-encrypt=AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=",

@@ -2,11 +2,15 @@
 //!
 //! Nothing here does I/O. An edit rebuilds every crate, so code that has one user belongs to that user.
 
+#[doc(hidden)]
+pub mod backoff;
 pub mod codec;
 pub mod coordinate;
 pub mod error;
 pub mod identity;
 pub mod limits;
+#[doc(hidden)]
+pub mod lru;
 pub mod meter;
 pub mod seats;
 pub mod secret;

@@ -13,6 +13,6 @@ pub mod storage;
 pub mod store;
 
 use quorate_api::api;
-use quorate_base::{codec, coordinate, error, identity, meter, seats, secret, sync};
+use quorate_base::{backoff, codec, coordinate, error, identity, lru, meter, seats, secret, sync};
 use quorate_state::{acl, archive, state};
 use quorate_world::{tls, world};

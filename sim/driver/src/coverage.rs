@@ -19,7 +19,7 @@ const SEEDS: u64 = 500;
 /// With this variable, the driver is cargo's wrapper around rustc.
 pub const WRAPPER: &str = "SIM_COVERAGE_WRAPPER";
 /// The crates that count their lines. The engine is among them because it links the code that writes the counts.
-const COUNTED: [&str; 4] = ["quorate", "quorate_cluster", "quorate_state", "quorate_sim_turmoil"];
+const COUNTED: [&str; 5] = ["quorate_agent", "quorate_node", "quorate_cluster", "quorate_state", "quorate_sim_turmoil"];
 
 /// Runs rustc for cargo. Flags for all crates would build the libraries a second time, and slow them down.
 ///

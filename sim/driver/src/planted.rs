@@ -29,7 +29,16 @@ pub const SWITCH: &str = "SIM_PLANTED";
 /// How the copy gets the switch. It is a module of the lowest crate, and `crate::planted` in all others.
 const MODULE: &str = "#[path = \"../../../sim/planted/switch.rs\"]\npub mod planted;\n";
 const IMPORT: &str = "pub use quorate_base::planted;\n";
-const CRATES: [&str; 6] = ["crates/world", "crates/api", "crates/client", "crates/state", "crates/cluster", "."];
+const CRATES: [&str; 8] = [
+    "crates/world",
+    "crates/api",
+    "crates/client",
+    "crates/state",
+    "crates/cluster",
+    "crates/agent",
+    "crates/node",
+    ".",
+];
 
 /// One bug.
 pub struct Bug {

@@ -4,9 +4,9 @@ use std::fmt::{self, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use crate::cli::version::VERSION;
-use crate::config::Config;
-use crate::node::Node;
 use crate::world::World;
+use quorate_agent::config::Config;
+use quorate_node::node::Node;
 
 /// The banner in Consul's form. Names are aligned at the colon.
 pub fn banner(config: &Config, node: &Node, world: &World) -> String {

@@ -7,9 +7,9 @@ use clap::{Arg, ArgAction, ArgMatches, Command, FromArgMatches};
 use serde_json::{Map, Value};
 
 use crate::cli::argv::go_bool;
-use crate::config::keys::{self, Kind};
-use crate::config::raw::Format;
-use crate::config::{FlagValue, Flags};
+use quorate_agent::config::keys::{self, Kind};
+use quorate_agent::config::raw::Format;
+use quorate_agent::config::{FlagValue, Flags};
 
 #[derive(Debug, Clone)]
 pub struct AgentFlags(pub Flags);

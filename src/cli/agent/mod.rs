@@ -16,14 +16,14 @@ use clap::Args;
 use tracing::{error, info, warn};
 
 use super::context::Context;
-use crate::config::{Config, Flags};
 use crate::error::Error;
 use crate::limits;
-use crate::node::{self, Ask, Event, Node};
-use crate::telemetry::log::{self, Logs};
 use crate::world::World;
 use crate::world::real::process::{discard_unused_signals, notify_ready, own_pid, raise_open_files, reap_orphans};
 use crate::world::real::{Signal, Signals};
+use quorate_agent::config::{Config, Flags};
+use quorate_agent::telemetry::log::{self, Logs};
+use quorate_node::node::{self, Ask, Event, Node};
 
 /// Runs a server, or the agent of a host
 ///

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
 
-use crate::config::LogTargets;
 use crate::limits;
-use crate::telemetry::file::{Kind, LogFile};
 use crate::world::World;
 use crate::world::real::process::Syslog;
+use quorate_agent::config::LogTargets;
+use quorate_agent::telemetry::file::{Kind, LogFile};
 
 #[derive(Clone)]
 pub struct Outputs {

@@ -13,9 +13,9 @@ use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 use crate::limits;
 use crate::proxy::{self, Source};
-use crate::telemetry::log;
 use crate::world::Pool;
 use crate::world::real::process::raise_open_files;
+use quorate_agent::telemetry::log;
 
 /// Runs a TCP proxy with mutual TLS
 ///

@@ -10,9 +10,9 @@ use uuid::Uuid;
 use crate::api::duration::GoDuration;
 use crate::cli::context::Context;
 use crate::cli::table::columns;
-use crate::node::Offline;
 use crate::world::real::owner::other_owner;
 use crate::world::real::process::create_private_files;
+use quorate_node::node::Offline;
 
 /// Recovers a cluster that has lost most of its servers
 #[derive(Args)]

@@ -18,9 +18,9 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
 use super::context::Context;
 use crate::archive::Purpose;
-use crate::backup::{Decoder, Reader};
 use crate::import::Decoded;
 use crate::limits;
+use quorate_agent::backup::{Decoder, Reader};
 
 /// Between two pictures of the spinner.
 const TICK: Duration = Duration::from_millis(100);

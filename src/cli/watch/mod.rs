@@ -1,7 +1,7 @@
 //! `quorate watch`: prints data, or runs a handler each time the data changes. The type `events` is an addition to
 //! Consul.
 //!
-//! [`watches`](crate::agent::watches) turns the flags into a query. [`poll`] and [`events`] read the results, and [`handler`]
+//! [`watches`](quorate_agent::agent::watches) turns the flags into a query. [`poll`] and [`events`] read the results, and [`handler`]
 //! receives them.
 
 mod events;
@@ -18,9 +18,9 @@ use clap::{ArgAction, Args};
 use super::argv::go_bool;
 use super::context::Context;
 use super::http_flags::HttpFlags;
-use crate::agent::watches::plan::{FLAG, Kind, Plan, Target};
 use crate::world::real::shell::{SHELL, SHELL_VARIABLE};
 use handler::{Handler, Post, Script};
+use quorate_agent::agent::watches::plan::{FLAG, Kind, Plan, Target};
 
 /// Prints data, or runs a command each time the data changes
 ///

@@ -7,11 +7,11 @@ use serde_json::Value;
 use serde_json::ser::{PrettyFormatter, Serializer};
 
 use super::handler::Handler;
-use crate::agent::watches::plan::Question;
-use crate::agent::watches::query::Query;
 use crate::cli::context::Context;
 use crate::client::http::Http;
 use crate::client::kv::ReadOptions;
+use quorate_agent::agent::watches::plan::Question;
+use quorate_agent::agent::watches::query::Query;
 
 /// Runs until the handler fails. Without a handler, it ends after the first result.
 pub async fn run(

@@ -7,6 +7,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use super::{Inner, Life, Member, distance};
+use crate::backoff::Backoff;
 use crate::limits;
 
 /// Receives datagrams and passes them to the protocol.
@@ -71,11 +72,11 @@ pub(super) async fn keep_time(inner: Arc<Inner>) {
 /// contained, and two halves of a cluster find each other again after a partition.
 /// This begins soon after the start, because datagrams take long to name all nodes when many start together.
 pub(super) async fn mend(inner: Arc<Inner>) {
-    let mut period = limits::FIRST_EXCHANGE;
+    let mut backoff = Backoff::new(limits::FIRST_EXCHANGE, limits::EXCHANGE_PERIOD);
     loop {
+        let period = backoff.advance();
         let jitter = Duration::from_nanos(inner.world.entropy.below(period.as_nanos() as u64 / 2));
         inner.world.sleep(period - jitter).await;
-        period = (period * 2).min(limits::EXCHANGE_PERIOD);
         let (own, members) = (inner.id(), inner.members.borrow().clone());
         for life in [Life::Alive, Life::Failed] {
             let others: Vec<&Member> = members.iter().filter(|one| one.life == life && one.id != own).collect();

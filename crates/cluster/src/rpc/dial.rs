@@ -9,6 +9,7 @@ use uuid::Uuid;
 use super::error::RpcError;
 use super::handshake::{Hello, Lane, greet};
 use super::{Identity, hold};
+use crate::backoff::Backoff;
 use crate::limits;
 use crate::world::{BoxStream, Instant, World};
 
@@ -18,25 +19,31 @@ pub(super) struct Dialer {
     pub(super) identity: Identity,
     pub(super) peer: SocketAddr,
     target: Option<Uuid>,
-    backoff: Mutex<Backoff>,
+    failures: Mutex<Failures>,
 }
 
-#[derive(Default)]
-struct Backoff {
-    failures: u32,
+struct Failures {
+    backoff: Backoff,
     /// The end of the pause, and the error for all attempts until then.
     pause: Option<(Instant, RpcError)>,
     failed: Option<Instant>,
 }
 
+impl Default for Failures {
+    fn default() -> Failures {
+        let backoff = Backoff::new(limits::RPC_BACKOFF_FIRST, limits::RPC_BACKOFF_CAP);
+        Failures { backoff, pause: None, failed: None }
+    }
+}
+
 impl Dialer {
     pub(super) fn new(world: World, identity: Identity, peer: SocketAddr, target: Option<Uuid>) -> Self {
-        Dialer { world, identity, peer, target, backoff: Mutex::default() }
+        Dialer { world, identity, peer, target, failures: Mutex::default() }
     }
 
     /// Returns the last error if the pause after it is not over.
     pub(super) fn gate(&self) -> Result<(), RpcError> {
-        match &hold(&self.backoff).pause {
+        match &hold(&self.failures).pause {
             Some((until, error)) if self.world.clock.now() < *until => Err(error.clone()),
             _ => Ok(()),
         }
@@ -44,7 +51,7 @@ impl Dialer {
 
     /// When the last attempt to connect failed. `None` if it succeeded, or if there was none.
     pub(super) fn last_failure(&self) -> Option<Instant> {
-        hold(&self.backoff).failed
+        hold(&self.failures).failed
     }
 
     /// Connects and does the handshake, within [`limits::RPC_CONNECT`].
@@ -59,7 +66,7 @@ impl Dialer {
         let late = || Err(self.not_sent(format!("no connection within {:?}", limits::RPC_CONNECT)));
         let connected = connected.await.unwrap_or_else(late);
         match &connected {
-            Ok(_) => *hold(&self.backoff) = Backoff::default(),
+            Ok(_) => *hold(&self.failures) = Failures::default(),
             Err(error) => self.failed(error.clone()),
         }
         connected
@@ -73,14 +80,12 @@ impl Dialer {
     /// Begins a pause, twice as long as the last one. It is shortened by a random part of up to a half, so that nodes
     /// do not all return at once.
     pub(super) fn failed(&self, error: RpcError) {
-        let mut backoff = hold(&self.backoff);
-        let pause =
-            limits::RPC_BACKOFF_FIRST.saturating_mul(1 << backoff.failures.min(16)).min(limits::RPC_BACKOFF_CAP);
+        let mut failures = hold(&self.failures);
+        let pause = failures.backoff.advance();
         let jitter = self.world.entropy.below(pause.as_nanos() as u64 / 2);
-        backoff.failures = backoff.failures.saturating_add(1);
         let now = self.world.clock.now();
-        backoff.pause = Some((now + pause - Duration::from_nanos(jitter), error));
-        backoff.failed = Some(now);
+        failures.pause = Some((now + pause - Duration::from_nanos(jitter), error));
+        failures.failed = Some(now);
     }
 
     pub(super) fn not_sent(&self, reason: String) -> RpcError {

@@ -8,22 +8,21 @@ const AREAS: &[(&str, &[&str])] = &[
     ("raft", &["crates/cluster/src/raft"]),
     ("leader", &["crates/cluster/src/leader"]),
     ("gossip", &["crates/cluster/src/gossip"]),
-    ("forwarding", &["src/forward"]),
+    ("forwarding", &["crates/agent/src/forward"]),
     (
         "anti-entropy",
         &[
-            "src/agent/calls.rs",
-            "src/agent/cluster.rs",
-            "src/agent/distant.rs",
-            "src/agent/http_fallback.rs",
-            "src/agent/local/unsent.rs",
-            "src/agent/place.rs",
-            "src/agent/refusals.rs",
-            "src/agent/resync.rs",
-            "src/agent/servers.rs",
-            "src/agent/sync_service.rs",
-            "src/agent/tell.rs",
-            "src/node/anti_entropy.rs",
+            "crates/agent/src/agent/calls.rs",
+            "crates/agent/src/agent/cluster.rs",
+            "crates/agent/src/agent/distant.rs",
+            "crates/agent/src/agent/http_fallback.rs",
+            "crates/agent/src/agent/local/unsent.rs",
+            "crates/agent/src/agent/place.rs",
+            "crates/agent/src/agent/refusals.rs",
+            "crates/agent/src/agent/resync.rs",
+            "crates/agent/src/agent/servers.rs",
+            "crates/agent/src/agent/sync_service.rs",
+            "crates/agent/src/agent/tell.rs",
         ],
     ),
     ("store", &["crates/cluster/src/store"]),
@@ -32,10 +31,8 @@ const AREAS: &[(&str, &[&str])] = &[
         &[
             "crates/state/src/acl",
             "crates/state/src/state/acl.rs",
-            "src/http/authorize.rs",
-            "src/http/enforcement.rs",
-            "src/http/remote_rights.rs",
-            "src/http/token_cache.rs",
+            "crates/node/src/http/authorize.rs",
+            "crates/agent/src/context",
         ],
     ),
 ];
@@ -118,7 +115,12 @@ mod tests {
         let report = lines(lcov, Path::new("/t"));
         let rows: Vec<String> =
             report.lines().map(|row| row.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
-        for row in ["src/forward/a.rs: 2-4, 9", "forwarding 2 5 40.0 %", "anti-entropy 1 1 100.0 %", "all 3 6 50.0 %"] {
+        for row in [
+            "crates/agent/src/forward/a.rs: 2-4, 9",
+            "forwarding 2 5 40.0 %",
+            "anti-entropy 1 1 100.0 %",
+            "all 3 6 50.0 %",
+        ] {
             assert!(rows.contains(&row.to_owned()), "{row}: {report}");
         }
         assert!(!report.contains("b.rs") && !report.contains("tell.rs"), "{report}");

@@ -1,0 +1,788 @@
+//! The services and checks of this node, with their definitions and results.
+//!
+//! [`Local`] is a value without a clock, a disk or a network. Its caller tells it what happens and when. It answers
+//! which checks to run ([`Local::due`]) and what to send to the cluster ([`Local::unsent`]).
+//!
+//! As in the catalog, ids that differ only in case are the same.
+
+mod kept;
+mod sidecars;
+mod tokens;
+mod unsent;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use twox_hash::XxHash3_128;
+
+use super::judge::{self, Judge};
+use super::probe::{Found, Probe};
+use super::taken;
+use super::work::Work;
+use crate::api::definition::{CheckDefinition, ServiceDefinition};
+use crate::config::CheckRules;
+use crate::limits;
+use crate::state::catalog::{Check, Service, Status};
+use crate::world::Instant;
+pub(super) use tokens::Credential;
+use unsent::Unsent;
+
+/// The id of the check that a node has during its maintenance.
+pub const NODE_MAINTENANCE: &str = "_node_maintenance";
+/// The beginning of the id of the check that a service has during its maintenance.
+pub const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
+
+/// Why a request was refused. Then nothing has changed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Refused {
+    /// The request is wrong and can never succeed.
+    Invalid(String),
+    /// This agent has no such service or check.
+    Missing(String),
+    /// The configuration of the agent or the kind of the check does not allow it.
+    Denied(String),
+}
+
+type Result<T, E = Refused> = std::result::Result<T, E>;
+
+/// Who defined something.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Source {
+    /// A program, by HTTP. The agent stores the definition.
+    Program,
+    /// The configuration. A reload replaces the definition.
+    Configuration,
+}
+
+/// The id of a service or a check, in lower case.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Item {
+    Node,
+    Service(String),
+    Check(String),
+}
+
+/// A definition as it is stored.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum Kept {
+    /// A service, without its checks.
+    Service(Box<ServiceDefinition>),
+    Check(Box<CheckDefinition>),
+}
+
+impl Kept {
+    /// The id of the service or check.
+    pub fn item(&self) -> Item {
+        match self {
+            Kept::Service(service) => Item::Service(service.own_id().to_ascii_lowercase()),
+            Kept::Check(check) => Item::Check(own_id(check)),
+        }
+    }
+}
+
+/// A service of this node.
+#[derive(Debug, Clone, PartialEq)]
+pub struct OwnService {
+    /// The service, as it should be in the catalog.
+    pub service: Service,
+    /// Its definition, without its checks.
+    pub definition: ServiceDefinition,
+    pub source: Source,
+}
+
+/// A check of this node.
+#[derive(Debug, Clone, PartialEq)]
+pub struct OwnCheck {
+    /// The check, as it should be in the catalog.
+    pub check: Check,
+    pub definition: CheckDefinition,
+    pub source: Source,
+    work: Work,
+    judge: Judge,
+    /// When the check is due next.
+    next: Option<Instant>,
+    /// Identifies this definition, so that results of an older one are ignored.
+    run: u64,
+    /// Since when the check has been critical.
+    critical: Option<Instant>,
+    /// The times when its status changed, newest last.
+    turns: VecDeque<Instant>,
+    /// The number of its last change that had to be synced at once.
+    pub(super) last_change: u64,
+}
+
+/// A check that is due.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Due {
+    /// The check's id in lower case.
+    pub id: String,
+    /// The number to return with the result.
+    pub run: u64,
+    pub what: What,
+}
+
+/// What the agent does for a check that is due.
+#[derive(Debug, Clone, PartialEq)]
+pub enum What {
+    /// Run a probe.
+    Probe(Probe),
+    /// Read the checks of another node, or of a service on it, from the catalog.
+    Follow {
+        node: String,
+        /// The id of the service. `None` for the checks of the node itself.
+        service: Option<String>,
+    },
+}
+
+/// The services and checks of this node.
+#[derive(Debug, Clone)]
+pub struct Local {
+    /// This node's name.
+    node: String,
+    rules: CheckRules,
+    sidecar_ports: std::ops::RangeInclusive<u16>,
+    services: BTreeMap<String, OwnService>,
+    checks: BTreeMap<String, OwnCheck>,
+    /// The checks by the time when they are due.
+    schedule: BTreeSet<(Instant, String)>,
+    /// The checks by their service. The checks of the node have an empty text there.
+    of_service: BTreeSet<(String, String)>,
+    /// The alias checks that follow other checks on this node.
+    followers: BTreeSet<String>,
+    /// What to send to the cluster, and when.
+    unsent: Unsent,
+    /// The credentials of removed items, until the catalog has taken the removal.
+    removed: BTreeMap<Item, Credential>,
+    /// The changed definitions that are not stored yet, each with the number of its change.
+    unkept: BTreeMap<Item, u64>,
+    /// The number of changes to store so far.
+    writes: u64,
+    /// The number of changes so far.
+    changes: u64,
+}
+
+impl Local {
+    /// Creates an empty value for the node with this name.
+    pub fn new(node: String, rules: CheckRules) -> Local {
+        Local {
+            node,
+            rules,
+            sidecar_ports: limits::SIDECAR_PORTS,
+            services: BTreeMap::new(),
+            checks: BTreeMap::new(),
+            schedule: BTreeSet::new(),
+            of_service: BTreeSet::new(),
+            followers: BTreeSet::new(),
+            unsent: Unsent::default(),
+            removed: BTreeMap::new(),
+            unkept: BTreeMap::new(),
+            writes: 0,
+            changes: 0,
+        }
+    }
+
+    /// What the agent's configuration allows.
+    pub fn rules(&self) -> &CheckRules {
+        &self.rules
+    }
+
+    /// All services, by id.
+    pub fn services(&self) -> impl Iterator<Item = &OwnService> {
+        self.services.values()
+    }
+
+    pub fn service(&self, id: &str) -> Option<&OwnService> {
+        self.services.get(&id.to_ascii_lowercase())
+    }
+
+    /// All checks, by id.
+    pub fn checks(&self) -> impl Iterator<Item = &OwnCheck> {
+        self.checks.values()
+    }
+
+    pub fn check(&self, id: &str) -> Option<&OwnCheck> {
+        self.checks.get(&id.to_ascii_lowercase())
+    }
+
+    /// The number of changes so far. To wait for a change, wait for its number.
+    pub fn changes(&self) -> u64 {
+        self.changes
+    }
+
+    /// The checks that decide the status of a service: its own, and those of the node.
+    pub fn checks_of(&self, service: &str) -> impl Iterator<Item = &Check> {
+        self.ids_under("").into_iter().chain(self.ids_under(service)).map(|id| &self.checks[&id].check)
+    }
+
+    /// Registers a service with its checks, or nothing if one is wrong. Replaces a service with the same id. With
+    /// `replace_checks`, the old checks are removed, otherwise they stay. A check that is registered again keeps its
+    /// status.
+    pub fn register(
+        &mut self,
+        mut definition: ServiceDefinition,
+        source: Source,
+        replace_checks: bool,
+        now: Instant,
+    ) -> Result<()> {
+        self.assign_port(&mut definition)?;
+        let checks = take_checks(&mut definition);
+        let service = taken::service(&definition).map_err(Refused::Invalid)?;
+        let id = service.id.to_ascii_lowercase();
+        let checks = checks.into_iter().map(|check| self.prepare(check, source, Some(&service)));
+        let checks = checks.collect::<Result<Vec<_>>>()?;
+        let new = [Item::Service(id.clone())].into_iter().chain(checks.iter().map(|(id, _)| Item::Check(id.clone())));
+        self.make_room(new)?;
+
+        if replace_checks {
+            let gone = self.ids_under(&id).into_iter().filter(|id| !checks.iter().any(|(new, _)| new == id));
+            gone.for_each(|id| self.drop_check(&id, now));
+        }
+        if self.services.get(&id).is_none_or(|old| old.service != service || old.definition.token != definition.token) {
+            self.tell(Item::Service(id.clone()), now);
+        }
+        // The checks that stay must have the service's new name and tags.
+        for check in self.ids_under(&id) {
+            let own = self.checks.get_mut(&check).expect("it was found a moment ago");
+            if (&own.check.service_name, &own.check.service_tags) != (&service.name, &service.tags) {
+                (own.check.service_name, own.check.service_tags) = (service.name.clone(), service.tags.clone());
+                self.tell(Item::Check(check), now);
+            }
+        }
+        let own = OwnService { service, definition, source };
+        if self.services.get(&id).is_none_or(|old| (&old.definition, old.source) != (&own.definition, source)) {
+            self.keep(Item::Service(id.clone()));
+        }
+        self.services.insert(id, own);
+        checks.into_iter().for_each(|(id, own)| self.put_check(id, own, now));
+        self.follow(now);
+        Ok(())
+    }
+
+    /// Registers a check of the node, or of a service on this node.
+    pub fn register_check(&mut self, definition: CheckDefinition, source: Source, now: Instant) -> Result<()> {
+        if definition.name.is_empty() && (source == Source::Program || definition.id.is_empty()) {
+            return Err(Refused::Invalid("a check needs a Name".into()));
+        }
+        let service = match definition.service_id.as_str() {
+            "" => None,
+            id => Some(self.service(id).ok_or_else(|| unknown("service", id))?.service.clone()),
+        };
+        let (id, mut own) = self.prepare(definition, source, service.as_ref())?;
+        if own.work != Work::Nothing {
+            // As in Consul: a missing time is zero here, but empty in a check that is registered with its service.
+            let times = [&mut own.check.interval, &mut own.check.timeout];
+            times.into_iter().filter(|time| time.is_empty()).for_each(|time| "0s".clone_into(time));
+        }
+        self.make_room([Item::Check(id.clone())])?;
+        self.put_check(id, own, now);
+        self.follow(now);
+        Ok(())
+    }
+
+    /// Removes a service with its checks and its sidecar.
+    pub fn deregister(&mut self, id: &str, now: Instant) -> Result<()> {
+        let key = id.to_ascii_lowercase();
+        let own = self.services.remove(&key).ok_or_else(|| unknown("service", id))?;
+        self.removed.insert(Item::Service(key.clone()), Credential::new(&own.definition.token, own.source));
+        self.keep(Item::Service(key.clone()));
+        // The cluster removes the checks together with their service.
+        for check in self.ids_under(&key) {
+            self.forget_check(&check);
+            self.unsent.remove(&Item::Check(check));
+        }
+        self.tell(Item::Service(key), now);
+        self.follow(now);
+        self.sidecar_of(id).map_or(Ok(()), |sidecar| self.deregister(&sidecar, now))
+    }
+
+    pub fn deregister_check(&mut self, id: &str, now: Instant) -> Result<()> {
+        let key = id.to_ascii_lowercase();
+        if !self.checks.contains_key(&key) {
+            return Err(unknown("check", id));
+        }
+        self.drop_check(&key, now);
+        self.follow(now);
+        Ok(())
+    }
+
+    /// Takes the report of a program about its check.
+    pub fn report(&mut self, id: &str, status: Status, output: &str, now: Instant) -> Result<()> {
+        let key = id.to_ascii_lowercase();
+        let own = self.checks.get(&key).ok_or_else(|| unknown("check", id))?;
+        let Work::Report { within } = own.work else {
+            let text = format!("check {id:?} has no TTL: the agent itself finds out its status");
+            return Err(Refused::Denied(text));
+        };
+        let most = match own.definition.output_max_size {
+            0 => self.rules.output,
+            most => self.rules.output.min(most as usize),
+        };
+        let output = judge::beginning(output, most);
+        self.plan(&key, Some(now + within));
+        self.stand(&key, status, output, now);
+        self.follow(now);
+        Ok(())
+    }
+
+    /// Starts maintenance of the node or of a service, or ends it if `reason` is `None`. During maintenance, another
+    /// reason changes nothing.
+    pub fn maintain(&mut self, service: Option<&str>, reason: Option<&str>, now: Instant) -> Result<()> {
+        self.maintain_with(service, reason, String::new(), now)
+    }
+
+    /// Like [`Local::maintain`], with the token that syncs the check.
+    pub(super) fn maintain_with(
+        &mut self,
+        service: Option<&str>,
+        reason: Option<&str>,
+        token: String,
+        now: Instant,
+    ) -> Result<()> {
+        let service = match service {
+            None => None,
+            Some(id) => Some(self.service(id).ok_or_else(|| unknown("service", id))?.service.id.clone()),
+        };
+        let (id, name, what) = match &service {
+            None => (NODE_MAINTENANCE.into(), "Node Maintenance Mode", "node"),
+            Some(id) => (format!("{SERVICE_MAINTENANCE}{id}"), "Service Maintenance Mode", "service"),
+        };
+        match (self.check(&id).is_some(), reason) {
+            (true, Some(_)) | (false, None) => Ok(()),
+            (true, None) => self.deregister_check(&id, now),
+            (false, Some(reason)) => {
+                let notes = match reason {
+                    "" => format!("This {what} is in maintenance. There is no reason given."),
+                    reason => reason.into(),
+                };
+                let service_id = service.unwrap_or_default();
+                let definition =
+                    CheckDefinition { id, name: name.into(), notes, service_id, token, ..CheckDefinition::default() };
+                self.register_check(definition, Source::Program, now)
+            }
+        }
+    }
+
+    /// Replaces all definitions of the configuration. What has not changed keeps running undisturbed.
+    pub fn reload(
+        &mut self,
+        rules: CheckRules,
+        mut services: Vec<ServiceDefinition>,
+        checks: Vec<CheckDefinition>,
+        now: Instant,
+    ) -> Result<()> {
+        // All changes or none: a mistake in one definition must not leave half of the others.
+        let mut new = Local { rules, ..self.clone() };
+        let defined: BTreeSet<String> = services.iter().map(|service| service.own_id().to_ascii_lowercase()).collect();
+        let gone =
+            new.services.iter().filter(|(id, own)| own.source == Source::Configuration && !defined.contains(*id));
+        let gone: Vec<String> = gone.map(|(id, _)| id.clone()).collect();
+        // A sidecar comes before its service.
+        gone.iter().rev().try_for_each(|id| new.deregister(id, now))?;
+        services.sort_by_key(sidecars::needs_port);
+        let named: BTreeSet<String> = services.iter().flat_map(check_ids).chain(checks.iter().map(own_id)).collect();
+        let gone = new.checks.iter().filter(|(id, own)| own.source == Source::Configuration && !named.contains(*id));
+        let gone: Vec<String> = gone.map(|(id, _)| id.clone()).collect();
+        gone.iter().for_each(|id| new.drop_check(id, now));
+        for service in services {
+            let id = service.own_id().to_string();
+            new.register(service, Source::Configuration, false, now)
+                .map_err(|refused| refused.about("service", &id))?;
+        }
+        for check in checks {
+            let name = check.name.clone();
+            new.register_check(check, Source::Configuration, now).map_err(|refused| refused.about("check", &name))?;
+        }
+        *self = new;
+        Ok(())
+    }
+
+    /// When the next check is due.
+    pub fn next_due(&self) -> Option<Instant> {
+        self.schedule.first().map(|(at, _)| *at)
+    }
+
+    /// Returns the checks that are due, but not more than `most`. A check whose TTL has expired becomes critical.
+    pub fn due(&mut self, now: Instant, most: usize) -> Vec<Due> {
+        let mut due = Vec::new();
+        while due.len() < most
+            && let Some((at, id)) = self.schedule.first().cloned()
+            && at <= now
+        {
+            let own = &self.checks[&id];
+            let what = match &own.work {
+                Work::Probe(probe) => What::Probe(probe.clone()),
+                Work::Follow { node, service } => {
+                    What::Follow { node: node.clone().unwrap_or_default(), service: service.clone() }
+                }
+                Work::Report { within } => {
+                    // No program could report while the agent did not run, so this time does not count.
+                    let late = now.since(at);
+                    if late > limits::LATE_MIN {
+                        let again = now + late.min(*within);
+                        self.plan(&id, Some(again));
+                    } else {
+                        let output = judge::expired(&own.check.output);
+                        self.plan(&id, None);
+                        self.stand(&id, Status::Critical, output, now);
+                    }
+                    continue;
+                }
+                Work::Nothing => {
+                    self.plan(&id, None);
+                    continue;
+                }
+            };
+            let run = own.run;
+            self.plan(&id, None);
+            due.push(Due { id, run, what });
+        }
+        self.follow(now);
+        due
+    }
+
+    /// Takes the result of a check that was due.
+    pub fn found(&mut self, id: &str, run: u64, found: Found, now: Instant) {
+        let Some(own) = self.checks.get_mut(id).filter(|own| own.run == run) else { return };
+        let interval = match &own.work {
+            Work::Probe(probe) => probe.interval,
+            _ => limits::FOLLOW_INTERVAL,
+        };
+        let status = own.judge.judge(found.status, own.check.status);
+        // Even a check that takes almost its whole interval pauses before the next run.
+        let next = point(&self.node, id, interval, now + interval / 4);
+        self.plan(id, Some(next));
+        self.stand(id, status, found.output, now);
+        self.follow(now);
+    }
+
+    /// Removes the services that have been critical for longer than their checks allow, and returns their ids.
+    pub fn reap(&mut self, now: Instant) -> Vec<String> {
+        let over = |own: &&OwnCheck| {
+            let after = own.definition.deregister_critical_service_after.to_std().unwrap_or_default();
+            let after = after.max(limits::DEREGISTER_MIN);
+            own.definition.deregister_critical_service_after.0 > 0
+                && own.critical.is_some_and(|since| now.since(since) >= after)
+        };
+        let over = self.checks.values().filter(over).map(|own| own.check.service_id.clone());
+        let over: BTreeSet<String> = over.filter(|id| !id.is_empty()).collect();
+        over.into_iter().filter(|id| self.deregister(id, now).is_ok()).collect()
+    }
+
+    /// How often a check's status has changed within [`limits::FLAPPING`].
+    pub fn turns(own: &OwnCheck, now: Instant) -> usize {
+        own.turns.iter().filter(|at| now.since(**at) <= limits::FLAPPING).count()
+    }
+
+    /// Whether a check flaps: its status has changed at least [`limits::FLAPS`] times within [`limits::FLAPPING`].
+    pub fn flaps(own: &OwnCheck, now: Instant) -> bool {
+        Local::turns(own, now) >= limits::FLAPS
+    }
+
+    /// The status and output of all checks, to store them.
+    pub fn states(&self) -> BTreeMap<String, (Status, String)> {
+        self.checks.iter().map(|(id, own)| (id.clone(), (own.check.status, own.check.output.clone()))).collect()
+    }
+
+    /// Restores the status of the checks after a restart. Programs have their whole TTL for the next report.
+    pub fn remember(&mut self, states: BTreeMap<String, (Status, String)>, now: Instant) {
+        for (id, (status, output)) in states {
+            if let Some(own) = self.checks.get_mut(&id) {
+                // A report is stored with the registration before the program gets its answer, and in the states only a
+                // moment later. So a difference means that the registration is newer.
+                let reported = own.source == Source::Program && matches!(own.work, Work::Report { .. });
+                let (status, output) = match own.check.status {
+                    newer if reported && newer != status => (newer, String::new()),
+                    _ => (status, output),
+                };
+                own.judge.known();
+                let next = match &own.work {
+                    Work::Report { within } => Some(now + *within),
+                    Work::Probe(probe) => Some(point(&self.node, &id, probe.interval, now)),
+                    Work::Follow { .. } | Work::Nothing => None,
+                };
+                if next.is_some() {
+                    self.plan(&id, next);
+                }
+                self.stand(&id, status, output, now);
+            }
+        }
+        self.checks.values_mut().for_each(|own| own.turns.clear());
+    }
+
+    /// Creates a check from its definition, and returns it with its id in lower case.
+    fn prepare(
+        &self,
+        definition: CheckDefinition,
+        source: Source,
+        service: Option<&Service>,
+    ) -> Result<(String, OwnCheck)> {
+        let maintenance = definition.id == NODE_MAINTENANCE || definition.id.starts_with(SERVICE_MAINTENANCE);
+        let work = match maintenance {
+            true => Work::Nothing,
+            false => Work::of(&definition, &self.rules).map_err(Refused::Invalid)?,
+        };
+        let (allowed, key) = match source {
+            Source::Program => (self.rules.remote_scripts, "enable_script_checks"),
+            Source::Configuration => (self.rules.local_scripts, "enable_local_script_checks"),
+        };
+        if work.runs_commands() && !allowed {
+            let text =
+                format!("this agent runs no commands for checks: set {key} to true in its configuration to allow it");
+            return Err(Refused::Denied(text));
+        }
+        let check = taken::check(&definition, &work, service).map_err(Refused::Invalid)?;
+        let judge = Judge::of(&definition);
+        let id = check.id.to_ascii_lowercase();
+        let turns = VecDeque::new();
+        Ok((
+            id,
+            OwnCheck {
+                check,
+                definition,
+                source,
+                work,
+                judge,
+                next: None,
+                run: 0,
+                critical: None,
+                turns,
+                last_change: 0,
+            },
+        ))
+    }
+
+    /// Adds a check, or replaces the one with its id. The status and output of the old check stay.
+    fn put_check(&mut self, id: String, mut own: OwnCheck, now: Instant) {
+        let old = self.checks.remove(&id);
+        if let Some(old) = &old {
+            self.unlist(&id, old);
+            (own.check.status, own.check.output) = (old.check.status, old.check.output.clone());
+            (own.critical, own.turns) = (old.critical, old.turns.clone());
+        }
+        if old.as_ref().is_none_or(|old| old.check != own.check || old.definition.token != own.definition.token) {
+            self.tell(Item::Check(id.clone()), now);
+        }
+        if old.as_ref().is_none_or(|old| (&old.definition, old.source) != (&own.definition, own.source)) {
+            self.keep(Item::Check(id.clone()));
+        }
+        if let Some(old) = old
+            && old.work == own.work
+            && old.judge.like(&own.judge)
+        {
+            // The work has not changed, so it continues as planned.
+            let OwnCheck { check, definition, source, .. } = own;
+            self.list(id, OwnCheck { check, definition, source, ..old });
+            return;
+        }
+        own.next = match &own.work {
+            Work::Report { within } => Some(now + *within),
+            // If the definition has no status, the first run comes soon.
+            Work::Probe(probe) if own.definition.status.is_empty() => {
+                Some(now + limits::FIRST_PROBE + share(&self.node, &id, limits::FIRST_PROBE.min(probe.interval)))
+            }
+            Work::Probe(probe) => Some(point(&self.node, &id, probe.interval, now)),
+            Work::Follow { .. } if !own.work.follows_on(&self.node) => Some(now),
+            Work::Follow { .. } | Work::Nothing => None,
+        };
+        self.changes += 1;
+        own.run = self.changes;
+        own.critical = own.critical.or((own.check.status == Status::Critical).then_some(now));
+        self.list(id, own);
+    }
+
+    /// Removes a check here and from the catalog.
+    fn drop_check(&mut self, id: &str, now: Instant) {
+        let item = Item::Check(id.into());
+        self.removed.insert(item.clone(), self.credential(&item));
+        self.forget_check(id);
+        self.tell(item, now);
+    }
+
+    fn forget_check(&mut self, id: &str) {
+        if let Some(own) = self.checks.remove(id) {
+            self.unlist(id, &own);
+            self.keep(Item::Check(id.into()));
+        }
+    }
+
+    /// Adds a check, also to the lists in which it belongs.
+    fn list(&mut self, id: String, mut own: OwnCheck) {
+        own.last_change = self.changes;
+        self.of_service.insert((own.check.service_id.to_ascii_lowercase(), id.clone()));
+        self.schedule.extend(own.next.map(|next| (next, id.clone())));
+        if own.work.follows_on(&self.node) {
+            self.followers.insert(id.clone());
+        }
+        self.checks.insert(id, own);
+    }
+
+    /// Removes a check from the lists.
+    fn unlist(&mut self, id: &str, own: &OwnCheck) {
+        self.of_service.remove(&(own.check.service_id.to_ascii_lowercase(), id.into()));
+        if let Some(next) = own.next {
+            self.schedule.remove(&(next, id.into()));
+        }
+        self.followers.remove(id);
+    }
+
+    /// The ids of a service's checks in lower case. An empty text means the checks of the node.
+    fn ids_under(&self, service: &str) -> Vec<String> {
+        let service = service.to_ascii_lowercase();
+        let from = (service.clone(), String::new());
+        self.of_service.range(from..).take_while(|(of, _)| *of == service).map(|(_, id)| id.clone()).collect()
+    }
+
+    /// Sets when a check is due next.
+    fn plan(&mut self, id: &str, next: Option<Instant>) {
+        let Some(own) = self.checks.get_mut(id) else { return };
+        if let Some(old) = std::mem::replace(&mut own.next, next) {
+            self.schedule.remove(&(old, id.into()));
+        }
+        if let Some(next) = next {
+            self.schedule.insert((next, id.into()));
+        }
+    }
+
+    /// Sets the status and output of a check.
+    fn stand(&mut self, id: &str, status: Status, output: String, now: Instant) {
+        let output = if self.rules.discard_output { String::new() } else { output };
+        let Some(own) = self.checks.get_mut(id) else { return };
+        let check = &mut own.check;
+        if (check.status, &check.output) == (status, &output) {
+            return;
+        }
+        let turned = check.status != status;
+        (check.status, check.output) = (status, output);
+        if turned {
+            own.critical = (status == Status::Critical).then_some(now);
+            own.turns.push_back(now);
+            if own.turns.len() > limits::STATUS_CHANGES {
+                own.turns.pop_front();
+            }
+            // Only the program knows the status of this check, and it reports it only once.
+            if matches!(own.work, Work::Report { .. }) {
+                self.keep(Item::Check(id.into()));
+            }
+        }
+        // The output of a check changes often, and does not matter to clients who look for a service.
+        let when = if turned { now } else { now + self.rules.output_interval };
+        self.tell(Item::Check(id.into()), when);
+        if let Some(own) = self.checks.get_mut(id).filter(|_| when == now) {
+            own.last_change = self.changes;
+        }
+    }
+
+    /// Updates the alias checks that follow checks on this node.
+    fn follow(&mut self, now: Instant) {
+        for id in self.followers.clone() {
+            let Work::Follow { service, .. } = &self.checks[&id].work else { continue };
+            let there = service.as_ref().is_none_or(|service| self.service(service).is_some());
+            let others =
+                self.ids_under(service.as_deref().unwrap_or_default()).into_iter().filter(|other| *other != id);
+            let mut found = judge::together(there, others.map(|other| &self.checks[&other].check));
+            if found.status != Status::Passing
+                && service.as_ref().is_some_and(|of| !self.may_quote(&self.checks[&id], of))
+            {
+                found.output = "A check of the aliased service is failing.".into();
+            }
+            self.stand(&id, found.status, found.output, now);
+        }
+    }
+
+    fn make_room(&self, new: impl IntoIterator<Item = Item>) -> Result<()> {
+        let fresh = new.into_iter().filter(|item| match item {
+            Item::Node => false,
+            Item::Service(id) => !self.services.contains_key(id),
+            Item::Check(id) => !self.checks.contains_key(id),
+        });
+        if self.services.len() + self.checks.len() + fresh.count() > limits::AGENT_ITEMS {
+            let text = format!("an agent has at most {} services and checks", limits::AGENT_ITEMS);
+            return Err(Refused::Denied(text));
+        }
+        Ok(())
+    }
+
+    /// Takes over the tags that others have changed in the catalog, if the service allows it.
+    pub fn retag(&mut self, id: &str, tags: &[String]) {
+        if let Some(own) = self.services.get_mut(id) {
+            own.service.tags = tags.to_vec();
+            for check in self.ids_under(id) {
+                if let Some(own) = self.checks.get_mut(&check) {
+                    own.check.service_tags = tags.to_vec();
+                }
+            }
+        }
+    }
+}
+
+impl Refused {
+    /// The reason as a sentence.
+    pub fn text(&self) -> &str {
+        match self {
+            Refused::Invalid(text) | Refused::Missing(text) | Refused::Denied(text) => text,
+        }
+    }
+
+    /// Adds the name of the definition.
+    fn about(self, what: &str, name: &str) -> Refused {
+        let about = |text: String| format!("{what} {name:?}: {text}");
+        match self {
+            Refused::Invalid(text) => Refused::Invalid(about(text)),
+            Refused::Missing(text) => Refused::Missing(about(text)),
+            Refused::Denied(text) => Refused::Denied(about(text)),
+        }
+    }
+}
+
+fn unknown(what: &str, id: &str) -> Refused {
+    Refused::Missing(format!("this agent has no {what} with the id {id:?}; a {what}'s name is not its id"))
+}
+
+/// Takes the checks out of a definition, and gives them their ids, and the id and the token of the service.
+pub fn take_checks(definition: &mut ServiceDefinition) -> Vec<CheckDefinition> {
+    definition.add_sidecar_checks();
+    let id = definition.own_id().to_string();
+    let one = definition.check.take().filter(|check| !check.is_empty());
+    let mut checks: Vec<CheckDefinition> = one.into_iter().chain(std::mem::take(&mut definition.checks)).collect();
+    let single = checks.len() == 1;
+    for (number, check) in (1..).zip(&mut checks) {
+        check.service_id.clone_from(&id);
+        if check.token.is_empty() {
+            check.token.clone_from(&definition.token);
+        }
+        if check.id.is_empty() {
+            check.id = if single { format!("service:{id}") } else { format!("service:{id}:{number}") };
+        }
+        if check.name.is_empty() {
+            check.name = format!("Service '{}' check", definition.name);
+        }
+    }
+    checks
+}
+
+/// The ids of the checks in a definition, in lower case.
+fn check_ids(definition: &ServiceDefinition) -> Vec<String> {
+    take_checks(&mut definition.clone()).iter().map(own_id).collect()
+}
+
+/// The id of a check, in lower case.
+pub fn own_id(check: &CheckDefinition) -> String {
+    let id = if check.id.is_empty() { &check.name } else { &check.id };
+    id.to_ascii_lowercase()
+}
+
+/// The next time for a check after `after`. Each check has its own moment in the interval, so thousands of checks are
+/// spread over it, also after a pause of all checks.
+fn point(node: &str, id: &str, interval: Duration, after: Instant) -> Instant {
+    let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
+    let (interval, own) = (nanos(interval).max(1), nanos(share(node, id, interval)));
+    let over = (after.0 % interval + interval - own % interval) % interval;
+    after + Duration::from_nanos(interval - over)
+}
+
+/// A part of a duration that differs for each check and node.
+fn share(node: &str, id: &str, time: Duration) -> Duration {
+    let hash = XxHash3_128::oneshot(format!("{node}\0{id}").as_bytes()) as u32;
+    time.mul_f64(f64::from(hash) / f64::from(u32::MAX))
+}

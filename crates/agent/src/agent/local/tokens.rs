@@ -1,0 +1,77 @@
+//! Chooses the token with which an item is synced, as Consul does.
+
+use super::{Item, Local, OwnCheck, Source};
+use crate::acl::Purpose;
+use crate::secret::Secret;
+use crate::tokens::Tokens;
+
+/// The token of a registration, and the token of the agent that counts if it has none.
+#[derive(Debug, Clone)]
+pub(in crate::agent) struct Credential {
+    token: Secret,
+    fallback: Purpose,
+}
+
+impl Credential {
+    /// For the node itself, and for deregistrations.
+    pub const AGENT: Credential = Credential { token: Secret(String::new()), fallback: Purpose::Agent };
+
+    pub(super) fn new(token: &str, source: Source) -> Credential {
+        let fallback = match source {
+            Source::Program => Purpose::Default,
+            Source::Configuration => Purpose::Registration,
+        };
+        Credential { token: Secret(token.into()), fallback }
+    }
+
+    pub fn resolve(&self, tokens: &Tokens) -> Secret {
+        if self.token.0.is_empty() { tokens.or_default(self.fallback) } else { self.token.clone() }
+    }
+
+    /// What the operator can do if the token is denied.
+    pub fn cure(&self) -> &'static str {
+        match self.fallback {
+            Purpose::Agent => {
+                "give the agent a token with the identity of its node: acl.tokens.agent, or `quorate acl set-agent-token agent`"
+            }
+            Purpose::Registration if self.token.0.is_empty() => {
+                "set `token` in the definition, or acl.tokens.config_file_service_registration, to a token with the right"
+            }
+            Purpose::Registration => "set `token` in the definition to a token with the right",
+            _ => "register it again with a token that has the right",
+        }
+    }
+}
+
+impl Local {
+    /// The credential for syncing an item as it is now.
+    pub(in crate::agent) fn credential(&self, item: &Item) -> Credential {
+        let registered = match item {
+            Item::Node => None,
+            Item::Service(id) => self.services.get(id).map(|own| Credential::new(&own.definition.token, own.source)),
+            Item::Check(id) => self.checks.get(id).map(|own| Credential::new(&own.definition.token, own.source)),
+        };
+        registered.unwrap_or(Credential::AGENT)
+    }
+
+    /// The credential that a removed item had. It may remove the item if the agent's token may not.
+    pub(in crate::agent) fn former_credential(&self, item: &Item) -> Option<Credential> {
+        self.removed.get(item).cloned()
+    }
+
+    /// Notes that the catalog has taken an item.
+    pub(in crate::agent) fn synced(&mut self, item: &Item) {
+        if !self.is_unsent(item) {
+            self.removed.remove(item);
+        }
+    }
+
+    /// Whether an alias check may repeat the output of a service on this node. It names the service by an id, which can
+    /// pass to a service that its token was never checked for.
+    pub(super) fn may_quote(&self, alias: &OwnCheck, id: &str) -> bool {
+        let checked = |name: &str| name == id || name == alias.check.service_name;
+        alias.source == Source::Configuration
+            || alias.definition.token.is_empty()
+            || self.service(id).is_none_or(|own| checked(&own.service.name))
+    }
+}

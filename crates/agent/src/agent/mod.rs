@@ -1,0 +1,472 @@
+//! The local agent: the services and checks of this node.
+//!
+//! Programs register with the agent of their own machine. The agent runs their checks, stores the registrations on
+//! disk, and writes them to the cluster's catalog. This module does not know HTTP.
+//!
+//! [`local`] holds the services and checks, and decides what to do next. `tell.rs` updates the catalog, `run.rs` runs
+//! the checks, `files.rs` stores the registrations. Start with [`Agent`].
+
+mod calls;
+mod cluster;
+mod distant;
+mod events;
+pub mod exec;
+mod files;
+mod http_fallback;
+mod judge;
+pub mod local;
+mod place;
+pub mod probe;
+mod refusals;
+mod resync;
+mod run;
+mod servers;
+mod sync_service;
+mod taken;
+mod tell;
+pub mod watches;
+mod work;
+
+#[cfg(test)]
+mod tests;
+
+use std::io;
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use tokio::sync::{Mutex as AsyncMutex, watch};
+
+use crate::api::definition::{CheckDefinition, ServiceDefinition};
+use crate::api::sidecar::Registration;
+use crate::config::CheckRules;
+use crate::error::{Error, Result};
+use crate::gossip::Gossip;
+use crate::limits;
+use crate::state::catalog::{Node, Status};
+use crate::sync::{Mutex, MutexGuard, Notify, PoisonError};
+use crate::tls::Certificates;
+use crate::tokens::Tokens;
+use crate::world::{Instant, Task, World};
+
+pub use cluster::Cluster;
+pub use cluster::Seen;
+pub use distant::Distant;
+pub use events::{Events, pattern};
+use files::Files;
+pub use files::{States, import};
+use local::{Item, Kept, Local, Refused, Source};
+use refusals::Refusals;
+pub use servers::{NodeView, Servers, SyncError};
+pub use sync_service::SyncService;
+
+/// The services and checks of the configuration.
+#[derive(Debug, Clone, Default)]
+pub struct Defined {
+    /// What is allowed, and the default values.
+    pub rules: CheckRules,
+    pub services: Vec<ServiceDefinition>,
+    pub checks: Vec<CheckDefinition>,
+    /// What checks with TLS trust and show (`enable_agent_tls_for_checks`).
+    pub certificates: Certificates,
+}
+
+impl Defined {
+    /// Checks all definitions, as if the agent of this node loaded them.
+    ///
+    /// # Errors
+    /// A definition is wrong.
+    pub fn validate(self, node: &str, sidecar_ports: RangeInclusive<u16>) -> Result<()> {
+        let Defined { rules, services, checks, .. } = self;
+        let done = Local::new(node.into(), rules).with_sidecar_ports(sidecar_ports).reload(
+            rules,
+            services,
+            checks,
+            Instant::default(),
+        );
+        done.map_err(|refused| Error::Operator(refused.text().into()))
+    }
+
+    /// Leaves out a service with a reserved id, and its checks. Earlier releases started with such a configuration.
+    fn without_reserved(mut self, server: bool) -> Defined {
+        self.services.retain(|service| !is_left_out(server, service));
+        self.checks.retain(|check| check_service_id(server, &check.service_id).is_ok());
+        self
+    }
+}
+
+/// Refuses the id under which the leader registers a server. Both would overwrite each other's service without end.
+fn check_service_id(server: bool, id: &str) -> Result<(), Refused> {
+    if server && id.eq_ignore_ascii_case(tell::CONSUL) {
+        return Err(Refused::Invalid(format!(
+            "on a server, the service id {id:?} belongs to the server itself: give the service another ID; \
+             its Name can stay"
+        )));
+    }
+    Ok(())
+}
+
+/// Whether a service of the configuration or of the data directory has a reserved id. Logs the cure.
+fn is_left_out(server: bool, service: &ServiceDefinition) -> bool {
+    let checked = check_service_id(server, service.own_id());
+    checked
+        .inspect_err(|refused| tracing::warn!(why = refused.text(), "a service is left out, with its checks"))
+        .is_err()
+}
+
+/// The agent of this node. Cloning it returns another handle.
+#[derive(Clone)]
+pub struct Agent {
+    inner: Arc<Inner>,
+    tasks: Arc<Vec<Task<()>>>,
+    guard: Option<Arc<Guard>>,
+}
+
+/// Says whether a change is allowed.
+type Guard = dyn Fn(&Local) -> Result<(), Refused> + Send + Sync;
+
+struct Inner {
+    world: World,
+    servers: Arc<dyn Servers>,
+    tokens: Arc<Tokens>,
+    /// This node, as it should be in the catalog.
+    node: Node,
+    server: bool,
+    local: Mutex<Local>,
+    /// See [`Defined::certificates`].
+    certificates: ArcSwap<Certificates>,
+    /// `None` if the agent stores nothing. The lock allows one writer at a time.
+    files: Option<AsyncMutex<Files>>,
+    /// Wakes the task that runs the checks, because one is due earlier than planned.
+    planned: Notify,
+    /// The number of changes so far.
+    changes: watch::Sender<u64>,
+    /// The services and checks that the cluster has refused, with the reasons.
+    refused: Mutex<Refusals>,
+    /// The number of changes that the cluster has received, or that the agent has failed to send.
+    told: watch::Sender<u64>,
+    /// The user events that are meant for this node.
+    events: watch::Sender<Events>,
+}
+
+/// What an [`Agent`] is started with.
+pub struct Setup {
+    pub servers: Arc<dyn Servers>,
+    pub tokens: Arc<Tokens>,
+    /// This node, as it should be in the catalog.
+    pub node: Node,
+    pub server: bool,
+    pub gossip: Option<Gossip>,
+    /// Where registrations are stored.
+    pub dir: Option<PathBuf>,
+    pub defined: Defined,
+    pub sidecar_ports: RangeInclusive<u16>,
+}
+
+impl Agent {
+    /// Starts the agent with the stored registrations and the configuration.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] if a definition of the configuration is wrong, or the files cannot be read.
+    pub async fn open(world: &World, setup: Setup) -> Result<Agent> {
+        let Setup { servers, tokens, node, server, gossip, dir, defined, sidecar_ports } = setup;
+        let now = world.clock.now();
+        let mut local = Local::new(node.name.clone(), defined.rules).with_sidecar_ports(sidecar_ports);
+        let mut states = files::States::new();
+        let files = match dir {
+            None => None,
+            Some(dir) => {
+                let mut files = Files::open(world, dir).await?;
+                let (kept, before) = files.load().await?;
+                for kept in kept {
+                    let done = match kept {
+                        Kept::Service(service) if is_left_out(server, &service) => continue,
+                        Kept::Service(service) => local.register(*service, Source::Program, false, now),
+                        Kept::Check(check) => local.register_check(*check, Source::Program, now),
+                    };
+                    if let Err(refused) = done {
+                        tracing::warn!(why = refused.text(), "a stored registration is not valid any more");
+                    }
+                }
+                // These definitions are on the disk already.
+                local.unkept().iter().for_each(|(item, _, change)| local.kept(item, *change));
+                states = before;
+                Some(AsyncMutex::new(files))
+            }
+        };
+        let Defined { rules, services, checks, certificates } = defined.without_reserved(server);
+        local.reload(rules, services, checks, now).map_err(|refused| Error::Operator(refused.text().into()))?;
+        local.remember(states, now);
+        let inner = Arc::new(Inner {
+            world: world.clone(),
+            servers,
+            tokens,
+            node,
+            server,
+            local: Mutex::new(local),
+            certificates: ArcSwap::from_pointee(certificates),
+            files,
+            planned: Notify::new(),
+            changes: watch::Sender::new(0),
+            refused: Mutex::default(),
+            told: watch::Sender::new(0),
+            events: watch::Sender::new(Events::default()),
+        });
+        let mut tasks = vec![
+            world.spawn(tell::tell(inner.clone())),
+            world.spawn(resync::run(inner.clone(), gossip.as_ref().map(Gossip::cluster_changes))),
+            world.spawn(run::run(inner.clone())),
+            world.spawn(run::reap(inner.clone())),
+            world.spawn(files_follow(inner.clone())),
+        ];
+        if let Some(gossip) = gossip {
+            tasks.push(world.spawn(events::hear(inner.clone(), gossip.events().follow())));
+            tasks.push(world.spawn(place::tell(inner.clone(), gossip)));
+        }
+        Ok(Agent { inner, tasks: Arc::new(tasks), guard: None })
+    }
+
+    /// A handle whose changes first ask `guard`, with no other change in between.
+    pub fn guarded(&self, guard: impl Fn(&Local) -> Result<(), Refused> + Send + Sync + 'static) -> Agent {
+        Agent { guard: Some(Arc::new(guard)), ..self.clone() }
+    }
+
+    /// Reads the services and checks.
+    pub fn look<T>(&self, look: impl FnOnce(&Local) -> T) -> T {
+        look(&self.inner.local())
+    }
+
+    /// Registers a service with its checks. When this returns, the catalog has the service. If the cluster has no
+    /// leader, the catalog gets it as soon as there is one.
+    ///
+    /// # Errors
+    /// The definition is wrong, or the cluster refuses it.
+    pub async fn register(&self, service: ServiceDefinition, replace_checks: bool) -> Result<(), Refused> {
+        self.register_all(Registration { service, sidecar: None }, replace_checks).await
+    }
+
+    /// The same for a service that can have a sidecar.
+    pub async fn register_all(&self, all: Registration, replace_checks: bool) -> Result<(), Refused> {
+        let item = Item::Service(all.service.own_id().to_ascii_lowercase());
+        self.register_item(item, |local, now| {
+            check_service_id(self.inner.server, all.service.own_id())?;
+            all.sidecar.iter().try_for_each(|sidecar| check_service_id(self.inner.server, sidecar.own_id()))?;
+            local.register_all(all, replace_checks, now)
+        })
+        .await
+    }
+
+    /// Makes a registration, and reports if the cluster refuses it. An earlier refusal does not count for it.
+    async fn register_item(
+        &self,
+        item: Item,
+        register: impl FnOnce(&mut Local, Instant) -> Result<(), Refused>,
+    ) -> Result<(), Refused> {
+        let retry = self.inner.refused().remove(&item);
+        self.change(|local, now| {
+            if retry {
+                local.tell(item.clone(), now);
+            }
+            register(local, now)
+        })
+        .await?;
+        match self.inner.refused().reason(&item) {
+            None => Ok(()),
+            Some(why) => Err(Refused::Denied(format!(
+                "The agent has registered it, but the cluster refuses it: {why}. The agent tries again"
+            ))),
+        }
+    }
+
+    /// Registers a check, like [`Agent::register`].
+    ///
+    /// # Errors
+    /// The definition is wrong, or this agent does not have its service.
+    pub async fn register_check(&self, check: CheckDefinition) -> Result<(), Refused> {
+        let item = Item::Check(local::own_id(&check));
+        self.register_item(item, |local, now| local.register_check(check, Source::Program, now)).await
+    }
+
+    /// Removes a service and its checks.
+    ///
+    /// # Errors
+    /// No service has this id.
+    pub async fn deregister(&self, id: &str) -> Result<(), Refused> {
+        self.change(|local, now| local.deregister(id, now)).await
+    }
+
+    /// Removes a check.
+    ///
+    /// # Errors
+    /// No check has this id.
+    pub async fn deregister_check(&self, id: &str) -> Result<(), Refused> {
+        self.change(|local, now| local.deregister_check(id, now)).await
+    }
+
+    /// Takes the report of a program about its check.
+    ///
+    /// # Errors
+    /// No check has this id, or programs cannot report this check.
+    pub async fn report(&self, id: &str, status: Status, output: &str) -> Result<(), Refused> {
+        let upto = self.apply(|local, now| {
+            let before = local.changes();
+            local.report(id, status, output, now)?;
+            // A report that only renews the TTL does not wait for other items, which can be stuck without a leader.
+            Ok(local.check(id).map(|own| own.last_change).filter(|last| *last <= before).unwrap_or(local.changes()))
+        })?;
+        self.commit((), upto).await
+    }
+
+    /// Starts maintenance of the node or of a service, or ends it if there is no reason.
+    ///
+    /// # Errors
+    /// No service has this id.
+    pub async fn maintain(&self, service: Option<&str>, reason: Option<&str>) -> Result<(), Refused> {
+        self.change(|local, now| local.maintain(service, reason, now)).await
+    }
+
+    /// Like [`Agent::maintain`], with the token that syncs the check.
+    pub async fn maintain_with(
+        &self,
+        service: Option<&str>,
+        reason: Option<&str>,
+        token: String,
+    ) -> Result<(), Refused> {
+        self.change(|local, now| local.maintain_with(service, reason, token, now)).await
+    }
+
+    /// Replaces the definitions of the configuration. What has not changed keeps running undisturbed.
+    ///
+    /// # Errors
+    /// A definition is wrong. Then nothing changes.
+    pub async fn reload(&self, defined: Defined) -> Result<(), Refused> {
+        let Defined { rules, services, checks, certificates } = defined.without_reserved(self.inner.server);
+        self.change(|local, now| {
+            local.reload(rules, services, checks, now)?;
+            self.inner.certificates.store(Arc::new(certificates));
+            Ok(())
+        })
+        .await
+    }
+
+    /// Waits for a change after `seen`, but not longer than `wait`.
+    pub async fn changed(&self, seen: u64, wait: std::time::Duration) {
+        let mut changes = self.inner.changes.subscribe();
+        let _ = self.inner.world.timeout(wait, changes.wait_for(|changes| *changes > seen)).await;
+    }
+
+    /// The user events for this node.
+    pub fn events(&self) -> watch::Receiver<Events> {
+        self.inner.events.subscribe()
+    }
+
+    /// Stops the checks and the updates of the catalog. The services stay in the catalog.
+    pub async fn shutdown(&self) {
+        self.tasks.iter().for_each(Task::abort);
+        self.inner.keep_states().await;
+    }
+
+    /// Makes a change, stores it, and waits until the cluster has received it.
+    async fn change<T>(&self, change: impl FnOnce(&mut Local, Instant) -> Result<T, Refused>) -> Result<T, Refused> {
+        let (done, upto) = self.apply(|local, now| Ok((change(local, now)?, local.changes())))?;
+        self.commit(done, upto).await
+    }
+
+    fn apply<T>(&self, change: impl FnOnce(&mut Local, Instant) -> Result<T, Refused>) -> Result<T, Refused> {
+        self.inner.change(|local, now| {
+            self.guard.iter().try_for_each(|guard| guard(local))?;
+            change(local, now)
+        })
+    }
+
+    /// Stores all changes, and returns `done` when the cluster has received those up to this number.
+    async fn commit<T>(&self, done: T, upto: u64) -> Result<T, Refused> {
+        // Another task does it, because the client may disconnect.
+        let agent = self.inner.clone();
+        if let Ok(Err(error)) = self.inner.world.spawn(async move { agent.keep().await }).await {
+            return Err(Refused::Denied(format!(
+                "The agent has done it, but cannot store it: {error}. It tries again. A restart before that undoes the change"
+            )));
+        }
+        let mut told = self.inner.told.subscribe();
+        let _ = self.inner.world.timeout(limits::TOLD_WAIT, told.wait_for(|told| *told >= upto)).await;
+        Ok(done)
+    }
+}
+
+impl Inner {
+    fn local(&self) -> MutexGuard<'_, Local> {
+        // A change that panicked may be incomplete. The catalog is compared with it, so both stay equal.
+        self.local.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn refused(&self) -> MutexGuard<'_, Refusals> {
+        self.refused.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Makes a change, and wakes the tasks that wait for changes.
+    fn change<T>(&self, change: impl FnOnce(&mut Local, Instant) -> T) -> T {
+        let mut local = self.local();
+        let next = local.next_due();
+        let done = change(&mut local, self.world.clock.now());
+        if local.next_due().is_some_and(|due| next.is_none_or(|next| due < next)) {
+            self.planned.notify_one();
+        }
+        let changes = local.changes();
+        drop(local);
+        // Another thread can have sent a later number.
+        self.changes.send_if_modified(|seen| std::mem::replace(seen, changes.max(*seen)) < changes);
+        done
+    }
+
+    /// Stores the changed definitions. If that fails or is cancelled, the next call stores them.
+    ///
+    /// # Errors
+    /// The disk refuses.
+    async fn keep(&self) -> io::Result<()> {
+        let files = match &self.files {
+            Some(files) => Some(files.lock().await),
+            None => None,
+        };
+        // If several callers wait here, the first one stores the changes of all.
+        let unkept = self.local().unkept();
+        if let Some(mut files) = files {
+            let changes: Vec<(Item, Option<Kept>)> =
+                unkept.iter().map(|(item, kept, _)| (item.clone(), kept.clone())).collect();
+            if let Err(error) = files.keep(&changes, || self.local().all_kept()).await {
+                tracing::error!(%error, "cannot store registrations: the agent tries again, and a restart before that loses them");
+                return Err(error);
+            }
+        }
+        let mut local = self.local();
+        unkept.iter().for_each(|(item, _, change)| local.kept(item, *change));
+        Ok(())
+    }
+
+    async fn keep_states(&self) {
+        // The check's own files first, because they count if both differ. An error is already in the log.
+        let _ = self.keep().await;
+        let Some(files) = &self.files else { return };
+        let files = files.lock().await;
+        let states = self.local().states();
+        if let Err(error) = files.keep_states(&states).await {
+            tracing::error!(%error, "cannot store the status of the checks: after a restart they begin as critical");
+        }
+    }
+}
+
+/// Stores the status of the checks shortly after each change.
+async fn files_follow(agent: Arc<Inner>) {
+    let mut changes = agent.changes.subscribe();
+    let mut kept = files::States::new();
+    while changes.changed().await.is_ok() {
+        agent.world.sleep(limits::STATES_INTERVAL).await;
+        changes.borrow_and_update();
+        let states = agent.local().states();
+        if states != kept {
+            agent.keep_states().await;
+            kept = states;
+        }
+    }
+}

@@ -1,0 +1,222 @@
+//! The probes of health checks, one file for each kind.
+//!
+//! [`look`] never fails: every error is a result of the check. This module does not know to which check a probe
+//! belongs, and does not decide when to run it.
+
+mod command;
+mod dial;
+mod docker;
+mod grpc;
+mod http;
+mod ping;
+mod proxy;
+mod service;
+mod spelling;
+mod tail;
+#[cfg(test)]
+mod tests;
+mod udp;
+
+use std::error::Error;
+use std::future::Future;
+use std::io;
+use std::time::Duration;
+
+use crate::api::duration::GoDuration;
+use crate::state::catalog::Status;
+use crate::tls::{self, Certificates, Trust};
+use crate::world::World;
+pub use command::{Unended, run};
+pub use http::{Question, fetch};
+
+/// The result of a probe.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Found {
+    pub status: Status,
+    /// The output, for people.
+    pub output: String,
+}
+
+/// A probe, and how often it runs.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Probe {
+    /// What it looks at.
+    pub target: Target,
+    /// The time between two runs, at least `limits::PROBE_INTERVAL_MIN`.
+    pub interval: Duration,
+    /// The longest time of one run.
+    pub timeout: Duration,
+    /// How many bytes of the output are kept.
+    pub output: usize,
+}
+
+/// The target of a probe.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Target {
+    /// An HTTP request. 2xx means passing, 429 warning, everything else critical.
+    Http {
+        /// `http://` or `https://`
+        url: String,
+        /// `GET`
+        method: String,
+        /// The headers. A name can be repeated.
+        headers: Vec<(String, String)>,
+        body: String,
+        /// Whether to follow redirects.
+        redirects: bool,
+        /// The settings for `https://`.
+        tls: Tls,
+    },
+    /// A TCP connection, with TLS if `tls` is given.
+    Tcp {
+        /// `host:port`
+        address: String,
+        /// `None` for no TLS.
+        tls: Option<Tls>,
+    },
+    /// A datagram. Critical if it is refused. No answer means passing.
+    Udp {
+        /// `host:port`
+        address: String,
+    },
+    /// A request of the gRPC health protocol.
+    Grpc {
+        /// `host:port`
+        address: String,
+        /// Empty for the server as a whole.
+        service: String,
+        /// `None` for no TLS.
+        tls: Option<Tls>,
+    },
+    H2Ping {
+        /// `host:port`
+        address: String,
+        /// `None` for no TLS.
+        tls: Option<Tls>,
+    },
+    /// A command. Exit code 0 means passing, 1 warning, everything else critical.
+    Command {
+        /// The program and its arguments.
+        words: Vec<String>,
+    },
+    /// A command in a container.
+    Docker {
+        /// The container's id or name.
+        container: String,
+        /// The program and its arguments.
+        words: Vec<String>,
+    },
+    /// The state of a service of the operating system.
+    OsService {
+        /// Its name, as systemd knows it.
+        name: String,
+    },
+}
+
+/// How to check the server's certificate.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Tls {
+    /// The name in the certificate. Empty for the name of the host.
+    pub server_name: String,
+    /// Whether to accept every certificate.
+    pub skip_verify: bool,
+}
+
+impl Tls {
+    /// These settings, together with the agent's own certificates.
+    fn client(&self, own: &Certificates) -> tls::Client {
+        let trust = match &own.authorities {
+            _ if self.skip_verify => Trust::Anybody,
+            Some(authorities) => Trust::These(authorities.clone()),
+            None => Trust::Authorities,
+        };
+        let name = Some(self.server_name.clone()).filter(|name| !name.is_empty());
+        tls::Client { trust, name, shows: own.credential.clone() }
+    }
+}
+
+impl Target {
+    /// The kind as the API calls it.
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Target::Http { .. } => "http",
+            Target::Tcp { .. } => "tcp",
+            Target::Udp { .. } => "udp",
+            Target::Grpc { .. } => "grpc",
+            Target::H2Ping { .. } => "h2ping",
+            Target::Command { .. } => "script",
+            Target::Docker { .. } => "docker",
+            Target::OsService { .. } => "os_service",
+        }
+    }
+
+    /// Whether the probe starts a process on this machine.
+    pub fn runs_program(&self) -> bool {
+        matches!(self, Target::Command { .. } | Target::Docker { .. } | Target::OsService { .. })
+    }
+}
+
+/// Runs a probe once. If the future is dropped, the connection is closed and the command is killed.
+pub async fn look(world: &World, probe: &Probe, own: &Certificates) -> Found {
+    let client = |tls: &Option<Tls>| tls.as_ref().map(|tls| tls.client(own));
+    let (timeout, output) = (probe.timeout, probe.output);
+    match &probe.target {
+        Target::Http { url, method, headers, body, redirects, tls } => {
+            let question = http::Question { url, method, headers, body, redirects: *redirects, tls: &tls.client(own) };
+            http::look(world, &question, timeout, output).await
+        }
+        Target::Tcp { address, tls } => {
+            let connected =
+                within(world, timeout, dial::connect(world, address, client(tls).as_ref(), None, timeout)).await;
+            found(&format!("TCP connect {address}"), connected.map(drop))
+        }
+        Target::Udp { address } => found(&format!("UDP connect {address}"), udp::look(world, address, timeout).await),
+        Target::Grpc { address, service, tls } => {
+            let serving =
+                within(world, timeout, grpc::look(world, address, service, client(tls).as_ref(), timeout)).await;
+            let of = if service.is_empty() { "" } else { "/" };
+            found(&format!("gRPC health {address}{of}{service}"), serving)
+        }
+        Target::H2Ping { address, tls } => {
+            let answered = within(world, timeout, ping::look(world, address, client(tls).as_ref(), timeout)).await;
+            found(&format!("HTTP/2 ping {address}"), answered)
+        }
+        Target::Command { words } => command::look(world, words, timeout, output).await,
+        Target::Docker { container, words } => docker::look(world, container, words, timeout, output).await,
+        Target::OsService { name } => service::look(world, name, timeout).await,
+    }
+}
+
+/// Runs work with a time limit.
+async fn within<T>(world: &World, timeout: Duration, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    world.timeout(timeout, work).await.unwrap_or_else(|| Err(late(timeout)))
+}
+
+fn late(timeout: Duration) -> io::Error {
+    io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {}", GoDuration::from(timeout)))
+}
+
+/// The result of a probe that can only succeed or fail.
+fn found(what: &str, outcome: io::Result<()>) -> Found {
+    match outcome {
+        Ok(()) => Found { status: Status::Passing, output: format!("{what}: Success") },
+        Err(error) => critical(format!("{what}: {}", reason(&error))),
+    }
+}
+
+fn critical(output: String) -> Found {
+    Found { status: Status::Critical, output }
+}
+
+/// The root cause of an error, without the number of the operating system.
+fn reason(error: &io::Error) -> String {
+    if let Some(advice) = tls::advice(error) {
+        return advice;
+    }
+    let mut cause: &dyn Error = error;
+    while let Some(next) = cause.source() {
+        cause = next;
+    }
+    let text = cause.to_string();
+    text.split(" (os error").next().unwrap_or_default().to_owned()
+}

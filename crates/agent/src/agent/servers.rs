@@ -1,0 +1,46 @@
+//! The servers as anti-entropy uses them: each request has a token, and can be denied.
+
+use async_trait::async_trait;
+
+use super::cluster::Seen;
+use crate::coordinate::Coordinate;
+use crate::error::Error;
+use crate::secret::Secret;
+use crate::state::Command;
+
+/// Why a request of the agent has failed.
+#[derive(Debug, thiserror::Error)]
+pub enum SyncError {
+    /// The token is unknown, or lacks a right.
+    #[error("{0}")]
+    Denied(String),
+    /// The catalog does not take the command, with any token.
+    #[error("{0}")]
+    Refused(String),
+    /// No server could decide.
+    #[error(transparent)]
+    Failed(#[from] Error),
+}
+
+/// A node in the catalog, as far as a token may read it.
+pub struct NodeView {
+    pub seen: Seen,
+    /// Whether something was left out for lack of a right.
+    pub filtered: bool,
+}
+
+/// The calls of [`Cluster`](super::Cluster), with tokens. An empty token is the anonymous one.
+#[async_trait]
+pub trait Servers: Send + Sync + 'static {
+    /// See [`Cluster::write`](super::Cluster::write).
+    async fn sync(&self, command: Command, token: &Secret) -> Result<(), SyncError>;
+
+    /// See [`Cluster::changed`](super::Cluster::changed).
+    async fn watch_node(&self, node: &str, index: u64, token: &Secret) -> Result<NodeView, SyncError>;
+
+    /// See [`Cluster::known`](super::Cluster::known).
+    async fn read_node(&self, node: &str, token: &Secret) -> Result<NodeView, SyncError>;
+
+    /// See [`Cluster::place`](super::Cluster::place).
+    async fn update_coordinate(&self, node: &str, at: Coordinate, token: &Secret) -> Result<(), SyncError>;
+}

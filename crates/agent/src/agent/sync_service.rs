@@ -1,0 +1,314 @@
+//! The server's side of anti-entropy: validates, authorizes and audits what agents sync and read.
+//!
+//! Client agents reach it by [calls](super::calls), and the agent of this server directly. Any peer can send such a
+//! call, so nothing in it is trusted that the HTTP API would not trust. The audit log names each request by the route
+//! and the status that it would have there.
+
+#[cfg(test)]
+mod tests;
+
+use std::pin::pin;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures_util::future::select;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use super::calls::{Cursor, NodePage, ReadNode, ReadNodeRequest, Response, Sender};
+use super::calls::{SyncCatalog, SyncRequest, UpdateCoordinate, UpdateCoordinateRequest};
+use super::cluster::node_scopes;
+use super::servers::{NodeView, Servers, SyncError};
+use crate::acl::Authorizer;
+use crate::codec::{self, Stored};
+use crate::config::Config;
+use crate::context::Context;
+use crate::convert::to_state;
+use crate::coordinate::Coordinate;
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::rpc::Call;
+use crate::secret::Secret;
+use crate::state::{Catalog, Command, Reply, State};
+use crate::store::{AccessError, AuthorizedStore, Caller, Confirm, Consistency, Found, ReadOptions};
+
+/// Answers the agents on one server.
+pub struct SyncService {
+    store: AuthorizedStore,
+    context: Arc<Context>,
+    /// `limits.txn_max_req_len`.
+    max_request: usize,
+    /// The opposite of `disable_coordinates`.
+    coordinates: bool,
+    /// The bytes of pages that agents have not taken yet.
+    unsent: Arc<Semaphore>,
+}
+
+/// Why a request has failed, with its status in the audit log.
+#[derive(Debug)]
+struct Failure(u16, SyncError);
+
+impl Failure {
+    fn refused(status: u16, why: impl Into<String>) -> Failure {
+        Failure(status, SyncError::Refused(why.into()))
+    }
+}
+
+impl From<AccessError> for Failure {
+    fn from(error: AccessError) -> Failure {
+        match error {
+            AccessError::Denied(_) | AccessError::UnknownToken(_) => Failure(403, SyncError::Denied(error.to_string())),
+            AccessError::Failed(error) => error.into(),
+        }
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        match error {
+            Error::Request(why) => Failure::refused(400, why),
+            Error::TooLarge(why) => Failure::refused(413, why),
+            Error::Operator(_) | Error::Bug(_) => Failure::refused(500, error.to_string()),
+            Error::Retry(_) => Failure(500, error.into()),
+            Error::Busy(_) => Failure(503, error.into()),
+            Error::Unknown(_) => Failure(504, error.into()),
+        }
+    }
+}
+
+/// An encoded page, which counts until it has been sent.
+struct Unsent {
+    body: Bytes,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for Unsent {
+    fn as_ref(&self) -> &[u8] {
+        &self.body
+    }
+}
+
+impl SyncService {
+    pub fn new(context: Arc<Context>, store: AuthorizedStore, config: &Config) -> SyncService {
+        let (max_request, coordinates) = (config.limits.txn_max_req_len, config.coordinates);
+        let unsent = Arc::new(Semaphore::new(limits::UNSENT_NODE_PAGES));
+        SyncService { store, context, max_request, coordinates, unsent }
+    }
+
+    /// Answers [`SyncCatalog`].
+    pub async fn answer_sync(&self, body: &[u8]) -> Result<Bytes> {
+        let request = self.decode::<SyncCatalog>(body)?;
+        SyncCatalog::encode_response(&Response::new(self.write(request).await)?)
+    }
+
+    /// Answers [`ReadNode`].
+    pub async fn answer_read(&self, body: &[u8]) -> Result<Bytes> {
+        let page = self.read(self.decode::<ReadNode>(body)?, Some(limits::NODE_PAGE)).await;
+        let body = ReadNode::encode_response(&Response::new(page)?)?;
+        // A request is small, so a peer that never reads could have thousands of pages made.
+        let permit = self.unsent.clone().try_acquire_many_owned(body.len() as u32);
+        let _permit = permit.map_err(|_| Error::Retry("this server is sending too many nodes; ask again".into()))?;
+        Ok(Bytes::from_owner(Unsent { body, _permit }))
+    }
+
+    /// Answers [`UpdateCoordinate`].
+    pub async fn answer_coordinate(&self, body: &[u8]) -> Result<Bytes> {
+        let request = self.decode::<UpdateCoordinate>(body)?;
+        UpdateCoordinate::encode_response(&Response::new(self.place(request).await)?)
+    }
+
+    /// Looks at the size first, because a decoded request takes several times the memory. The exact limit comes later,
+    /// when the audit log can name the agent.
+    fn decode<C: Call>(&self, body: &[u8]) -> Result<C::Request> {
+        if body.len() > self.max_request.saturating_add(limits::MAX_HEAD) {
+            return Err(self.too_large(body.len()));
+        }
+        C::decode_request(body)
+    }
+
+    fn too_large(&self, size: usize) -> Error {
+        let limit = self.max_request;
+        Error::TooLarge(format!("Request of {size} bytes is too large, the limit is {limit} (limits.txn_max_req_len)"))
+    }
+
+    async fn write(&self, request: SyncRequest) -> Result<(), SyncError> {
+        let path = match request.command {
+            Command::Deregister { .. } => "/v1/catalog/deregister",
+            _ => "/v1/catalog/register",
+        };
+        let (size, caller) = (encoded_size(&request), self.caller(request.sender)?);
+        let writing = async {
+            if size > self.max_request {
+                return Err(self.too_large(size).into());
+            }
+            if request.id.is_some_and(|id| id.sequence == 0 || id.acknowledged_below > id.sequence) {
+                return Err(Failure::refused(400, "Invalid request id"));
+            }
+            // Consul answers 500 to an invalid registration.
+            let command = validated(request.command, caller.datacenter()).map_err(|why| Failure::refused(500, why))?;
+            match self.store.sync(&caller, request.id, command).await? {
+                Reply::Refused(why) => Err(Failure::refused(500, why)),
+                Reply::Forgotten => Err(Error::Unknown("the request id is too old to be remembered".into()).into()),
+                _ => Ok(()),
+            }
+        };
+        self.audited(&caller, "PUT", path, pin!(writing)).await
+    }
+
+    async fn place(&self, request: UpdateCoordinateRequest) -> Result<(), SyncError> {
+        let UpdateCoordinateRequest { sender, node, coordinate } = request;
+        let caller = self.caller(sender)?;
+        let updating = async {
+            if !self.coordinates {
+                return Err(Failure::refused(401, "Coordinates are turned off on this server (disable_coordinates)"));
+            }
+            if node.is_empty() {
+                return Err(Failure::refused(400, "Node is missing"));
+            }
+            coordinate.check().map_err(|why| Failure::refused(500, format!("Invalid coordinate: {why}")))?;
+            Ok(self.store.update_coordinate(&caller, node, coordinate).await?)
+        };
+        self.audited(&caller, "PUT", "/v1/coordinate/update", pin!(updating)).await
+    }
+
+    /// Reads a page of about this many bytes, or the whole node.
+    async fn read(&self, request: ReadNodeRequest, size: Option<usize>) -> Result<NodePage, SyncError> {
+        let ReadNodeRequest { sender, node, stale, index, after } = request;
+        if node.len() > limits::MAX_NAME {
+            return Err(SyncError::Refused(format!("the name of a node has at most {} bytes", limits::MAX_NAME)));
+        }
+        let (consistency, confirm, query) = match stale {
+            true => (Consistency::Stale, Confirm::IfPossible, "?stale"),
+            false => (Consistency::Default, Confirm::Always, ""),
+        };
+        let caller = self.caller(sender)?.confirming(confirm);
+        let reading = async {
+            self.store.wait_for_token(&caller).await?;
+            self.store.warn_if_read_is_exempt(&caller, &node);
+            let options = ReadOptions { consistency, index, wait: Some(limits::LOOK_INTERVAL), max_stale: None };
+            let found = |state: &State, authorizer: &Authorizer| {
+                let value = Some((state.catalog().clone(), authorizer.clone()));
+                Ok::<_, AccessError>(Found { value, index: state.revision() })
+            };
+            let [services, checks] =
+                node_scopes(&node).map(|scope| Box::pin(self.store.read(&caller, &options, scope, found)));
+            let answer = if index == 0 { services.await? } else { select(services, checks).await.factor_first().0? };
+            let rows = |(catalog, authorizer)| page(&catalog, &authorizer, &node, after.as_ref(), size);
+            let rows = answer.value.map(rows).unwrap_or_default();
+            Ok(NodePage { index: answer.index, epoch: answer.epoch, filtered: caller.filtered().get(), ..rows })
+        };
+        let path = format!("/v1/catalog/node-services/{}{query}", utf8_percent_encode(&node, NON_ALPHANUMERIC));
+        self.audited(&caller, "GET", &path, pin!(reading)).await
+    }
+
+    /// The name gets into logs, so it must be one that a header could carry.
+    fn caller(&self, Sender { agent, token }: Sender) -> Result<Caller, SyncError> {
+        if agent.len() > limits::MAX_NAME || agent.chars().any(char::is_control) {
+            return Err(SyncError::Refused("the name of the agent is too long, or has a control character".into()));
+        }
+        Ok(Caller::syncing_agent(token, agent.into(), self.store.unchecked().identity().datacenter.as_str().into()))
+    }
+
+    async fn audited<T>(
+        &self,
+        caller: &Caller,
+        method: &str,
+        path: &str,
+        request: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, SyncError> {
+        let audited = self.context.audit(caller, method, || path.into());
+        let result = request.await;
+        if let Some(audited) = audited {
+            audited.end(result.as_ref().map_or_else(|failure| failure.0, |_| 200));
+        }
+        result.map_err(|failure| failure.1)
+    }
+
+    fn own(&self, token: &Secret) -> Sender {
+        Sender { agent: self.store.unchecked().identity().name.clone(), token: token.clone() }
+    }
+
+    async fn read_whole(&self, node: &str, stale: bool, index: u64, token: &Secret) -> Result<NodeView, SyncError> {
+        let request = ReadNodeRequest { sender: self.own(token), node: node.into(), stale, index, after: None };
+        Ok(self.read(request, None).await?.into_view())
+    }
+}
+
+/// The agent of this server.
+#[async_trait]
+impl Servers for SyncService {
+    async fn sync(&self, command: Command, token: &Secret) -> Result<(), SyncError> {
+        self.write(SyncRequest { sender: self.own(token), id: None, command }).await
+    }
+
+    async fn watch_node(&self, node: &str, index: u64, token: &Secret) -> Result<NodeView, SyncError> {
+        self.read_whole(node, false, index, token).await
+    }
+
+    async fn read_node(&self, node: &str, token: &Secret) -> Result<NodeView, SyncError> {
+        self.read_whole(node, true, 0, token).await
+    }
+
+    async fn update_coordinate(&self, node: &str, coordinate: Coordinate, token: &Secret) -> Result<(), SyncError> {
+        self.place(UpdateCoordinateRequest { sender: self.own(token), node: node.into(), coordinate }).await
+    }
+}
+
+/// A command as the HTTP API would have made it, or why that would have refused it.
+fn validated(command: Command, datacenter: &str) -> Result<Command, String> {
+    match command {
+        Command::Register(registration) => {
+            Ok(Command::Register(to_state::validated(*registration, datacenter)?.into()))
+        }
+        Command::Deregister { node, .. } if node.is_empty() => Err("Must provide node".into()),
+        // If both are given, only the service is deregistered, as in Consul.
+        Command::Deregister { node, service: service @ Some(_), .. } => {
+            Ok(Command::Deregister { node, service, check: None })
+        }
+        Command::Deregister { .. } => Ok(command),
+        _ => Err("an agent changes nothing but the catalog".into()),
+    }
+}
+
+fn encoded_size(value: &impl Stored) -> usize {
+    match codec::seal(value) {
+        Ok(bytes) => bytes.len(),
+        Err(codec::CodecError::TooLarge(_, size)) => size,
+        Err(_) => usize::MAX,
+    }
+}
+
+/// The rows of a node after a cursor. With a size, the page ends with the row that fills it.
+fn page(catalog: &Catalog, sees: &Authorizer, node: &str, after: Option<&Cursor>, size: Option<usize>) -> NodePage {
+    let Some(own) = catalog.node(node).filter(|row| sees.node(&row.node.name)) else { return NodePage::default() };
+    let mut page = NodePage { node: after.is_none().then(|| (**own).clone()), ..NodePage::default() };
+    let (mut filled, mut last) = (0, None);
+    // Returns the end of the page if this row does not belong to it any more.
+    let mut end_before = |cursor: Cursor, row_size: &dyn Fn() -> usize| {
+        let full = filled >= size?;
+        filled = row_size().saturating_add(filled);
+        last.replace(cursor).filter(|_| full)
+    };
+    for row in catalog.services_on(node) {
+        let cursor = Cursor::Service(row.service.id.to_ascii_lowercase());
+        if Some(&cursor) > after && sees.service(&row.service.name) {
+            page.next = end_before(cursor, &|| encoded_size(&**row));
+            if page.next.is_some() {
+                return page;
+            }
+            page.services.push((**row).clone());
+        }
+    }
+    for row in catalog.checks_on(node) {
+        let cursor = Cursor::Check(row.check.id.to_ascii_lowercase());
+        if Some(&cursor) > after && sees.check(row) {
+            page.next = end_before(cursor, &|| encoded_size(&**row));
+            if page.next.is_some() {
+                return page;
+            }
+            page.checks.push((**row).clone());
+        }
+    }
+    page
+}

@@ -1,0 +1,148 @@
+//! Watches: they repeat a query, and pass each new result to a handler.
+//!
+//! [`plan`] turns flags or configuration keys into a query, [`query`] sends it, and [`result`] converts the answers.
+//! `quorate watch` has one watch. [`Watches`] are those in an agent's configuration. They send their queries to their
+//! own agent inside the process, and [`handler`] runs the programs and URLs.
+
+mod handler;
+pub mod plan;
+pub mod query;
+mod result;
+#[cfg(test)]
+mod tests;
+
+use anyhow::bail;
+use clap::ValueEnum;
+use tokio::sync::watch;
+
+use crate::api::definition::WatchDefinition;
+use crate::client::address::Address;
+use crate::client::http::Http;
+use crate::client::kv::{Consistency, ReadOptions};
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::sync::{Mutex, PoisonError};
+use crate::world::World;
+use handler::Handler;
+use plan::{KEY, Kind, Plan, Question, Target};
+use query::{News, Query};
+
+/// The watches of an agent. If this is dropped, each watch ends after its current handler.
+pub struct Watches {
+    world: World,
+    /// The world for queries, and the address of the agent in it. Without them, no watch runs.
+    agent: Option<(World, Address)>,
+    running: Mutex<Vec<Running>>,
+}
+
+/// A watch from the configuration.
+#[derive(Debug)]
+pub struct Watch {
+    definition: WatchDefinition,
+    question: Question,
+    handler: Handler,
+}
+
+struct Running {
+    definition: WatchDefinition,
+    /// Tells the watch of a reload. When it is dropped, the watch ends.
+    reloads: watch::Sender<()>,
+}
+
+/// Reads the definitions of watches.
+///
+/// # Errors
+/// [`Error::Operator`] with the mistake in a definition.
+pub fn read(definitions: &[WatchDefinition]) -> Result<Vec<Watch>> {
+    if definitions.len() > limits::WATCHES {
+        return Err(Error::Operator(format!(
+            "watches: there are {}, more than {}",
+            definitions.len(),
+            limits::WATCHES
+        )));
+    }
+    let read = |(place, definition)| {
+        Watch::of(definition).map_err(|why| Error::Operator(format!("watches[{place}]: {why:#}")))
+    };
+    definitions.iter().enumerate().map(read).collect()
+}
+
+impl Watches {
+    /// Starts without watches. Handlers use `world`, and queries the world of `agent`.
+    pub fn through(world: &World, agent: Option<(World, Address)>) -> Watches {
+        Watches { world: world.clone(), agent, running: Mutex::default() }
+    }
+
+    /// Replaces the running watches. An unchanged watch continues, and runs its handler again only if the handler had
+    /// failed.
+    pub fn run(&self, watches: Vec<Watch>) {
+        let Some(agent) = &self.agent else { return };
+        let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut before = std::mem::take(&mut *running);
+        for watch in watches {
+            let definition = watch.definition.clone();
+            if let Some(same) = before.iter().position(|old| old.definition == definition) {
+                before[same].reloads.send_replace(());
+                running.push(before.swap_remove(same));
+                continue;
+            }
+            let reloads = watch::Sender::new(());
+            self.world.spawn(watch.follow(self.world.clone(), agent.clone(), reloads.subscribe()));
+            running.push(Running { definition, reloads });
+        }
+    }
+}
+
+impl Watch {
+    fn of(definition: &WatchDefinition) -> anyhow::Result<Watch> {
+        let Ok(kind) = Kind::from_str(&definition.kind, true) else {
+            bail!("type {:?}: there are key, keyprefix, services, nodes, service, checks and event", definition.kind);
+        };
+        let handler = Handler::of(definition)?;
+        let question = match Target::from(definition).plan(kind, None, KEY)? {
+            Plan::Query(question) => question,
+            Plan::Events(_) => bail!("type=events is for the command quorate watch"),
+        };
+        Ok(Watch { definition: definition.clone(), question, handler })
+    }
+
+    /// Passes each new result to the handler, one after the other, until the watch is removed.
+    async fn follow(self, world: World, (queries, agent): (World, Address), mut reloads: watch::Receiver<()>) {
+        let WatchDefinition { kind, token, datacenter, stale, .. } = &self.definition;
+        let http = match Http::new(queries, agent, token.as_deref()) {
+            Ok(http) => http,
+            Err(error) => return tracing::error!(%error, watch = kind, "a watch cannot run"),
+        };
+        let consistency = if *stale { Consistency::Stale } else { Consistency::Default };
+        let options = ReadOptions { consistency, datacenter: datacenter.clone(), ..ReadOptions::default() };
+        let mut query = Query::new(&http, &self.question, options);
+        let mut untold: Option<News> = None;
+        loop {
+            let next = tokio::select! {
+                biased;
+                reloaded = reloads.changed() => match (reloaded, untold.take()) {
+                    (Err(_), _) => return,
+                    (Ok(()), None) => continue,
+                    (Ok(()), Some(news)) => Ok(news),
+                },
+                next = query.next() => next,
+            };
+            match next {
+                Ok(news) => {
+                    let told = self.handler.tell(&world, &news).await;
+                    if let Err(why) = &told {
+                        tracing::warn!(watch = kind, index = news.index, %why, "the handler of a watch has failed");
+                    }
+                    untold = told.err().map(|_| news);
+                }
+                Err(failed) => {
+                    tracing::warn!(watch = kind, error = %failed.error, again_in = ?failed.pause, "a watch gets no answer");
+                    // A reload repeats a failed query at once.
+                    if let Some(Err(_)) = world.timeout(failed.pause, reloads.changed()).await {
+                        return;
+                    }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! Scheduled backups: a server writes verified backups to a directory, and removes its old ones.
+//!
+//! Each server with the setting does this by itself, whether it leads or not. So an election changes nothing, and a
+//! broken directory shows at once, not when its server becomes the leader. Each backup is a linearizable read, so a
+//! server that is cut off cannot replace good backups with stale ones. A failure never stops the server.
+//!
+//! Start with [`start`]. `directory.rs` has the files. `steps.rs` also serves the API and the command line.
+
+mod directory;
+mod steps;
+#[cfg(test)]
+mod tests;
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use tracing::{error, info, warn};
+use uuid::Uuid;
+
+use crate::backoff::Backoff;
+use crate::config::BackupSchedule;
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::store::{Backup, Consistency, ReadOptions, Store};
+use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::telemetry::metrics::Metric;
+use crate::telemetry::metrics::Value::{Counter, Gauge, Seconds};
+use crate::world::{Instant, Pool, WallTime, World};
+
+use directory::{Directory, Listing, Progress};
+pub use steps::{Decoder, Encoder, Reader};
+
+/// The scheduled backups of one server.
+pub struct Backups {
+    /// Its blocking work has a thread with a low priority, which no request waits for.
+    world: World,
+    store: Store,
+    schedule: BackupSchedule,
+    status: Mutex<Status>,
+}
+
+#[derive(Default)]
+struct Status {
+    /// A moment, and the age of the last backup at this moment.
+    last: Option<(Instant, Duration)>,
+    /// The size of the last backup, if this process has written it.
+    bytes: Option<u64>,
+    failures: u64,
+}
+
+/// Returns the source of the metrics, and the task that writes the backups.
+///
+/// # Errors
+/// [`Error::Operator`] if there is no thread for them.
+pub fn start(world: &World, store: Store, schedule: BackupSchedule) -> Result<(Arc<Backups>, BoxFuture<'static, ()>)> {
+    let world = world.pool(Pool::Background, 1).map_err(|e| Error::io("cannot start the thread for backups", &e))?;
+    let backups = Arc::new(Backups { world, store, schedule, status: Mutex::default() });
+    Ok((backups.clone(), Box::pin(async move { backups.run().await })))
+}
+
+impl Backups {
+    pub fn metrics(&self) -> Vec<Metric> {
+        let status = self.status();
+        let age = status.last.map(|(at, age)| age + self.world.clock.now().since(at));
+        let all = [
+            ("quorate_backup_age_seconds", "Age of this server's last verified backup.", age.map(Seconds)),
+            ("quorate_backup_interval_seconds", "backup.interval.", Some(Seconds(self.schedule.interval))),
+            ("quorate_backup_bytes", "Size of the last backup.", status.bytes.map(Gauge)),
+            (
+                "quorate_backup_failures_total",
+                "Failed attempts to write a backup, or to remove an old one.",
+                Some(Counter(status.failures)),
+            ),
+        ];
+        all.into_iter().filter_map(|(name, help, value)| Some(Metric::one(name, help, value?))).collect()
+    }
+
+    async fn run(&self) {
+        let (world, interval) = (&self.world, self.schedule.interval);
+        let mut pause = self.resume().await;
+        let mut retry = Backoff::new(limits::BACKUP_RETRY, limits::MAX_BACKUP_RETRY);
+        loop {
+            world.sleep(pause).await;
+            match self.save_while_it_moves().await {
+                // Servers that started together drift apart, and do not need the memory at the same time.
+                Ok(()) => {
+                    let early = interval / 1000 * u32::try_from(world.entropy.below(100)).unwrap_or_default();
+                    pause = interval - early;
+                    retry.reset();
+                }
+                Err(error) => {
+                    self.status().failures += 1;
+                    pause = retry.advance().min(interval);
+                    error!(%error, retry_in = ?pause, "cannot write the scheduled backup");
+                }
+            }
+        }
+    }
+
+    /// Learns from the directory where the last process has stopped. Returns the time until the next backup.
+    async fn resume(&self) -> Duration {
+        let cluster = loop {
+            match self.read(Consistency::Stale).await {
+                Ok(backup) => break backup.origin.cluster,
+                // This server has not joined a cluster yet.
+                Err(_) => self.world.sleep(limits::BACKUP_RETRY).await,
+            }
+        };
+        // If this fails, the first backup fails too, and reports the cause.
+        let Some(Ok(listing)) = self.world.timeout(limits::BACKUP_TIME, self.directory(cluster).list()).await else {
+            return Duration::ZERO;
+        };
+        let (age, pause) = first_pause(&listing, self.world.clock.wall(), self.schedule.interval);
+        self.status().last = age.map(|age| (self.world.clock.now(), age));
+        if listing.interrupted {
+            warn!(next_in = ?pause, "the last process ended while it wrote a backup");
+        }
+        pause
+    }
+
+    async fn save_while_it_moves(&self) -> Result<()> {
+        let moved = AtomicBool::new(false);
+        let progress = || moved.store(true, Relaxed);
+        let mut saving = pin!(self.save(&progress));
+        loop {
+            match self.world.timeout(limits::BACKUP_TIME, &mut saving).await {
+                Some(outcome) => return outcome,
+                None if moved.swap(false, Relaxed) => {}
+                None => {
+                    return Err(Error::Operator(format!("the disk has not answered for {:?}", limits::BACKUP_TIME)));
+                }
+            }
+        }
+    }
+
+    async fn save(&self, progress: Progress<'_>) -> Result<()> {
+        let (began, time) = (self.world.clock.now(), self.world.clock.wall());
+        let backup = self.read(Consistency::Consistent).await?;
+        let directory = self.directory(backup.origin.cluster);
+        // A lower `retain` must make room also on a full disk. An error comes again below.
+        let _ = directory.prune(self.schedule.retain, None).await;
+        let (entry, bytes) = directory.write(backup, time, progress).await?;
+        {
+            let mut status = self.status();
+            (status.last, status.bytes) = (Some((began, Duration::ZERO)), Some(bytes));
+        }
+        info!(file = %directory.path(entry).display(), bytes, "saved and verified a backup");
+        if let Err(error) = directory.prune(self.schedule.retain, Some(entry)).await {
+            self.status().failures += 1;
+            error!(%error, "cannot remove an old backup");
+        }
+        Ok(())
+    }
+
+    async fn read(&self, consistency: Consistency) -> Result<Box<Backup>> {
+        let answer = self.store.backup(&ReadOptions { consistency, ..ReadOptions::default() }).await?;
+        answer.value.map(Box::new).ok_or_else(|| Error::Bug("a backup without a state".into()))
+    }
+
+    fn directory(&self, cluster: Uuid) -> Directory {
+        let identity = self.store.identity();
+        Directory::new(&self.world, &self.schedule.dir, &identity.datacenter, &identity.name, cluster)
+    }
+
+    fn status(&self) -> MutexGuard<'_, Status> {
+        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The age of the last backup at a start, and the time until the next one. Only the wall clock outlives a process. If it
+/// went back, the age is unknown, and a backup is due.
+fn first_pause(listing: &Listing, now: WallTime, interval: Duration) -> (Option<Duration>, Duration) {
+    let age = listing.entries.last().and_then(|last| now.0.checked_sub(last.time.0)).map(Duration::from_millis);
+    let due = age.map_or(Duration::ZERO, |age| interval.saturating_sub(age));
+    // The backup may have ended the process, by using up its memory. It must not do so again at each start.
+    let least = if listing.interrupted { interval.min(limits::MAX_BACKUP_RETRY) } else { Duration::ZERO };
+    (age, due.max(least))
+}

@@ -1,0 +1,124 @@
+//! Runs the encoder and the decoder of backups as blocking work, one bounded step at a time.
+//!
+//! No step waits for a client or a disk. So a slow one holds no thread, and a caller that is dropped ends the work.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::{Buf, Bytes};
+
+use crate::archive::{self, Purpose, Sizer};
+use crate::error::{Error, Result};
+use crate::import::{self, Decoded};
+use crate::limits;
+use crate::store::Backup;
+use crate::world::{File, OpenMode, World};
+
+/// A value that moves to a thread for blocking work and back.
+struct Stepper<T> {
+    world: World,
+    /// `None` during a step, and after one that was lost.
+    value: Option<Box<T>>,
+}
+
+impl<T: Send + 'static> Stepper<T> {
+    fn new(world: &World, value: T) -> Self {
+        Stepper { world: world.clone(), value: Some(Box::new(value)) }
+    }
+
+    async fn step<R: Send + 'static>(&mut self, work: impl FnOnce(&mut T) -> R + Send + 'static) -> Result<R> {
+        let mut value = self.value.take().ok_or_else(stopped)?;
+        let (result, value) = self.world.blocking(move || (work(&mut value), value)).await.map_err(|_| stopped())?;
+        self.value = Some(value);
+        Ok(result)
+    }
+
+    async fn finish<R: Send + 'static>(self, work: impl FnOnce(T) -> Result<R> + Send + 'static) -> Result<R> {
+        let value = self.value.ok_or_else(stopped)?;
+        self.world.blocking(move || work(*value)).await.map_err(|_| stopped())?
+    }
+}
+
+fn stopped() -> Error {
+    Error::Retry("the work on the backup was stopped".into())
+}
+
+/// The bytes of a backup's file, made as they are asked for.
+pub struct Encoder {
+    inner: Stepper<archive::Encoder>,
+    /// The size of the whole file.
+    pub size: u64,
+}
+
+impl Encoder {
+    /// Makes the first pass over the state. `progress` is called after each step.
+    pub async fn new(world: &World, backup: Box<Backup>, progress: impl Fn()) -> Result<Encoder> {
+        let mut sizer = Stepper::new(world, Sizer::new(backup.state, backup.origin));
+        while sizer.step(Sizer::step).await? {
+            progress();
+        }
+        let encoder = sizer.finish(Sizer::finish).await?;
+        if encoder.plain_size() > limits::MAX_ARCHIVE {
+            let (bytes, limit) = (encoder.plain_size(), limits::MAX_ARCHIVE);
+            tracing::error!(bytes, limit, "this backup is larger than a restore accepts: delete data");
+        }
+        Ok(Encoder { size: encoder.size(), inner: Stepper::new(world, encoder) })
+    }
+
+    pub async fn next(&mut self) -> Result<Option<Vec<u8>>> {
+        self.inner.step(Iterator::next).await
+    }
+}
+
+/// Checks a backup or a snapshot of Consul as it arrives.
+pub struct Decoder(Stepper<import::Decoder>);
+
+impl Decoder {
+    pub fn new(world: &World, purpose: Purpose) -> Decoder {
+        Decoder(Stepper::new(world, import::Decoder::new(purpose)))
+    }
+
+    pub async fn feed(&mut self, mut bytes: Bytes) -> Result<()> {
+        while !bytes.is_empty() {
+            let input = bytes.clone();
+            bytes.advance(self.0.step(move |decoder| decoder.feed(&input)).await??);
+        }
+        Ok(())
+    }
+
+    pub async fn finish(self) -> Result<Decoded> {
+        let now = self.0.world.clock.wall().0;
+        self.0.finish(move |decoder| decoder.finish(now)).await
+    }
+}
+
+/// Reads a file or a pipe in pieces.
+pub struct Reader {
+    file: Arc<dyn File>,
+    offset: u64,
+    /// `None` for a pipe.
+    pub size: Option<u64>,
+}
+
+impl Reader {
+    pub async fn open(world: &World, path: &Path) -> io::Result<Reader> {
+        let file = world.disk.open(path, OpenMode::Read).await?;
+        let size = if file.read_pipe(0).await?.is_some() { None } else { Some(file.size().await?) };
+        Ok(Reader { file, offset: 0, size })
+    }
+
+    pub async fn next(&mut self) -> io::Result<Option<Bytes>> {
+        let piece = match self.size {
+            Some(_) => self.file.read_at(self.offset, limits::BACKUP_READ).await?,
+            None => self.file.read_pipe(limits::BACKUP_READ).await?.unwrap_or_default(),
+        };
+        self.offset += piece.len() as u64;
+        Ok((!piece.is_empty()).then(|| piece.into()))
+    }
+
+    /// Goes back to the beginning of a file.
+    pub fn rewind(&mut self) {
+        self.offset = 0;
+    }
+}

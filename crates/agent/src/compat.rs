@@ -1,0 +1,83 @@
+//! The functions of earlier releases, as adapters. The product never calls them.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+
+use crate::acl::Named;
+use crate::agent::watches::Watches;
+use crate::agent::{Agent, Cluster, Defined, NodeView, Seen, Servers, Setup, SyncError};
+use crate::client::address::Address;
+use crate::coordinate::Coordinate;
+use crate::error::Error;
+use crate::gossip::Gossip;
+use crate::limits;
+use crate::secret::Secret;
+use crate::state::catalog::Node;
+use crate::state::{Command, Reply};
+use crate::tokens::Tokens;
+use crate::world::World;
+
+impl Agent {
+    /// [`Agent::open`] for a cluster that asks for no tokens. `node` is the node as it should be in the catalog, and
+    /// whether it is a server.
+    ///
+    /// # Errors
+    /// Those of [`Agent::open`].
+    pub async fn start(
+        world: &World,
+        cluster: Arc<dyn Cluster>,
+        (node, server): (Node, bool),
+        gossip: Option<Gossip>,
+        dir: Option<PathBuf>,
+        defined: Defined,
+    ) -> Result<Agent, Error> {
+        let (servers, tokens) = (Arc::new(WithoutAcl(cluster)), Tokens::open(world, Named::new(), None).await?);
+        let sidecar_ports = limits::SIDECAR_PORTS;
+        Agent::open(world, Setup { servers, tokens, node, server, gossip, dir, defined, sidecar_ports }).await
+    }
+}
+
+impl Defined {
+    /// [`Defined::validate`] with the default ports for sidecars.
+    ///
+    /// # Errors
+    /// A definition is wrong.
+    pub fn check(self, node: &str) -> Result<(), Error> {
+        self.validate(node, limits::SIDECAR_PORTS)
+    }
+}
+
+impl Watches {
+    /// Starts without watches. `agent` has the HTTP addresses of the agent.
+    pub fn new(world: &World, agent: &[SocketAddr]) -> Watches {
+        Watches::through(world, agent.first().map(|agent| (world.clone(), Address::of(agent))))
+    }
+}
+
+/// A cluster that asks for no tokens.
+struct WithoutAcl(Arc<dyn Cluster>);
+
+#[async_trait]
+impl Servers for WithoutAcl {
+    async fn sync(&self, command: Command, _: &Secret) -> Result<(), SyncError> {
+        match self.0.write(command).await? {
+            Reply::Refused(why) => Err(SyncError::Refused(why)),
+            _ => Ok(()),
+        }
+    }
+
+    async fn watch_node(&self, node: &str, index: u64, _: &Secret) -> Result<NodeView, SyncError> {
+        Ok(NodeView { seen: self.0.changed(node, index).await?, filtered: false })
+    }
+
+    async fn read_node(&self, node: &str, _: &Secret) -> Result<NodeView, SyncError> {
+        Ok(NodeView { seen: Seen { index: 0, epoch: 0, catalog: self.0.known(node).await? }, filtered: false })
+    }
+
+    async fn update_coordinate(&self, node: &str, at: Coordinate, _: &Secret) -> Result<(), SyncError> {
+        Ok(self.0.place(node, at).await?)
+    }
+}

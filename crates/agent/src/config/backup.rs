@@ -1,0 +1,46 @@
+//! `backup { … }`: the schedule on which a server writes backups.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::rules::Read;
+use crate::error::Result;
+use crate::limits;
+
+const DIR: &str = "backup.dir";
+const INTERVAL: &str = "backup.interval";
+const RETAIN: &str = "backup.retain";
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BackupSchedule {
+    pub dir: PathBuf,
+    /// The longest time from one backup to the start of the next.
+    pub interval: Duration,
+    /// The number of backups to keep, at least 1.
+    pub retain: usize,
+}
+
+/// Reads the settings. `None` if this node writes no backups.
+pub(super) fn read(read: &Read, server: bool, data_dir: Option<&Path>) -> Result<Option<BackupSchedule>> {
+    let Some(dir) = read.text(DIR).filter(|dir| !dir.is_empty()).map(PathBuf::from) else {
+        return match [INTERVAL, RETAIN].into_iter().find(|key| read.value(key).is_some()) {
+            Some(key) => Err(read.wrong(key, "needs backup.dir, the directory for the backups")),
+            None => Ok(None),
+        };
+    };
+    if !server {
+        return Err(read.wrong(DIR, "only servers write backups: set it on the servers"));
+    }
+    let Some(data_dir) = data_dir else {
+        return Err(read.wrong(DIR, "-dev stores nothing: run -server -bootstrap with a data directory"));
+    };
+    if dir.starts_with(data_dir) {
+        return Err(read.wrong(DIR, "is inside data_dir, and would be lost with it: choose another directory"));
+    }
+    let interval = read.duration(INTERVAL, limits::BACKUP_INTERVAL)?;
+    if interval < limits::MIN_BACKUP_INTERVAL {
+        return Err(read.wrong(INTERVAL, format!("must be at least {:?}", limits::MIN_BACKUP_INTERVAL)));
+    }
+    let retain = read.number(RETAIN, limits::BACKUPS_RETAINED, 1, limits::MAX_BACKUPS_RETAINED)?;
+    Ok(Some(BackupSchedule { dir, interval, retain: retain.unsigned_abs() as usize }))
+}

@@ -1,0 +1,119 @@
+//! The settings of the service mesh.
+//!
+//! Earlier releases started with any value of these keys. So one that cannot be honoured is no error. It turns the mesh
+//! off, because a mesh without it could allow more than its operator wants.
+
+use std::ops::RangeInclusive;
+
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+use super::raw::parts;
+use super::rules::Read;
+use crate::api::ca::{Configuration, PROVIDER};
+use crate::api::config_entry::{ConfigEntry, Invalid, SERVICE_INTENTIONS};
+use crate::api::decode::{self, Unknown};
+use crate::api::intention::{ALLOW, DENY};
+use crate::error::Result;
+use crate::limits;
+
+#[derive(Debug, Clone)]
+pub struct Mesh {
+    /// `connect.enabled`
+    pub enabled: bool,
+    /// `connect.ca_config`, for a cluster whose authority has no configuration.
+    pub authority: Option<Configuration>,
+    /// `config_entries.bootstrap`: each new leader creates those that are missing.
+    pub bootstrap: Vec<ConfigEntry>,
+    /// Whether `default_intention_policy` allows. Without it, `acl.default_policy` decides.
+    pub allows_by_default: Option<bool>,
+    pub sidecar_ports: RangeInclusive<u16>,
+}
+
+impl Default for Mesh {
+    fn default() -> Self {
+        let sidecar_ports = limits::SIDECAR_PORTS;
+        Mesh { enabled: true, authority: None, bootstrap: Vec::new(), allows_by_default: None, sidecar_ports }
+    }
+}
+
+impl Mesh {
+    /// Whether this agent denies by default, whatever its servers say.
+    pub fn overrides_default(&self) -> bool {
+        self.allows_by_default == Some(false)
+    }
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Connect {
+    enabled: Option<bool>,
+    ca_provider: String,
+    ca_config: Map<String, Value>,
+    enable_mesh_gateway_wan_federation: bool,
+}
+
+pub(super) fn read(read: &Read, warnings: &mut Vec<String>) -> Mesh {
+    checked(read, warnings).unwrap_or_else(|error| {
+        warnings.push(format!("{error}. Until that is corrected, the service mesh is off on this agent"));
+        Mesh { enabled: false, ..Mesh::default() }
+    })
+}
+
+fn checked(read: &Read, warnings: &mut Vec<String>) -> Result<Mesh> {
+    let connect: Connect = decode::from_value(read.value("connect").cloned().unwrap_or_default(), Unknown::Refused)
+        .map_err(|why| read.wrong("connect", why))?;
+    if connect.enable_mesh_gateway_wan_federation {
+        warnings.push(format!("{}: there are no gateways, so servers talk to each other", read.place("connect")));
+    }
+    let enabled = connect.enabled.unwrap_or(true);
+    let mut authority = Configuration::of(connect.ca_config);
+    authority.provider = if connect.ca_provider.is_empty() { PROVIDER.into() } else { connect.ca_provider };
+    if enabled {
+        authority.settings().map_err(|why| read.wrong("connect", why))?;
+    }
+    let allows_by_default = read.parsed("default_intention_policy", |text| match text {
+        ALLOW | DENY => Ok(text == ALLOW),
+        _ => Err(format!("is \"allow\" or \"deny\", not {text:?}")),
+    })?;
+    let port = |key, default: u16| read.number(key, default.into(), 0, u16::MAX.into()).map(|port| port as u16);
+    let (first, last) = limits::SIDECAR_PORTS.into_inner();
+    Ok(Mesh {
+        enabled,
+        authority: Some(authority).filter(|authority| !authority.config.is_empty()),
+        bootstrap: bootstrap(read, warnings)?,
+        allows_by_default,
+        // As in Consul, two zeros leave no port.
+        sidecar_ports: port("ports.sidecar_min_port", first)?.max(1)..=port("ports.sidecar_max_port", last)?,
+    })
+}
+
+fn bootstrap(read: &Read, warnings: &mut Vec<String>) -> Result<Vec<ConfigEntry>> {
+    const KEY: &str = "config_entries";
+    let mut entries = Vec::new();
+    for (name, written) in read.value(KEY).into_iter().flat_map(parts).flatten() {
+        if !name.eq_ignore_ascii_case("bootstrap") {
+            return Err(read.wrong(KEY, format!("unknown key {name:?} (did you mean \"bootstrap\"?)")));
+        }
+        for written in parts(written) {
+            match ConfigEntry::read(written.clone().into()) {
+                Ok(entry) => match entry.validate() {
+                    Ok(()) => entries.push(entry),
+                    // Earlier releases ran the mesh with it, and no such entry denies anything.
+                    Err(why) => warnings.push(format!(
+                        "{}: an entry is left out: {} {:?}: {why}",
+                        read.place(KEY),
+                        entry.kind,
+                        entry.name
+                    )),
+                },
+                // Without a gateway or a peering, less is possible and not more.
+                Err(Invalid::Unsupported(why)) if !written.values().any(|value| value == SERVICE_INTENTIONS) => {
+                    warnings.push(format!("{}: an entry is left out: {why}", read.place(KEY)));
+                }
+                Err(invalid) => return Err(read.wrong(KEY, invalid)),
+            }
+        }
+    }
+    Ok(entries)
+}

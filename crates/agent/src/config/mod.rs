@@ -1,0 +1,144 @@
+//! The configuration of an agent.
+//!
+//! It is read in two steps. A [`raw::Layer`] is one source, such as a file or a flag, with its keys and JSON types
+//! checked. [`Config`] is the result of all layers, with types and default values. `merge` combines the layers by
+//! Consul's rules: later values replace earlier ones, maps are merged, lists are appended. The order of the layers is:
+//! defaults, `-dev` defaults, flags with lists, files and directories as given, flags with one value, `-hcl` fragments.
+//!
+//! Nothing is ignored silently. An unknown key is an error, which names the most similar known key. A key of Consul
+//! without effect becomes one of [`Config::warnings`].
+//!
+//! Start with [`Config::load`], and then read the table in [`keys`].
+
+mod acl;
+mod address;
+mod audit;
+mod backup;
+mod certificates;
+mod dns;
+mod etcd;
+mod files;
+mod gossip;
+pub mod keys;
+mod listeners;
+mod meant;
+mod merge;
+mod mesh;
+pub mod raw;
+mod repeated;
+mod rules;
+mod server_only;
+#[doc(hidden)]
+pub mod sockaddr;
+mod telemetry;
+mod wan;
+
+#[cfg(test)]
+mod tests;
+
+use std::path::PathBuf;
+
+use serde_json::{Value, json};
+
+use crate::api::definition::ServiceDefinition;
+use crate::error::Result;
+pub use crate::gossip::{Encrypt, Secret};
+use crate::world::World;
+pub use acl::Acl;
+pub use audit::AuditLog;
+pub(crate) use backup::BackupSchedule;
+pub use certificates::AutoEncrypt;
+pub use certificates::{Certificates, Tls};
+pub use dns::DnsCache;
+pub use dns::{Dns, RecursorStrategy, Soa};
+pub use etcd::Etcd;
+pub use meant::{
+    Addresses, Autopilot, CheckRules, Checkpoints, Config, HttpRules, Join, Limits, LogLevel, Performance, Ports,
+    Rates, Ui,
+};
+use merge::Merged;
+pub use mesh::Mesh;
+use raw::{Format, Layer};
+pub use rules::log_level;
+pub use {listeners::Sockets, telemetry::LogTargets, telemetry::Telemetry, wan::Replication};
+
+/// The flags of the command line.
+#[derive(Debug, Clone, Default)]
+pub struct Flags {
+    /// `-dev`: a single node that keeps its data in memory.
+    pub dev: bool,
+    /// `-config-file` and `-config-dir`, as given. Both accept a file or a directory.
+    pub paths: Vec<PathBuf>,
+    /// `-config-format`: the format of all files, whatever their names.
+    pub format: Option<Format>,
+    /// Flags with lists, to which files append.
+    pub lists: Vec<FlagValue>,
+    /// Flags with one value, which override files.
+    pub scalars: Vec<FlagValue>,
+    /// `-hcl` fragments, which override everything.
+    pub hcl: Vec<String>,
+}
+
+/// A flag and the configuration key that it sets.
+#[derive(Debug, Clone)]
+pub struct FlagValue {
+    /// The flag: `-http-port`.
+    pub flag: &'static str,
+    /// The key, as in a file: `ports.http`.
+    pub key: &'static str,
+    pub value: Value,
+}
+
+/// The services in configuration files, each followed by its sidecar if it has one. Other keys are ignored.
+///
+/// # Errors
+/// Those of [`Config::load`].
+pub async fn services_in(world: &World, paths: &[PathBuf]) -> Result<Vec<ServiceDefinition>> {
+    let mut merged = Merged::default();
+    for layer in files::read(world, paths, None, &mut Vec::new()).await? {
+        layer.check()?;
+        merged.add(layer);
+    }
+    rules::services(&merged, &*world.net)
+}
+
+impl Config {
+    /// Reads and combines all sources.
+    ///
+    /// # Errors
+    /// `Operator` for the first error, with its source and key. Unknown keys of one source are reported together.
+    pub async fn load(world: &World, flags: &Flags) -> Result<Config> {
+        let mut warnings = Vec::new();
+        let mut layers = Vec::new();
+        if flags.dev {
+            layers.push(dev_defaults());
+        }
+        layers.extend(flags.lists.iter().map(Layer::of_flag));
+        layers.extend(files::read(world, &flags.paths, flags.format, &mut warnings).await?);
+        layers.extend(flags.scalars.iter().map(Layer::of_flag));
+        for fragment in &flags.hcl {
+            layers.push(Layer::read("-hcl", fragment, Format::Hcl, &mut warnings)?);
+        }
+        let mut merged = Merged::default();
+        for layer in layers {
+            layer.check()?;
+            merged.add(layer);
+        }
+        warnings.extend(merged.warnings());
+        let mut config = rules::config(&merged, flags.dev, world.net.as_ref(), warnings)?;
+        config.dns.recursors = dns::recursors(&rules::Read { merged: &merged, net: &*world.net }, world).await?;
+        Ok(config)
+    }
+}
+
+/// The defaults of `-dev`.
+fn dev_defaults() -> Layer {
+    let tree = json!({
+        "bind_addr": "127.0.0.1",
+        "server": true,
+        "log_level": "DEBUG",
+        "enable_debug": true,
+        "ui_config": {"enabled": true},
+    });
+    Layer::new("-dev", tree)
+}

@@ -1,0 +1,125 @@
+//! The settings for several datacenters: the WAN pool, and what is replicated.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use ipnet::IpNet;
+
+use super::rules::{RETRY_INTERVAL, Read, networks};
+use super::{acl, address, gossip};
+use crate::error::Result;
+use crate::gossip::GossipLan;
+use crate::limits;
+
+/// With one of these keys, a server opens its port for other datacenters when it starts.
+const OPENING: [&str; 5] = ["ports.serf_wan", "serf_wan", "advertise_addr_wan", "retry_join_wan", "start_join_wan"];
+
+#[derive(Debug, Clone)]
+pub struct Wan {
+    /// Whether the port opens at the start. Otherwise it opens when it is first needed.
+    pub open: bool,
+    /// `serf_wan`: the address to listen on.
+    pub bind: Option<IpAddr>,
+    /// The addresses of this node for other datacenters, by their tags in the catalog: `wan`, `wan_ipv4`, `wan_ipv6`.
+    pub advertise: BTreeMap<&'static str, IpAddr>,
+    pub join: Vec<String>,
+    pub retry_interval: Duration,
+    pub retry_max: u32,
+    pub reconnect: Duration,
+    pub allowed: Vec<IpNet>,
+    pub timing: GossipLan,
+    /// `translate_wan_addrs`
+    pub translate: bool,
+}
+
+#[derive(Debug, Clone)]
+pub struct Replication {
+    /// `acl.enable_token_replication`
+    pub tokens: bool,
+    /// The source datacenter of each prefix. `None` ends its replication.
+    pub prefixes: BTreeMap<String, Option<String>>,
+    /// Whether `primary_datacenter` names this datacenter.
+    pub is_primary: bool,
+    /// Whether a first copy may replace data of this datacenter.
+    pub overwrite: bool,
+}
+
+pub(super) fn read(read: &Read, takes_part: bool, warnings: &mut Vec<String>) -> Result<Wan> {
+    let mut address = |key: &str, fits: fn(&IpAddr) -> bool| {
+        let parsed = read.parsed(key, |text| {
+            let address = address::one(text, read.net)?;
+            if fits(&address) {
+                Ok(address)
+            } else {
+                Err(format!("other datacenters cannot reach {address} by this key"))
+            }
+        });
+        // Earlier releases did not read these keys, and started.
+        parsed.unwrap_or_else(|error| {
+            warnings.push(format!("{error}. Other datacenters get the address that this one uses"));
+            None
+        })
+    };
+    let (bind, mut advertise) = (address("serf_wan", |_| true), BTreeMap::new());
+    if let Some(wan) =
+        address("advertise_addr_wan", |ip| !ip.is_unspecified()).or(bind.filter(|ip| !ip.is_unspecified()))
+    {
+        advertise.extend([("wan", wan), (if wan.is_ipv4() { "wan_ipv4" } else { "wan_ipv6" }, wan)]);
+    }
+    advertise.extend(
+        address("advertise_addr_wan_ipv4", |ip| ip.is_ipv4() && !ip.is_unspecified()).map(|ip| ("wan_ipv4", ip)),
+    );
+    advertise.extend(
+        address("advertise_addr_wan_ipv6", |ip| ip.is_ipv6() && !ip.is_unspecified()).map(|ip| ("wan_ipv6", ip)),
+    );
+    for key in ["retry_join_wan", "start_join_wan"].into_iter().filter(|key| !takes_part && !read.texts(key).is_empty())
+    {
+        warnings.push(format!("{} has no effect: only servers with ports.serf_wan join datacenters", read.place(key)));
+    }
+    Ok(Wan {
+        open: OPENING.iter().any(|key| read.value(key).is_some()),
+        bind,
+        advertise,
+        join: [read.nodes_to_join("retry_join_wan")?, read.nodes_to_join("start_join_wan")?].concat(),
+        retry_interval: read.duration("retry_interval_wan", RETRY_INTERVAL)?,
+        retry_max: read.number("retry_max_wan", 0, 0, i64::from(u32::MAX))?.unsigned_abs() as u32,
+        reconnect: read.duration("reconnect_timeout_wan", limits::RECONNECT)?,
+        allowed: networks(read, "serf_wan_allowed_cidrs")?,
+        timing: gossip::read(read, "gossip_wan", GossipLan::WAN)?,
+        translate: read.flag("translate_wan_addrs", false),
+    })
+}
+
+pub(super) fn replication(read: &Read, datacenter: &str, is_excluded: bool) -> Result<Replication> {
+    const KEY: &str = "replication.prefixes";
+    let source = |name: String| Some(name.to_ascii_lowercase()).filter(|name| !name.is_empty() && name != datacenter);
+    let prefixes: BTreeMap<_, _> = read.labels(KEY).into_iter().map(|(prefix, name)| (prefix, source(name))).collect();
+    let copied: Vec<&String> =
+        prefixes.iter().filter(|(_, source)| source.is_some()).map(|(prefix, _)| prefix).collect();
+    if let Some(prefix) = copied.iter().find(|prefix| prefix.is_empty() || prefix.starts_with('/')) {
+        return Err(read.wrong(KEY, format!("{prefix:?}: a prefix is the beginning of keys, such as \"global/\"")));
+    }
+    if let Some(pair) = copied.windows(2).find(|pair| pair[1].starts_with(pair[0])) {
+        return Err(
+            read.wrong(KEY, format!("{:?} is a part of {:?}: a key can have only one source", pair[1], pair[0]))
+        );
+    }
+    let is_name = |name: &str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    if let Some(name) = prefixes.values().flatten().find(|name| !is_name(name)) {
+        return Err(read.wrong(KEY, format!("{name:?}: the name of a datacenter has only letters, digits, - and _")));
+    }
+    if is_excluded && !copied.is_empty() {
+        return Err(read.wrong(KEY, "needs the port for other datacenters: do not set ports.serf_wan to -1"));
+    }
+    // Tokens and config entries are replicas, too.
+    if copied.len() > limits::MAX_REPLICAS - 2 {
+        return Err(read.wrong(KEY, format!("has more than {} prefixes: use a common one", limits::MAX_REPLICAS - 2)));
+    }
+    Ok(Replication {
+        tokens: read.flag("acl.enable_token_replication", read.flag("enable_acl_replication", false)),
+        is_primary: acl::primary(read).is_some_and(|name| name == datacenter),
+        overwrite: read.flag("replication.overwrite", false),
+        prefixes,
+    })
+}

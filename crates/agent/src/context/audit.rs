@@ -1,0 +1,87 @@
+//! Writes the requests of all protocols to the audit log.
+
+use std::sync::Arc;
+
+use super::{Backend, Context};
+use crate::acl::Bearer;
+use crate::secret::Secret;
+use crate::store::Caller;
+use crate::telemetry::audit::{Audit, Record};
+use crate::telemetry::log::timestamp;
+use crate::world::Instant;
+
+/// The status of a request that was refused for its token.
+const FORBIDDEN: u16 = 403;
+
+/// A request that is written to the audit log after it is answered.
+pub struct Audited {
+    context: Arc<Context>,
+    audit: Audit,
+    record: Record,
+    begun: Instant,
+    /// The token, if this node did not know it when the request came.
+    unresolved: Option<Secret>,
+}
+
+impl Context {
+    /// Begins the record of a request, if the audit log is on. `path` must contain no secret.
+    pub fn audit(self: &Arc<Self>, caller: &Caller, method: &str, path: impl FnOnce() -> String) -> Option<Audited> {
+        let audit = self.audit.clone()?;
+        // The request can delete its own token.
+        let accessor = self.accessor(caller.token());
+        let unresolved = accessor.is_none().then(|| Secret(caller.token().into()));
+        let record = Record {
+            time: String::new(),
+            accessor: accessor.unwrap_or_else(|| "unknown".into()),
+            client: caller.address().map(|address| address.to_string()),
+            agent: caller.agent().into(),
+            method: method.into(),
+            path: path(),
+            status: 0,
+            took_ms: 0,
+        };
+        Some(Audited { context: self.clone(), audit, record, begun: self.world.clock.now(), unresolved })
+    }
+
+    /// The accessor id of a token, as far as this node knows it.
+    fn accessor(&self, secret: &str) -> Option<String> {
+        let bearer = match &self.backend {
+            _ if self.is_recovery_token(secret) => return Some("agent-recovery".into()),
+            _ if secret.is_empty() || self.enforces_tokens() == Some(false) => Bearer::Anonymous,
+            Backend::Server(store) => {
+                store.unchecked().here(|state| self.access.rights(state, secret).ok())?.bearer().clone()
+            }
+            Backend::Client(_) => self.token_cache.bearer(secret)?,
+        };
+        Some(if let Bearer::Token(accessor) = bearer { accessor.to_string() } else { "anonymous".into() })
+    }
+}
+
+impl Audited {
+    /// Writes the record, with the duration of the answer and the status that it has, or would have, in HTTP.
+    pub fn end(self, status: u16) {
+        let Audited { context, audit, record, begun, unresolved } = self;
+        let clock = &context.world.clock;
+        let took_ms = u64::try_from(clock.now().since(begun).as_millis()).unwrap_or(u64::MAX);
+        let mut record = Record { time: timestamp(clock.wall()), status, took_ms, ..record };
+        let Some(Secret(secret)) = unresolved else { return audit.note(&record) };
+        match (context.accessor(&secret), &context.backend, audit.reserve()) {
+            (Some(accessor), ..) => audit.note(&Record { accessor, ..record }),
+            // A request that needs no right has not resolved its token. The line waits for that, the client does not.
+            (None, Backend::Client(forwarder), Some(permit)) if status != FORBIDDEN => {
+                let forwarder = forwarder.clone();
+                context.world.clone().spawn(async move {
+                    tokio::select! {
+                        biased;
+                        _ = context.resolve_token(&forwarder, &secret) => {}
+                        () = context.stopped() => {}
+                    }
+                    record.accessor = context.accessor(&secret).unwrap_or(record.accessor);
+                    audit.note(&record);
+                    drop(permit);
+                });
+            }
+            _ => audit.note(&record),
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Finds the rights of a caller, and who pays for its requests.
+//!
+//! A server asks its store. A client agent asks a server for the rights of the token, and caches them (A4).
+
+use super::{Backend, Context, remote_rights};
+use crate::acl::{Authorizer, Bearer, Denied, Purpose, Rights};
+use crate::budget::{Client, Host};
+use crate::forward::Forwarder;
+use crate::secret::Secret;
+use crate::store::{AccessError, Caller};
+
+impl Context {
+    /// Checks the rights for a request that reads no state: one about this node, or about the cluster as a whole.
+    ///
+    /// # Errors
+    /// The token is unknown or lacks a right, or no server can tell.
+    pub async fn authorize(
+        &self,
+        caller: &Caller,
+        may: &(dyn Fn(&Authorizer) -> Result<(), Denied> + Sync),
+    ) -> Result<Authorizer, AccessError> {
+        if !self.checks_tokens().await {
+            return Ok(Authorizer::open());
+        }
+        let rights = match &self.backend {
+            _ if self.is_recovery_token(caller.token()) => Rights::recovery(caller.agent()),
+            Backend::Server(store) => return store.authorize(caller, may).await,
+            Backend::Client(forwarder) => self.resolve_token(forwarder, caller.token()).await?,
+        };
+        let authorizer = Authorizer::new(rights, caller.filtered().clone());
+        may(&authorizer)?;
+        Ok(authorizer)
+    }
+
+    pub fn is_recovery_token(&self, secret: &str) -> bool {
+        !secret.is_empty() && secret == self.tokens.get(Purpose::Recovery)
+    }
+
+    /// Who pays for the requests of a caller. A client agent knows only the tokens that it has resolved.
+    pub fn client(&self, caller: &Caller) -> Client {
+        let host = || Host::new(caller.address(), caller.agent());
+        match &self.backend {
+            Backend::Server(store) => store.client(caller),
+            Backend::Client(_) if self.enforces_tokens() != Some(true) => Client::Host(host()),
+            Backend::Client(_) => match self.token_cache.bearer(caller.token()) {
+                Some(Bearer::Token(accessor)) => Client::Token(accessor),
+                _ => Client::Anonymous(host()),
+            },
+        }
+    }
+
+    /// Lets a client agent learn whose token a caller has. One that cannot be resolved shares with the anonymous clients.
+    pub async fn identify(&self, caller: &Caller) {
+        if let Backend::Client(forwarder) = &self.backend
+            && self.enforces_tokens() == Some(true)
+            && self.token_cache.bearer(caller.token()).is_none()
+        {
+            let _ = Box::pin(self.resolve_token(forwarder, caller.token())).await;
+        }
+    }
+
+    /// The rights of a token, on a client agent.
+    pub(super) async fn resolve_token(&self, forwarder: &Forwarder, secret: &str) -> Result<Rights, AccessError> {
+        self.token_cache.follow(forwarder.generation());
+        self.token_cache.rights(secret, || remote_rights::resolve(forwarder.clone(), Secret(secret.into()))).await
+    }
+}

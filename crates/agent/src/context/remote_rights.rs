@@ -1,0 +1,173 @@
+//! The calls with which a client agent asks a server for the rights of a token. `token_cache.rs` caches the answers.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::acl::{Resolution, Rights};
+use crate::codec::{Grown, Stored};
+use crate::error::{Error, Result};
+use crate::forward::{Forwarder, Retry};
+use crate::limits;
+use crate::rpc::{Call, CallKind};
+use crate::secret::Secret;
+use crate::state::State;
+use crate::store::{AuthorizedStore, ReadOptions};
+
+/// The number of the call that waits for a leader. Servers of all versions know it.
+pub const CALL: u8 = CallKind::Rights.number();
+
+struct RightsCall;
+
+impl Call for RightsCall {
+    const KIND: CallKind = CallKind::Rights;
+    type Request = Question;
+    type Response = Answer;
+}
+
+struct ResolveToken;
+
+impl Call for ResolveToken {
+    const KIND: CallKind = CallKind::ResolveToken;
+    type Request = ResolveTokenRequest;
+    type Response = ResolveTokenResponse;
+}
+
+/// The secret of the token.
+#[derive(Debug, Serialize, Deserialize)]
+struct Question(Secret);
+
+impl Stored for Question {
+    const NAME: &'static str = "question for the rights of a token";
+    const VERSION: u8 = 1;
+}
+
+/// The rights, or `None` if no token has the secret.
+#[derive(Debug, Serialize, Deserialize)]
+struct Answer(Option<Rights>);
+
+impl Stored for Answer {
+    const NAME: &'static str = "rights of a token";
+    const VERSION: u8 = 1;
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct ResolveTokenRequest {
+    secret: Secret,
+    /// Whether the server answers from its own state, however old that is.
+    stale: bool,
+    /// Whether the asker can read [`ResolveTokenResponse::life`].
+    #[serde(default)]
+    life: bool,
+    /// The secondary datacenter that asks, and in which the rights are to count.
+    #[serde(default)]
+    datacenter: Option<String>,
+}
+
+impl Stored for ResolveTokenRequest {
+    const NAME: &'static str = "request to resolve a token";
+    const VERSION: u8 = 2;
+    const OLDEST: u8 = 1;
+    const GROWN: &'static [Grown] = &[Grown { name: "ResolveTokenRequest", until: 1, fields: 2 }];
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct ResolveTokenResponse {
+    /// `None` if no token has the secret.
+    rights: Option<Rights>,
+    /// Whether the cluster has access control, and applies it to its agents.
+    enforced: bool,
+    #[serde(default)]
+    life: Option<Duration>,
+}
+
+impl Stored for ResolveTokenResponse {
+    const NAME: &'static str = "resolved token";
+    const VERSION: u8 = 2;
+    const OLDEST: u8 = 1;
+    const GROWN: &'static [Grown] = &[Grown { name: "ResolveTokenResponse", until: 1, fields: 2 }];
+}
+
+/// The rights of a token, or `None` if no token has the secret. A server without a leader is believed only if no other
+/// one has a leader, because it may be cut off and have missed a revocation.
+pub async fn resolve(forwarder: Forwarder, secret: Secret) -> Result<Resolution> {
+    for stale in [false, true] {
+        let request = |life| ResolveTokenRequest { secret: secret.clone(), stale, life, datacenter: None };
+        let response = match call(&forwarder, request(true)).await {
+            // A server of an earlier release cannot read that.
+            Err(Error::Request(_)) => call(&forwarder, request(false)).await,
+            response => response,
+        };
+        if let Ok(ResolveTokenResponse { rights, life, .. }) = response {
+            return Ok(Resolution { rights, life });
+        }
+    }
+    // The servers are of an older version, slow, or still starting.
+    let Answer(rights) =
+        forwarder.request::<RightsCall>(&Question(secret), limits::LEADER_WAIT, Retry::EachServerOnce).await?;
+    Ok(rights.into())
+}
+
+/// The rights that a token of the primary datacenter has in this one.
+pub(super) async fn resolve_for(datacenter: String, primary: Forwarder, secret: Secret) -> Result<Resolution> {
+    let request = ResolveTokenRequest { secret, stale: false, life: true, datacenter: Some(datacenter) };
+    let ResolveTokenResponse { rights, life, .. } =
+        primary.request::<ResolveToken>(&request, limits::LEADER_WAIT, Retry::EachServerOnce).await?;
+    Ok(Resolution { rights, life })
+}
+
+/// Whether the cluster has access control, and applies it to its agents.
+///
+/// # Errors
+/// [`Error::Request`] from a server that does not know the call.
+pub(super) async fn is_enforced(forwarder: &Forwarder) -> Result<bool> {
+    let request = ResolveTokenRequest { secret: Secret::default(), stale: true, life: false, datacenter: None };
+    Ok(call(forwarder, request).await?.enforced)
+}
+
+async fn call(forwarder: &Forwarder, request: ResolveTokenRequest) -> Result<ResolveTokenResponse> {
+    forwarder.request::<ResolveToken>(&request, limits::TOKEN_CALL_TIMEOUT, Retry::EachServerOnce).await
+}
+
+/// Answers [`CALL`].
+pub async fn answer(store: &AuthorizedStore, question: &[u8]) -> Result<Bytes> {
+    let Question(Secret(secret)) = RightsCall::decode_request(question)?;
+    store.wait_for_acl().await?;
+    // Agents of earlier releases use this call.
+    let rights = |state: &State| store.access().rights(state, &secret).ok().map(|rights| rights.without_mesh());
+    let rights = store.unchecked().glance(&ReadOptions::default(), rights).await?;
+    RightsCall::encode_response(&Answer(rights.value.flatten()))
+}
+
+/// Answers [`CallKind::ResolveToken`].
+pub async fn resolve_here(store: &AuthorizedStore, request: &[u8]) -> Result<Bytes> {
+    let ResolveTokenRequest { secret: Secret(secret), stale, life, datacenter } =
+        ResolveToken::decode_request(request)?;
+    if !stale && !store.catch_up().await {
+        return Err(Error::Retry("No cluster leader".into()));
+    }
+    let access = store.access();
+    if datacenter.is_some() && (!access.is_on() || access.primary.is_some()) {
+        return Err(Error::Operator("it is no primary datacenter with access control".into()));
+    }
+    if store.needs_primary(&secret) {
+        store.catch_up_with_primary().await;
+    }
+    if !store.resolve_in_primary(&secret).await? {
+        store.require_acl_state()?;
+    }
+    // It would give everybody all rights.
+    if access.may_be_on() && !access.is_on() && stale {
+        return Err(Error::Retry("This server does not know yet whether its cluster has access control".into()));
+    }
+    let response = store.unchecked().here(|state: &State| ResolveTokenResponse {
+        rights: match &datacenter {
+            Some(datacenter) => access.rights_in(datacenter, state, &secret),
+            None => access.rights(state, &secret).ok(),
+        },
+        enforced: access.is_on_in(state) && state.enforces_agent_tokens(),
+        life: access.life(state, &secret).filter(|_| life),
+    });
+    ResolveToken::encode_response(&response)
+}

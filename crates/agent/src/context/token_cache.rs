@@ -1,0 +1,233 @@
+//! Caches the rights of tokens on a client agent, and applies `acl.down_policy` if no server resolves them in time.
+//!
+//! One task at a time resolves a token. Requests wait for it only during its first moments, so silent servers do not
+//! delay one request after the other.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use tokio::sync::watch;
+
+use crate::acl::{Access, Bearer, Rights, Rules};
+use crate::acl::{DownPolicy, Resolution, UnknownToken};
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::store::AccessError;
+use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::world::{Instant, World};
+
+type Resolved = Result<Resolution>;
+
+pub(super) struct TokenCache {
+    world: World,
+    ttl: Duration,
+    down_policy: DownPolicy,
+    async_cache: bool,
+    tables: Mutex<Tables>,
+}
+
+/// Both tables are by secret.
+#[derive(Default)]
+struct Tables {
+    /// The last response, with the time of its request. That a token is unknown counts only while no server answers,
+    /// because the token can be created at any moment.
+    cached: BTreeMap<String, (Instant, Resolution)>,
+    pending: BTreeMap<String, Lookup>,
+    /// That of the forwarder, and since when this cache knows it.
+    generation: (u64, Instant),
+}
+
+#[derive(Clone)]
+struct Lookup {
+    started: Instant,
+    result: watch::Receiver<Option<Resolved>>,
+}
+
+impl TokenCache {
+    pub fn new(world: &World, (ttl, down_policy): (Duration, DownPolicy), async_cache: bool) -> Arc<TokenCache> {
+        Arc::new(TokenCache { world: world.clone(), ttl, down_policy, async_cache, tables: Mutex::default() })
+    }
+
+    /// The rights of a token. `resolve` asks the servers.
+    ///
+    /// # Errors
+    /// No token has this secret, or no server answers and the down policy needs a cached answer.
+    pub async fn rights<F, R>(
+        self: &Arc<Self>,
+        secret: &str,
+        resolve: impl FnOnce() -> F,
+    ) -> Result<Rights, AccessError>
+    where
+        F: Future<Output = Result<R>> + Send + 'static,
+        R: Into<Resolution>,
+    {
+        Ok(self.resolve(secret, resolve).await?.ok_or(UnknownToken)?)
+    }
+
+    /// The same with `None` if no token has the secret.
+    pub async fn resolve<F, R>(self: &Arc<Self>, secret: &str, resolve: impl FnOnce() -> F) -> Result<Option<Rights>>
+    where
+        F: Future<Output = Result<R>> + Send + 'static,
+        R: Into<Resolution>,
+    {
+        let now = self.world.clock.now();
+        let cached = self.cached(secret).map(|(since, resolution)| (since, resolution.rights));
+        let wait = match (self.down_policy, &cached) {
+            (_, Some((since, Some(rights)))) if now.since(*since) < self.ttl => return Ok(Some(rights.clone())),
+            (DownPolicy::Extend, Some((_, Some(_)))) if self.async_cache => Duration::ZERO,
+            (DownPolicy::Extend, Some((_, Some(_)))) => limits::TOKEN_REFRESH_WAIT,
+            (DownPolicy::Extend, None) => limits::LEADER_WAIT,
+            _ => limits::DOWN_POLICY_WAIT,
+        };
+        let Lookup { started, mut result } = self.lookup(secret, resolve)?;
+        let done = async { result.wait_for(Option::is_some).await.ok().and_then(|done| done.clone()) };
+        let left = wait.saturating_sub(now.since(started));
+        let resolved = if left.is_zero() { None } else { self.world.timeout(left, done).await.flatten() };
+        Ok(match (resolved.unwrap_or_else(|| Err(timed_out())), self.down_policy) {
+            (Ok(resolution), _) => resolution.rights,
+            (Err(_), DownPolicy::Allow) => Some(Rights::everything()),
+            (Err(_), DownPolicy::Deny) => Some(Rights::new(Bearer::Anonymous, Rules::default(), Access::Deny)),
+            // Whatever became of the call, the client's request was not executed.
+            (Err(error), DownPolicy::Extend) => {
+                self.cached(secret).ok_or_else(|| Error::Retry(error.to_string()))?.1.rights
+            }
+        })
+    }
+
+    /// The last response as it counts now, with the time of its request. A token that has expired since is unknown.
+    pub fn cached(&self, secret: &str) -> Option<(Instant, Resolution)> {
+        let (since, Resolution { rights, life }) = self.tables().cached.get(secret)?.clone();
+        let life = life.map(|life| life.saturating_sub(self.world.clock.now().since(since)));
+        Some((since, Resolution { rights: rights.filter(|_| life != Some(Duration::ZERO)), life }))
+    }
+
+    /// Forgets all rights if the servers have been restored or replaced.
+    pub fn follow(&self, generation: u64) {
+        let mut tables = self.tables();
+        if generation > tables.generation.0 {
+            (tables.cached, tables.generation) = (BTreeMap::new(), (generation, self.world.clock.now()));
+        }
+    }
+
+    /// Asks again in the background.
+    pub fn refresh<F: Future<Output = Resolved> + Send + 'static>(
+        self: &Arc<Self>,
+        secret: &str,
+        resolve: impl FnOnce() -> F,
+    ) {
+        // The next use tries again.
+        let _ = self.lookup(secret, resolve);
+    }
+
+    /// Whose token this was when a server last resolved it.
+    pub fn bearer(&self, secret: &str) -> Option<Bearer> {
+        Some(self.tables().cached.get(secret)?.1.rights.as_ref()?.bearer().clone())
+    }
+
+    /// The running lookup of a token, or a new one.
+    fn lookup<F, R>(self: &Arc<Self>, secret: &str, resolve: impl FnOnce() -> F) -> Result<Lookup>
+    where
+        F: Future<Output = Result<R>> + Send + 'static,
+        R: Into<Resolution>,
+    {
+        let (started, mut tables) = (self.world.clock.now(), self.tables());
+        if let Some(lookup) = tables.pending.get(secret) {
+            return Ok(lookup.clone());
+        }
+        if tables.pending.len() >= limits::RIGHTS_KEPT && !tables.cached.contains_key(secret) {
+            return Err(Error::Busy("This agent is resolving too many tokens; repeat the request later".into()));
+        }
+        let (done, result) = watch::channel(None);
+        let lookup = Lookup { started, result };
+        tables.pending.insert(secret.into(), lookup.clone());
+        drop(tables);
+        let (cache, secret, resolving) =
+            (self.clone(), secret.to_owned(), resolve().map(|resolved| resolved.map(R::into)));
+        self.world.spawn(async move {
+            let resolved = cache.world.timeout(limits::TOKEN_RESOLVE_TIMEOUT, resolving).await;
+            let resolved = resolved.unwrap_or_else(|| Err(timed_out()));
+            cache.tables().finish(secret, started, &resolved);
+            done.send_replace(Some(resolved));
+        });
+        Ok(lookup)
+    }
+
+    fn tables(&self) -> MutexGuard<'_, Tables> {
+        self.tables.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Tables {
+    fn finish(&mut self, secret: String, started: Instant, resolved: &Resolved) {
+        self.pending.remove(&secret);
+        let Some(resolution) = resolved.as_ref().ok().filter(|_| started >= self.generation.1) else { return };
+        self.cached.insert(secret, (started, resolution.clone()));
+        if self.cached.len() > limits::RIGHTS_KEPT {
+            // Unknown tokens go first, so that wrong secrets cannot push out what an outage needs.
+            let evicted = self.cached.iter().min_by_key(|(_, (since, it))| (it.rights.is_some(), *since));
+            if let Some(secret) = evicted.map(|(secret, _)| secret.clone()) {
+                self.cached.remove(&secret);
+            }
+        }
+    }
+}
+
+fn timed_out() -> Error {
+    Error::Retry("No server has resolved the token in time; repeat the request".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+
+    use futures_util::FutureExt;
+
+    use super::*;
+    use crate::world::real;
+
+    fn reader() -> Rights {
+        Rights::new(Bearer::Anonymous, Rules::default(), Access::Read)
+    }
+
+    #[test]
+    fn silent_servers_delay_at_most_the_first_request() {
+        real::block_on(async |world| {
+            for async_cache in [false, true] {
+                let cache = TokenCache::new(&world, (Duration::ZERO, DownPolicy::Extend), async_cache);
+                cache.rights("t", || ready(Ok(Some(reader())))).await.unwrap();
+                assert_eq!(cache.rights("t", pending::<Resolved>).now_or_never().is_some(), async_cache);
+                assert_eq!(cache.rights("t", pending::<Resolved>).await.unwrap(), reader());
+                assert_eq!(cache.rights("t", pending::<Resolved>).now_or_never().unwrap().unwrap(), reader());
+            }
+        })
+        .unwrap();
+    }
+
+    #[test]
+    fn cached_rights_end_with_their_token_and_with_the_generation() {
+        real::block_on(async |world| {
+            let cache = TokenCache::new(&world, (Duration::from_secs(600), DownPolicy::Extend), false);
+            for (secret, life) in [("expiring", Some(Duration::from_millis(20))), ("lasting", None)] {
+                cache.rights(secret, || ready(Ok(Resolution { rights: Some(reader()), life }))).await.unwrap();
+            }
+            world.sleep(Duration::from_millis(20)).await;
+            let down = || ready(Err::<Resolution, _>(timed_out()));
+            assert_eq!(cache.resolve("expiring", down).await, Ok(None));
+            assert_eq!(cache.resolve("lasting", down).await, Ok(Some(reader())));
+            cache.follow(1);
+            assert!(cache.resolve("lasting", down).await.is_err());
+        })
+        .unwrap();
+    }
+
+    #[test]
+    fn wrong_secrets_do_not_evict_a_valid_token() {
+        let mut tables = Tables::default();
+        tables.finish("valid".into(), Instant(0), &Ok(Some(reader()).into()));
+        (0..=limits::RIGHTS_KEPT).for_each(|number| tables.finish(number.to_string(), Instant(1), &Ok(None.into())));
+        assert_eq!(tables.cached.len(), limits::RIGHTS_KEPT);
+        assert!(tables.cached.contains_key("valid"));
+    }
+}

@@ -1,0 +1,93 @@
+//! Sends calls to a server. The row of a call says whether it may be repeated.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::retry::{Outcome, Retry, Rule};
+use super::{Forwarder, Server};
+use crate::error::{Error, Result};
+use crate::rpc::{Call, Repeat, RpcError};
+use crate::state::RequestId;
+
+/// Whether an encoded response is a success.
+type IsDone<'a> = &'a (dyn Fn(&[u8]) -> bool + Sync);
+
+impl Forwarder {
+    /// Sends a call to a server and returns its response. Each server has `timeout` for it.
+    ///
+    /// # Errors
+    /// [`Error::Unknown`] if a server may have executed it. Otherwise the error of the last server.
+    pub async fn request<C: Call>(&self, request: &C::Request, timeout: Duration, retry: Retry) -> Result<C::Response> {
+        let rule = self.rule(C::KIND.repeat() == Repeat::Always, retry);
+        C::decode_response(
+            &self.forward(C::KIND.number(), C::encode_request(request)?, timeout, rule, &|_| true).await?,
+        )
+    }
+
+    /// Sends a call that may be repeated with a request id. `request` puts the id into it, if there is one. `is_done`
+    /// tells success from a refusal, which says nothing about another copy.
+    ///
+    /// # Errors
+    /// As [`Forwarder::request`].
+    pub async fn write<C: Call>(
+        &self,
+        request: impl FnOnce(Option<RequestId>) -> C::Request,
+        is_done: fn(&C::Response) -> bool,
+        timeout: Duration,
+    ) -> Result<C::Response> {
+        const { assert!(matches!(C::KIND.repeat(), Repeat::WithId)) };
+        let write = self.inner.open_write();
+        let body = C::encode_request(&request(write.as_ref().map(|write| write.id)))?;
+        let rule = Rule { has_id: write.is_some(), ..self.rule(false, Retry::UntilLeaderWait) };
+        let is_done = |body: &[u8]| C::decode_response(body).is_ok_and(|response| is_done(&response));
+        C::decode_response(&self.forward(C::KIND.number(), body, timeout, rule, &is_done).await?)
+    }
+
+    /// Sends a call that changes nothing to a server, and returns its answer.
+    ///
+    /// # Errors
+    /// The error of the last server.
+    pub async fn call(&self, kind: u8, body: Bytes, deadline: Duration) -> Result<Bytes> {
+        self.forward(kind, body, deadline, self.rule(true, Retry::EachServerOnce), &|_| true).await
+    }
+
+    /// The requests so far, and those that have failed.
+    pub fn counts(&self) -> [u64; 2] {
+        [&self.inner.requests, &self.inner.failures].map(|count| count.load(std::sync::atomic::Ordering::Relaxed))
+    }
+
+    fn rule(&self, harmless: bool, retry: Retry) -> Rule {
+        Rule { harmless, has_id: false, whole: true, retry, begun: self.now() }
+    }
+
+    async fn forward(
+        &self,
+        kind: u8,
+        body: Bytes,
+        timeout: Duration,
+        rule: Rule,
+        is_done: IsDone<'_>,
+    ) -> Result<Bytes> {
+        let harmless = rule.harmless;
+        let attempt = |(address, id): Server| {
+            let (client, body) = (self.inner.pool.get(address, Some(id)), body.clone());
+            async move { outcome(client.call(kind, body, timeout).await, harmless, is_done) }
+        };
+        rule.run(&self.inner, attempt).await
+    }
+}
+
+fn outcome(response: Result<Bytes, RpcError>, harmless: bool, is_done: IsDone<'_>) -> Outcome<Bytes> {
+    match response {
+        Ok(body) if is_done(&body) => Outcome::Done(body),
+        Ok(refusal) => Outcome::Refused(Ok(refusal)),
+        Err(RpcError::Answered(error @ Error::Retry(_))) => Outcome::Elsewhere(Err(error)),
+        Err(RpcError::Answered(error @ (Error::Unknown(_) | Error::Bug(_)))) if !harmless => {
+            Outcome::Unknown(Err(error))
+        }
+        Err(error @ (RpcError::Answered(_) | RpcError::TooLarge(_))) => Outcome::Refused(Err(error.into())),
+        Err(error) if harmless || error.nothing_was_done() => Outcome::Elsewhere(Err(error.into())),
+        Err(error) => Outcome::Lost(error.into()),
+    }
+}

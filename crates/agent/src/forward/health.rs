@@ -1,0 +1,200 @@
+//! Probes the servers that a client agent uses, and ranks them by the result.
+//!
+//! Gossip needs seconds to notice a silent server, and never notices one that is only cut off from the other servers.
+//! A probe is `GET /v1/status/leader`, which servers of every version answer. A bad result fails no request and closes
+//! no connection, because a slow server looks the same: it only makes the agent prefer another server.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
+use std::sync::Arc;
+
+use axum::body::Body;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use http::{HeaderName, Request, Response};
+use http_body_util::{BodyExt, Limited};
+use tokio::sync::watch;
+
+use super::{AGENT, ITSELF, Inner, Server};
+use crate::limits;
+use crate::store::Store;
+use crate::sync::{Mutex, PoisonError};
+use crate::world::Instant;
+
+const PROBE: &str = "/v1/status/leader?probe";
+/// The number of entries that the server has applied, for [request ids](super::request_ids). Servers of earlier
+/// versions do not send it.
+pub(super) const ENTRIES: HeaderName = HeaderName::from_static("x-quorate-entries");
+/// The epoch of the server's data, for the [generation](super::generation). Earlier versions do not send it either.
+const EPOCH: HeaderName = HeaderName::from_static("x-quorate-epoch");
+
+/// What the last probe of a server has shown. The best comes first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Status {
+    Healthy,
+    /// It responds, but hears no leader or lags behind it.
+    Leaderless,
+    Unprobed,
+    /// No response within [`limits::SERVER_SLOW`].
+    Slow,
+    /// No connection, or no response within [`limits::SERVER_DOWN`].
+    Down,
+}
+
+/// The health of the servers, as this agent sees it.
+#[derive(Default)]
+pub(super) struct Health {
+    statuses: watch::Sender<BTreeMap<Server, Status>>,
+    /// Each open request holds a clone of its server's pointer.
+    used: Mutex<BTreeMap<Server, Arc<()>>>,
+    /// When the last probe was sent that found a healthy server, or else the first probe.
+    healthy: Mutex<Option<Instant>>,
+}
+
+impl Health {
+    pub fn status(&self, server: Server) -> Status {
+        self.statuses.borrow().get(&server).copied().unwrap_or(Status::Unprobed)
+    }
+
+    /// Whether any server has this status.
+    pub fn has(&self, status: Status) -> bool {
+        self.statuses.borrow().values().any(|own| *own == status)
+    }
+
+    /// Whether probes have shown that `other` responds, and is better than `server`.
+    pub fn prefers(&self, other: Server, server: Server) -> bool {
+        let (other, server) = (self.status(other), self.status(server));
+        other < Status::Unprobed && server != Status::Unprobed && other < server
+    }
+
+    /// Since when no probe has found a server with a leader. `None` if one has recently.
+    pub fn leaderless_since(&self, now: Instant) -> Option<Instant> {
+        let healthy = *self.healthy.lock().unwrap_or_else(PoisonError::into_inner);
+        healthy.filter(|healthy| now.since(*healthy) > limits::SERVER_DOWN + limits::SERVER_PROBE_INTERVAL)
+    }
+
+    /// Waits until a status changes after this call.
+    pub fn changed(&self) -> impl Future<Output = ()> {
+        let mut statuses = self.statuses.subscribe();
+        async move {
+            // The sender outlives this future.
+            let _ = statuses.changed().await;
+        }
+    }
+
+    /// Has a server probed until the result is dropped, also when new requests go elsewhere.
+    pub fn track(&self, server: Server) -> Arc<()> {
+        self.used.lock().unwrap_or_else(PoisonError::into_inner).entry(server).or_default().clone()
+    }
+
+    fn set(&self, server: Server, status: Status) {
+        if self.statuses.send_if_modified(|all| all.insert(server, status) != Some(status)) {
+            tracing::debug!(server = %server.0, ?status, "probed a server");
+        }
+    }
+
+    /// The servers to probe: those with open requests, and the known ones up to the first that may be healthy. Usually
+    /// that is one server. The results of all others are forgotten.
+    fn select(&self, known: Vec<Server>) -> BTreeSet<Server> {
+        let mut used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
+        used.retain(|_, requests| Arc::strong_count(requests) > 1);
+        let mut selected: BTreeSet<Server> = used.keys().copied().collect();
+        for (rank, server) in known.into_iter().enumerate() {
+            selected.insert(server);
+            // Once the first choice has failed, all others are probed together: several may be behind the same cut.
+            match self.status(server) {
+                Status::Healthy => break,
+                Status::Unprobed if rank == 0 => break,
+                _ => {}
+            }
+        }
+        self.statuses.send_if_modified(|all| {
+            all.retain(|server, _| selected.contains(server));
+            false
+        });
+        selected
+    }
+}
+
+/// Probes servers until it is dropped. Each server has at most one open probe.
+pub(super) async fn monitor(inner: Arc<Inner>) {
+    let (inner, mut members) = (&*inner, inner.members.clone());
+    let (mut probes, mut probed) = (FuturesUnordered::new(), BTreeSet::new());
+    loop {
+        let changed = inner.health.changed();
+        inner.generation.observe_cluster(inner.identity.cluster());
+        let needed = members.are_needed();
+        if !needed {
+            // Each connection ends after its last answer.
+            inner.links.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        }
+        let known = if needed { inner.known() } else { Vec::new() };
+        for server in inner.health.select(known).into_iter().filter(|server| probed.insert(*server)) {
+            probes.push(async move {
+                let interval = inner.world.sleep(limits::SERVER_PROBE_INTERVAL);
+                probe(inner, server).await;
+                interval.await;
+                server
+            });
+        }
+        tokio::select! {
+            biased;
+            Some(server) = probes.next() => {
+                probed.remove(&server);
+            }
+            () = changed => {}
+            () = members.changed(&inner.world) => {}
+        }
+    }
+}
+
+async fn probe(inner: &Inner, server: Server) {
+    let (world, health) = (&inner.world, &inner.health);
+    let begun = world.clock.now();
+    // A late probe goes on, because it may be opening the connection that requests wait for.
+    let mut exchange = pin!(exchange(inner, server));
+    for (timeout, late) in
+        [(limits::SERVER_SLOW, Status::Slow), (limits::SERVER_DOWN, Status::Down), (limits::RPC_SILENCE, Status::Down)]
+    {
+        match world.timeout((begun + timeout).since(world.clock.now()), &mut exchange).await {
+            Some(status) => return health.set(server, status.unwrap_or(Status::Down)),
+            None => health.set(server, late.max(health.status(server))),
+        }
+    }
+}
+
+async fn exchange(inner: &Inner, server: Server) -> Option<Status> {
+    let (sent, cluster) = (inner.world.clock.now(), inner.identity.cluster());
+    inner.health.healthy.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(sent);
+    let request = Request::get(PROBE).header(ITSELF, "true").header(AGENT, &inner.name).body(Body::empty()).ok()?;
+    let (head, body) = inner.link(server).await.ok()?.send_request(request).await.ok()?.into_parts();
+    let leader = Limited::new(body, limits::RPC_ERROR_TEXT).collect().await.ok()?.to_bytes();
+    if !head.status.is_success() || leader.trim_ascii() == b"\"\"" {
+        return Some(Status::Leaderless);
+    }
+    let number = |name: HeaderName| head.headers.get(name)?.to_str().ok()?.parse::<u64>().ok();
+    if let Some(entries) = number(ENTRIES) {
+        inner.request_ids.observe(entries, sent);
+    }
+    if let Some(epoch) = number(EPOCH) {
+        inner.generation.observe_epoch(cluster, epoch);
+    }
+    let mut healthy = inner.health.healthy.lock().unwrap_or_else(PoisonError::into_inner);
+    *healthy = healthy.max(Some(sent));
+    Some(Status::Healthy)
+}
+
+/// On a server: the response to a request that is a probe. Probes stay out of the metrics and the audit log.
+pub fn probe_response(store: &Store, request: &Request<Body>) -> Option<Response<Body>> {
+    if request.uri().path_and_query()? != PROBE || !request.headers().contains_key(ITSELF) {
+        return None;
+    }
+    let raft = store.figures().raft;
+    let leader = store.leader().filter(|_| raft.knows_leader && !super::relay::is_needed(store)).unwrap_or_default();
+    let mut response = Response::new(Body::from(serde_json::Value::from(leader).to_string()));
+    response.headers_mut().insert(EPOCH, store.here(|state| state.epoch()).into());
+    if raft.last_contact.is_some_and(|age| age <= limits::ENTRIES_MAX_AGE) {
+        response.headers_mut().insert(ENTRIES, store.entries().into());
+    }
+    Some(response)
+}

@@ -1,0 +1,395 @@
+//! The one way from a client agent to a server, for whole HTTP requests and for calls. A server takes it to another
+//! datacenter (`remote.rs`), and to the other servers while it lags (`relay.rs`).
+//!
+//! A client agent has no data. It sends requests as HTTP/2 over a stream of [`rpc`], and the answers come back the same
+//! way, also if they wait or never end. One connection to each server carries all requests, and another one all calls.
+//! [`Forwarder`] chooses a server, and another one if that fails or is cut off (`health.rs`, `attempts.rs`). Any server
+//! takes any request, so it never looks for the leader. Of a request, this module only knows whether it may be repeated
+//! (`retry.rs`): a call has that in its row of the table, and an HTTP request in its method and path.
+//!
+//! Start with [`Forwarder::send`] and [`Forwarder::request`], and on the server with [`Streams::serve`].
+//! [`SharedQueries`] combines equal blocking queries of a host. [`AnswerCache`] caches answers for clients that allow it.
+//! Every cache of an agent ends with its generation (`generation.rs`).
+
+mod attempts;
+mod cache;
+mod calls;
+mod generation;
+mod health;
+mod pipe;
+mod question;
+mod relay;
+mod remote;
+mod request_ids;
+mod retry;
+mod shared_queries;
+mod streams;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::error::Error as _;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::body::Body;
+use bytes::Bytes;
+use futures_util::FutureExt;
+use http::request::Parts;
+use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode};
+use hyper::client::conn::http2::{self, SendRequest};
+use hyper::rt::Executor;
+use hyper_util::rt::TokioIo;
+use tokio::sync::{Mutex as AsyncMutex, watch};
+use twox_hash::XxHash3_128;
+use uuid::Uuid;
+
+use crate::error::{Error, Result};
+use crate::gossip::{Gossip, Members};
+use crate::limits;
+use crate::rpc::{self, Pool, StreamKind};
+use crate::store::Store;
+use crate::sync::{Mutex, PoisonError};
+use crate::world::{Instant, Task, World};
+
+use generation::Generation;
+use health::{Health, Status};
+use remote::Remote;
+use request_ids::{OpenWrite, RequestIds};
+use retry::{Outcome, Rule};
+
+pub use cache::{Age, AnswerCache};
+pub use health::probe_response;
+pub use question::with as with_parameters;
+pub use relay::{RELAYED, Relay};
+pub use retry::Retry;
+pub use shared_queries::SharedQueries;
+pub use streams::Streams;
+
+/// The kind of the [`rpc`] stream that carries requests.
+pub const STREAM: u8 = StreamKind::Http.number();
+/// The header with the name of the agent that the client asked.
+pub const AGENT: HeaderName = HeaderName::from_static("x-quorate-agent");
+/// The header with the address of the client, as this agent sees it.
+pub const CLIENT: HeaderName = HeaderName::from_static("x-quorate-client");
+/// The header of requests that the agent itself sends. It is removed from all requests of clients.
+pub const ITSELF: HeaderName = HeaderName::from_static("x-quorate-itself");
+/// The header of a refusal that says: nothing was done, and another server may be able to do it.
+pub const ELSEWHERE: HeaderName = HeaderName::from_static("x-quorate-elsewhere");
+/// Its value if asking the same server again is of no use.
+pub const ONCE: HeaderValue = HeaderValue::from_static("once");
+/// The header with the datacenters that a request has passed, its client's first.
+pub const ORIGIN: HeaderName = HeaderName::from_static("x-quorate-origin");
+
+/// Marks a request of a client agent for another datacenter. Request ids of this one mean nothing there.
+#[derive(Clone)]
+pub struct OtherDatacenter;
+
+/// The way to the servers. Cloning it returns another handle.
+#[derive(Clone)]
+pub struct Forwarder {
+    inner: Arc<Inner>,
+    _monitor: Arc<Monitor>,
+}
+
+/// The task that probes the servers. It ends with the last [`Forwarder`].
+struct Monitor(Task<()>);
+
+impl Drop for Monitor {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+/// The address and the id of a server.
+type Server = (SocketAddr, Uuid);
+
+/// Who knows the servers.
+#[derive(Clone)]
+enum Servers {
+    Gossip(watch::Receiver<Members>),
+    /// This node is one of them, and needs the others only while it lags.
+    Raft(Store),
+}
+
+impl Servers {
+    fn list(&self) -> Vec<Server> {
+        match self {
+            Servers::Gossip(members) => {
+                let members = members.borrow().clone();
+                members.iter().filter_map(|member| member.server().map(|address| (address, member.id))).collect()
+            }
+            Servers::Raft(store) => store.raft().other_servers(),
+        }
+    }
+
+    fn are_needed(&self) -> bool {
+        match self {
+            Servers::Gossip(_) => true,
+            Servers::Raft(store) => relay::is_needed(store),
+        }
+    }
+
+    /// Waits until the list or the need may have changed.
+    async fn changed(&mut self, world: &World) {
+        match self {
+            Servers::Gossip(members) => {
+                if members.changed().await.is_err() {
+                    std::future::pending().await
+                }
+            }
+            Servers::Raft(_) => world.sleep(limits::RELAY_POLL).await,
+        }
+    }
+}
+
+struct Inner {
+    world: World,
+    identity: rpc::Identity,
+    node: String,
+    /// The name of the node, as a header can carry it.
+    name: HeaderValue,
+    pool: Pool,
+    members: Servers,
+    links: Mutex<BTreeMap<Server, Link>>,
+    health: Health,
+    generation: Generation,
+    request_ids: RequestIds,
+    /// `None` for the servers of this datacenter.
+    remote: Option<Remote>,
+    /// The requests so far, and those that no server has done.
+    requests: std::sync::atomic::AtomicU64,
+    failures: std::sync::atomic::AtomicU64,
+}
+
+/// The connection to a server, if there is one, and the value of [`Guard::shown`](rpc::Guard::shown) when it was
+/// opened.
+type Link = Arc<AsyncMutex<Option<(u64, SendRequest<Body>)>>>;
+
+/// Where a node finds the cluster's data.
+#[derive(Clone)]
+pub enum Data {
+    /// On this node, which is a server.
+    Here(Store),
+    /// On the servers. This node is a client agent.
+    Elsewhere(Forwarder),
+}
+
+pub enum Content {
+    /// The whole body, so that it can be sent again to another server.
+    Whole(Bytes),
+    /// A body that is still arriving, and can be sent only once.
+    Once(Body),
+}
+
+impl Content {
+    /// An empty body, for reads.
+    pub fn nothing() -> Content {
+        Content::Whole(Bytes::new())
+    }
+
+    /// One copy of the request.
+    fn request(&mut self, head: &Parts) -> Request<Body> {
+        let mut request = Request::new(match self {
+            Content::Whole(bytes) => Body::from(bytes.clone()),
+            Content::Once(body) => std::mem::take(body),
+        });
+        (*request.method_mut(), *request.uri_mut()) = (head.method.clone(), head.uri.clone());
+        *request.headers_mut() = head.headers.clone();
+        request
+    }
+}
+
+/// Why a request has no answer.
+struct Lost {
+    why: String,
+    /// Whether it is certain that nothing was done.
+    undone: bool,
+}
+
+impl Forwarder {
+    /// Creates the way from this node to the servers among the members.
+    pub fn new(world: &World, identity: &rpc::Identity, name: &str, gossip: &Gossip) -> Forwarder {
+        Forwarder::following(world, identity, name, gossip.follow())
+    }
+
+    fn following(world: &World, identity: &rpc::Identity, name: &str, members: watch::Receiver<Members>) -> Forwarder {
+        Forwarder::start(world, identity, name, Servers::Gossip(members), None)
+    }
+
+    fn start(
+        world: &World,
+        identity: &rpc::Identity,
+        name: &str,
+        members: Servers,
+        remote: Option<Remote>,
+    ) -> Forwarder {
+        let inner = Arc::new(Inner {
+            world: world.clone(),
+            identity: identity.clone(),
+            node: name.into(),
+            name: HeaderValue::from_str(name).unwrap_or_else(|_| HeaderValue::from_static("agent")),
+            pool: Pool::new(world, identity),
+            members,
+            links: Mutex::default(),
+            health: Health::default(),
+            generation: Generation::default(),
+            request_ids: RequestIds::default(),
+            remote,
+            requests: 0.into(),
+            failures: 0.into(),
+        });
+        Forwarder { _monitor: Arc::new(Monitor(world.spawn(health::monitor(inner.clone())))), inner }
+    }
+
+    /// Sends a request to a server and returns its answer. Tries other servers if nothing was done, or if a second copy
+    /// does no harm: of a read, of a renewal, or of a write with a request id of this agent.
+    ///
+    /// # Errors
+    /// [`Error::Retry`] if no server took the request. [`Error::Unknown`] if a server may have executed it.
+    pub async fn send(&self, mut head: Parts, mut content: Content) -> Result<Response<Body>> {
+        let _queued = self.inner.remote.as_ref().map(|remote| remote.reserve(&content)).transpose()?;
+        head.headers.entry(AGENT).or_insert_with(|| self.inner.name.clone());
+        let harmless = [Method::GET, Method::HEAD, Method::OPTIONS].contains(&head.method);
+        let begun = self.inner.world.clock.now();
+        let harmless = harmless || head.uri.path().starts_with("/v1/session/renew/");
+        let (inner, whole) = (&*self.inner, matches!(content, Content::Whole(_)));
+        let write = (whole && !harmless && request_ids::applies_to(&head)).then(|| inner.open_write()).flatten();
+        head.headers.extend(write.as_ref().map(OpenWrite::header));
+        let rule = Rule { harmless, has_id: write.is_some(), whole, retry: Retry::UntilLeaderWait, begun };
+        let attempt = |server| {
+            inner.ask(server, content.request(&head), whole).map(|outcome| match outcome {
+                Ok(refusal) if refusal.headers().get(&ELSEWHERE) == Some(&ONCE) => Outcome::Unreachable(Ok(refusal)),
+                Ok(refusal) if refusal.headers().contains_key(&ELSEWHERE) => Outcome::Elsewhere(Ok(refusal)),
+                Ok(answer) if harmless || answer.status().is_success() => Outcome::Done(answer),
+                Ok(answer) if answer.status() == StatusCode::GATEWAY_TIMEOUT => Outcome::Unknown(Ok(answer)),
+                Ok(refusal) => Outcome::Refused(Ok(refusal)),
+                Err(Lost { why, undone }) if undone || harmless => Outcome::Elsewhere(Err(Error::Retry(why))),
+                Err(Lost { why, .. }) => Outcome::Lost(Error::Unknown(format!("{why}; it may have been done"))),
+            })
+        };
+        rule.run(inner, attempt).await
+    }
+}
+
+impl Forwarder {
+    fn world(&self) -> &World {
+        &self.inner.world
+    }
+
+    fn now(&self) -> Instant {
+        self.inner.world.clock.now()
+    }
+
+    /// The name of this node.
+    pub fn name(&self) -> &str {
+        &self.inner.node
+    }
+
+    /// The number of servers that this agent can ask.
+    pub fn servers(&self) -> usize {
+        self.inner.known().len()
+    }
+
+    /// Whether no server is known, or none responds to probes.
+    pub fn is_cut_off(&self) -> bool {
+        self.inner.known().into_iter().all(|server| self.inner.health.status(server) == Status::Down)
+    }
+}
+
+impl Inner {
+    /// A request id for a write, if there is another server that a copy could go to.
+    fn open_write(&self) -> Option<OpenWrite<'_>> {
+        (self.known().len() > 1).then(|| self.request_ids.open(&self.world)).flatten()
+    }
+
+    /// The known servers, the healthiest first.
+    fn servers(&self) -> Vec<Server> {
+        let mut servers = self.known();
+        servers.sort_by_cached_key(|server| self.health.status(*server));
+        servers
+    }
+
+    /// The live servers in an order that depends on this node. So each server is the first choice for a part of the
+    /// nodes, and remains it.
+    fn known(&self) -> Vec<Server> {
+        let mut servers = self.members.list();
+        let place = |id: &Uuid| XxHash3_128::oneshot(&[self.identity.node.into_bytes(), id.into_bytes()].concat());
+        servers.sort_by_cached_key(|(_, id)| place(id));
+        servers
+    }
+
+    /// Waits until probes have found a better server.
+    async fn superseded(&self, server: Server) {
+        loop {
+            self.health.changed().await;
+            if self.servers().first().is_some_and(|best| self.health.prefers(*best, server)) {
+                return;
+            }
+        }
+    }
+
+    /// Sends one copy of a request. A `movable` one stops waiting for a connection when there is a better server.
+    async fn ask(&self, server: Server, request: Request<Body>, movable: bool) -> Result<Response<Body>, Lost> {
+        let link = tokio::select! {
+            biased;
+            link = self.link(server) => link.map_err(|error| error.to_string()),
+            () = self.superseded(server), if movable => Err(format!("{} was not asked: no connection yet", server.0)),
+        };
+        let mut link = link.map_err(|why| Lost { why, undone: true })?;
+        match link.try_send_request(request).await {
+            Ok(answer) => Ok(answer.map(Body::new)),
+            Err(mut error) => {
+                let undone = error.take_message().is_some() || was_not_read(error.error());
+                Err(Lost { why: format!("{} was lost before it answered: {}", server.0, error.into_error()), undone })
+            }
+        }
+    }
+
+    /// The open connection to a server, or a new one.
+    async fn link(&self, server: Server) -> Result<SendRequest<Body>> {
+        let link = {
+            let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
+            if links.len() >= limits::MAX_SERVERS {
+                links.clear();
+            }
+            links.entry(server).or_default().clone()
+        };
+        let mut link = link.lock().await;
+        // If the key has changed, the request takes a new connection. The old one ends after its last answer.
+        let shown = self.identity.guard.shown();
+        if let Some((_, open)) = link.as_ref().filter(|(made, open)| *made == shown && !open.is_closed()) {
+            return Ok(open.clone());
+        }
+        let (outgoing, incoming) = self.pool.get(server.0, Some(server.1)).stream(STREAM).await?;
+        let shaken = http2::Builder::new(Tasks(self.world.clone()))
+            .initial_stream_window_size(limits::CARRIED_WINDOW)
+            .initial_connection_window_size(limits::CARRIED_CONNECTION_WINDOW)
+            .handshake(TokioIo::new(pipe::pipe(incoming, outgoing)))
+            .await;
+        let (open, connection) = shaken.map_err(|error| Error::Retry(format!("{}: {error}", server.0)))?;
+        // Its errors are the errors of its requests.
+        self.world.spawn(connection.map(drop));
+        Ok(link.insert((shown, open)).1.clone())
+    }
+}
+
+/// Whether a server that stops has not read the request, and has said so (RFC 9113, section 6.8).
+fn was_not_read(error: &hyper::Error) -> bool {
+    let cause = error.source().and_then(|cause| cause.downcast_ref::<h2::Error>());
+    cause.is_some_and(|cause| cause.is_go_away() && cause.is_remote())
+}
+
+/// Runs hyper's tasks in a world.
+#[derive(Clone)]
+pub struct Tasks(pub World);
+
+impl<F> Executor<F> for Tasks
+where
+    F: Future + Send + 'static,
+    F::Output: Send + 'static,
+{
+    fn execute(&self, task: F) {
+        drop(self.0.spawn(task));
+    }
+}

@@ -1,0 +1,46 @@
+//! The way from a server that lags to one that does not (R9).
+//!
+//! A server with a full disk, a slow link, or no link to the leader cannot serve its clients itself. So it acts
+//! as a client agent of the other servers until it has caught up. It probes them only while it lags. If none of them is
+//! better off, it answers itself.
+
+use http::{HeaderMap, HeaderName};
+
+use super::health::Status;
+use super::{Forwarder, Servers};
+use crate::store::Store;
+use crate::world::World;
+
+/// The header of a request that a server has relayed. No request is relayed twice.
+pub const RELAYED: HeaderName = HeaderName::from_static("x-quorate-relayed");
+
+pub struct Relay {
+    store: Store,
+    forwarder: Forwarder,
+}
+
+/// Whether a server lags, or its writes hardly reach the leader.
+pub(super) fn is_needed(store: &Store) -> bool {
+    store.raft().lags() || store.raft().has_stalled_writes()
+}
+
+impl Relay {
+    pub fn new(world: &World, store: &Store) -> Relay {
+        let (identity, name) = (store.raft().rpc_identity(), &store.identity().name);
+        Relay {
+            store: store.clone(),
+            forwarder: Forwarder::start(world, identity, name, Servers::Raft(store.clone()), None),
+        }
+    }
+
+    /// The forwarder, if another server should answer a request with these headers.
+    pub fn route(&self, headers: &HeaderMap) -> Option<&Forwarder> {
+        let is_better = self.forwarder.inner.health.has(Status::Healthy) && is_needed(&self.store);
+        (is_better && !headers.contains_key(RELAYED)).then_some(&self.forwarder)
+    }
+
+    /// The number of requests that were relayed.
+    pub fn requests(&self) -> u64 {
+        self.forwarder.counts()[0]
+    }
+}

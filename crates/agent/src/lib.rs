@@ -1,0 +1,24 @@
+//! The parts of a node that know no protocol of clients: its configuration, logs and metrics, the way to other nodes and
+//! datacenters, and the services of its host.
+//!
+//! Only quorate's own crates use this one. Start with [`context`], which every protocol gets.
+
+pub mod agent;
+pub mod backup;
+mod compat;
+pub mod config;
+pub mod context;
+pub mod forward;
+pub mod limits;
+pub mod login;
+pub mod replication;
+pub mod telemetry;
+pub mod tokens;
+pub mod wan;
+
+use quorate_api::{api, filter, hcl};
+use quorate_base::{backoff, codec, coordinate, error, identity, meter, secret, sync};
+use quorate_client as client;
+use quorate_cluster::{budget, gossip, raft, rpc, storage, store};
+use quorate_state::{acl, archive, convert, import, prepared_query, state};
+use quorate_world::{tls, world};

@@ -1,0 +1,318 @@
+//! Copies data of other datacenters: tokens and config entries of the primary one, and prefixes of keys (D3, D4).
+//!
+//! The leader subscribes at a server of the source (`source.rs`), and writes what it gets to the log (`follow.rs`). The
+//! state has the position, so a new leader goes on from there. Every server finds out for itself how old its copy is
+//! (`monitor.rs`). `lineage.rs` decides whether a source may replace what is here. This file starts and stops all that, as the configuration and the state say.
+//!
+//! Start with [`Replication::start`].
+
+mod follow;
+mod lineage;
+mod messages;
+mod monitor;
+mod source;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::acl::{AccessControl, Purpose};
+use crate::config::{self, Config};
+use crate::error::{Error, Result};
+use crate::forward::{Forwarder, Retry};
+use crate::limits;
+use crate::secret::Secret;
+use crate::state::replica::{self, Dataset, Position, ReplicaChange, ReplicaRow};
+use crate::state::{Command, FACTS_VERSION, Reply};
+use crate::store::Store;
+use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::tokens::Tokens;
+use crate::wan::Wan;
+use crate::world::Task;
+
+use lineage::Offer;
+use messages::{Newest, SourcePosition, Subscription};
+pub use monitor::Health;
+use monitor::{Monitor, Response};
+pub use source::Source;
+
+/// The replicas of a server. They stop with the last handle.
+#[derive(Clone)]
+pub struct Replication {
+    replicas: Arc<Replicas>,
+    _supervisor: Arc<Stopping>,
+}
+
+type Replicas = Mutex<BTreeMap<Dataset, Arc<Replica>>>;
+
+/// A task that ends when this is dropped.
+struct Stopping(Task<()>);
+
+impl Drop for Stopping {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+/// What all replicas share.
+struct Node {
+    store: Store,
+    wan: Wan,
+    tokens: Arc<Tokens>,
+    config: config::Replication,
+}
+
+struct Replica {
+    node: Arc<Node>,
+    dataset: Dataset,
+    source: replica::Source,
+    monitor: Arc<Monitor>,
+    part_size: usize,
+}
+
+/// A replica, as this server sees it.
+pub struct ReplicaStatus {
+    pub dataset: Dataset,
+    pub source: replica::Source,
+    /// Whether it has begun.
+    pub running: bool,
+    /// The index of the source up to which it has all changes.
+    pub index: u64,
+    pub lag: Option<Duration>,
+    pub health: Health,
+}
+
+impl Replication {
+    pub fn start(store: Store, wan: Wan, access: &AccessControl, tokens: Arc<Tokens>, config: &Config) -> Replication {
+        let world = store.world().clone();
+        let node = Arc::new(Node { store, wan, tokens, config: config.replication.clone() });
+        let of_keys = node.config.prefixes.iter().map(|(prefix, source)| {
+            let source = source.clone().map(|datacenter| replica::Source { datacenter, hashed: false });
+            (Dataset::Prefix(prefix.as_str().into()), source)
+        });
+        let of_tokens =
+            access.primary.clone().map(|datacenter| replica::Source { datacenter, hashed: !node.config.tokens });
+        let (replicas, tokens) = (Arc::<Replicas>::default(), Arc::new(Monitor::new(&world, config.acl.token_ttl)));
+        access.follow(tokens.clone(), config.acl.down_policy);
+        // Only a configuration that names this datacenter as the primary one ends the copy of the tokens.
+        let of_tokens = (of_tokens.is_some() || node.config.is_primary).then_some((Dataset::Acl, of_tokens));
+        let of_config = config.other_primary.clone().map(|datacenter| replica::Source { datacenter, hashed: false });
+        let of_config = (of_config.is_some() || node.config.is_primary).then_some((Dataset::Config, of_config));
+        let configured = of_keys.chain(of_tokens).chain(of_config).collect();
+        let supervisor = Supervisor { node, configured, tokens, shown: replicas.clone(), running: BTreeMap::new() };
+        Replication { replicas, _supervisor: Arc::new(Stopping(world.spawn(supervisor.run()))) }
+    }
+
+    /// All replicas, that of the tokens first.
+    pub fn status(&self) -> Vec<ReplicaStatus> {
+        let status = |replica: &Arc<Replica>| {
+            let row = replica.node.row(&replica.dataset);
+            ReplicaStatus {
+                dataset: replica.dataset.clone(),
+                source: replica.source.clone(),
+                running: row.is_some(),
+                index: row.and_then(|row| row.cursor.position).map_or(0, |position| position.index),
+                lag: replica.monitor.lag(),
+                health: replica.monitor.health(),
+            }
+        };
+        hold(&self.replicas).values().map(status).collect()
+    }
+}
+
+fn hold(replicas: &Replicas) -> MutexGuard<'_, BTreeMap<Dataset, Arc<Replica>>> {
+    replicas.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Node {
+    fn row(&self, dataset: &Dataset) -> Option<ReplicaRow> {
+        self.store.here(|state| state.replicas().get(dataset).cloned())
+    }
+
+    fn here(&self) -> lineage::Here<'_> {
+        (&self.store.identity().datacenter, self.store.raft().cluster().unwrap_or_default())
+    }
+
+    /// Makes a copy this datacenter's own, if there is one and this server leads.
+    async fn promote(&self, dataset: &Dataset) {
+        let here = self.here();
+        let change = self.store.here(|state| {
+            let is_foreign = lineage::owner(state, dataset).is_some_and(|owner| owner != here.0);
+            let change =
+                || lineage::successor(state, dataset, here).map_or(ReplicaChange::Stop, ReplicaChange::Promote);
+            (state.replicas().get(dataset).is_some() || is_foreign).then(change)
+        });
+        let Some(change) = change.filter(|_| self.store.figures().raft.leads) else { return };
+        if self.change(dataset, change).await.is_ok() {
+            tracing::info!("{dataset} are no longer replicated, and can be written here");
+        }
+    }
+
+    async fn change(&self, dataset: &Dataset, change: ReplicaChange) -> Result<bool> {
+        match self.store.write(None, Command::Replica { dataset: dataset.clone(), change: change.into() }).await?.reply
+        {
+            Reply::Done(done) => Ok(done),
+            Reply::Refused(why) => Err(Error::Request(why)),
+            other => Err(Error::Bug(format!("a replica was answered {other:?}"))),
+        }
+    }
+}
+
+impl Replica {
+    async fn link(&self) -> Result<Forwarder> {
+        let name = &self.source.datacenter;
+        let unknown = |_| Error::Operator(format!("this server knows no datacenter {name}: join it (retry_join_wan)"));
+        self.node.wan.link(name).await.map_err(unknown)
+    }
+
+    fn subscription(&self, position: Option<Position>) -> Subscription {
+        let token = Secret(self.node.tokens.get(Purpose::Replication));
+        Subscription { dataset: self.dataset.clone(), hashed: self.source.hashed, token, position, describe: false }
+    }
+
+    /// Asks the source for its newest change. The inner error is its refusal.
+    async fn ask(&self) -> Result<Result<Offer>> {
+        let link = self.link().await?;
+        let ask = async |describe| {
+            let subscription = Subscription { describe, ..self.subscription(None) };
+            link.request::<SourcePosition>(&subscription, limits::REPLICA_CATCH_UP, Retry::EachServerOnce).await
+        };
+        let newest = match ask(true).await {
+            // A source of an earlier release cannot read that.
+            Err(Error::Request(_)) => ask(false).await?,
+            newest => newest?,
+        };
+        Ok(match newest {
+            Newest::At { position, origin } => Ok(Offer { position, origin, description: None }),
+            Newest::Described { position, origin, description } => {
+                Ok(Offer { position, origin, description: Some(description) })
+            }
+            Newest::Refused(why) => Err(Error::Operator(why)),
+        })
+    }
+
+    /// Checks that the data of the source may replace those of this datacenter.
+    fn accept(&self, offer: Offer) -> Result<Offer> {
+        let (store, here) = (&self.node.store, self.node.here());
+        store.here(|state| {
+            state.check_replica(&self.dataset, true)?;
+            if self.node.config.overwrite { Ok(()) } else { offer.check(state, &self.dataset, &self.source, here) }
+        })?;
+        Ok(offer)
+    }
+
+    /// Stores whose data the copy is, once it is complete.
+    async fn store_lineage(&self, offer: &Offer) -> Result<()> {
+        let lineage = offer.lineage(&self.source);
+        let is_due = self.node.store.here(|state| {
+            let known = state.replicas().lineage(&self.dataset).and_then(|own| own.0.last());
+            state.cluster_version() >= FACTS_VERSION && known != lineage.0.last()
+        });
+        if is_due {
+            self.node
+                .change(&self.dataset, ReplicaChange::SetLineage { cluster: offer.position.cluster, lineage })
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Makes the data read-only, if nothing speaks against it. The monitor reports what does.
+    async fn begin(&self) -> Result<()> {
+        let overwrite = match (self.monitor.health().response, &self.dataset) {
+            (Response::Accepted, _) => true,
+            // A datacenter works with its own until the primary one can give it others.
+            (_, Dataset::Acl) => return Ok(()),
+            // A backup has brought back a copy. Whether the source may replace it is decided when that answers.
+            _ if self
+                .node
+                .store
+                .here(|state| lineage::owner(state, &self.dataset) == Some(&self.source.datacenter)) =>
+            {
+                true
+            }
+            (_, Dataset::Config) => return Ok(()),
+            (_, Dataset::Prefix(_)) => self.node.config.overwrite,
+        };
+        if self.node.store.here(|state| state.check_replica(&self.dataset, overwrite).is_ok()) {
+            self.node.change(&self.dataset, ReplicaChange::Start { source: self.source.clone(), overwrite }).await?;
+            tracing::info!(source = self.source.datacenter, "{} are now a read-only copy", self.dataset);
+        }
+        Ok(())
+    }
+}
+
+struct Supervisor {
+    node: Arc<Node>,
+    /// `None` for what must not be a replica.
+    configured: BTreeMap<Dataset, Option<replica::Source>>,
+    /// The monitor of the tokens, which access control asks.
+    tokens: Arc<Monitor>,
+    shown: Arc<Replicas>,
+    running: BTreeMap<Dataset, Running>,
+}
+
+struct Running {
+    replica: Arc<Replica>,
+    _confirming: Stopping,
+    /// On the leader, with the generation of the row.
+    following: Option<(u64, Stopping)>,
+}
+
+impl Supervisor {
+    async fn run(mut self) {
+        loop {
+            let (store, mut wanted) = (self.node.store.clone(), self.configured.clone());
+            // A replica that this server's configuration does not name goes on. The others may have a newer one.
+            store.here(|state| {
+                for row in state.replicas().iter() {
+                    wanted.entry(row.dataset.clone()).or_insert_with(|| Some(row.source.clone()));
+                }
+            });
+            self.running
+                .retain(|dataset, own| wanted.get(dataset).and_then(Option::as_ref) == Some(&own.replica.source));
+            for (dataset, source) in wanted {
+                match source {
+                    Some(source) => self.tend(dataset, source).await,
+                    None => self.node.promote(&dataset).await,
+                }
+            }
+            *hold(&self.shown) =
+                self.running.iter().map(|(dataset, own)| (dataset.clone(), own.replica.clone())).collect();
+            store.world().sleep(limits::REPLICA_UPKEEP).await;
+        }
+    }
+
+    async fn tend(&mut self, dataset: Dataset, source: replica::Source) {
+        let (node, world) = (self.node.clone(), self.node.store.world().clone());
+        let running = self.running.entry(dataset.clone()).or_insert_with(|| {
+            if !self.configured.contains_key(&dataset) {
+                let cure = dataset.how_to_end();
+                tracing::warn!(source = source.datacenter, "{dataset} are still replicated: to end that, {cure}");
+            }
+            let monitor = match dataset {
+                Dataset::Acl => self.tokens.clone(),
+                Dataset::Prefix(_) | Dataset::Config => Arc::new(Monitor::new(&world, Duration::ZERO)),
+            };
+            let part_size = world.entropy.portion(limits::REPLICA_PART);
+            let replica =
+                Arc::new(Replica { node: node.clone(), dataset: dataset.clone(), source, monitor, part_size });
+            let own = replica.clone();
+            let confirming = Stopping(world.spawn(async move { match own.confirm_forever().await {} }));
+            Running { replica, _confirming: confirming, following: None }
+        });
+        let (replica, leads) = (running.replica.clone(), node.store.figures().raft.leads);
+        let generation =
+            || node.row(&dataset).filter(|row| row.source == replica.source).map(|row| row.cursor.generation);
+        if leads
+            && generation().is_none()
+            && let Err(error) = replica.begin().await
+        {
+            replica.monitor.fail(&replica, &error);
+        }
+        let generation = generation().filter(|_| leads);
+        if running.following.as_ref().map(|(followed, _)| *followed) != generation {
+            let follow = || Stopping(world.spawn(async move { match replica.follow().await {} }));
+            running.following = generation.map(|generation| (generation, follow()));
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! How old this server's copy can be.
+//!
+//! Every server asks the source for its newest change, and waits until it has that itself. Then the copy has everything
+//! that was acknowledged there before the question. No clock of another machine counts, and nothing is written for it.
+
+use std::convert::Infallible;
+use std::fmt;
+use std::pin::Pin;
+use std::time::Duration;
+
+use tokio::sync::{Notify, watch};
+
+use super::Replica;
+use crate::acl::Primary;
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::state::State;
+use crate::world::{Instant, WallTime, World};
+
+pub(super) struct Monitor {
+    world: World,
+    /// How long a confirmation counts for tokens.
+    ttl: Duration,
+    /// Asks for a confirmation now.
+    wanted: Notify,
+    health: watch::Sender<Health>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Health {
+    /// When the last question began that has an outcome.
+    asked: Option<Instant>,
+    /// When the last question began that confirmed the copy.
+    confirmed: Option<Instant>,
+    /// What the source has answered to the last question.
+    pub(super) response: Response,
+    pub last_success: Option<WallTime>,
+    pub last_error: Option<(WallTime, String)>,
+    /// Whether no confirmation has come since that error.
+    pub failing: bool,
+    /// Why this server, as the leader, does not take the copy.
+    obstacle: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Response {
+    #[default]
+    None,
+    /// The source or this datacenter does not allow the copy.
+    Refused,
+    /// The copy may replace the data of this datacenter.
+    Accepted,
+}
+
+impl Monitor {
+    pub fn new(world: &World, ttl: Duration) -> Monitor {
+        let ttl = ttl.max(limits::REPLICA_TTL_MIN);
+        Monitor { world: world.clone(), ttl, wanted: Notify::new(), health: watch::Sender::default() }
+    }
+
+    pub fn health(&self) -> Health {
+        self.health.borrow().clone()
+    }
+
+    /// The copy has all changes that are older than this. `None` before the first confirmation.
+    pub fn lag(&self) -> Option<Duration> {
+        self.health.borrow().confirmed.map(|at| self.world.clock.now().since(at))
+    }
+
+    /// Names the reason to report while the copy is behind its source.
+    pub fn set_obstacle(&self, obstacle: Option<String>) {
+        self.health.send_modify(|health| health.obstacle = obstacle);
+    }
+
+    pub fn fail(&self, Replica { dataset, source, .. }: &Replica, error: &Error) {
+        let text = error.to_string();
+        self.health.send_modify(|health| {
+            // A server that starts, or a link that is down, has several errors in turn.
+            let known = health.last_error.as_ref().is_some_and(|(_, last)| *last == text || error.may_pass());
+            if !(health.failing && known) {
+                tracing::warn!(source = source.datacenter, %error, "cannot replicate {dataset}");
+            }
+            (health.last_error, health.failing) = (Some((self.world.clock.wall(), text)), true);
+        });
+    }
+}
+
+impl fmt::Debug for Monitor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.health.borrow().fmt(f)
+    }
+}
+
+impl Primary for Monitor {
+    fn is_down(&self) -> bool {
+        self.lag().is_none_or(|lag| lag > self.ttl)
+    }
+
+    fn refuses(&self) -> bool {
+        self.health.borrow().response == Response::Refused
+    }
+
+    fn catch_up(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        Box::pin(async {
+            let (now, mut health) = (self.world.clock.now(), self.health.subscribe());
+            self.wanted.notify_one();
+            let asked = async { health.wait_for(|health| health.asked >= Some(now)).await.is_ok() };
+            self.world.timeout(limits::REPLICA_CATCH_UP, asked).await;
+        })
+    }
+}
+
+impl Replica {
+    /// Runs until it is dropped.
+    pub(super) async fn confirm_forever(&self) -> Infallible {
+        let Monitor { world, wanted, health, .. } = &*self.monitor;
+        loop {
+            let asked = world.clock.now();
+            match self.confirm().await {
+                Ok(()) => health.send_modify(|health| {
+                    if std::mem::take(&mut health.failing) {
+                        tracing::info!(source = self.source.datacenter, "{} are up to date", self.dataset);
+                    }
+                    (health.confirmed, health.last_success) = (Some(asked), Some(world.clock.wall()));
+                }),
+                Err(error) => self.monitor.fail(self, &error),
+            }
+            health.send_modify(|health| health.asked = Some(asked));
+            // Requests with wrong tokens share the questions, so they cannot flood the link.
+            world.sleep(limits::REPLICA_POLL).await;
+            world.timeout((asked + limits::REPLICA_CHECK).since(world.clock.now()), wanted.notified()).await;
+        }
+    }
+
+    async fn confirm(&self) -> Result<()> {
+        let store = &self.node.store;
+        let offer = self.ask().await.map(|offer| self.accept(offer?));
+        let response = match offer {
+            Ok(Ok(_)) => Response::Accepted,
+            Ok(Err(_)) => Response::Refused,
+            Err(_) => Response::None,
+        };
+        self.monitor.health.send_modify(|health| health.response = response);
+        let offer = offer??;
+        let has_it = |state: &State| {
+            let row = state.replicas().get(&self.dataset);
+            row.and_then(|row| row.cursor.position).is_some_and(|own| own.includes(offer.position))
+        };
+        let (world, deadline) = (store.world(), store.world().clock.now() + limits::REPLICA_BEHIND);
+        while !store.here(has_it) {
+            if world.clock.now() >= deadline {
+                let obstacle = self.monitor.health().obstacle.filter(|_| store.figures().raft.leads);
+                let behind =
+                    || Error::Retry("the copy is behind its source: the log of the leader has the reason".into());
+                return Err(obstacle.map_or_else(behind, Error::Operator));
+            }
+            world.sleep(limits::REPLICA_POLL).await;
+        }
+        if store.figures().raft.leads { self.store_lineage(&offer).await } else { Ok(()) }
+    }
+}

@@ -1,0 +1,240 @@
+//! The source of a replica: any server of the datacenter that has the data.
+//!
+//! A stream keeps a pointer to what it has sent, and sends what differs. Rights are checked before each batch. A token
+//! that may read only a part of the dataset gets nothing, because the replica could not tell that from a deletion.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::lineage;
+use super::messages::{Description, Message, Newest, SourcePosition, Subscription, parts, receive, send};
+use crate::acl::{Access, AccessControl, Resource};
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::rpc::{self, Call, Receiver, Sender};
+use crate::state::acl::ANONYMOUS;
+use crate::state::replica::{Dataset, Position, Update};
+use crate::state::{Key, State, Subject};
+use crate::store::{Event, Found, ReadOptions, Scope, Store};
+
+/// Serves the replicas of other datacenters.
+pub struct Source {
+    pub store: Store,
+    pub access: Arc<AccessControl>,
+    /// Has the id of this cluster.
+    pub identity: rpc::Identity,
+}
+
+type Table<T> = (fn(&State) -> &T, fn(&State, &T) -> Vec<Update>);
+
+impl Source {
+    /// Answers [`rpc::CallKind::SourcePosition`].
+    pub async fn position(&self, request: &[u8]) -> Result<Bytes> {
+        let subscription = SourcePosition::decode_request(request)?;
+        let state = match self.newest(&subscription).await {
+            Err(Error::Operator(why)) => return SourcePosition::encode_response(&Newest::Refused(why)),
+            state => state?,
+        };
+        let index = match &subscription.dataset {
+            Dataset::Acl => state.index_of(Subject::Acl),
+            Dataset::Config => state.index_of(Subject::Config),
+            Dataset::Prefix(prefix) => state.kv().prefix_index(prefix.as_bytes()),
+        };
+        let (position, origin, dataset) = (self.at(index)?, state.acl_origin(), &subscription.dataset);
+        if !subscription.describe {
+            return SourcePosition::encode_response(&Newest::At { position, origin });
+        }
+        let description = Description {
+            lineage: lineage::of(&state, dataset, (&self.store.identity().datacenter, position.cluster)),
+            is_empty: !state.has_own(dataset),
+            lacks_secrets: state.acl().has_digests(),
+        };
+        SourcePosition::encode_response(&Newest::Described { position, origin, description })
+    }
+
+    /// Answers [`rpc::StreamKind::Replica`].
+    pub async fn serve(&self, mut incoming: Receiver, outgoing: Sender) {
+        let served = async {
+            let subscription: Subscription = receive(&mut incoming).await?;
+            let sent = async {
+                match &subscription.dataset {
+                    Dataset::Acl => {
+                        self.send_table(&subscription, &outgoing, Subject::Acl, (State::acl, State::acl_updates)).await
+                    }
+                    Dataset::Config => {
+                        self.send_table(
+                            &subscription,
+                            &outgoing,
+                            Subject::Config,
+                            (State::config, State::config_updates),
+                        )
+                        .await
+                    }
+                    Dataset::Prefix(prefix) => self.send_keys(&subscription, prefix, &outgoing).await,
+                }
+            };
+            tokio::select! {
+                biased;
+                _ = incoming.receive() => Ok(()),
+                failed = sent => failed,
+            }
+        };
+        if let Err(error) = served.await
+            && send(&outgoing, &Message::Failed(error.to_string())).await.is_ok()
+        {
+            let _ = outgoing.end().await;
+        }
+    }
+
+    fn at(&self, index: u64) -> Result<Position> {
+        let cluster = self.identity.cluster().ok_or_else(|| Error::Retry("No cluster leader".into()))?;
+        Ok(Position { cluster, index })
+    }
+
+    /// A state that has all acknowledged writes, if the subscriber may read it.
+    async fn newest(&self, subscription: &Subscription) -> Result<Box<State>> {
+        let state = self.store.glance(&ReadOptions::default(), |state| Box::new(state.clone())).await?.value;
+        let state = state.ok_or_else(|| Error::Bug("a state is always there".into()))?;
+        self.authorize(subscription, &state).map(|()| state)
+    }
+
+    fn authorize(&self, Subscription { dataset, hashed, token, .. }: &Subscription, state: &State) -> Result<()> {
+        let (access, name) = (&self.access, &self.store.identity().datacenter);
+        if *dataset == Dataset::Acl {
+            if !access.is_on() || access.primary.is_some() {
+                return Err(Error::Operator(format!(
+                    "{name} is no primary datacenter: it needs acl.enabled, and all datacenters the same primary_datacenter"
+                )));
+            }
+            if state.acl().token(ANONYMOUS).is_none() || state.replicas().acl().is_some() {
+                return Err(Error::Retry(format!("{name} has no tokens of its own yet")));
+            }
+        }
+        if *dataset == Dataset::Config && state.replicas().get(dataset).is_some() {
+            return Err(Error::Retry(format!("{name} has no config entries of its own")));
+        }
+        let refused = |why: String| Error::Operator(format!("{name} refuses acl.tokens.replication: {why}"));
+        let rights = access.rights(state, &token.0).map_err(|unknown| refused(unknown.to_string()))?;
+        let allowed = match dataset {
+            Dataset::Acl => rights.demand(Resource::Acl, "", if *hashed { Access::Read } else { Access::Write }),
+            // Whoever may write tokens can give itself that right.
+            Dataset::Config => rights.demand(Resource::Acl, "", Access::Write).or_else(|_| rights.demand_config()),
+            Dataset::Prefix(prefix) => {
+                let wanted = if access.key_lists { Access::List } else { Access::Read };
+                rights.demand_all(Resource::Key, prefix.as_bytes(), wanted)
+            }
+        };
+        allowed.map_err(|denied| refused(denied.to_string()))
+    }
+
+    /// Follows the table that `of` selects, and sends what `updates` finds changed in it.
+    async fn send_table<T: Clone>(
+        &self,
+        subscription: &Subscription,
+        stream: &Sender,
+        subject: Subject,
+        (of, updates): Table<T>,
+    ) -> Result<()> {
+        let (mut sent, mut index): (Option<T>, u64) = (None, 0);
+        loop {
+            let options = ReadOptions { index, wait: Some(limits::REPLICA_CHECK), ..ReadOptions::default() };
+            let look = |state: &State| Found { value: Some(Box::new(state.clone())), index: state.index_of(subject) };
+            let answer = self.store.read(&options, Scope::Prefix(subject, "".into()), look).await?;
+            let Some(state) = answer.value else { continue };
+            self.authorize(subscription, &state)?;
+            let position = self.at(answer.index)?;
+            match &sent {
+                Some(_) if answer.index == index => {}
+                Some(older) => self.send_batch(subscription, stream, updates(&state, older), position, false).await?,
+                None if subscription.position == Some(position) => {}
+                None => self.send_copy(subscription, stream, &state, position).await?,
+            }
+            (sent, index) = (Some(of(&state).clone()), answer.index);
+        }
+    }
+
+    /// Follows the event stream, and begins with a copy whenever the history does not reach back far enough.
+    async fn send_keys(&self, subscription: &Subscription, prefix: &Key, stream: &Sender) -> Result<()> {
+        let own = self.at(0)?.cluster;
+        let mut sent = subscription.position.filter(|position| position.cluster == own).map(|position| position.index);
+        loop {
+            let state = self.newest(subscription).await?;
+            let (floor, revision) = (state.kv().history().floor(), state.revision().max(1));
+            let since = match sent.filter(|sent| (floor..=revision).contains(sent)) {
+                Some(since) => since,
+                None => self.send_copy(subscription, stream, &state, self.at(revision)?).await.map(|()| revision)?,
+            };
+            drop(state);
+            sent = Some(self.send_events(subscription, prefix, stream, since).await?);
+        }
+    }
+
+    /// Sends one batch for each revision, until the history has a gap. Returns the last revision that was sent.
+    async fn send_events(
+        &self,
+        subscription: &Subscription,
+        prefix: &Key,
+        stream: &Sender,
+        mut sent: u64,
+    ) -> Result<u64> {
+        let Ok(mut events) = self.store.stream(&ReadOptions::default(), prefix.clone(), Some(sent)).await? else {
+            return Ok(sent);
+        };
+        let world = self.store.world();
+        let mut checked = world.clock.now();
+        loop {
+            let updates = match events.ready() {
+                Some(Event::Changes { changes, .. }) => {
+                    changes.iter().map(|change| Update::of_key(&change.key, change.after.as_deref())).collect()
+                }
+                Some(Event::Gone { .. } | Event::Restored { .. }) => return Ok(sent),
+                // It keeps the replica within the history while other keys change.
+                Some(Event::Bookmark(_)) => Vec::new(),
+                None if world.clock.now().since(checked) < limits::REPLICA_CHECK => {
+                    world.timeout(limits::REPLICA_CHECK, events.changed()).await;
+                    continue;
+                }
+                None => {
+                    // A server without a leader ends the stream, so that the replica turns to another one.
+                    let newest = self.newest(subscription).await?.kv().prefix_index(prefix.as_bytes());
+                    checked = world.clock.now();
+                    if newest <= sent {
+                        continue;
+                    }
+                    Vec::new()
+                }
+            };
+            if events.position() > sent {
+                self.store.here(|state| self.authorize(subscription, state))?;
+                sent = events.position();
+                self.send_batch(subscription, stream, updates, self.at(sent)?, false).await?;
+            }
+        }
+    }
+
+    async fn send_copy(&self, subscription: &Subscription, stream: &Sender, state: &State, at: Position) -> Result<()> {
+        let updates: Box<dyn Iterator<Item = Update> + Send> =
+            Box::new(state.records(&subscription.dataset).map(Update::Put));
+        self.send_batch(subscription, stream, updates, at, true).await
+    }
+
+    async fn send_batch(
+        &self,
+        subscription: &Subscription,
+        stream: &Sender,
+        updates: impl IntoIterator<Item = Update, IntoIter: Send> + Send,
+        position: Position,
+        complete: bool,
+    ) -> Result<()> {
+        let (world, hashed) = (self.store.world(), subscription.hashed);
+        // A replica deletes a token when its life is over. So a clock shortens that only for one that has no other way.
+        let now = if subscription.describe { 0 } else { self.store.raft().time().0 };
+        let exported = updates.into_iter().map(move |update: Update| update.exported(hashed, now));
+        for (updates, last) in parts(exported, world.entropy.portion(limits::REPLICA_PART)) {
+            send(stream, &if last { Message::Batch { updates, position, complete } } else { Message::Part(updates) })
+                .await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,163 @@
+//! A file of lines that is rotated: one that is full or old is renamed, and the oldest ones are removed.
+//!
+//! Nobody waits for the disk. If it is too slow, [`LogFile::append`] refuses lines.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use tokio::sync::{mpsc, oneshot};
+
+use super::log::timestamp;
+use crate::config::AuditLog as Settings;
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::world::{File, Instant, OpenMode, World};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// Only its owner can read it. An old file is `NAME.TIME`.
+    Audit,
+    /// An old file is `STEM-NANOSECONDS.log`, as in Consul.
+    Log,
+}
+
+enum Job {
+    Append(Vec<u8>),
+    /// Says when all earlier lines are written.
+    Flush(oneshot::Sender<()>),
+}
+
+/// Cloning gives another handle.
+#[derive(Clone)]
+pub struct LogFile(mpsc::Sender<Job>);
+
+struct Writer {
+    world: World,
+    settings: Settings,
+    kind: Kind,
+}
+
+/// The file that is written.
+struct Open {
+    file: Arc<dyn File>,
+    size: u64,
+    since: Instant,
+}
+
+impl LogFile {
+    /// # Errors
+    /// [`Error::Operator`] if the file cannot be written.
+    pub async fn start(world: &World, settings: Settings, kind: Kind) -> Result<LogFile> {
+        let writer = Writer { world: world.clone(), settings, kind };
+        let failed =
+            |e| Error::io(format!("cannot write the {} {}", writer.name(), writer.settings.path.display()), &e);
+        let created = match kind {
+            Kind::Audit => world.disk.create_dir_all(writer.dir()),
+            Kind::Log => world.disk.create_shared_dir_all(writer.dir()),
+        };
+        created.await.map_err(failed)?;
+        let (open, (jobs, queue)) = (writer.open().await.map_err(failed)?, mpsc::channel(limits::AUDIT_LINES));
+        world.spawn(writer.run(open, queue));
+        Ok(LogFile(jobs))
+    }
+
+    /// Says whether there was room for the lines.
+    pub fn append(&self, lines: Vec<u8>) -> bool {
+        self.0.try_send(Job::Append(lines)).is_ok()
+    }
+
+    pub async fn flush(&self) {
+        let (done, flushed) = oneshot::channel();
+        if self.0.send(Job::Flush(done)).await.is_ok() {
+            let _ = flushed.await;
+        }
+    }
+}
+
+impl Writer {
+    fn name(&self) -> &'static str {
+        if self.kind == Kind::Audit { "audit log" } else { "log file" }
+    }
+
+    fn dir(&self) -> &Path {
+        self.settings.path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+    }
+
+    /// Continues at the end of the file, if it exists.
+    async fn open(&self) -> io::Result<Open> {
+        let (disk, path) = (&self.world.disk, &self.settings.path);
+        let file = match disk.open(path, OpenMode::Write).await {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            Err(_) if self.kind == Kind::Audit => disk.open(path, OpenMode::Create).await?,
+            Err(_) => disk.create_shared(path).await?,
+            Ok(file) => file,
+        };
+        Ok(Open { size: file.size().await?, file, since: self.world.clock.now() })
+    }
+
+    async fn run(self, mut open: Open, mut queue: mpsc::Receiver<Job>) {
+        while let Some(first) = queue.recv().await {
+            let (mut lines, mut waiting, mut next) = (Vec::new(), Vec::new(), Some(first));
+            while let Some(job) = next {
+                match job {
+                    Job::Append(more) => lines.extend(more),
+                    Job::Flush(done) => waiting.push(done),
+                }
+                next = if lines.len() < limits::LIST_CHUNK { queue.try_recv().ok() } else { None };
+            }
+            if let Err(error) = self.write(&mut open, lines).await {
+                tracing::error!(%error, path = %self.settings.path.display(), "cannot write or rotate the {}", self.name());
+                self.world.sleep(limits::FULL_DISK_RETRY).await;
+            }
+            drop(waiting);
+        }
+    }
+
+    /// If the rotation fails, the lines go to the old file.
+    async fn write(&self, open: &mut Open, lines: Vec<u8>) -> io::Result<()> {
+        // logrotate may have truncated it.
+        open.size = open.size.min(open.file.size().await?);
+        let is_old = self.world.clock.now().since(open.since) >= self.settings.age;
+        let mut rotated = Ok(());
+        if open.size > 0 && (is_old || open.size + lines.len() as u64 > self.settings.bytes) {
+            rotated = self.rotate().await.map(|fresh| *open = fresh);
+        }
+        let length = lines.len() as u64;
+        open.file.write_at(open.size, lines).await?;
+        open.size += length;
+        rotated
+    }
+
+    async fn rotate(&self) -> io::Result<Open> {
+        let (disk, path, now) = (&self.world.disk, &self.settings.path, self.world.clock.wall());
+        let text = |part: Option<&std::ffi::OsStr>| part.unwrap_or_default().to_string_lossy().into_owned();
+        let (prefix, suffix) = match self.kind {
+            Kind::Audit => (text(path.file_name()) + ".", String::new()),
+            Kind::Log => (text(path.file_stem()) + "-", format!(".{}", text(path.extension()))),
+        };
+        let is_rotated = |name: &String| {
+            let stamp = name.strip_prefix(&prefix).and_then(|rest| rest.strip_suffix(&suffix));
+            stamp.is_some_and(|stamp| self.kind == Kind::Audit || stamp.parse::<u64>().is_ok())
+        };
+        let mut old = Vec::from_iter(disk.list(self.dir()).await?.into_iter().filter(is_rotated));
+        let name = |attempt: u64| match self.kind {
+            Kind::Audit => format!("{prefix}{}", timestamp(crate::world::WallTime(now.0 + attempt)).replace(':', "-")),
+            Kind::Log => format!("{prefix}{}{suffix}", now.0 * 1_000_000 + attempt),
+        };
+        let free = (0..).map(name).find(|name| !old.contains(name)).unwrap_or_default();
+        match disk.rename(path, &self.dir().join(&free)).await {
+            Ok(()) => old.push(free),
+            // logrotate may have moved it.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => return Err(error),
+        }
+        let fresh = self.open().await?;
+        for name in old.iter().take(old.len().saturating_sub(self.settings.files)) {
+            if let Err(error) = disk.remove(&self.dir().join(name)).await {
+                tracing::warn!(%error, name, "cannot remove an old {}", self.name());
+            }
+        }
+        Ok(fresh)
+    }
+}

@@ -1,0 +1,349 @@
+//! Writes log lines to standard output, in Consul's format, as text or JSON.
+//!
+//! A line such as `2006-01-02T15:04:05.000Z [INFO]  agent.raft: elected: term=3` works with tools that read Consul's
+//! logs. The level can change while the node runs. Libraries can repeat a message hundreds of times in a second, for
+//! example about a dead server. So each of their messages is written only once in [`limits::LIBRARY_LOG_PAUSE`], with
+//! the number of the omitted ones. This module never logs by itself.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use serde_json::{Map, Value};
+use time::OffsetDateTime;
+use tracing::field::{Field, Visit};
+use tracing::{Event, Level, Metadata, Subscriber};
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter};
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::registry::LookupSpan;
+use tracing_subscriber::{Layer, Registry, reload};
+
+use super::readers::{self, Reader, Readers};
+use crate::config::{self, LogLevel};
+use crate::error::Result;
+use crate::limits;
+use crate::world::{Clock, Instant, WallTime};
+
+/// A handle to the running logger.
+#[derive(Clone)]
+pub struct Logs {
+    level: Arc<dyn Fn(Level) + Send + Sync>,
+    readers: Arc<Readers>,
+}
+
+/// Creates a logger that writes to `out`, and its handle. The caller makes it the global logger.
+pub fn logger<W>(level: Level, json: bool, clock: Arc<dyn Clock>, out: W) -> (impl Subscriber + Send + Sync, Logs)
+where
+    W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
+{
+    let (filter, handle) = reload::Layer::new(targets(level));
+    let (taps, readers) = readers::layer(clock.clone());
+    let lines = tracing_subscriber::fmt::layer().with_writer(out).event_format(Lines::new(json, clock));
+    let level: Arc<dyn Fn(Level) + Send + Sync> = Arc::new(move |level| {
+        // This fails only after the logger was dropped. Then nothing is logged.
+        let _ = handle.reload(targets(level));
+    });
+    (Registry::default().with(taps).with(lines.with_filter(filter)), Logs { level, readers })
+}
+
+impl Logs {
+    /// Logs this level and more severe ones from now on.
+    pub fn set_level(&self, level: Level) {
+        (self.level)(level);
+    }
+
+    /// Creates a reader that gets all further lines of a level and more severe ones.
+    ///
+    /// # Errors
+    /// [`Error::Busy`](crate::error::Error::Busy) if there are already [`limits::LOG_READERS`].
+    pub fn read(&self, level: Level, json: bool) -> Result<Reader> {
+        self.readers.read(level, json)
+    }
+}
+
+/// Converts the level of a configuration.
+pub fn level(level: LogLevel) -> Level {
+    match level {
+        LogLevel::Trace => Level::TRACE,
+        LogLevel::Debug => Level::DEBUG,
+        LogLevel::Info => Level::INFO,
+        LogLevel::Warn => Level::WARN,
+        LogLevel::Error => Level::ERROR,
+    }
+}
+
+/// Parses the name of a level.
+///
+/// # Errors
+/// The name is unknown. The error lists the known ones.
+pub fn level_named(name: &str) -> std::result::Result<Level, String> {
+    config::log_level(name).map(level)
+}
+
+/// Our own lines from this level on. Lines of libraries only from warnings on, except at the level `trace`.
+pub(super) fn targets(level: Level) -> Targets {
+    let libraries = if level == Level::TRACE { Level::TRACE } else { Level::WARN.min(level) };
+    // h2 logs each line that it sends to a monitor.
+    Targets::new().with_default(libraries).with_target("h2", Level::WARN.min(level)).with_target(OWN, level)
+}
+
+/// Formats log lines.
+pub(super) struct Lines {
+    json: bool,
+    clock: Arc<dyn Clock>,
+    /// For each place in a library that logs: when its message was last written, and how many were omitted since then.
+    repeated: Mutex<BTreeMap<&'static str, (Instant, u64)>>,
+}
+
+impl Lines {
+    pub(super) fn new(json: bool, clock: Arc<dyn Clock>) -> Lines {
+        Lines { json, clock, repeated: Mutex::default() }
+    }
+
+    /// Writes the line of an event. Writes nothing if a library repeats it too often.
+    pub(super) fn event(&self, out: &mut dyn fmt::Write, event: &Event<'_>) -> fmt::Result {
+        let Some(left_out) = self.left_out(event.metadata()) else { return Ok(()) };
+        let mut fields = Fields::default();
+        event.record(&mut fields);
+        if left_out > 0 {
+            fields.others.push(("left_out", left_out.into()));
+        }
+        self.line(out, *event.metadata().level(), event.metadata().target(), fields)
+    }
+
+    /// A line from the logger itself.
+    pub(super) fn remark(&self, level: Level, message: &str, left_out: Option<u64>) -> String {
+        let others = left_out.map(|left_out| ("left_out", left_out.into())).into_iter().collect();
+        let (fields, mut line) = (Fields { message: message.into(), others }, String::new());
+        self.line(&mut line, level, "telemetry", fields).expect("a String takes every text");
+        line
+    }
+
+    fn line(&self, out: &mut dyn fmt::Write, level: Level, target: &str, fields: Fields) -> fmt::Result {
+        let (time, module) = (timestamp(self.clock.wall()), module(target));
+        if self.json {
+            let level = level.as_str().to_ascii_lowercase();
+            let head = [("@level", level), ("@message", fields.message), ("@module", module), ("@timestamp", time)];
+            let mut line: Map<String, Value> = head.into_iter().map(|(k, v)| (k.to_owned(), v.into())).collect();
+            line.extend(fields.others.into_iter().map(|(name, value)| (name.to_owned(), value)));
+            return writeln!(out, "{}", Value::Object(line));
+        }
+        // Seven characters, so that the modules are in one column.
+        let level = format!("[{level}]");
+        write!(out, "{time} {level:7} {module}: {}", fields.message)?;
+        for (i, (name, value)) in fields.others.iter().enumerate() {
+            out.write_str(if i == 0 { ": " } else { " " })?;
+            match value {
+                Value::String(text) if !text.is_empty() && !text.contains([' ', '"', '=', '\n']) => {
+                    write!(out, "{name}={text}")?;
+                }
+                // The quotes of JSON also escape line breaks, so a value cannot begin a new line.
+                value => write!(out, "{name}={value}")?,
+            }
+        }
+        out.write_char('\n')
+    }
+
+    /// The number of omitted messages of this kind before this one. `None` if this one must be omitted, too.
+    fn left_out(&self, meta: &'static Metadata<'static>) -> Option<u64> {
+        // Libraries log debug lines only at the level `trace`, and then the user wants all of them.
+        if meta.target().starts_with(OWN) || *meta.level() >= Level::DEBUG {
+            return Some(0);
+        }
+        let now = self.clock.now();
+        let mut repeated = self.repeated.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some((written, left_out)) = repeated.get_mut(meta.name()) else {
+            repeated.insert(meta.name(), (now, 0));
+            return Some(0);
+        };
+        if now.since(*written) < limits::LIBRARY_LOG_PAUSE {
+            *left_out += 1;
+            return None;
+        }
+        *written = now;
+        Some(std::mem::take(left_out))
+    }
+}
+
+impl<S, N> FormatEvent<S, N> for Lines
+where
+    S: Subscriber + for<'a> LookupSpan<'a>,
+    N: for<'a> FormatFields<'a> + 'static,
+{
+    fn format_event(&self, _: &FmtContext<'_, S, N>, mut out: Writer<'_>, event: &Event<'_>) -> fmt::Result {
+        self.event(&mut out, event)
+    }
+}
+
+/// The names of all our crates begin with this.
+const OWN: &str = "quorate";
+
+/// Converts `quorate_cluster::raft::log` to `agent.raft.log`, which is the form of Consul's module names.
+fn module(target: &str) -> String {
+    let own = target.strip_prefix(OWN).and_then(|rest| Some(rest.split_once("::")?.1));
+    let path = own.unwrap_or(target).replace("::", ".");
+    let path = path.strip_prefix("cli.").unwrap_or(&path);
+    if path.starts_with("agent") { path.to_owned() } else { format!("agent.{path}") }
+}
+
+#[derive(Default)]
+struct Fields {
+    message: String,
+    others: Vec<(&'static str, Value)>,
+}
+
+impl Fields {
+    fn add(&mut self, field: &Field, value: Value) {
+        match (field.name(), value) {
+            ("message", Value::String(text)) => self.message = text.replace('\n', "\\n"),
+            (name, value) => self.others.push((name, value)),
+        }
+    }
+}
+
+impl Visit for Fields {
+    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
+        self.add(field, format!("{value:?}").into());
+    }
+    fn record_str(&mut self, field: &Field, value: &str) {
+        self.add(field, value.into());
+    }
+    fn record_i64(&mut self, field: &Field, value: i64) {
+        self.add(field, value.into());
+    }
+    fn record_u64(&mut self, field: &Field, value: u64) {
+        self.add(field, value.into());
+    }
+    fn record_f64(&mut self, field: &Field, value: f64) {
+        self.add(field, value.into());
+    }
+    fn record_bool(&mut self, field: &Field, value: bool) {
+        self.add(field, value.into());
+    }
+}
+
+/// `2006-01-02T15:04:05.000Z`.
+pub fn timestamp(time: WallTime) -> String {
+    // The calendar of `time` ends with the year 9999, and a token can expire later. Dates repeat after 400 years.
+    const CYCLE: u64 = 146_097 * 86_400_000;
+    let moment = OffsetDateTime::UNIX_EPOCH + std::time::Duration::from_millis(time.0 % CYCLE);
+    let year = u64::from(moment.year().unsigned_abs()) + time.0 / CYCLE * 400;
+    let (month, day, (hour, minute, second, millis)) = (u8::from(moment.month()), moment.day(), moment.to_hms_milli());
+    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{millis:03}Z")
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use std::io;
+    use std::sync::atomic::{AtomicU64, Ordering};
+    use std::time::Duration;
+
+    use super::*;
+    use crate::world::Sleep;
+
+    /// A clock that stands still until a test sets it.
+    #[derive(Default)]
+    pub struct Still(AtomicU64);
+    impl Clock for Still {
+        fn now(&self) -> Instant {
+            Instant(self.0.load(Ordering::Relaxed))
+        }
+        fn wall(&self) -> WallTime {
+            WallTime(1_136_214_245_007)
+        }
+        fn sleep_until(&self, _: Instant) -> Sleep {
+            Box::pin(std::future::pending())
+        }
+    }
+
+    #[derive(Clone, Default)]
+    struct Page(Arc<Mutex<Vec<u8>>>);
+    impl io::Write for Page {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            self.0.lock().unwrap().extend_from_slice(bytes);
+            Ok(bytes.len())
+        }
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    fn written(level: Level, json: bool, log: impl FnOnce(&Logs)) -> String {
+        written_at(level, json, Arc::default(), log)
+    }
+
+    fn written_at(level: Level, json: bool, clock: Arc<Still>, log: impl FnOnce(&Logs)) -> String {
+        let page = Page::default();
+        let out = page.clone();
+        let (subscriber, logs) = logger(level, json, clock, move || out.clone());
+        tracing::subscriber::with_default(subscriber, || log(&logs));
+        String::from_utf8(page.0.lock().unwrap().clone()).unwrap()
+    }
+
+    #[test]
+    fn text_lines_have_consuls_form() {
+        let lines = written(Level::INFO, false, |_| {
+            tracing::info!(target: "quorate::agent::leader", term = 3, peer = "10.0.0.1:8300", why = "a b", "elected");
+            tracing::warn!(target: "quorate_cluster::raft", "slow\ndisk");
+        });
+        let first = "2006-01-02T15:04:05.007Z [INFO]  agent.leader: elected: term=3 peer=10.0.0.1:8300 why=\"a b\"\n";
+        assert_eq!(lines, first.to_owned() + "2006-01-02T15:04:05.007Z [WARN]  agent.raft: slow\\ndisk\n");
+    }
+
+    #[test]
+    fn json_lines_have_consuls_keys() {
+        let line = written(Level::INFO, true, |_| tracing::error!(target: "quorate::http", code = 500, "refused"));
+        let expected = r#"{"@level":"error","@message":"refused","@module":"agent.http","@timestamp":"2006-01-02T15:04:05.007Z","code":500}"#;
+        assert_eq!(line, format!("{expected}\n"));
+    }
+
+    #[test]
+    fn the_level_can_change_and_libraries_stay_quiet() {
+        let lines = written(Level::INFO, false, |logs| {
+            tracing::debug!(target: "quorate::agent", "one");
+            tracing::info!(target: "openraft::core", "two");
+            logs.set_level(Level::DEBUG);
+            tracing::debug!(target: "quorate::agent", "three");
+            tracing::info!(target: "openraft::core", "four");
+            logs.set_level(Level::ERROR);
+            tracing::warn!(target: "openraft::core", "five");
+        });
+        assert_eq!(lines, "2006-01-02T15:04:05.007Z [DEBUG] agent: three\n");
+    }
+
+    #[test]
+    fn libraries_repeat_themselves_once_in_a_while() {
+        let clock = Arc::<Still>::default();
+        let lines = written_at(Level::INFO, false, clock.clone(), |_| {
+            for second in [0, 1, 9, 10, 11, 25] {
+                clock.0.store(Duration::from_secs(second).as_nanos() as u64, Ordering::Relaxed);
+                tracing::warn!(target: "openraft::core", second, "no answer");
+                tracing::warn!(target: "quorate::raft", second, "ours");
+            }
+        });
+        let lines: Vec<&str> =
+            lines.lines().filter_map(|line| line.split_once("[WARN]  agent.")).map(|(_, line)| line).collect();
+        let library: Vec<&str> = lines.iter().filter_map(|line| line.strip_prefix("openraft.core: ")).collect();
+        assert_eq!(
+            library,
+            ["no answer: second=0", "no answer: second=10 left_out=2", "no answer: second=25 left_out=1"]
+        );
+        assert_eq!(lines.len() - library.len(), 6);
+    }
+
+    #[test]
+    fn dates_are_right_around_leap_days() {
+        for (millis, text) in [
+            (0, "1970-01-01T00:00:00.000Z"),
+            (951_868_799_990, "2000-02-29T23:59:59.990Z"),
+            (951_868_800_000, "2000-03-01T00:00:00.000Z"),
+            (1_798_761_600_000, "2027-01-01T00:00:00.000Z"),
+            (253_402_304_399_000, "10000-01-01T00:59:59.000Z"),
+            (u64::MAX, "584556019-04-03T14:25:51.615Z"),
+        ] {
+            assert_eq!(timestamp(WallTime(millis)), text);
+        }
+    }
+}

@@ -1,0 +1,207 @@
+//! The registry of a node's metrics, in the text format of Prometheus and as the families of Consul's JSON.
+//!
+//! A part of the node registers a collector: a function that returns its metrics when a client asks for them. So the
+//! crates below this one count in their own way, and need no library. To add a metric, add it to the list that its
+//! collector returns. `server.rs` has those of a server.
+
+pub mod certificates;
+pub mod consul;
+pub mod process;
+pub mod server;
+pub mod statsd;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder, NoLabelSet, prometheus_text};
+use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::{MetricType, histogram};
+
+use crate::api::metrics::{Family, Figure, Labels};
+use crate::limits;
+use crate::meter::{BOUNDS, Distribution, Measured, Meter};
+use crate::sync::{Mutex, MutexGuard, PoisonError};
+
+/// All metrics of one node. Nodes in the same process share nothing.
+#[derive(Default)]
+pub struct Registry(Mutex<Registered>);
+
+#[derive(Default)]
+struct Registered {
+    prometheus: prometheus_client::registry::Registry,
+    /// The same collectors, for the JSON. The library gives its values only to its own encoders.
+    collectors: Vec<Arc<Collector>>,
+}
+
+impl Registry {
+    /// Adds the metrics that `collect` returns. It runs for each request for the metrics, and must not wait.
+    pub fn register(&self, collect: impl Fn() -> Vec<Metric> + Send + Sync + 'static) {
+        let collector = Arc::new(Collector(Box::new(collect)));
+        let mut registered = self.lock();
+        registered.prometheus.register_collector(Box::new(collector.clone()));
+        registered.collectors.push(collector);
+    }
+
+    /// All metrics in the format that [`PROMETHEUS`](crate::api::metrics::PROMETHEUS) names.
+    pub fn prometheus(&self) -> String {
+        let mut text = String::new();
+        prometheus_text::encode(&mut text, &self.lock().prometheus).expect("a String takes every text");
+        text
+    }
+
+    /// All metrics as the JSON shows them: of a histogram only the count and the sum.
+    pub fn families(&self) -> Vec<Family> {
+        let family = |Metric { name, help, samples }| {
+            let figures = samples.into_iter().map(|(labels, value): (Labels, Value)| (labels, value.figure()));
+            Family { name, help, figures: figures.collect() }
+        };
+        self.collect().into_iter().map(family).collect()
+    }
+
+    /// The current values of all metrics.
+    pub fn collect(&self) -> Vec<Metric> {
+        self.lock().collectors.iter().flat_map(|collector| collector.0()).collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Registered> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The current values of all series with one name.
+pub struct Metric {
+    /// The name of a counter ends with `_total`.
+    pub name: &'static str,
+    /// One line that explains the metric.
+    pub help: &'static str,
+    /// All values must have the same type. A metric without any is left out.
+    pub samples: Vec<(Labels, Value)>,
+}
+
+impl Metric {
+    /// A metric without labels.
+    pub fn one(name: &'static str, help: &'static str, value: Value) -> Metric {
+        Metric { name, help, samples: vec![(Labels::new(), value)] }
+    }
+}
+
+pub enum Value {
+    /// A current value.
+    Gauge(u64),
+    /// A current value that is a time.
+    Seconds(Duration),
+    /// A value that only rises while the node runs.
+    Counter(u64),
+    /// The same for a time.
+    Elapsed(Duration),
+    /// How often something happened, and how long it took in total.
+    Timer(Measured),
+    /// The same, and how the times are distributed.
+    Histogram(Arc<Latency>),
+    /// The same, with the last times.
+    Times(Box<Distribution>),
+}
+
+impl Value {
+    pub fn times(meter: &Meter) -> Value {
+        Value::Times(meter.distribution().into())
+    }
+
+    fn figure(&self) -> Figure {
+        match self {
+            Value::Gauge(number) => Figure::Gauge(*number),
+            Value::Seconds(time) => Figure::Age(*time),
+            Value::Counter(number) => Figure::Counter(*number),
+            Value::Elapsed(time) => Figure::Age(*time),
+            Value::Times(times) => Figure::Time(times.total),
+            Value::Timer(measured) => Figure::Time(*measured),
+            Value::Histogram(latency) => Figure::Time(latency.total()),
+        }
+    }
+}
+
+impl EncodeMetric for Value {
+    fn encode(&self, mut encoder: MetricEncoder) -> fmt::Result {
+        match self {
+            Value::Gauge(number) => encoder.encode_gauge(number),
+            Value::Seconds(time) => encoder.encode_gauge(&time.as_secs_f64()),
+            Value::Counter(number) => ConstCounter::new(*number).encode(encoder),
+            // The library has no summaries. A histogram with one bucket has the same `_sum` and `_count`.
+            Value::Timer(Measured { times, took }) => {
+                encoder.encode_histogram::<NoLabelSet>(took.as_secs_f64(), *times, &[(f64::INFINITY, *times)], None)
+            }
+            Value::Histogram(latency) => latency.buckets.encode(encoder),
+            Value::Elapsed(time) => ConstCounter::new(time.as_secs_f64()).encode(encoder),
+            Value::Times(times) => {
+                let bounds =
+                    BOUNDS.map(|micros| if micros == u32::MAX { f64::INFINITY } else { f64::from(micros) / 1e6 });
+                let (buckets, count) =
+                    (Vec::from_iter(bounds.into_iter().zip(times.buckets)), times.buckets.iter().sum());
+                encoder.encode_histogram::<NoLabelSet>(times.total.took.as_secs_f64(), count, &buckets, None)
+            }
+        }
+    }
+
+    fn metric_type(&self) -> MetricType {
+        match self {
+            Value::Gauge(_) | Value::Seconds(_) => MetricType::Gauge,
+            Value::Counter(_) | Value::Elapsed(_) => MetricType::Counter,
+            Value::Timer(_) | Value::Histogram(_) | Value::Times(_) => MetricType::Histogram,
+        }
+    }
+}
+
+/// A histogram of times, with the bounds of [`limits::LATENCY_BUCKETS`].
+pub struct Latency {
+    buckets: histogram::Histogram,
+    /// For the JSON, because the library's histogram cannot be read.
+    total: Meter,
+}
+
+impl Default for Latency {
+    fn default() -> Self {
+        Latency { buckets: histogram::Histogram::new(limits::LATENCY_BUCKETS), total: Meter::default() }
+    }
+}
+
+impl Latency {
+    pub fn observe(&self, took: Duration) {
+        self.buckets.observe(took.as_secs_f64());
+        self.total.add(took);
+    }
+
+    pub fn times(&self) -> Value {
+        Value::times(&self.total)
+    }
+
+    pub fn total(&self) -> Measured {
+        self.total.read()
+    }
+}
+
+struct Collector(Box<dyn Fn() -> Vec<Metric> + Send + Sync>);
+
+impl fmt::Debug for Collector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Collector").finish_non_exhaustive()
+    }
+}
+
+impl prometheus_client::collector::Collector for Collector {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
+        for Metric { name, help, samples } in self.0() {
+            let Some((_, first)) = samples.first() else { continue };
+            // The library appends `_total` to the name of a counter.
+            let stem = name.strip_suffix("_total");
+            debug_assert_eq!(stem.is_some(), matches!(first, Value::Counter(_) | Value::Elapsed(_)), "{name}");
+            let mut family = encoder.encode_descriptor(stem.unwrap_or(name), help, None, first.metric_type())?;
+            for (labels, value) in samples {
+                value.encode(family.encode_family(&Vec::from_iter(labels))?)?;
+            }
+        }
+        Ok(())
+    }
+}

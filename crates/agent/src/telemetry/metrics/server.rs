@@ -1,0 +1,100 @@
+//! The metrics of a server: its log, its state and raft.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::Value::{Counter, Gauge, Seconds, Timer};
+use super::{Metric, Value};
+use crate::raft::{Activity, Raft};
+use crate::storage::CheckpointStore;
+use crate::store::Figures;
+
+pub fn collect(figures: &Figures) -> Vec<Metric> {
+    let (raft, catalog) = (&figures.raft, figures.catalog);
+    let mut metrics: Vec<Metric> = [
+        (
+            "quorate_raft_leads",
+            "1 if this server leads a majority, else 0.",
+            Gauge((raft.leads && raft.knows_leader).into()),
+        ),
+        (
+            "quorate_raft_knows_leader",
+            "1 if there is a leader that this server hears, else 0.",
+            Gauge(raft.knows_leader.into()),
+        ),
+        ("quorate_raft_term", "Raft's term.", Gauge(raft.term)),
+        ("quorate_raft_voters", "Servers that vote.", Gauge(raft.voters as u64)),
+        ("quorate_raft_committed_index", "The last entry that a majority has.", Gauge(raft.committed.index)),
+        ("quorate_raft_applied_index", "The last entry that is in this server's state.", Gauge(raft.applied.index)),
+        ("quorate_log_last_index", "The last entry of this server's log.", Gauge(raft.last.index)),
+        ("quorate_log_bytes", "Bytes of the entries in the log. A checkpoint removes them.", Gauge(raft.log_bytes)),
+        ("quorate_log_appended_bytes_total", "Bytes of all entries appended.", Counter(raft.appended_bytes)),
+        ("quorate_log_sync_seconds", "Time of the log's writes, each synced to the disk.", Timer(raft.syncs)),
+        ("quorate_checkpoint_index", "The last entry that the checkpoint on disk holds.", Gauge(raft.checkpoint.index)),
+        ("quorate_index", "The newest index that clients can see.", Gauge(figures.index)),
+        ("quorate_blocking_queries", "Blocking queries and streams that wait.", Gauge(figures.waiting as u64)),
+        ("quorate_keys", "Keys.", Gauge(figures.keys as u64)),
+        ("quorate_sessions", "Sessions.", Gauge(figures.sessions as u64)),
+        (
+            "quorate_leases",
+            "Leases of sessions that this server keeps: only a leader keeps any.",
+            Gauge(figures.leases as u64),
+        ),
+        ("quorate_lock_waiters", "Sessions that wait in the queues of locks.", Gauge(figures.lock_waiters as u64)),
+        ("quorate_catalog_nodes", "Nodes in the catalog.", Gauge(catalog.nodes as u64)),
+        ("quorate_catalog_instances", "Instances of services in the catalog.", Gauge(catalog.instances as u64)),
+        ("quorate_catalog_checks", "Checks in the catalog.", Gauge(catalog.checks as u64)),
+    ]
+    .map(|(name, help, value)| Metric::one(name, help, value))
+    .into();
+    if let Some(silence) = raft.last_contact {
+        let help = "How old the data of this server can be: 0 on a leader with a majority.";
+        metrics.push(Metric::one("quorate_raft_last_contact_seconds", help, Seconds(silence)));
+    }
+    metrics
+}
+
+pub fn activity(activity: &Activity) -> [Metric; 3] {
+    let (candidacies, won) = (activity.candidacies.load(Relaxed), activity.elections_won.load(Relaxed));
+    [
+        (
+            "quorate_raft_commit_seconds",
+            "Time from a write's proposal on the leader until it is applied.",
+            Value::times(&activity.commits),
+        ),
+        ("quorate_raft_candidacies_total", "Elections that this server has begun.", Counter(candidacies)),
+        ("quorate_raft_elections_won_total", "Elections that this server has won.", Counter(won)),
+    ]
+    .map(|(name, help, value)| Metric::one(name, help, value))
+}
+
+pub fn fitness(raft: &Raft, relayed: u64) -> [Metric; 3] {
+    [
+        (
+            "quorate_raft_lags",
+            "1 if the data of this server is seconds out of date, else 0.",
+            Gauge(raft.lags().into()),
+        ),
+        (
+            "quorate_relayed_requests_total",
+            "Requests that this server has sent to another while it lagged.",
+            Counter(relayed),
+        ),
+        (
+            "quorate_raft_resignations_total",
+            "Times that this server has handed over the lead because of its disk or its network.",
+            Counter(raft.resignations()),
+        ),
+    ]
+    .map(|(name, help, value)| Metric::one(name, help, value))
+}
+
+pub fn checkpoint(store: &dyn CheckpointStore) -> Metric {
+    let help = "Failures to write the checkpoint, or to merge its files. The agent logs why.";
+    Metric::one("quorate_checkpoint_failures_total", help, Counter(store.failures()))
+}
+
+pub fn storage(state: &crate::state::State) -> impl Iterator<Item = Metric> + use<> {
+    let help = "At this size of the data, writes that add more are refused.";
+    let quota = state.storage_quota().map(|quota| Metric::one("quorate_storage_quota_bytes", help, Gauge(quota)));
+    [Metric::one("quorate_stored_bytes", "The size of the data.", Gauge(state.stored_bytes()))].into_iter().chain(quota)
+}

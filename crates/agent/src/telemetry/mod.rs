@@ -1,0 +1,7 @@
+//! The logs and the metrics of a node.
+
+pub mod audit;
+pub mod file;
+pub mod log;
+pub mod metrics;
+pub mod readers;

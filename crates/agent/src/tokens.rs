@@ -1,0 +1,157 @@
+//! The tokens that this agent itself uses. They come from its configuration and from the API.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+
+use crate::acl::{Named, Purpose};
+use crate::codec::{self, Stored};
+use crate::error::{Error, Result};
+use crate::secret::Secret;
+use crate::storage::small;
+use crate::sync::{Mutex, PoisonError};
+use crate::world::World;
+
+/// The tokens of this agent. Those from the API override the configuration.
+pub struct Tokens {
+    world: World,
+    now: ArcSwap<Named>,
+    parts: Mutex<Parts>,
+    changes: watch::Sender<()>,
+    /// The file for tokens from the API (`acl.enable_token_persistence`).
+    file: Option<PathBuf>,
+}
+
+#[derive(Default)]
+struct Parts {
+    configured: Named,
+    given: Named,
+}
+
+/// The content of the file.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Given(Named);
+
+impl Stored for Given {
+    const NAME: &'static str = "tokens of the agent";
+    const VERSION: u8 = 1;
+}
+
+impl Tokens {
+    /// Takes the tokens of the configuration, and loads the file.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] if the file cannot be read.
+    pub async fn open(world: &World, configured: Named, file: Option<PathBuf>) -> Result<Arc<Tokens>> {
+        let kept = match &file {
+            Some(path) => {
+                small::read(world, path).await.map_err(|e| Error::io(format!("cannot read {}", path.display()), &e))?
+            }
+            None => None,
+        };
+        let given = match (kept, &file) {
+            (Some(bytes), Some(path)) => codec::open::<Given>(&bytes).map_err(|error| {
+                Error::Operator(format!(
+                    "{} holds no tokens: {error}. Remove it, and give the agent its tokens again",
+                    path.display()
+                ))
+            })?,
+            _ => Given::default(),
+        };
+        let parts = Parts { configured, given: given.0 };
+        let now = ArcSwap::from_pointee(parts.together());
+        Ok(Arc::new(Tokens {
+            world: world.clone(),
+            now,
+            parts: Mutex::new(parts),
+            changes: watch::Sender::new(()),
+            file,
+        }))
+    }
+
+    /// Writes the file, as if these tokens had come from the API.
+    pub async fn import(world: &World, tokens: Named, path: &Path) -> Result<()> {
+        let bytes = codec::seal(&Given(tokens)).map_err(|error| Error::Operator(error.to_string()))?;
+        small::replace(world, path, |_| bytes)
+            .await
+            .map_err(|e| Error::io(format!("cannot write {}", path.display()), &e))
+    }
+
+    /// The token for a purpose. Empty if there is none.
+    pub fn get(&self, purpose: Purpose) -> String {
+        self.now.load().get(&purpose).map(|secret| secret.0.clone()).unwrap_or_default()
+    }
+
+    /// The token for DNS, or else the default token.
+    pub fn for_names(&self) -> String {
+        self.or_default(Purpose::Dns).0
+    }
+
+    /// The token for a purpose, or else the default token.
+    pub fn or_default(&self, purpose: Purpose) -> Secret {
+        let tokens = self.now.load();
+        tokens.get(&purpose).or_else(|| tokens.get(&Purpose::Default)).cloned().unwrap_or_default()
+    }
+
+    /// Tells when a token is set, or the configuration is read again.
+    pub fn subscribe(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
+    }
+
+    /// Replaces the tokens of the configuration.
+    pub fn configure(&self, configured: Named) {
+        self.change(|parts| parts.configured = configured);
+    }
+
+    /// Sets the token for a purpose. An empty one removes it.
+    ///
+    /// # Errors
+    /// The token cannot be stored. It is used until the agent stops.
+    pub async fn give(&self, purpose: Purpose, secret: Secret) -> Result<()> {
+        let given = self.change(|parts| {
+            parts.given.insert(purpose, secret);
+        });
+        let Some(path) = &self.file else { return Ok(()) };
+        let bytes = codec::seal(&Given(given)).map_err(|error| Error::Request(error.to_string()))?;
+        let written = small::replace(&self.world, path, |_| bytes).await;
+        written.map_err(|e| Error::io("the token is in use, but cannot be stored for the next start", &e))
+    }
+
+    /// Makes a change, and returns the tokens from the API.
+    fn change(&self, change: impl FnOnce(&mut Parts)) -> Named {
+        let mut parts = self.parts.lock().unwrap_or_else(PoisonError::into_inner);
+        change(&mut parts);
+        self.now.store(Arc::new(parts.together()));
+        self.changes.send_replace(());
+        parts.given.clone()
+    }
+}
+
+impl Parts {
+    fn together(&self) -> Named {
+        let mut together = self.configured.clone();
+        together.extend(self.given.clone());
+        together.retain(|_, secret| !secret.0.is_empty());
+        together
+    }
+}
+
+/// The file with the tokens that an agent got while it was running.
+pub const TOKENS: &str = "tokens";
+
+/// With this file, the operator of a server allows another first token. It contains the index of the last one.
+pub const RESET: &str = "acl-bootstrap-reset";
+
+/// The index in the file, if there is a file.
+pub async fn reset(world: &World, dir: &Path) -> Option<u64> {
+    let written = small::read(world, &dir.join(RESET)).await.ok().flatten()?;
+    str::from_utf8(&written).ok()?.trim().parse().ok()
+}
+
+/// Removes the file after the new first token was created.
+pub async fn has_reset(world: &World, dir: &Path) {
+    let _: std::io::Result<()> = world.disk.remove(&dir.join(RESET)).await;
+}

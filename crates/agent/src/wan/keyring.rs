@@ -1,0 +1,77 @@
+//! The keys of the agents of other datacenters.
+//!
+//! All datacenters share one ring of keys, which spreads with gossip. Asking an agent for its keys also tells it the
+//! newest ones. So a change reaches everybody by asking the WAN pool, and then one server of each datacenter for all its
+//! agents.
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+
+use super::Wan;
+use crate::codec::Stored;
+use crate::error::{Error, Result};
+use crate::forward::Retry;
+use crate::gossip::{Gossip, Held, Member};
+use crate::limits;
+use crate::rpc::{Call, CallKind};
+
+struct ListKeys;
+
+impl Call for ListKeys {
+    const KIND: CallKind = CallKind::ListKeys;
+    type Request = ListKeysRequest;
+    type Response = PoolKeys;
+}
+
+#[derive(Serialize, Deserialize)]
+struct ListKeysRequest;
+
+impl Stored for ListKeysRequest {
+    const NAME: &'static str = "request for the keys of a datacenter";
+    const VERSION: u8 = 1;
+}
+
+/// For each live member of a pool: its keys, the one in use first.
+#[derive(Serialize, Deserialize)]
+pub struct PoolKeys(pub Vec<Vec<Vec<u8>>>);
+
+impl Stored for PoolKeys {
+    const NAME: &'static str = "keys of a datacenter";
+    const VERSION: u8 = 1;
+}
+
+impl PoolKeys {
+    /// # Errors
+    /// [`Error::Operator`] with the first member that has not answered.
+    pub fn of(held: impl IntoIterator<Item = (Member, Held)>) -> Result<PoolKeys> {
+        let keys = held.into_iter().map(|(member, held)| {
+            held.map_err(|error| Error::Operator(format!("{} does not list its keys: {error}", member.name)))
+        });
+        keys.collect::<Result<_>>().map(PoolKeys)
+    }
+}
+
+/// Answers [`CallKind::ListKeys`].
+pub async fn answer(lan: &Gossip) -> Result<Bytes> {
+    ListKeys::encode_response(&PoolKeys::of(lan.keys().await)?)
+}
+
+impl Wan {
+    /// The keys in the WAN pool, and those in each other datacenter. `None` if there is no other one.
+    ///
+    /// # Errors
+    /// A live member or a whole datacenter has not answered.
+    pub async fn keys(&self) -> Result<Option<(PoolKeys, Vec<(String, PoolKeys)>)>> {
+        let Some(pool) = self.pool().filter(Gossip::has_datacenters) else { return Ok(None) };
+        let servers = PoolKeys::of(pool.keys().await)?;
+        let ask = async |name: String| {
+            let link = self.link(&name).await?;
+            let keys = link.request::<ListKeys>(&ListKeysRequest, limits::WAN_KEYRING, Retry::EachServerOnce).await;
+            keys.map(|keys| (name.clone(), keys))
+                .map_err(|error| Error::Operator(format!("datacenter {name}: {error}")))
+        };
+        let asked: Vec<_> = pool.datacenters().into_iter().map(|datacenter| ask(datacenter.name)).collect();
+        Ok(Some((servers, join_all(asked).await.into_iter().collect::<Result<_>>()?)))
+    }
+}

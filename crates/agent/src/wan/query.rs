@@ -1,0 +1,135 @@
+//! Executes a prepared query in other datacenters, if its own has no instance.
+//!
+//! Queries are not replicated. So the call has the whole query, with the name of a template filled in.
+
+use bytes::Bytes;
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+use serde::{Deserialize, Serialize};
+
+use super::Wan;
+use crate::acl::{AccessControl, Authorizer, UnknownToken};
+use crate::api::catalog::ServiceEntry;
+use crate::api::query::{Execution, Query};
+use crate::codec::Stored;
+use crate::convert::to_api;
+use crate::error::{Error, Result};
+use crate::forward::Retry;
+use crate::limits;
+use crate::prepared_query::{self, near::Asking};
+use crate::rpc::{Call, CallKind};
+use crate::secret::Secret;
+use crate::state::State;
+use crate::store::{AccessError, AuthorizedStore, Caller, Consistency, ReadOptions};
+
+struct ExecuteQuery;
+
+impl Call for ExecuteQuery {
+    const KIND: CallKind = CallKind::ExecuteQuery;
+    type Request = ExecuteQueryRequest;
+    type Response = ExecuteQueryResponse;
+}
+
+#[derive(Serialize, Deserialize)]
+struct ExecuteQueryRequest {
+    /// As JSON.
+    query: String,
+    token: Secret,
+    limit: u64,
+    stale: bool,
+    max_stale: Option<std::time::Duration>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct ExecuteQueryResponse {
+    /// As JSON.
+    nodes: Vec<u8>,
+    filtered: bool,
+}
+
+impl Stored for ExecuteQueryRequest {
+    const NAME: &'static str = "request to execute a prepared query";
+    const VERSION: u8 = 1;
+}
+
+impl Stored for ExecuteQueryResponse {
+    const NAME: &'static str = "result of a prepared query";
+    const VERSION: u8 = 1;
+}
+
+/// The instances that a query finds in one state. A query can have its own token, which then decides what it finds.
+pub fn instances(
+    (state, access): (&State, &AccessControl),
+    (caller, authorizer): (&Caller, &Authorizer),
+    query: &Query,
+    (asking, seed, limit): (Asking<'_>, u64, usize),
+) -> Result<Vec<ServiceEntry>, UnknownToken> {
+    let own =
+        (!query.token.is_empty()).then(|| access.authorizer(state, &query.token, caller.filtered())).transpose()?;
+    let (authorizer, catalog) = (own.as_ref().unwrap_or(authorizer), state.catalog());
+    let found = prepared_query::find(catalog, &query.service, asking, &mut StdRng::seed_from_u64(seed));
+    let found = found.into_iter().filter(|row| authorizer.instance(row));
+    Ok(found.take(limit).filter_map(|row| to_api::service_entry(catalog, row)).collect())
+}
+
+/// Asks the datacenters of a query until one has an instance. One that fails is passed over.
+pub async fn fail_over(
+    wan: &Wan,
+    store: &AuthorizedStore,
+    caller: &Caller,
+    mut query: Query,
+    limit: usize,
+    options: &ReadOptions,
+    result: &mut Execution,
+) {
+    let exported = |secret: &str| if wan.is_local_token(store.access(), secret) { "" } else { secret }.to_owned();
+    query.token = exported(&query.token);
+    let request = ExecuteQueryRequest {
+        query: serde_json::to_string(&query).unwrap_or_default(),
+        token: Secret(exported(caller.token())),
+        limit: limit as u64,
+        stale: options.consistency == Consistency::Stale,
+        max_stale: options.max_stale,
+    };
+    for (datacenter, link) in wan.failover(&query.service.failover) {
+        result.failovers += 1;
+        let asked = link.request::<ExecuteQuery>(&request, limits::WAN_FAILOVER, Retry::EachServerOnce);
+        let response = match store.unchecked().world().timeout(limits::WAN_FAILOVER, asked).await {
+            Some(Ok(response)) => response,
+            failed => {
+                let error = failed.and_then(Result::err).map_or("no answer in time".into(), |error| error.to_string());
+                tracing::debug!(query = query.name, datacenter, error, "a prepared query passes over a datacenter");
+                continue;
+            }
+        };
+        if response.filtered {
+            caller.filtered().set(true);
+        }
+        (result.nodes, result.datacenter) = (serde_json::from_slice(&response.nodes).unwrap_or_default(), datacenter);
+        if !result.nodes.is_empty() {
+            return;
+        }
+    }
+}
+
+/// Answers [`CallKind::ExecuteQuery`].
+pub async fn answer(store: &AuthorizedStore, request: &[u8]) -> Result<Bytes> {
+    let ExecuteQueryRequest { query, token, limit, stale, max_stale } = ExecuteQuery::decode_request(request)?;
+    let query: Query =
+        serde_json::from_str(&query).map_err(|error| Error::Request(format!("invalid query: {error}")))?;
+    let caller = Caller::client(token, None, "".into(), "".into());
+    store.wait_for_token(&caller).await?;
+    let consistency = if stale { Consistency::Stale } else { Consistency::Default };
+    // The client is not near any node here.
+    let order = (Asking { agent: "", client: None }, store.unchecked().world().entropy.u64(), limit as usize);
+    let find = |state: &State, authorizer: &Authorizer| {
+        Ok::<_, AccessError>(instances((state, store.access()), (&caller, authorizer), &query, order)?)
+    };
+    let found = store.glance(&caller, &ReadOptions { consistency, max_stale, ..ReadOptions::default() }, find).await;
+    let found = found.map_err(|error| match error {
+        AccessError::Failed(error) => error,
+        refused => Error::Request(refused.to_string()),
+    })?;
+    let nodes = serde_json::to_vec(&found.value.unwrap_or_default()).map_err(|error| Error::Bug(error.to_string()))?;
+    ExecuteQuery::encode_response(&ExecuteQueryResponse { nodes, filtered: caller.filtered().get() })
+}

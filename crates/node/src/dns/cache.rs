@@ -1,0 +1,102 @@
+//! The last DNS answers of a client agent, for `dns_config.use_cache`.
+//!
+//! Consul keeps its cached nodes and services current, so its users expect no delay from this setting. Here a server
+//! answers such names as long as one can, and the cache only when none can. As in Consul, `cache_max_age` is about
+//! prepared queries: their answers are reused up to this age, and not beyond it.
+
+use std::net::IpAddr;
+
+use domain::base::header::HeaderSection;
+use domain::base::iana::{Class, Rtype};
+
+use super::names::{self, Asked};
+use super::question::{Question, Way};
+use super::settings::Settings;
+use crate::config::{Dns, DnsCache};
+use crate::limits;
+use crate::lru::Lru;
+use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::world::Instant;
+
+pub struct Cache {
+    /// The settings that its answers were made with.
+    pub config: (DnsCache, Dns),
+    entries: Mutex<Entries>,
+}
+
+/// Everything but the state and the settings that an answer depends on.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub struct Key {
+    name: Vec<u8>,
+    kind: Rtype,
+    class: Class,
+    tcp: bool,
+    datagram: Option<u16>,
+    subnet: Option<(IpAddr, u8)>,
+    token: String,
+    /// The client of a prepared query, which can sort by the distance to it. `None` for other names.
+    query_client: Option<IpAddr>,
+    /// Answers of an earlier generation of the servers' data are never found again, and are the first to make room.
+    generation: u64,
+}
+
+pub enum Cached {
+    /// No server needs to be asked.
+    Fresh(Vec<u8>),
+    /// Good only if no server answers.
+    Stale(Vec<u8>),
+}
+
+/// Each answer with the time at which it was stored.
+type Entries = Lru<Key, (Instant, Vec<u8>)>;
+
+impl Key {
+    pub fn new(question: &Question, settings: &Settings, client: IpAddr, token: &str, generation: u64) -> Key {
+        let Question { name, kind, .. } = question;
+        let datacenter = names::datacenter(question, settings).unwrap_or_default();
+        let asked = settings.zone_of(name).and_then(|zone| names::in_zone(name, &zone, *kind, &datacenter));
+        Key {
+            name: name.as_slice().to_ascii_lowercase(),
+            kind: *kind,
+            class: question.class,
+            tcp: question.way == Way::Tcp,
+            datagram: question.datagram,
+            subnet: question.subnet.map(|subnet| (subnet.addr(), subnet.source_prefix_len())),
+            token: token.into(),
+            query_client: matches!(asked, Some(Asked::Query(_))).then_some(client),
+            generation,
+        }
+    }
+}
+
+impl Cache {
+    pub fn new(config: (DnsCache, Dns)) -> Cache {
+        Cache { config, entries: Mutex::new(Lru::new(limits::DNS_CACHE_ANSWERS, limits::DNS_CACHE_BYTES)) }
+    }
+
+    fn entries(&self) -> MutexGuard<'_, Entries> {
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The last answer, with the id and the spelling of this question.
+    pub fn get(&self, key: &Key, question: &Question, now: Instant) -> Option<Cached> {
+        let (stored, mut answer) = self.entries().get(key)?.clone();
+        let name = question.name.as_slice();
+        answer.get_mut(size_of::<HeaderSection>()..)?.get_mut(..name.len())?.copy_from_slice(name);
+        let header = HeaderSection::for_message_slice_mut(&mut answer).header_mut();
+        header.set_id(question.id);
+        header.set_rd(question.recursion);
+        match self.config.0.max_age.filter(|_| key.query_client.is_some()) {
+            Some(max_age) => (now.since(stored) <= max_age).then_some(Cached::Fresh(answer)),
+            None => Some(Cached::Stale(answer)),
+        }
+    }
+
+    /// Replaces an answer, or removes it.
+    pub fn set(&self, key: Key, answer: Option<&[u8]>, now: Instant) {
+        match answer {
+            Some(answer) => drop(self.entries().insert(key, (now, answer.into()), answer.len())),
+            None => drop(self.entries().remove(&key)),
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! A client agent sends DNS questions to a server, and a server to another datacenter. They are answered with the
+//! settings of the agent that the client asked. That agent itself asks other name servers, because it can reach other ones than the server.
+
+use std::net::IpAddr;
+
+use bytes::Bytes;
+use domain::base::MessageBuilder;
+use serde::{Deserialize, Serialize};
+
+use super::answer::{Aliases, Better, Reply};
+use super::outside::records;
+use super::question::{Question, Way};
+use super::resolver::{Request, Resolver};
+use super::settings::{Fingerprint, Settings, SettingsCache};
+use super::wire::{Name, Record};
+use crate::codec::{Grown, Stored};
+use crate::config::Dns;
+use crate::error::{Error, Result};
+use crate::forward::{Forwarder, Retry};
+use crate::limits;
+use crate::rpc::{Call, CallKind};
+use crate::secret::Secret;
+
+/// The number of this call in [`rpc`](crate::rpc).
+pub const CALL: u8 = CallKind::Dns.number();
+
+struct DnsCall;
+
+impl Call for DnsCall {
+    const KIND: CallKind = CallKind::Dns;
+    type Request = Ask;
+    type Response = EncodedReply;
+}
+
+/// A question, with everything but the state that its answer depends on.
+#[derive(Debug, Serialize, Deserialize)]
+struct Ask {
+    message: Vec<u8>,
+    tcp: bool,
+    dns: Dns,
+    datacenter: String,
+    node: String,
+    seed: u64,
+    now: u64,
+    /// Names, and the answers of other name servers.
+    aliases: Vec<(Vec<u8>, Vec<u8>)>,
+    /// The client has the rights of this token.
+    #[serde(default)]
+    token: Secret,
+    /// The address of the client.
+    #[serde(default)]
+    client: Option<IpAddr>,
+    /// `translate_wan_addrs`
+    #[serde(default)]
+    translate: bool,
+    /// [`Request::query`], as JSON.
+    #[serde(default)]
+    query: Option<String>,
+    /// Stands for the settings. `dns` then lacks its long parts.
+    #[serde(default)]
+    fingerprint: Option<Fingerprint>,
+}
+
+impl Stored for Ask {
+    const NAME: &'static str = "question to the DNS of a server";
+    const VERSION: u8 = 5;
+    const OLDEST: u8 = 3;
+    const GROWN: &'static [Grown] = &[
+        Grown { name: "Ask", until: 1, fields: 8 },
+        Grown { name: "Ask", until: 2, fields: 9 },
+        Grown { name: "Ask", until: 3, fields: 10 },
+        Grown { name: "Ask", until: 4, fields: 12 },
+    ];
+}
+
+/// The encoded form of [`Reply`].
+#[derive(Debug, Serialize, Deserialize)]
+struct EncodedReply {
+    alone: Vec<u8>,
+    /// Whether the name is outside our zones.
+    foreign: bool,
+    aliases: Vec<Vec<u8>>,
+}
+
+impl Stored for EncodedReply {
+    const NAME: &'static str = "answer of the DNS of a server";
+    const VERSION: u8 = 1;
+}
+
+fn unreadable(error: impl std::fmt::Display) -> Error {
+    Error::Request(format!("cannot read a DNS question: {error}"))
+}
+
+fn name(bytes: Vec<u8>) -> Result<Name> {
+    Name::from_octets(Bytes::from(bytes)).map_err(unreadable)
+}
+
+/// Encodes records as the answer section of a message.
+fn written(all: &[Record]) -> Vec<u8> {
+    let mut message = MessageBuilder::new_bytes().answer();
+    for record in all {
+        // A vector always has room.
+        let _ = message.push(record);
+    }
+    message.finish().to_vec()
+}
+
+pub async fn ask(forwarder: &Forwarder, request: Request<'_>) -> Result<Reply> {
+    let Request { message, question, settings, agent: (node, datacenter), client, token, seed, now, aliases, query } =
+        request;
+    let mut ask = Ask {
+        message: message.into(),
+        tcp: question.way == Way::Tcp,
+        dns: settings.sent(),
+        fingerprint: settings.fingerprint,
+        datacenter: datacenter.into(),
+        node: node.into(),
+        seed,
+        now,
+        aliases: aliases.iter().map(|(name, all)| (name.as_slice().to_vec(), written(all))).collect(),
+        token: Secret(token.into()),
+        client,
+        translate: settings.translate,
+        query: query.and_then(|query| serde_json::to_string(query).ok()),
+    };
+    let mut response = forwarder.request::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await;
+    // This server has not seen the settings yet, or is of an older version.
+    if matches!(response, Err(Error::Request(_))) && ask.fingerprint.take().is_some() {
+        ask.dns = settings.dns.clone();
+        response = forwarder.request::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await;
+    }
+    // A server of an older version cannot read the setting, and knows no other datacenter.
+    if matches!(response, Err(Error::Request(_))) && std::mem::take(&mut ask.translate) {
+        response = forwarder.request::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await;
+    }
+    let EncodedReply { alone, foreign, aliases } = response?;
+    let better = match foreign {
+        true => Better::All,
+        false if aliases.is_empty() => Better::Nothing,
+        false => Better::Aliases(aliases.into_iter().map(name).collect::<Result<_>>()?),
+    };
+    Ok(Reply { alone, better })
+}
+
+impl Resolver<'_> {
+    /// Answers [`CALL`], of a client agent or of another datacenter.
+    pub(crate) async fn answer_call(&self, body: &[u8], cache: &SettingsCache) -> Result<Bytes> {
+        let Ask {
+            message,
+            tcp,
+            dns,
+            datacenter,
+            node,
+            seed,
+            now,
+            aliases,
+            token,
+            client,
+            translate,
+            query,
+            fingerprint,
+        } = DnsCall::decode_request(body)?;
+        let settings = &match fingerprint {
+            Some(fingerprint) => {
+                cache.get(fingerprint, translate).ok_or_else(|| unreadable("its settings are unknown"))?
+            }
+            None => {
+                let settings = Settings { translate, ..Settings::new(dns, &self.store.identity().datacenter)? }.into();
+                cache.insert(&settings);
+                settings
+            }
+        };
+        let way = if tcp { Way::Tcp } else { Way::Udp };
+        let question = &Question::read(&message, way, settings).map_err(|_| unreadable("it asks for nothing"))?;
+        let aliases = aliases.into_iter().take(limits::DNS_ALIAS_RECORDS);
+        let aliases = &aliases
+            .map(|(of, all)| Ok((name(of)?, records(&all).unwrap_or_default())))
+            .collect::<Result<Aliases>>()?;
+        let query = query.map(|query| serde_json::from_str(&query)).transpose().map_err(unreadable)?;
+        let (message, agent, token, query) = (&message, (&*node, &*datacenter), &token.0, query.as_ref());
+        let request = Request { message, question, settings, agent, client, token, seed, now, aliases, query };
+        let Reply { alone, better } = self.resolve(request, &request.caller()).await?;
+        let (foreign, aliases) = match better {
+            Better::All => (true, Vec::new()),
+            Better::Nothing | Better::Failover(_) => (false, Vec::new()),
+            Better::Aliases(names) => (false, names.iter().map(|name| name.as_slice().to_vec()).collect()),
+        };
+        DnsCall::encode_response(&EncodedReply { alone, foreign, aliases })
+    }
+}

@@ -1,0 +1,113 @@
+//! Finds an answer on a server: in its own state, in the datacenter that the name has, or where a prepared query fails
+//! over to.
+
+use std::net::IpAddr;
+
+use domain::base::Header;
+use domain::base::iana::Rcode;
+
+use super::answer::{Aliases, Better, Facts, Reply, answer};
+use super::question::Question;
+use super::settings::Settings;
+use super::{distant, names};
+use crate::acl::{AccessControl, Authorizer};
+use crate::api::query::Query;
+use crate::error::Result;
+use crate::forward::Forwarder;
+use crate::limits;
+use crate::secret::Secret;
+use crate::state::State;
+use crate::store::{AuthorizedStore, Caller, Consistency, ReadOptions, Store};
+use crate::wan::Wan;
+
+/// A question, with everything but the state that its answer depends on.
+#[derive(Clone, Copy)]
+pub struct Request<'a> {
+    pub message: &'a [u8],
+    pub question: &'a Question,
+    /// Those of the agent that the client asked, with the datacenter that answers.
+    pub settings: &'a Settings,
+    /// The name and the datacenter of that agent.
+    pub agent: (&'a str, &'a str),
+    pub client: Option<IpAddr>,
+    pub token: &'a str,
+    pub seed: u64,
+    pub now: u64,
+    pub aliases: &'a Aliases,
+    /// The prepared query, if it fails over from another datacenter.
+    pub query: Option<&'a Query>,
+}
+
+pub(crate) struct Resolver<'a> {
+    pub store: &'a Store,
+    pub access: &'a AccessControl,
+    pub wan: Option<&'a Wan>,
+}
+
+impl<'a> Resolver<'a> {
+    pub fn new(store: &'a AuthorizedStore, wan: Option<&'a Wan>) -> Self {
+        Resolver { store: store.unchecked(), access: store.access(), wan }
+    }
+
+    pub(super) async fn resolve(&self, request: Request<'_>, caller: &Caller) -> Result<Reply> {
+        let Request { question, settings, agent: (node, origin), client, seed, now, aliases, query, .. } = request;
+        let is_from_here = origin == settings.datacenter;
+        if let Some(wan) = self.wan.filter(|wan| is_from_here && query.is_none() && wan.has_others())
+            && let Some(link) = names::datacenter(question, settings).and_then(|name| wan.known_link(&name))
+        {
+            return Box::pin(self.ask(wan, &link, request)).await;
+        }
+        let (node, translate) = if is_from_here { (node, false) } else { ("", settings.translate) };
+        let access = self.access;
+        let look = |state: &State, authorizer: &Authorizer| {
+            let facts =
+                Facts { settings, state, node, client, seed, now, aliases, authorizer, access, translate, query };
+            answer(question, &facts)
+        };
+        match self.store.glance_as(access, caller, &freshness(settings), look).await? {
+            Reply { alone, better: Better::Failover(query) } => {
+                let found = Box::pin(self.fail_over(*query, request)).await;
+                Ok(found.unwrap_or(Reply { alone, better: Better::Nothing }))
+            }
+            reply => Ok(reply),
+        }
+    }
+
+    async fn ask(&self, wan: &Wan, link: &Forwarder, request: Request<'_>) -> Result<Reply> {
+        let token = if wan.is_local_token(self.access, request.token) { "" } else { request.token };
+        distant::ask(link, Request { token, ..request }).await
+    }
+
+    /// The answer of the first datacenter that has an instance.
+    async fn fail_over(&self, mut query: Query, request: Request<'_>) -> Option<Reply> {
+        let wan = self.wan?;
+        if wan.is_local_token(self.access, &query.token) {
+            query.token.clear();
+        }
+        for (_, link) in wan.failover(&query.service.failover) {
+            let asked = self.ask(wan, &link, Request { query: Some(&query), ..request });
+            let is_found = |reply: &Reply| {
+                reply.alone.len() >= 12 && Header::for_message_slice(&reply.alone).rcode() == Rcode::NOERROR
+            };
+            match self.store.world().timeout(limits::WAN_FAILOVER, asked).await {
+                Some(Ok(reply)) if is_found(&reply) => return Some(reply),
+                _ => {}
+            }
+        }
+        None
+    }
+}
+
+impl Request<'_> {
+    pub(super) fn caller(&self) -> Caller {
+        Caller::client(Secret(self.token.into()), self.client, self.agent.0.into(), self.agent.1.into())
+    }
+}
+
+/// The freshness that the operator has configured.
+fn freshness(Settings { dns, .. }: &Settings) -> ReadOptions {
+    match dns.allow_stale {
+        true => ReadOptions { consistency: Consistency::Stale, max_stale: dns.max_stale, ..Default::default() },
+        false => ReadOptions::default(),
+    }
+}

@@ -1,0 +1,355 @@
+//! Receives questions in datagrams and on connections, and sends the answers.
+
+use std::future::poll_fn;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::task::Poll;
+
+use arc_swap::{ArcSwap, ArcSwapOption};
+use async_trait::async_trait;
+use domain::base::iana::OptRcode;
+use futures_util::future::join_all;
+use tokio::sync::{Semaphore, watch};
+
+use super::answer::{Aliases, Better, Reply, foreign, reverse_lookup};
+use super::cache::{Cache, Cached, Key};
+use super::question::{Question, Way};
+use super::resolver::{Request, Resolver};
+use super::settings::Settings;
+use super::wire::{Answer, encode};
+use super::{distant, outside};
+use crate::config::{Config, Dns, DnsCache};
+use crate::context::{Backend, Context};
+use crate::error::{Error, Result};
+use crate::identity::Identity;
+use crate::limits;
+use crate::meter::Meter;
+use crate::secret::Secret;
+use crate::serve::{Accepted, Capacity, Port, Ports, Protocol, Reload};
+use crate::wan::Wan;
+use crate::world::{BoxListener, BoxStream, Requester, Socket, World};
+
+/// A running DNS server.
+pub(crate) struct Server {
+    addrs: Vec<SocketAddr>,
+    edge: Arc<Edge>,
+    port: Port,
+}
+
+/// What a [`Server`] is started with.
+pub(crate) struct Setup {
+    pub listen: Vec<SocketAddr>,
+    pub dns: Dns,
+    pub cache: Option<DnsCache>,
+    /// `translate_wan_addrs`
+    pub translate: bool,
+    /// `None` on a client agent.
+    pub wan: Option<Wan>,
+    /// Counts the answers.
+    pub answered: Arc<Meter>,
+}
+
+impl Setup {
+    pub fn of(config: &Config, wan: Option<Wan>, answered: Arc<Meter>) -> Setup {
+        let (listen, dns) = (config.dns_addrs(), config.dns.clone());
+        Setup { listen, dns, cache: config.dns_cache, translate: config.wan.translate, wan, answered }
+    }
+}
+
+/// Listens for datagrams and connections on all addresses.
+///
+/// # Errors
+/// [`Error::Operator`] if one of the addresses cannot be used. Then the server uses none.
+pub(crate) async fn start(ports: &mut Ports, setup: Setup) -> Result<Server> {
+    let (Setup { listen, dns, cache, translate, wan, answered }, context) = (setup, ports.context.clone());
+    let mut open = Vec::new();
+    for addr in listen {
+        let cure = "choose another port with ports.dns (-dns-port), or -1 for no DNS";
+        let both = both(&context.world, addr).await;
+        open.push(both.map_err(|error| Error::Operator(format!("cannot listen on {addr} for DNS: {error}; {cure}")))?);
+    }
+    let addrs: Vec<SocketAddr> = open.iter().map(|(addr, ..)| *addr).collect();
+    let edge = Arc::new(Edge {
+        settings: ArcSwap::from_pointee(Settings { translate, ..settings(&context.identity, &addrs, dns)? }),
+        cache: ArcSwapOption::empty(),
+        pending: Arc::new(Semaphore::new(limits::DNS_PENDING)),
+        context,
+        wan,
+        answered,
+    });
+    edge.configure_cache(cache);
+    let (connections, per_client) = (limits::DNS_CONNECTIONS, limits::DNS_CONNECTIONS_PER_CLIENT);
+    let port = ports.open("DNS", Capacity { connections, per_client, files: limits::DNS_FILES });
+    for (_, socket, listener) in open {
+        edge.world.spawn(datagrams(edge.clone(), socket, port.stopping()));
+        // DNS has no way to refuse a client but to close its connection.
+        let edge = edge.clone();
+        port.accept(listener, None, move |accepted| connection(edge.clone(), accepted));
+    }
+    Ok(Server { addrs, edge, port })
+}
+
+/// Opens both kinds of sockets on one port. If the system chooses the port, it can be free for one kind and used for
+/// the other.
+async fn both(world: &World, addr: SocketAddr) -> io::Result<(SocketAddr, Arc<dyn Socket>, BoxListener)> {
+    let mut tries = if addr.port() == 0 { limits::DNS_PORT_TRIES } else { 1 };
+    loop {
+        let listener = world.net.listen(addr).await?;
+        let addr = listener.local_addr()?;
+        tries -= 1;
+        match world.net.bind(addr).await {
+            Ok(socket) => return Ok((addr, socket, listener)),
+            Err(error) if tries == 0 || error.kind() != io::ErrorKind::AddrInUse => return Err(error),
+            Err(_) => {}
+        }
+    }
+}
+
+fn settings(identity: &Identity, own: &[SocketAddr], dns: Dns) -> Result<Settings> {
+    if let Some(addr) = dns.recursors.iter().find(|addr| own.contains(addr)) {
+        return Err(Error::Operator(format!(
+            "recursors: {addr} is this agent itself, which would ask itself for ever"
+        )));
+    }
+    Settings::new(dns, &identity.datacenter)
+}
+
+impl Server {
+    /// Checks new settings.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] if they are invalid.
+    pub fn prepare(&self, dns: Dns, cache: Option<DnsCache>) -> Result<Reload<'_>> {
+        let edge = &self.edge;
+        let settings =
+            Settings { translate: edge.settings.load().translate, ..settings(&edge.identity, &self.addrs, dns)? };
+        Ok(Box::new(move || {
+            edge.settings.store(Arc::new(settings));
+            edge.configure_cache(cache);
+            Ok(())
+        }))
+    }
+}
+
+#[async_trait]
+impl Protocol for Server {
+    fn addrs(&self, port: &str) -> &[SocketAddr] {
+        if port == "dns" { &self.addrs } else { &[] }
+    }
+
+    async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<Reload<'a>> {
+        self.prepare(config.dns.clone(), config.dns_cache)
+    }
+
+    async fn shutdown(self: Box<Self>) {
+        self.port.shutdown().await;
+    }
+}
+
+struct Edge {
+    context: Arc<Context>,
+    wan: Option<Wan>,
+    settings: ArcSwap<Settings>,
+    cache: ArcSwapOption<Cache>,
+    /// Limits the number of answers that wait for other name servers or the leader.
+    pending: Arc<Semaphore>,
+    answered: Arc<Meter>,
+}
+
+impl std::ops::Deref for Edge {
+    type Target = Context;
+
+    fn deref(&self) -> &Context {
+        &self.context
+    }
+}
+
+/// A question, with all that is known about it.
+#[derive(Clone, Copy)]
+struct Lookup<'a> {
+    message: &'a [u8],
+    question: &'a Question,
+    client: IpAddr,
+    token: &'a str,
+    settings: &'a Settings,
+    seed: u64,
+}
+
+impl Edge {
+    /// Switches the cache of a client agent on or off. Its answers stay if no setting has changed, because a reload can
+    /// happen during an outage.
+    fn configure_cache(&self, cache: Option<DnsCache>) {
+        let cache = cache.filter(|_| matches!(self.backend, Backend::Client(_)));
+        let config = cache.map(|cache| (cache, self.settings.load().dns.clone()));
+        if self.cache.load().as_ref().map(|cache| &cache.config) != config.as_ref() {
+            self.cache.store(config.map(|config| Arc::new(Cache::new(config))));
+        }
+    }
+
+    /// Answers a message. `None` sends nothing.
+    async fn reply(self: Arc<Self>, message: Vec<u8>, way: Way, client: IpAddr) -> Option<Vec<u8>> {
+        let begun = self.world.clock.now();
+        let reply = self.answer(message, way, client).await;
+        if reply.is_some() {
+            self.answered.add(self.world.clock.now().since(begun));
+        }
+        reply
+    }
+
+    async fn answer(&self, message: Vec<u8>, way: Way, client: IpAddr) -> Option<Vec<u8>> {
+        let (cache, settings) = (self.cache.load_full(), self.settings.load_full());
+        let question = match Question::read(&message, way, &settings) {
+            Ok(question) => question,
+            Err(reply) => return reply,
+        };
+        let (question, settings) = (&question, &*settings);
+        let in_zone = settings.zone_of(&question.name).is_some();
+        let mut reply = None;
+        if in_zone || reverse_lookup(&question.name, question.kind).is_some() {
+            // A question has no token, so its client has the rights of the agent's.
+            let (token, seed) = (&self.tokens.for_names(), self.world.entropy.u64());
+            let lookup = Lookup { message: &message, question, client, token, settings, seed };
+            let recursive = !in_zone && !settings.dns.recursors.is_empty();
+            reply = match cache {
+                Some(cache) => Box::pin(self.resolve_cached(&cache, lookup, recursive)).await,
+                None => self.resolve(lookup, recursive).await,
+            };
+        }
+        let reply = match reply {
+            Some(reply) => reply,
+            None if in_zone => {
+                return Some(encode(
+                    question,
+                    &Answer { authoritative: true, ..Answer::only(OptRcode::SERVFAIL) },
+                    settings,
+                ));
+            }
+            None => foreign(question, settings),
+        };
+        match reply.better {
+            Better::All => outside::forward(&self.world, &settings.dns, question, &message).await.or(Some(reply.alone)),
+            Better::Nothing | Better::Aliases(_) | Better::Failover(_) => Some(reply.alone),
+        }
+    }
+
+    /// Like [`Edge::resolve`], with a cache.
+    async fn resolve_cached(&self, cache: &Cache, lookup: Lookup<'_>, has_fallback: bool) -> Option<Reply> {
+        let generation = self.backend.generation();
+        let key = Key::new(lookup.question, lookup.settings, lookup.client, lookup.token, generation);
+        let (now, complete) = (self.world.clock.now(), |alone| Reply { alone, better: Better::Nothing });
+        let stale = match cache.get(&key, lookup.question, now) {
+            Some(Cached::Fresh(answer)) => return Some(complete(answer)),
+            Some(Cached::Stale(answer)) => Some(complete(answer)),
+            None => None,
+        };
+        let Some(reply) = self.resolve(lookup, has_fallback || stale.is_some()).await else { return stale };
+        cache.set(key, (reply.better != Better::All).then_some(&reply.alone), now);
+        Some(reply)
+    }
+
+    /// The reply from the state, with the records of its aliases. `None` without a state. A caller with a fallback gets
+    /// that before its client gives up.
+    async fn resolve(&self, lookup: Lookup<'_>, has_fallback: bool) -> Option<Reply> {
+        let (Lookup { question, settings, .. }, mut aliases) = (lookup, Aliases::new());
+        let reply = match &self.backend {
+            _ if !has_fallback => self.look(lookup, &aliases).await?,
+            Backend::Client(carrier) if carrier.is_cut_off() => return None,
+            _ => self.world.timeout(limits::DNS_LOOK, self.look(lookup, &aliases)).await??,
+        };
+        match reply.better {
+            Better::Aliases(names) if !settings.dns.recursors.is_empty() => {
+                let known =
+                    join_all(names.iter().map(|name| outside::resolve(&self.world, settings, name, question.kind)));
+                let known = known.await;
+                aliases.extend(names.into_iter().zip(known));
+                self.look(lookup, &aliases).await
+            }
+            _ => Some(reply),
+        }
+    }
+
+    /// Finds the answer on this node or on a server, with a state that is fresh enough.
+    async fn look(&self, lookup: Lookup<'_>, aliases: &Aliases) -> Option<Reply> {
+        let Lookup { message, question, client, token, settings, seed } = lookup;
+        let now = self.world.clock.wall().0 / 1000;
+        let (client, agent) = (Some(client), (&*self.identity.name, &*self.identity.datacenter));
+        let request = Request { message, question, settings, agent, client, token, seed, now, aliases, query: None };
+        let found = match &self.backend {
+            Backend::Server(store) => {
+                let caller = self.caller(Secret(token.into()), client);
+                Resolver::new(store, self.wan.as_ref()).resolve(request, &caller).await
+            }
+            Backend::Client(carrier) => distant::ask(carrier, request).await,
+        };
+        found.inspect_err(|error| tracing::debug!(%error, "no state to answer DNS from")).ok()
+    }
+}
+
+/// Answers datagrams. An answer that has to wait gets its own task.
+async fn datagrams(edge: Arc<Edge>, socket: Arc<dyn Socket>, mut stopping: watch::Receiver<bool>) {
+    // One more byte than allowed shows that a question is too long.
+    let mut buffer = vec![0; limits::DNS_QUESTION + 1];
+    loop {
+        let received = tokio::select! {
+            biased;
+            _ = stopping.wait_for(|stopping| *stopping) => return,
+            received = poll_fn(|cx| socket.poll_request(cx, &mut buffer)) => received,
+        };
+        let (len, from) = match received {
+            Ok((len, _)) if len > limits::DNS_QUESTION => continue,
+            Ok(received) => received,
+            Err(error) => {
+                tracing::warn!(%error, "cannot receive DNS questions");
+                edge.world.sleep(limits::ACCEPT_PAUSE).await;
+                continue;
+            }
+        };
+        let mut reply = Box::pin(edge.clone().reply(buffer[..len].to_vec(), Way::Udp, from.address.ip()));
+        match poll_fn(|cx| Poll::Ready(reply.as_mut().poll(cx))).await {
+            Poll::Ready(reply) => send(&socket, reply, from).await,
+            Poll::Pending => {
+                // If too many answers are waiting, the question counts as lost, and the client asks again.
+                let Ok(place) = edge.pending.clone().try_acquire_owned() else { continue };
+                let (socket, mut stopping) = (socket.clone(), stopping.clone());
+                edge.world.spawn(async move {
+                    let answered = async { send(&socket, reply.await, from).await };
+                    tokio::select! {
+                        _ = stopping.wait_for(|stopping| *stopping) => {}
+                        () = answered => {}
+                    }
+                    drop(place);
+                });
+            }
+        }
+    }
+}
+
+async fn send(socket: &Arc<dyn Socket>, reply: Option<Vec<u8>>, to: Requester) {
+    let Some(reply) = reply else { return };
+    if let Err(error) = socket.reply(&reply, to).await {
+        tracing::debug!(%error, to = %to.address, "cannot send a DNS answer");
+    }
+}
+
+async fn connection(edge: Arc<Edge>, accepted: Accepted) {
+    let Accepted { stream, client, mut stopping, seat } = accepted;
+    tokio::select! {
+        _ = stopping.wait_for(|stopping| *stopping) => {}
+        // An error on a connection concerns only its client.
+        _ = converse(edge, stream, client) => {}
+    }
+    drop(seat);
+}
+
+/// Answers the questions on a connection, until there is none for a while.
+async fn converse(edge: Arc<Edge>, mut stream: BoxStream, client: IpAddr) -> io::Result<()> {
+    loop {
+        let message = edge.world.timeout(limits::DNS_IDLE, outside::receive(&mut stream, limits::DNS_QUESTION)).await;
+        let Some(Some(message)) = message.transpose()? else { return Ok(()) };
+        let Some(reply) = edge.clone().reply(message, Way::Tcp, client).await else { return Ok(()) };
+        if edge.world.timeout(limits::DNS_IDLE, outside::send(&mut stream, &reply)).await.transpose()?.is_none() {
+            return Ok(());
+        }
+    }
+}

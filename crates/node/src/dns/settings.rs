@@ -1,0 +1,92 @@
+//! The operator's settings, with the domains as DNS names.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use sha2::{Digest, Sha256};
+
+use super::names;
+use super::wire::Name;
+use crate::config::Dns;
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::lru::Lru;
+use crate::sync::{Mutex, PoisonError};
+
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// As in the configuration.
+    pub dns: Dns,
+    /// The datacenter of this agent.
+    pub datacenter: String,
+    /// `domain` and `alt_domain`.
+    pub zones: Vec<Name>,
+    /// `translate_wan_addrs`
+    pub translate: bool,
+    /// Stands for `dns` in questions to a server. `None` if `dns` is short.
+    pub fingerprint: Option<Fingerprint>,
+}
+
+pub type Fingerprint = [u8; 32];
+
+/// The long settings that client agents have sent to this server.
+pub struct SettingsCache(Mutex<Lru<(Fingerprint, bool), Arc<Settings>>>);
+
+impl Default for SettingsCache {
+    fn default() -> Self {
+        SettingsCache(Mutex::new(Lru::counting(limits::DNS_SETTINGS_CACHED)))
+    }
+}
+
+impl SettingsCache {
+    pub fn get(&self, fingerprint: Fingerprint, translate: bool) -> Option<Arc<Settings>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&(fingerprint, translate)).cloned()
+    }
+
+    pub fn insert(&self, settings: &Arc<Settings>) {
+        let Some(fingerprint) = settings.fingerprint else { return };
+        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        cached.insert((fingerprint, settings.translate), settings.clone(), 0);
+    }
+}
+
+impl Settings {
+    /// Reads the domains of a configuration.
+    ///
+    /// # Errors
+    /// `Operator` if a domain is not a valid name.
+    pub fn new(dns: Dns, datacenter: &str) -> Result<Settings> {
+        let zone = |(key, text): (&str, &String)| {
+            names::absolute(text).ok_or_else(|| {
+                Error::Operator(format!(
+                    "{key}: \"{text}\" is not a domain: it has parts of 1 to 63 characters, between dots"
+                ))
+            })
+        };
+        let texts = [("domain", &dns.domain)].into_iter().chain(dns.alt_domain.iter().map(|alt| ("alt_domain", alt)));
+        let zones = texts.map(zone).collect::<Result<Vec<Name>>>()?;
+        let is_long = dns.service_ttls.len() > limits::DNS_INLINE_TTLS;
+        let fingerprint =
+            is_long.then(|| serde_json::to_vec(&dns).ok()).flatten().map(|json| Sha256::digest(json).into());
+        Ok(Settings { dns, datacenter: datacenter.into(), zones, translate: false, fingerprint })
+    }
+
+    /// What a question to a server has of `dns`.
+    pub fn sent(&self) -> Dns {
+        let Dns { domain, alt_domain, recursors, service_ttls, .. } = &self.dns;
+        Dns {
+            domain: domain.clone(),
+            alt_domain: alt_domain.clone(),
+            // The server only needs to know whether there are any.
+            recursors: recursors.iter().take(1).copied().collect(),
+            service_ttls: if self.fingerprint.is_some() { BTreeMap::new() } else { service_ttls.clone() },
+            ..self.dns
+        }
+    }
+
+    /// The zone at the end of a name, in the spelling of the name.
+    pub fn zone_of(&self, name: &Name) -> Option<Name> {
+        let ours = self.zones.iter().filter(|zone| name.ends_with(*zone)).max_by_key(|zone| zone.len())?;
+        Some(name.range_from(name.len() - ours.len()))
+    }
+}

@@ -1,0 +1,226 @@
+//! etcd's v3 API, as gRPC and as its JSON gateway. It reads a request, calls the store, and writes etcd's answer.
+//!
+//! It holds none of the cluster's data, and decides about no right: [`EtcdStore`] does.
+//!
+//! Start with the table of calls in `router.rs`. `requests.rs` and `transport.rs` have what differs between gRPC and JSON.
+//! `kv.rs`, `watch.rs`, `lease.rs` and `cluster.rs` have the handlers.
+
+pub mod client;
+mod cluster;
+mod json;
+mod kv;
+mod lease;
+pub mod messages;
+mod metrics;
+mod requests;
+mod router;
+mod status;
+mod transport;
+mod upkeep;
+mod watch;
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use async_trait::async_trait;
+use tokio::sync::watch as channel;
+use uuid::Uuid;
+
+use self::messages::ResponseHeader;
+use self::metrics::Counters;
+use self::router::Router;
+use self::status::Status;
+use crate::acl::{Access, Authorizer, Resource};
+use crate::budget::Account;
+use crate::config::{Config, Etcd};
+use crate::context::{Backend, Context};
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::secret::Secret;
+use crate::serve::{self, Acceptor, Capacity, Port, Ports, Protocol, Reload, Tls};
+use crate::store::etcd::EtcdStore;
+use crate::store::{Caller, Confirm, Store};
+use crate::tls;
+use crate::world::World;
+
+/// The protocol in messages.
+const NAME: &str = "etcd's API";
+
+/// The port of one server. If it is off, this has no addresses.
+struct Server {
+    addrs: Vec<SocketAddr>,
+    service: Arc<Service>,
+    acceptor: Option<tls::Acceptor>,
+    port: Port,
+}
+
+/// What all calls share.
+struct Service {
+    world: World,
+    keys: EtcdStore,
+    context: Arc<Context>,
+    certificate_tokens: ArcSwap<BTreeMap<String, Secret>>,
+    allowed_hosts: Vec<String>,
+    /// Why streams must end, if they must.
+    health: channel::Sender<Health>,
+    counters: Counters,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Health {
+    Serving,
+    Leaderless,
+    Stopping,
+}
+
+/// One call of a client.
+#[derive(Clone)]
+struct Call {
+    service: Arc<Service>,
+    caller: Caller,
+    account: Account,
+    /// The metadata `hasleader`: the client would rather ask another server than wait for a leader.
+    requires_leader: bool,
+}
+
+/// Listens on `ports.etcd`, if it is on. `None` on a client agent.
+///
+/// # Errors
+/// [`Error::Operator`] if an address or a certificate cannot be used.
+pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<Box<dyn Protocol>>> {
+    let context = ports.context.clone();
+    let (Backend::Server(store), world) = (&context.backend, &context.world) else { return Ok(None) };
+    let acceptor = certificates(&context, config).await?.map(|served| tls::Acceptor::new(world, served)).transpose()?;
+    let mut listeners = Vec::new();
+    for addr in config.etcd_addrs() {
+        listeners.push(serve::listen(world, addr, NAME).await?);
+    }
+    let service = Arc::new(Service {
+        world: world.clone(),
+        keys: EtcdStore::new(store.clone()),
+        context: context.clone(),
+        certificate_tokens: ArcSwap::from_pointee(certificate_tokens(config)),
+        allowed_hosts: config.allowed_hosts.clone(),
+        health: channel::Sender::new(Health::Serving),
+        counters: Counters::default(),
+    });
+    let addrs = Vec::from_iter(listeners.iter().map(|(addr, _)| *addr));
+    let files = if config.etcd.is_some() { limits::ETCD_FILES } else { 0 };
+    let port = ports.open(
+        NAME,
+        Capacity { connections: limits::HTTP_CONNECTIONS, per_client: limits::ETCD_CONNECTIONS_PER_CLIENT, files },
+    );
+    let settings = config.etcd.as_ref().map(|etcd| upkeep::Settings {
+        url: advertised_url(etcd, &addrs, context.identity.advertise),
+        history_bytes: etcd.history_bytes,
+    });
+    world.spawn(upkeep::run(service.clone(), settings, port.stopping()));
+    if !addrs.is_empty() {
+        // Weak, because the service holds the registry.
+        let service = Arc::downgrade(&service);
+        context.metrics.register(move || service.upgrade().map(|it| metrics::collect(&it)).unwrap_or_default());
+    }
+    let router = Arc::new(Router::new(service.clone()));
+    let is_open =
+        !context.access.is_on() && !config.etcd.iter().flat_map(|etcd| &etcd.tls).any(|tls| tls.verify_incoming);
+    for (addr, listener) in listeners {
+        let is_loopback = addr.ip().to_canonical().is_loopback();
+        if is_open && !is_loopback {
+            let cure = "set tls.etcd.verify_incoming, or acl.enabled";
+            tracing::warn!(%addr, "whoever reaches the port of etcd's API can read and change its keys: {cure}");
+        }
+        let tls = acceptor.clone().map(|acceptor| Tls { acceptor, patience: config.limits.https_handshake_timeout });
+        // With TLS, a browser has checked the name of the host.
+        let loopback = is_loopback && tls.is_none();
+        Acceptor { router: router.clone(), budgets: context.budgets.clone(), loopback, tls }.spawn(&port, listener);
+    }
+    Ok(Some(Box::new(Server { addrs, service, acceptor, port })))
+}
+
+/// Reads the certificates. `None` if the port has no TLS.
+async fn certificates(context: &Context, config: &Config) -> Result<Option<tls::Served>> {
+    let Some(wanted) = config.etcd.as_ref().and_then(|etcd| etcd.tls.as_ref()) else { return Ok(None) };
+    let tls::Certificates { authorities, credential } = wanted.files().read(&context.machine).await?;
+    let credential = credential.ok_or_else(|| Error::Bug("the configuration has a certificate for etcd".into()))?;
+    Ok(Some(tls::Served { credential, clients: authorities.filter(|_| wanted.verify_incoming), newest: wanted.newest }))
+}
+
+fn certificate_tokens(config: &Config) -> BTreeMap<String, Secret> {
+    config.etcd.as_ref().map(|etcd| etcd.certificate_tokens.clone()).unwrap_or_default()
+}
+
+/// Patroni moves to this URL, so it prefers an address that other hosts reach.
+fn advertised_url(etcd: &Etcd, addrs: &[SocketAddr], own: IpAddr) -> Option<String> {
+    let reached =
+        |addr: &SocketAddr| if addr.ip().is_unspecified() { SocketAddr::new(own, addr.port()) } else { *addr };
+    let best = addrs.iter().map(reached).min_by_key(|addr| (addr.ip() != own, addr.ip().is_loopback()))?;
+    let scheme = if etcd.tls.is_some() { "https" } else { "http" };
+    Some(etcd.advertise_url.clone().unwrap_or_else(|| format!("{scheme}://{best}")))
+}
+
+#[async_trait]
+impl Protocol for Server {
+    fn addrs(&self, port: &str) -> &[SocketAddr] {
+        if port == "etcd" { &self.addrs } else { &[] }
+    }
+
+    /// New connections get the new certificates, and new calls the new tokens.
+    async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<Reload<'a>> {
+        let renewal = match (&self.acceptor, certificates(&self.service.context, config).await?) {
+            _ if self.addrs.is_empty() || config.etcd.is_none() => return Ok(Box::new(|| Ok(()))),
+            (Some(acceptor), Some(served)) => Some((acceptor, served)),
+            (None, None) => None,
+            _ => return Err(Error::Operator("a reload cannot turn TLS of ports.etcd on or off: restart".into())),
+        };
+        Ok(Box::new(move || {
+            renewal.map(|(acceptor, served)| acceptor.replace(&self.service.world, served)).transpose()?;
+            self.service.certificate_tokens.store(certificate_tokens(config).into());
+            Ok(())
+        }))
+    }
+
+    /// Ends all streams first.
+    async fn shutdown(self: Box<Self>) {
+        self.service.health.send_replace(Health::Stopping);
+        self.port.shutdown().await;
+    }
+}
+
+impl Call {
+    /// Refuses a client that may not even read one key, in the words of any other refusal.
+    async fn demand_any_right(&self) -> Result<(), Status> {
+        let may = |authorizer: &Authorizer| authorizer.rights().demand_any(Resource::EtcdKey, Access::Read);
+        let caller = self.caller.clone().confirming(Confirm::IfPossible);
+        Ok(self.service.keys.authorized().authorize(&caller, &may).await.map(drop)?)
+    }
+}
+
+impl Service {
+    fn store(&self) -> &Store {
+        self.keys.authorized().unchecked()
+    }
+
+    /// The header of an answer that has this revision.
+    fn header(&self, revision: u64) -> Option<ResponseHeader> {
+        let store = self.store();
+        Some(ResponseHeader {
+            cluster_id: store.cluster_id().map_or(0, short_id),
+            member_id: short_id(store.identity().id),
+            revision: revision.cast_signed(),
+            raft_term: store.applied().0,
+        })
+    }
+
+    /// The header of an answer that is about no key.
+    fn current_header(&self) -> Option<ResponseHeader> {
+        self.header(self.store().here(|state| state.etcd().revision()))
+    }
+}
+
+/// etcd's ids have 64 bits.
+fn short_id(id: Uuid) -> u64 {
+    let (high, low) = id.as_u64_pair();
+    high ^ low
+}

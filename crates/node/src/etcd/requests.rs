@@ -1,0 +1,226 @@
+//! Reads the messages of a call, as gRPC or as JSON. A large one is read only if its client has the room and some right,
+//! and decoded only after its parts are counted.
+
+use axum::body::{Body, HttpBody};
+use bytes::{Buf, BytesMut};
+use http::HeaderMap;
+use http_body_util::BodyExt;
+use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
+use serde_json::Value;
+
+use super::Call;
+use super::status::{self, Code, Status};
+use super::transport::{Format, Message, PREFIX};
+use crate::api::decode;
+use crate::budget::{Permit, Resource};
+use crate::limits;
+use crate::serve::body::refuse as refuse_body;
+use crate::world::Instant;
+
+/// The memory that decoding a message of gRPC takes, beside copies of its bytes.
+pub(super) type DecodedSize = fn(&[u8]) -> Result<usize, Status>;
+
+/// The messages that a client sends in one call.
+pub(super) struct Requests {
+    pub format: Format,
+    decoded_size: DecodedSize,
+    /// `None` after its end.
+    body: Option<Body>,
+    buffer: BytesMut,
+    /// The permit of the large message that is arriving, and its deadline.
+    arriving: Option<(Permit, Instant)>,
+    /// The permit of the last message that was decoded.
+    decoded: Permit,
+}
+
+const TOO_LATE: Status =
+    Status { code: Code::DeadlineExceeded, message: std::borrow::Cow::Borrowed("the request has not arrived in time") };
+
+fn malformed(why: impl std::fmt::Display) -> Status {
+    // The path of a nested field can be long, and the cause comes last.
+    let why = why.to_string();
+    let why = &why[why.ceil_char_boundary(why.len().saturating_sub(200))..];
+    Status::new(Code::InvalidArgument, format!("the request is malformed: {why}"))
+}
+
+impl Requests {
+    pub fn new(format: Format, decoded_size: DecodedSize, body: Body) -> Requests {
+        let (buffer, arriving, decoded) = Default::default();
+        Requests { format, decoded_size, body: Some(body), buffer, arriving, decoded }
+    }
+
+    /// The only message of a call. It is charged until this is dropped.
+    pub async fn one<M: Message>(&mut self, call: &Call) -> Result<M, Status> {
+        let format = self.format;
+        let message = call.service.world.timeout(limits::BODY_TIMEOUT, self.next(call)).await;
+        // What else the client sends would stay in memory, unread.
+        (self.body, self.buffer) = Default::default();
+        match message.ok_or(TOO_LATE)? {
+            Ok(None) if format == Format::Grpc => Err(malformed("it has no message")),
+            message => message.map(Option::unwrap_or_default),
+        }
+    }
+
+    /// The next message. `None` when the client has closed its side. Dropping the future loses nothing.
+    pub async fn next<M: Message>(&mut self, call: &Call) -> Result<Option<M>, Status> {
+        self.decoded = Permit::default();
+        match self.format {
+            Format::Grpc => self.next_frame(call).await,
+            Format::Json => self.next_document(call).await,
+        }
+    }
+
+    async fn next_frame<M: Message>(&mut self, call: &Call) -> Result<Option<M>, Status> {
+        let length = loop {
+            if let Some(&[is_compressed, a, b, c, d]) = self.buffer.first_chunk() {
+                let length = u32::from_be_bytes([a, b, c, d]) as usize;
+                if is_compressed != 0 {
+                    return Err(Status::new(Code::Unimplemented, "compressed requests are not supported"));
+                } else if length > limits::MAX_ETCD_REQUEST {
+                    return Err(status::TOO_LARGE);
+                }
+                self.admit(call, PREFIX + length).await?;
+                if self.buffer.len() >= PREFIX + length {
+                    break length;
+                }
+            }
+            if !self.receive(call).await? {
+                return if self.buffer.is_empty() { Ok(None) } else { Err(malformed("it ends inside a message")) };
+            }
+        };
+        let size = (self.decoded_size)(&self.buffer[PREFIX..PREFIX + length])?;
+        self.decoded = call.account.acquire(Resource::Decoded, size + length * limits::REQUEST_COPIES).await?;
+        self.buffer.advance(PREFIX);
+        let message = self.buffer.split_to(length).freeze();
+        // The rest must not keep the memory of a large message.
+        if self.arriving.take().is_some() || self.buffer.is_empty() {
+            self.buffer = BytesMut::from(&self.buffer[..]);
+        }
+        M::decode(message).map(Some).map_err(malformed)
+    }
+
+    /// The gateway reads the whole body first.
+    async fn next_document<M: Message>(&mut self, call: &Call) -> Result<Option<M>, Status> {
+        if let Err(status) = self.receive_all(call).await {
+            let Some(body) = self.body.take() else { return Err(status) };
+            return Err(refuse_body(&call.service.world, &HeaderMap::new(), body, status).await);
+        }
+        let (size, length) = decode::measure(&self.buffer);
+        if size > limits::MAX_DECODED_REQUEST {
+            return Err(status::TOO_MANY_OPERATIONS);
+        }
+        self.decoded = call.account.acquire(Resource::Decoded, size + length * limits::REQUEST_COPIES).await?;
+        let mut documents = serde_json::Deserializer::from_slice(&self.buffer).into_iter::<Value>();
+        let (document, length) = (documents.next().transpose().map_err(malformed)?, documents.byte_offset());
+        self.buffer.advance(length);
+        if self.buffer.trim_ascii_start().is_empty() {
+            (self.buffer, self.arriving) = Default::default();
+        }
+        match document.map(|document| M::from_json(&document, &[])).transpose().map_err(malformed)? {
+            Some(message) if message.encoded_len() > limits::MAX_ETCD_REQUEST => Err(status::TOO_LARGE),
+            message => Ok(message),
+        }
+    }
+
+    async fn receive_all(&mut self, call: &Call) -> Result<(), Status> {
+        while let Some(body) = &self.body {
+            let rest = body.size_hint().exact().map(|rest| usize::try_from(rest).unwrap_or(usize::MAX));
+            let known = self.buffer.len().saturating_add(rest.unwrap_or(0));
+            if known > limits::ETCD_JSON_REQUEST {
+                return Err(status::TOO_LARGE);
+            }
+            let is_open_ended = rest.is_none() && known > limits::SMALL_REQUEST;
+            self.admit(call, if is_open_ended { limits::ETCD_JSON_REQUEST } else { known }).await?;
+            self.receive(call).await?;
+        }
+        Ok(())
+    }
+
+    /// Lets the buffer grow to this length. Meanwhile, flow control holds the rest of the message back.
+    async fn admit(&mut self, call: &Call, length: usize) -> Result<(), Status> {
+        if length > limits::SMALL_REQUEST && self.arriving.is_none() {
+            Box::pin(call.demand_any_right()).await?;
+            let permit = Box::pin(call.account.acquire_queued(Resource::Requests, length)).await?;
+            self.buffer.reserve(length.saturating_sub(self.buffer.len()));
+            self.arriving = Some((permit, call.service.world.clock.now() + limits::BODY_TIMEOUT));
+        }
+        Ok(())
+    }
+
+    /// Adds to the buffer. `false` at the end of the body.
+    async fn receive(&mut self, call: &Call) -> Result<bool, Status> {
+        let (Some(body), world) = (&mut self.body, &call.service.world) else { return Ok(false) };
+        let frame = match &self.arriving {
+            Some((_, deadline)) => {
+                world.timeout(deadline.since(world.clock.now()), body.frame()).await.ok_or(TOO_LATE)?
+            }
+            None => body.frame().await,
+        };
+        match frame {
+            Some(frame) => {
+                let data = frame.map_err(|_| malformed("it ends early"))?.into_data().unwrap_or_default();
+                self.buffer.extend_from_slice(&data);
+            }
+            None => self.body = None,
+        }
+        Ok(self.body.is_some())
+    }
+}
+
+/// For a message without lists.
+pub(super) const FLAT: DecodedSize = |_| Ok(0);
+
+/// A filter of one byte becomes four, in a vector that doubles.
+pub(super) const WATCH: DecodedSize = |message| Ok(message.len() * 8);
+
+/// An empty comparison takes two bytes, and more than a hundred when it is decoded.
+pub(super) const TXN: DecodedSize = |message| {
+    let mut parts = 0;
+    count_parts(message, 0, &mut parts).map(|()| parts * limits::ETCD_OPERATION_BYTES)
+};
+
+/// Counts the comparisons and operations of a transaction, and of those in it. At an even depth, `message` is a
+/// transaction, and at an odd one an operation.
+fn count_parts(mut message: &[u8], depth: usize, parts: &mut usize) -> Result<(), Status> {
+    /// As deep as prost decodes.
+    const DEEPEST: usize = 100;
+    while !message.is_empty() {
+        let (tag, kind) = decode_key(&mut message).map_err(malformed)?;
+        let (is_txn, mut field) = (depth.is_multiple_of(2), message);
+        skip_field(kind, tag, &mut message, DecodeContext::default()).map_err(malformed)?;
+        *parts += usize::from(is_txn && tag <= 3);
+        if *parts > limits::MAX_ETCD_NESTED_OPERATIONS {
+            return Err(status::TOO_MANY_OPERATIONS);
+        }
+        if kind == WireType::LengthDelimited && matches!((is_txn, tag), (true, 2 | 3) | (false, 4)) {
+            if depth >= DEEPEST {
+                return Err(malformed("recursion limit reached"));
+            }
+            decode_varint(&mut field).map_err(malformed)?;
+            count_parts(&field[..field.len() - message.len()], depth + 1, parts)?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+
+    use super::*;
+    use crate::etcd::messages::{Compare, PutRequest, RequestOp, TxnRequest};
+
+    #[test]
+    fn the_parts_of_a_transaction_are_counted_at_every_depth_and_its_values_are_not() {
+        let compares = |count| TxnRequest { compare: vec![Compare::default(); count], ..TxnRequest::default() };
+        let within = |operation| TxnRequest { failure: vec![operation], ..TxnRequest::default() };
+        let nested = |txn| within(RequestOp { request_txn: Some(Box::new(txn)), ..RequestOp::default() });
+        let parts = |txn: TxnRequest| TXN(&txn.encode_to_vec()).map(|size| size / limits::ETCD_OPERATION_BYTES);
+        assert_eq!(parts(nested(nested(compares(4094)))), Ok(4096));
+        assert_eq!(parts(nested(nested(compares(4095)))), Err(status::TOO_MANY_OPERATIONS));
+        let put = PutRequest { value: compares(5000).encode_to_vec().into(), ..PutRequest::default() };
+        assert_eq!(parts(within(RequestOp { request_put: Some(put.into()), ..RequestOp::default() })), Ok(1));
+        // prost would decode the whole inner transaction before it noticed that the operation is too short for it.
+        assert!(TXN(&[0x12, 2, 0x22, 4, 0x0a, 0, 0x0a, 0]).is_err());
+    }
+}

@@ -1,0 +1,217 @@
+//! Writes answers, as gRPC or as JSON. Handlers see only messages.
+//!
+//! gRPC puts five bytes before each message, and the status into trailers. The gateway has one JSON document for each
+//! message, and wraps those of a stream in `{"result": …}`.
+
+use std::convert::Infallible;
+
+use axum::body::Body;
+use bytes::{BufMut, Bytes};
+use futures_util::stream::{self, BoxStream};
+use futures_util::{Stream, StreamExt};
+use http::header::{CONNECTION, CONTENT_TYPE};
+use http::{HeaderMap, HeaderName, HeaderValue, Response};
+use http_body_util::StreamBody;
+use hyper::body::Frame;
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+use serde_json::json;
+
+use super::json::Json;
+use super::status::{self, Code, Status};
+use super::{Call, Health, Service};
+use crate::budget::{Permit, Resource};
+use crate::error::Error;
+use crate::limits;
+use crate::serve::body::with_permit;
+
+pub(super) const GRPC: &str = "application/grpc";
+pub(super) const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
+pub(super) const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
+/// A flag for compression, and the length.
+pub(super) const PREFIX: usize = 5;
+
+pub(super) trait Message: prost::Message + Json + 'static {}
+impl<M: prost::Message + Json + 'static> Message for M {}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Format {
+    Grpc,
+    Json,
+}
+
+/// A message as gRPC sends it.
+pub(super) fn frame(message: &impl prost::Message, length: usize) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(PREFIX + length);
+    bytes.put_u8(0);
+    bytes.put_u32(length as u32);
+    message.encode_raw(&mut bytes);
+    bytes
+}
+
+/// The answer of a call, and its permit if the handler has needed that to make it.
+pub(super) struct Answer<M>(pub M, pub Option<Permit>);
+
+impl<M: Message> From<M> for Answer<M> {
+    fn from(message: M) -> Self {
+        Answer(message, None)
+    }
+}
+
+/// What a message of the gateway stands between, in a call with one and in a stream.
+const BARE: [&str; 2] = ["", ""];
+const LINE: [&str; 2] = ["{\"result\":", "}\n"];
+
+impl Format {
+    /// The answer of a call with one message.
+    pub async fn answer<M: Message>(
+        self,
+        call: &Call,
+        Answer(message, reserved): Answer<M>,
+    ) -> Result<Response<Body>, Status> {
+        let length = self.length(&message, BARE)?;
+        let permit = match reserved {
+            Some(reserved) => reserved,
+            None => call.account.acquire_queued(Resource::Answers, length).await?,
+        };
+        let bytes = self.encode(&call.service, (message, length), BARE, permit).await?;
+        Ok(self.respond(match self {
+            Format::Json => Body::from(bytes),
+            Format::Grpc => body(stream::iter([Frame::data(bytes), Frame::trailers(trailers(None))])),
+        }))
+    }
+
+    /// The answer of a call with many messages. It ends with the first error, when the server stops, or without a
+    /// leader if the client requires one. A message is made only when the client has room for it, however long that
+    /// takes.
+    pub fn stream<M: Message>(self, call: &Call, messages: BoxStream<'static, Result<M, Status>>) -> Response<Body> {
+        let encoded = stream::unfold(
+            (call.service.clone(), call.account.clone(), messages),
+            move |(service, account, mut messages)| async move {
+                let message = messages.next().await?;
+                let bytes = async {
+                    let message = message?;
+                    let length = self.length(&message, LINE)?;
+                    let permit = account.acquire_eventually(Resource::Answers, length).await;
+                    self.encode(&service, (message, length), LINE, permit).await
+                };
+                Some((bytes.await, (service, account, messages)))
+            },
+        );
+        let open = Some(encoded.boxed().take_until(Box::pin(interrupted(call))));
+        let frames = stream::unfold(open, move |open| async move {
+            let mut encoded = open?;
+            let end = match encoded.next().await {
+                Some(Ok(bytes)) => return Some((Frame::data(bytes), Some(encoded))),
+                Some(Err(status)) => Some(status),
+                None => encoded.take_result(),
+            };
+            Some((self.last_frame(end)?, None))
+        });
+        let mut response = self.respond(body(frames));
+        if self == Format::Json {
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        response
+    }
+
+    /// The answer of a call that has failed before its first message.
+    pub fn refuse(self, status: &Status) -> Response<Body> {
+        let mut response = self.respond(Body::empty());
+        match self {
+            Format::Grpc => response.headers_mut().extend(trailers(Some(status))),
+            Format::Json => {
+                let document = json!({"error": status.message, "code": status.code as u8, "message": status.message});
+                (*response.status_mut(), *response.body_mut()) = (status.http(), document.to_string().into());
+            }
+        }
+        response
+    }
+
+    fn last_frame(self, end: Option<Status>) -> Option<Frame<Bytes>> {
+        if self == Format::Grpc {
+            return Some(Frame::trailers(trailers(end.as_ref())));
+        }
+        let (http, Status { code, message }) = end.map(|status| (status.http(), status))?;
+        let error = json!({"grpc_code": code as u8, "http_code": http.as_u16(), "message": message, "http_status": http.canonical_reason()});
+        Some(Frame::data(format!("{}\n", json!({"error": error})).into()))
+    }
+
+    fn respond(self, body: Body) -> Response<Body> {
+        let mut response = Response::new(body);
+        let kind = if self == Format::Grpc { GRPC } else { "application/json" };
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+        response
+    }
+
+    /// The bytes of a message, without the prefix of gRPC.
+    fn length<M: Message>(self, message: &M, [before, after]: [&str; 2]) -> Result<usize, Status> {
+        let length = match self {
+            Format::Grpc => message.encoded_len(),
+            Format::Json => {
+                let mut length = before.len() + after.len();
+                message.write_json(&mut length, &[]);
+                length
+            }
+        };
+        if length > limits::ETCD_ANSWER {
+            return Err(Status::new(Code::ResourceExhausted, "the answer is larger than 2 GiB: read it with a limit"));
+        }
+        Ok(length)
+    }
+
+    /// A message shares its values with the state, so it takes their memory only from here on.
+    async fn encode<M: Message>(
+        self,
+        service: &Service,
+        (message, length): (M, usize),
+        [before, after]: [&'static str; 2],
+        permit: Permit,
+    ) -> Result<Bytes, Status> {
+        // The work continues if the client leaves, so it holds the permit.
+        let encode = move || {
+            let bytes = match self {
+                Format::Grpc => frame(&message, length),
+                Format::Json => {
+                    let mut text = String::with_capacity(length) + before;
+                    message.write_json(&mut text, &[]);
+                    (text + after).into_bytes()
+                }
+            };
+            with_permit(bytes.into(), permit)
+        };
+        match length > limits::ETCD_LONG_ANSWER {
+            true => Ok(service.world.blocking(encode).await.map_err(|lost| Error::Retry(lost.to_string()))?),
+            false => Ok(encode()),
+        }
+    }
+}
+
+fn body(frames: impl Stream<Item = Frame<Bytes>> + Send + 'static) -> Body {
+    Body::new(StreamBody::new(frames.map(Ok::<_, Infallible>)))
+}
+
+/// Waits until the streams of a call must end.
+fn interrupted(call: &Call) -> impl Future<Output = Status> + use<> {
+    let (mut health, requires_leader) = (call.service.health.subscribe(), call.requires_leader);
+    let ends = move |health: &Health| *health == Health::Stopping || (*health == Health::Leaderless && requires_leader);
+    async move {
+        match health.wait_for(ends).await.as_deref() {
+            Ok(Health::Leaderless) => status::NO_LEADER,
+            _ => status::STOPPED,
+        }
+    }
+}
+
+/// `None` is success.
+fn trailers(status: Option<&Status>) -> HeaderMap {
+    const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
+    let mut trailers = HeaderMap::with_capacity(1);
+    let Some(Status { code, message }) = status else {
+        trailers.insert(GRPC_STATUS, HeaderValue::from_static("0"));
+        return trailers;
+    };
+    trailers.insert(GRPC_STATUS, (*code as u16).into());
+    let message = HeaderValue::try_from(utf8_percent_encode(message, ESCAPED).to_string());
+    trailers.extend(message.ok().map(|message| (GRPC_MESSAGE, message)));
+    trailers
+}

@@ -1,0 +1,164 @@
+//! Charges a request to its client, and reads its body only if the client has the room and could have the right.
+//!
+//! Start with [`Call::read_body`].
+
+use std::net::IpAddr;
+
+use axum::body::Body;
+use bytes::Bytes;
+use http::{HeaderMap, StatusCode, Uri};
+use hyper::body::Body as _;
+
+use super::extract::Query;
+use super::middleware::gate;
+use super::routes::{Content, Route};
+use super::server::body::{self, Limit};
+use super::server::reply::Failure;
+use super::{Call, Edge, Incoming};
+use crate::acl::{Access, Authorizer, Denied, Resource, Right};
+use crate::api::decode;
+use crate::budget::{self, Account, Connection, Permit};
+use crate::context::Backend;
+use crate::limits;
+
+/// Where a request has come in.
+#[derive(Clone)]
+pub(super) struct Source {
+    /// The address of the client, unless another agent sent the request here.
+    pub peer: Option<IpAddr>,
+    pub connection: Connection,
+    /// Whether the body is in memory, and somebody holds its permits.
+    pub is_charged: bool,
+}
+
+/// The permits for the bytes of a body, and for what is made of them.
+pub(super) type BodyPermits = [Permit; 2];
+
+impl Edge {
+    /// Reads a body that another node may answer. That node decides about the rights.
+    pub(super) async fn read_in_transit(
+        &self,
+        incoming: &Incoming,
+        body: Body,
+        limit: &Limit,
+    ) -> Result<(Bytes, BodyPermits), Failure> {
+        let Incoming { route, head, query, source } = incoming;
+        if source.is_charged || body.is_end_stream() {
+            return Ok((body::read(&self.world, &head.headers, body, limit).await?, BodyPermits::default()));
+        }
+        let caller = gate::caller_of(self, query, &head.headers, source.peer);
+        let body = body::measured(&self.world, body, limit).await?;
+        if is_large(&body, limit) {
+            self.identify(&caller).await;
+        }
+        let account = source.connection.clone().account(self.client(&caller));
+        self.read_charged(&account, (route, &head.headers), body, limit).await
+    }
+
+    async fn read_charged(
+        &self,
+        account: &Account,
+        (route, headers): (&Route, &HeaderMap),
+        body: Body,
+        limit: &Limit,
+    ) -> Result<(Bytes, BodyPermits), Failure> {
+        let raw = match account.acquire_queued(budget::Resource::Requests, expected(&body, limit)).await {
+            Ok(permit) => permit,
+            Err(busy) => return Err(body::refuse(&self.world, headers, body, busy.into()).await),
+        };
+        let bytes = body::read(&self.world, headers, body, limit).await?;
+        let document = if matches!(route.body, Content::Json(_)) { decode::measure(&bytes).0 } else { 0 };
+        // An operator who allows larger bodies needs more values, too.
+        if document > limits::MAX_DECODED_REQUEST * self.config.max_body.div_ceil(limits::MAX_BODY).max(1) {
+            let text = "Request body has too many objects and values: send them in parts (limits.txn_max_req_len)";
+            return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+        }
+        let decoded =
+            account.acquire(budget::Resource::Decoded, document + bytes.len() * limits::REQUEST_COPIES).await?;
+        Ok((bytes, [raw, decoded]))
+    }
+}
+
+/// How many waits a request counts as.
+pub(super) fn waits_of(uri: &Uri, may_wait: bool, query: &Query) -> usize {
+    // The name of a parameter can also be percent-encoded.
+    if !may_wait && query.sent("index").all(|index| index == b"0") {
+        return 0;
+    }
+    1 + uri.path_and_query().map_or(0, |target| target.as_str().len()) / limits::WAIT_BYTES
+}
+
+/// The bytes that reading a body can take. None are read of one that says it is too large.
+fn expected(body: &Body, limit: &Limit) -> usize {
+    match body.size_hint().exact().map(usize::try_from) {
+        None => limit.bytes,
+        Some(declared) => declared.ok().filter(|declared| *declared <= limit.bytes).unwrap_or(0),
+    }
+}
+
+fn is_large(body: &Body, limit: &Limit) -> bool {
+    expected(body, limit) > limits::SMALL_REQUEST
+}
+
+impl Call {
+    /// Reads the body. The client is charged for it, and for decoding it, until the call ends.
+    ///
+    /// # Errors
+    /// As [`body::read`]. 403 for a large body if the client has no right that the route could use. 413 if decoding
+    /// would take too much memory. 503 if the client's share has no room in time.
+    pub(super) async fn read_body(&self, body: Body, limit: &Limit) -> Result<Bytes, Failure> {
+        self.read_body_if(body, limit, &|authorizer| could_use(authorizer, self.route.needs)).await
+    }
+
+    /// [`Call::read_body`] for a request whose head says which right it needs.
+    pub(super) async fn read_body_if(
+        &self,
+        body: Body,
+        limit: &Limit,
+        may: &(dyn Fn(&Authorizer) -> Result<(), Denied> + Sync),
+    ) -> Result<Bytes, Failure> {
+        let (edge, headers) = (&self.edge, &self.head.headers);
+        let body = body::measured(&edge.world, body, limit).await?;
+        if is_large(&body, limit)
+            && !self.route.needs.is_empty()
+            && let Err(refused) = Box::pin(self.check_early(may)).await
+        {
+            return Err(body::refuse(&edge.world, headers, body, refused).await);
+        }
+        if self.is_charged {
+            return body::read(&edge.world, headers, body, limit).await;
+        }
+        let (bytes, permits) = edge.read_charged(&self.account, (self.route, headers), body, limit).await?;
+        // A call has one body.
+        let _ = self.body_permits.set(permits);
+        Ok(bytes)
+    }
+
+    /// The handler checks again, so a right in this server's state is enough, however old that is.
+    async fn check_early(&self, may: &(dyn Fn(&Authorizer) -> Result<(), Denied> + Sync)) -> Result<(), Failure> {
+        match &self.edge.backend {
+            Backend::Server(store) if store.authorizer_here(&self.caller).is_ok_and(|it| may(&it).is_ok()) => Ok(()),
+            _ => self.demand(may).await.map(drop),
+        }
+    }
+}
+
+/// Checks that some body exists that the client may send to a route with these rights.
+fn could_use(authorizer: &Authorizer, needs: &[Right]) -> Result<(), Denied> {
+    use Resource::{EtcdKey, Event, Intention, Key, Mesh, Node, Service, Session};
+    let (resources, access): (&[Resource], Access) = match needs.first() {
+        Some(Right::Key(access)) => (&[Key], *access),
+        Some(Right::Session(access)) => (&[Session], *access),
+        Some(Right::Event(access)) => (&[Event], *access),
+        Some(Right::EtcdKey(access)) => (&[EtcdKey], *access),
+        Some(Right::Node(access)) => (&[Node, Service], *access),
+        Some(Right::Intention(access)) => (&[Intention, Service], *access),
+        // A check can belong to the node, and the kind of a config entry decides its resource.
+        Some(Right::Service(access)) => (&[Service, Node, Intention, Mesh], *access),
+        Some(Right::EachOperation) => (&[Key, Node, Service, Session], Access::Read),
+        // A prepared query without a name needs no right, and the others are checked before the handler runs.
+        _ => return Ok(()),
+    };
+    let demand = |resource: &Resource| authorizer.rights().demand_any(*resource, access);
+    demand(&resources[0]).or_else(|denied| resources[1..].iter().find_map(|other| demand(other).ok()).ok_or(denied))
+}

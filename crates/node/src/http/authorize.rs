@@ -1,0 +1,69 @@
+//! Checks the rights for requests that read no state, on servers and on client agents. Start with [`Call::admit`].
+
+use super::Call;
+use super::server::reply::Failure;
+use crate::acl::{Access, Authorizer, Bearer, Denied, Resource, Rights, UnknownToken};
+use crate::context::{Backend, remote_rights};
+use crate::secret::Secret;
+
+impl Call {
+    /// Checks the rights that the route declares, unless they depend on a key, a node or a service.
+    pub async fn admit(&self) -> Result<(), Failure> {
+        if self.edge.enforces_tokens() == Some(false) {
+            return Ok(());
+        }
+        let (needs, agent) = (self.route.needs, &self.edge.identity.name);
+        // Routes that neither need a right nor read the state, such as `/v1/status/leader`, ignore the token.
+        if let Backend::Server(store) = &self.edge.backend
+            && (store.lacks_acl_state(&self.caller) || store.needs_primary(self.caller.token()))
+            && (!needs.is_empty() || self.route.declares("consistent"))
+        {
+            // The futures are boxed, so that the future of every other request stays small.
+            let lacks_copy = store.lacks_acl_state(&self.caller) || self.edge.access.primary_refuses();
+            if lacks_copy && self.route.path.starts_with("/v1/agent/token/") && Box::pin(self.manages_primary()).await {
+                return Ok(());
+            }
+            Box::pin(store.wait_for_token(&self.caller)).await?;
+        }
+        if needs.iter().all(|right| right.fixed(agent).is_none()) {
+            return Ok(());
+        }
+        Box::pin(self.demand(&|authorizer| authorizer.authorize_endpoint(needs, agent))).await.map(drop)
+    }
+
+    /// Checks the client's rights for a request that reads no state: one about this node, or about the cluster as a
+    /// whole.
+    pub async fn demand(
+        &self,
+        may: &(dyn Fn(&Authorizer) -> Result<(), Denied> + Sync),
+    ) -> Result<Authorizer, Failure> {
+        Ok(self.edge.authorize(&self.caller, may).await?)
+    }
+
+    /// [`Call::demand`] for a secret. A client agent relies on its cache only if no server answers soon.
+    pub(super) async fn demand_fresh(&self, resource: Resource, name: &str, wanted: Access) -> Result<(), Failure> {
+        let authorizer = self.demand(&|authorizer| authorizer.demand(resource, name, wanted)).await?;
+        if let Backend::Client(forwarder) = &self.edge.backend
+            && !authorizer.is_open()
+        {
+            let asked = Box::pin(remote_rights::resolve(forwarder.clone(), Secret(self.caller.token().into())));
+            if let Some(Ok(resolution)) = self.edge.world.timeout(crate::limits::LEAF_RETRY, asked).await {
+                resolution.rights.ok_or(UnknownToken)?.demand(resource, name, wanted)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the primary datacenter gives the client `acl:write`. With that, an operator sets the replication token of
+    /// a server that cannot copy the tokens.
+    async fn manages_primary(&self) -> bool {
+        let primary = self.edge.node.wan.as_ref().zip(self.edge.access.primary.as_ref());
+        let Some(link) = primary.and_then(|(wan, primary)| wan.known_link(primary)) else { return false };
+        let rights = remote_rights::resolve(link, Secret(self.caller.token().into())).await;
+        // A datacenter without access control gives that right to anybody, as nobody's.
+        let is_manager = |rights: Rights| {
+            matches!(rights.bearer(), Bearer::Token(_)) && rights.allows(Resource::Acl, "", Access::Write)
+        };
+        rights.ok().and_then(|resolution| resolution.rights).is_some_and(is_manager)
+    }
+}

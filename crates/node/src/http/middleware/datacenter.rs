@@ -1,0 +1,190 @@
+//! Sends a request to the datacenter that must answer it (D1).
+//!
+//! That is the one in the body's `Datacenter`, or else in `?dc=`. Else the rule of its route can name the primary
+//! datacenter. A client agent leaves the way to its server. The other datacenter checks the rights, with its own policies.
+//!
+//! Start with [`serve`].
+
+use axum::body::Body;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use http::HeaderValue;
+use http::header::{ACCEPT_ENCODING, AUTHORIZATION};
+use http::request::Parts;
+use hyper::body::Body as _;
+use serde_json::Value;
+
+use super::{gate, translate};
+use crate::api::decode::{self, same_name};
+use crate::context::Backend;
+use crate::error::Error;
+use crate::forward::{self, AGENT, ELSEWHERE, ORIGIN, OtherDatacenter};
+use crate::http::extract;
+use crate::http::routes::{Access, By, Content, Handler, Owner, Right};
+use crate::http::server::body::Limit;
+use crate::http::server::reply::{Failure, Response};
+use crate::http::{BodyPermits, Edge, Incoming, Outcome};
+use crate::limits;
+use crate::store::Store;
+use crate::wan::{NO_PATH, Wan};
+
+/// Answers a request in this datacenter.
+pub(in crate::http) type Local<'a> = Box<dyn FnOnce(Incoming, Body) -> BoxFuture<'static, Response> + Send + 'a>;
+
+/// A request at a server of a secondary datacenter, as the rule of its route sees it.
+pub(in crate::http) struct InSecondary<'a> {
+    pub edge: &'a Edge,
+    pub store: &'a Store,
+    pub incoming: &'a Incoming,
+    json: &'a [u8],
+}
+
+impl InSecondary<'_> {
+    /// A field of the body.
+    pub fn field(&self, name: &str) -> Option<Value> {
+        field(self.json, name)
+    }
+
+    /// The secret of the token.
+    pub fn token(&self) -> String {
+        gate::token(self.edge, &self.incoming.query, &self.incoming.head.headers)
+    }
+}
+
+/// Whether a request needs [`serve`]. If this misses one, its target is refused later.
+pub(in crate::http) fn may_leave(edge: &Edge, incoming: &Incoming) -> bool {
+    let route = incoming.route;
+    // Of the endpoints about one node, only events can be for another datacenter.
+    if route.by == By::Node && route.needs != [Right::Event(Access::Write)] {
+        return false;
+    }
+    let is_server = matches!(edge.backend, Backend::Server(_));
+    incoming.query.datacenter().is_some()
+        || (matches!(route.body, Content::Json(_))
+            && (!is_server || edge.node.wan.as_ref().is_some_and(Wan::has_others)))
+        || (is_server && edge.config.primary.is_some() && matches!(route.handler, Handler::Primary(..)))
+        || (edge.config.translate && translate::applies(route, false))
+}
+
+pub(in crate::http) async fn serve(edge: &Edge, mut incoming: Incoming, body: Body, local: Local<'_>) -> Outcome {
+    let route = incoming.route;
+    let (json, body, permits) = read_json(edge, &incoming, body).await?;
+    incoming.source.is_charged |= permits.is_some();
+    if let Some(name) = field(&json, "Datacenter").and_then(|name| Some(name.as_str()?.to_ascii_lowercase()))
+        && !name.is_empty()
+    {
+        incoming = retarget(incoming, &name)?;
+    }
+    let named = incoming.query.datacenter().map(|name| name.to_ascii_lowercase());
+    let target = named.filter(|name| *name != edge.identity.datacenter);
+    let translates =
+        incoming.source.peer.is_some() && edge.config.translate && translate::applies(route, target.is_some());
+    let asked = translates.then(|| (incoming.head.headers.clone(), incoming.query.has("pretty")));
+    if translates {
+        incoming.head.headers.remove(ACCEPT_ENCODING);
+    }
+    let response = match (&edge.backend, target) {
+        (Backend::Client(forwarder), Some(_)) => {
+            incoming.head.extensions.insert(OtherDatacenter);
+            gate::carry(edge, forwarder, incoming, body).await
+        }
+        (Backend::Server(_), Some(_)) if incoming.head.headers.contains_key(ORIGIN) => {
+            return Err(Failure::internal(NO_PATH));
+        }
+        (Backend::Server(_), Some(target)) => forward(edge, &target, incoming, body).await?,
+        (Backend::Server(store), None)
+            if let (Some(primary), Handler::Primary(rule, _)) = (&edge.config.primary, route.handler)
+                && let Owner::Primary { awaits_copy } =
+                    rule(&InSecondary { edge, store: store.unchecked(), incoming: &incoming, json: &json })? =>
+        {
+            check_hops(&incoming.head)?;
+            let response = forward(edge, primary, retarget(incoming, primary)?, body).await?;
+            if awaits_copy && response.status().is_success() {
+                store.catch_up_with_primary().await;
+            }
+            response
+        }
+        (_, None) => local(incoming, body).await,
+    };
+    match asked {
+        Some((headers, pretty)) => translate::response(edge, &headers, pretty, response).await,
+        None => Ok(response),
+    }
+}
+
+/// The bytes of a JSON body, and the body again. A client agent passes a large one on unread.
+async fn read_json(
+    edge: &Edge,
+    incoming: &Incoming,
+    body: Body,
+) -> Result<(Bytes, Body, Option<BodyPermits>), Failure> {
+    let most = match edge.backend {
+        _ if !matches!(incoming.route.body, Content::Json(_)) => return Ok((Bytes::new(), body, None)),
+        Backend::Server(_) => edge.config.max_body.max(edge.config.max_value),
+        Backend::Client(_) if body.size_hint().exact().is_some_and(|size| size <= limits::CARRIED_BODY as u64) => {
+            limits::CARRIED_BODY
+        }
+        Backend::Client(_) => return Ok((Bytes::new(), body, None)),
+    };
+    let limit = Limit::new("Request body", most, "limits.txn_max_req_len");
+    let (bytes, permits) = edge.read_in_transit(incoming, body, &limit).await?;
+    Ok((bytes.clone(), Body::from(bytes), Some(permits)))
+}
+
+/// A field of a JSON object. The handler reports a malformed one.
+fn field(json: &[u8], name: &str) -> Option<Value> {
+    let may_have = json.windows(name.len()).any(|text| text.eq_ignore_ascii_case(name.as_bytes()));
+    let is_object = json.trim_ascii_start().starts_with(b"{");
+    let Value::Object(fields) = (is_object && may_have).then(|| decode::document(json).ok())?? else { return None };
+    fields.into_iter().rfind(|(own, _)| same_name(own, name)).map(|(_, value)| value)
+}
+
+/// Makes a request name this datacenter.
+fn retarget(incoming: Incoming, datacenter: &str) -> Result<Incoming, Failure> {
+    let is_name = datacenter.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    let named =
+        is_name.then(|| forward::with_parameters(&incoming.head, &format!("datacenter={datacenter}"))).flatten();
+    Incoming::parse(incoming.route, named.ok_or_else(|| Failure::internal(NO_PATH))?, incoming.source)
+}
+
+fn check_hops(head: &Parts) -> Result<(), Failure> {
+    match head.headers.get_all(ORIGIN).iter().count() {
+        0 | 1 => Ok(()),
+        _ => Err(Failure::internal("The datacenters do not agree on primary_datacenter")),
+    }
+}
+
+/// Sends a request from this server to another datacenter.
+async fn forward(edge: &Edge, target: &str, mut incoming: Incoming, body: Body) -> Outcome {
+    let Some(wan) = edge.node.wan.as_ref().filter(|wan| wan.pool().is_some()) else {
+        // Other servers of this datacenter may be in the WAN pool.
+        let mut refusal = Failure::internal(NO_PATH).into_response();
+        refusal.headers_mut().extend(incoming.source.peer.is_none().then_some((ELSEWHERE, forward::ONCE)));
+        return Ok(refusal);
+    };
+    let link = wan.link(target).await?;
+    let Incoming { head, query, .. } = &mut incoming;
+    gate::add_default_token(edge, head);
+    if wan.is_local_token(&edge.access, &gate::token(edge, query, &head.headers)) {
+        remove_token(head)?;
+    }
+    let text = |text: &str| HeaderValue::from_str(text).map_err(|error| Error::Bug(error.to_string()));
+    head.headers.entry(AGENT).or_insert(text(&edge.identity.name)?);
+    head.headers.append(ORIGIN, text(&edge.identity.datacenter)?);
+    let mut response = gate::carry(edge, &link, incoming, body).await;
+    // This server has tried all of theirs. Another one here helps only if it has a link that this one lacks.
+    if !edge.is_stopping() && response.headers_mut().remove(ELSEWHERE).is_some() && link.is_cut_off() {
+        response.headers_mut().insert(ELSEWHERE, forward::ONCE);
+    }
+    Ok(response)
+}
+
+fn remove_token(head: &mut Parts) -> Result<(), Failure> {
+    head.headers.remove(gate::TOKEN);
+    head.headers.remove(AUTHORIZATION);
+    let parts: Vec<&str> =
+        head.uri.query().unwrap_or_default().split('&').filter(|part| !extract::is_token(part)).collect();
+    let uri = format!("{}?{}", head.uri.path(), parts.join("&"));
+    head.uri = uri.parse().map_err(|_| Failure::bad_request("Invalid query parameters"))?;
+    Ok(())
+}

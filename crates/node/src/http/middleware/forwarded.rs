@@ -1,0 +1,32 @@
+//! Applies the settings of a client agent to a request that a server will answer.
+//!
+//! `config/server_only.rs` warns about the settings that only count on servers.
+
+use http::StatusCode;
+
+use crate::forward;
+use crate::http::server::reply::Failure;
+use crate::http::{Incoming, Settings};
+use crate::store::Consistency;
+
+/// Changes the head of a request as the settings say.
+///
+/// # Errors
+/// The settings forbid the request, or it is malformed.
+pub(super) fn apply_settings(config: &Settings, incoming: &mut Incoming) -> Result<(), Failure> {
+    let Incoming { route, head, query, .. } = incoming;
+    if !config.coordinates && route.path.starts_with("/v1/coordinate/") {
+        let text = "Coordinates are turned off on this agent (disable_coordinates)";
+        return Err(Failure::new(StatusCode::UNAUTHORIZED, text));
+    }
+    if let Some(max_stale) = config.discovery_max_stale
+        && ["/v1/catalog/", "/v1/health/"].iter().any(|discovery| route.path.starts_with(discovery))
+        && route.declares("max_stale")
+        && query.freshness()?.consistency == Consistency::Default
+        && !query.has("leader")
+        && let Some(stale) = forward::with_parameters(head, &format!("max_stale={}ns", max_stale.as_nanos()))
+    {
+        *head = stale;
+    }
+    Ok(())
+}

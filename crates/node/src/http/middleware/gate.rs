@@ -1,0 +1,263 @@
+//! Checks what the route declares about a request, before the handler gets it.
+//!
+//! 1. It reads the parameters. It ignores those that the route does not declare, as Consul does.
+//! 2. It refuses a request for a target that the route cannot act on, such as a peer ([`target`]).
+//! 3. It finds out who may answer ([`By`]). A client agent has no data, so it sends the whole request to a server, also
+//!    if the answer waits or never ends. Clients that wait for the same change share one request, and `?cached` is
+//!    answered from a cache (`carry`).
+//! 4. It builds the [`Caller`], with the token from the request, or else the agent's default token.
+
+use std::borrow::Cow;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use http::header::AUTHORIZATION;
+use http::request::Parts;
+use http::{HeaderMap, HeaderName, HeaderValue, Method};
+use hyper::body::Body as _;
+
+use super::target;
+use crate::acl::Purpose;
+use crate::context::Backend;
+use crate::error::Error;
+use crate::forward::{self, Age, Content, Forwarder};
+use crate::http::extract::Query;
+use crate::http::routes::{Answering, Handler, NodeHandler, ServerHandler};
+use crate::http::server::body::Limit;
+use crate::http::server::reply::{Failure, Response};
+use crate::http::transit::Transit;
+use crate::http::v1::near::FORWARDED_FOR;
+use crate::http::{Call, ENDLESS, Edge, Incoming, ServerCall, extract, on_its_own};
+use crate::limits;
+use crate::secret::Secret;
+use crate::store::{AuthorizedStore, Caller, Confirm};
+
+/// The header with the client's token.
+pub const TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
+
+/// A request that passed the checks.
+#[allow(clippy::large_enum_variant, reason = "it is taken apart at once, and a box would cost each request")]
+pub(in crate::http) enum Admitted<'a> {
+    /// The handler of this node answers it. The call is boxed, because each future on its way would hold it twice.
+    Here(Box<Call>, Bound),
+    /// A server answers it.
+    Elsewhere(&'a Forwarder, Incoming),
+}
+
+/// A handler, with what it needs of this node.
+pub enum Bound {
+    Node(NodeHandler),
+    Server(ServerHandler, AuthorizedStore),
+}
+
+impl Bound {
+    /// Starts the handler.
+    pub fn run(self, call: Box<Call>, body: Body) -> Answering {
+        match self {
+            Bound::Node(handler) => handler(*call, body),
+            Bound::Server(handler, store) => handler(ServerCall { call, store }, body),
+        }
+    }
+}
+
+/// Lets a request in.
+///
+/// # Errors
+/// What is wrong with it, as its client sees it.
+pub(in crate::http) fn admit(edge: &Arc<Edge>, mut incoming: Incoming) -> Result<Admitted<'_>, Failure> {
+    if let Some(forwarder) = relay(edge, &incoming) {
+        incoming.head.headers.insert(forward::RELAYED, HeaderValue::from_static("true"));
+        return Ok(Admitted::Elsewhere(forwarder, incoming));
+    }
+    let handler = match (incoming.route.handler, &edge.backend) {
+        (Handler::Node(handler), _) => Bound::Node(handler),
+        (Handler::Server(handler) | Handler::Primary(_, handler), Backend::Server(store)) => {
+            Bound::Server(handler, store.clone())
+        }
+        (_, Backend::Client(carrier)) => return Ok(Admitted::Elsewhere(carrier, incoming)),
+    };
+    let Incoming { route, head, query, source } = &incoming;
+    target::check(route, query, &head.headers, &edge.identity.datacenter)?;
+    let caller = caller_of(edge, query, &head.headers, source.peer);
+    let reads = route.method == Method::GET;
+    let has = |name: &str| route.declares(name) && query.has(name);
+    let confirm = match route.handler {
+        _ if reads && edge.access.may_be_on() && (has("stale") || has("max_stale")) => Confirm::IfPossible,
+        Handler::Node(_) => Confirm::AtStart,
+        Handler::Server(_) | Handler::Primary(..) => Confirm::Always,
+    };
+    let caller = caller.needing(if reads { route.needs } else { &[] }).confirming(confirm);
+    Ok(Admitted::Here(Box::new(Call::new(edge.clone(), incoming, caller)), handler))
+}
+
+/// Who sends a request to this node.
+pub fn caller_of(edge: &Edge, query: &Query, headers: &HeaderMap, peer: Option<IpAddr>) -> Caller {
+    caller(edge.names.clone(), Secret(token(edge, query, headers)), headers, peer)
+}
+
+/// The way to another server, if this one lags. A client that asks for `stale` data of any age gets that of this server.
+fn relay<'a>(edge: &'a Edge, incoming: &Incoming) -> Option<&'a Forwarder> {
+    let Incoming { route, head, query, .. } = incoming;
+    let forwarder = edge.relay.as_ref()?.route(&head.headers).filter(|_| !matches!(route.handler, Handler::Node(_)))?;
+    let has = |name: &str| route.declares(name) && query.has(name);
+    (!has("stale") || has("max_stale")).then_some(forwarder)
+}
+
+/// Who sends a request. Only the headers of a request that an agent has forwarded are believed.
+fn caller(
+    (name, datacenter): (Arc<str>, Arc<str>),
+    token: Secret,
+    headers: &HeaderMap,
+    peer: Option<IpAddr>,
+) -> Caller {
+    if let Some(peer) = peer {
+        return Caller::client(token, Some(peer.to_canonical()), name, datacenter);
+    }
+    let text = |name: HeaderName| headers.get(name)?.to_str().ok();
+    let agent = text(forward::AGENT).map_or(name, Arc::from);
+    let datacenter = text(forward::ORIGIN).map_or(datacenter, Arc::from);
+    // Agents of earlier releases sync through the HTTP API.
+    if headers.contains_key(forward::ITSELF) {
+        return Caller::syncing_agent(token, agent, datacenter);
+    }
+    Caller::client(token, text(forward::CLIENT).and_then(|address| address.parse().ok()), agent, datacenter)
+}
+
+/// The secret of the request's token. Without one, the default token of the agent that the client asked counts.
+pub fn token(edge: &Edge, query: &Query, headers: &HeaderMap) -> String {
+    // The servers of a client agent can have access control although the agent has none.
+    if !edge.access.may_be_on() && matches!(edge.backend, Backend::Server(_)) {
+        return String::new();
+    }
+    let asked = query.text("token").filter(|token| !token.is_empty()).map(Cow::into_owned);
+    match asked.or_else(|| borne(headers)) {
+        Some(token) => token,
+        None if headers.contains_key(forward::AGENT) => String::new(),
+        None => edge.tokens.get(Purpose::Default),
+    }
+}
+
+/// The token in the headers. Any bytes are a token: otherwise a damaged one would get the default token's rights.
+fn borne(headers: &HeaderMap) -> Option<String> {
+    let bytes = |name: HeaderName| headers.get(name).map(HeaderValue::as_bytes);
+    let bearer = || {
+        let (scheme, token) = bytes(AUTHORIZATION)?.split_at_checked("bearer".len())?;
+        (scheme.eq_ignore_ascii_case(b"bearer") && !token.first()?.is_ascii_graphic()).then(|| token.trim_ascii())
+    };
+    let token = bytes(TOKEN).filter(|token| !token.is_empty()).or_else(bearer)?;
+    Some(String::from_utf8_lossy(token).into_owned())
+}
+
+/// Whether a request can share its answer with others.
+enum Sharing {
+    Nothing,
+    /// With all requests that wait for the same change. They wait at most this long.
+    Wait(Duration),
+    /// With a cached answer of this age. If the client names an index, the agent waits this long for a newer answer.
+    Cached(Age, (u64, Duration)),
+}
+
+/// How a request can be shared. If the request is malformed, the server will say so.
+fn sharing(edge: &Edge, incoming: &Incoming) -> Result<Sharing, Failure> {
+    let Incoming { route, head, query, .. } = incoming;
+    let waits = route.declares("index") && !ENDLESS.contains(&route.path);
+    let kept = route.declares("cached") && edge.config.cached && !head.headers.contains_key(forward::RELAYED);
+    if route.method != Method::GET || !(waits || kept) {
+        return Ok(Sharing::Nothing);
+    }
+    let options = if waits { query.read_options()? } else { query.freshness()? };
+    let wait = options.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
+    Ok(match options.index {
+        index if kept && query.has("cached") => Sharing::Cached(Age::asked(&head.headers)?, (index, wait)),
+        0 => Sharing::Nothing,
+        _ => Sharing::Wait(wait),
+    })
+}
+
+/// Gives a request without a token the default token, if its client has asked this agent.
+pub fn add_default_token(edge: &Edge, head: &mut Parts) {
+    let named = head.uri.query().is_some_and(|query| query.split('&').any(extract::is_token));
+    if !named
+        && !head.headers.contains_key(forward::AGENT)
+        && borne(&head.headers).is_none()
+        && let Ok(token) = HeaderValue::try_from(edge.tokens.get(Purpose::Default))
+    {
+        head.headers.insert(TOKEN, token);
+    }
+}
+
+/// Sends a request to a server, and returns its answer.
+pub(in crate::http) async fn carry(edge: &Edge, carrier: &Forwarder, mut incoming: Incoming, body: Body) -> Response {
+    let Incoming { head, source, .. } = &mut incoming;
+    add_default_token(edge, head);
+    if let Some(peer) = source.peer
+        && let Ok(address) = HeaderValue::try_from(peer.to_canonical().to_string())
+    {
+        head.headers.insert(forward::CLIENT, address.clone());
+        // Otherwise the server would take this agent for the client.
+        head.headers.entry(FORWARDED_FOR).or_insert(address);
+    }
+    if let Err(refused) = super::forwarded::apply_settings(&edge.config, &mut incoming) {
+        return refused.into_response();
+    }
+    let sharing = match sharing(edge, &incoming) {
+        Ok(sharing) => sharing,
+        Err(refused) => return refused.into_response(),
+    };
+    // Keeps a small body, so that the request can be repeated at another server.
+    let small = body.size_hint().exact().is_some_and(|size| size <= limits::CARRIED_BODY as u64);
+    let (content, _permits) = match small {
+        false => (Content::Once(body), None),
+        true => {
+            let limit = Limit::new("Request body", limits::CARRIED_BODY, "limits.txn_max_req_len");
+            match Box::pin(edge.read_in_transit(&incoming, body, &limit)).await {
+                Ok((body, permits)) => (Content::Whole(body), Some(permits)),
+                Err(refused) => return refused.into_response(),
+            }
+        }
+    };
+    let transit = Transit::new(edge, &incoming);
+    let Incoming { route, head, query, .. } = incoming;
+    // A request that waits should not hold it.
+    drop(query);
+    let head = if matches!(sharing, Sharing::Nothing) { head } else { on_its_own(head) };
+    let send = async |head, content| match sharing {
+        Sharing::Nothing => carrier.send(head, content).await,
+        Sharing::Wait(wait) => edge.shared_queries.ask(carrier, head, wait).await,
+        Sharing::Cached(age, newer) => edge.cache.ask(carrier, head, age, newer).await,
+    };
+    let again = (route.method == Method::GET).then(|| {
+        let head = head.clone();
+        async { Box::pin(send(head, Content::nothing())).await }
+    });
+    let answer = transit.answer(Box::pin(send(head, content)), again);
+    // A write runs to its end, because a server may have it already (R3). A wait for a lock is safe to repeat.
+    let repeatable = route.method.is_safe() || route.declares("wait");
+    let answer = tokio::select! {
+        answer = answer => answer,
+        () = edge.stopped(), if repeatable => {
+            Err(Error::Retry("This agent is shutting down; repeat the query at another one".into()))
+        }
+    };
+    answer.unwrap_or_else(|error| Failure::from(error).into_response())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_forwarded_request_can_name_its_agent_and_its_client() {
+        let sender = |headers: &[(HeaderName, &'static str)], peer: Option<[u8; 4]>| {
+            let headers = headers.iter().map(|(name, value)| (name.clone(), HeaderValue::from_static(value))).collect();
+            let caller = caller(("s1".into(), "dc1".into()), Secret::default(), &headers, peer.map(IpAddr::from));
+            (caller.agent().to_owned(), caller.address(), caller.is_agent())
+        };
+        let all = [(forward::AGENT, "c1"), (forward::CLIENT, "10.0.0.1"), (forward::ITSELF, "true")];
+        assert_eq!(sender(&all, Some([10, 0, 0, 9])), ("s1".into(), Some([10, 0, 0, 9].into()), false));
+        assert_eq!(sender(&all[..2], None), ("c1".into(), Some([10, 0, 0, 1].into()), false));
+        assert_eq!(sender(&all, None), ("c1".into(), None, true));
+    }
+}

@@ -1,0 +1,242 @@
+//! The HTTP API: reads a request, calls the store, and writes the answer as Consul would.
+//!
+//! It holds none of the cluster's data. No input of a client may make it panic, and it checks the bound of every size,
+//! wait and count before it allocates memory.
+//!
+//! Start with [`routes`], the table of all endpoints. A request passes these parts:
+//!
+//! 1. `serve` accepts the connection. `server` reads bodies and writes answers.
+//! 2. `router` finds the row of the table. `middleware` refuses what the operator has forbidden, and checks what the row
+//!    declares.
+//! 3. The handler does the work. Each family of endpoints has a file in `v1`. `extract` reads the path and the
+//!    parameters. A handler for servers gets the store (`server_call`), which decides what the client may see and do.
+//!    `authorize` decides for the others. `admission` charges the body to its client before it is read.
+//!
+//! All other paths belong to the web page (`ui`).
+
+mod admission;
+mod authorize;
+mod extract;
+mod middleware;
+pub mod parameters;
+mod router;
+pub mod routes;
+mod server;
+mod server_call;
+mod settings;
+mod subrequest;
+mod transit;
+pub mod ui;
+mod unsupported;
+mod v1;
+
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
+
+use arc_swap::ArcSwap;
+use http::HeaderValue;
+use http::request::Parts;
+use tokio::sync::{mpsc, oneshot, watch};
+
+use crate::agent::Agent;
+use crate::api::json::Style;
+use crate::budget::{Account, Permit, Resource};
+use crate::context::Context;
+use crate::error::Error;
+use crate::forward::{AnswerCache, SharedQueries};
+use crate::gossip::Gossip;
+use crate::meter::Meter;
+use crate::replication::Replication;
+use crate::state::AclMode;
+use crate::store::Caller;
+use crate::telemetry::log::Logs;
+use crate::wan::Wan;
+use crate::world::World;
+
+use admission::{BodyPermits, Source};
+use extract::Query;
+use middleware::rates;
+pub use middleware::rates::Rates;
+use middleware::traffic::Traffic;
+use routes::Route;
+use server::reply::{Failure, Response};
+pub(crate) use server::{Forwarded, Server, start};
+use server::{offload, rendered};
+use server_call::ServerCall;
+pub use settings::Secure;
+pub(crate) use settings::Settings;
+use v1::activity::Activity;
+use v1::{monitor, snapshot, stream};
+
+/// A request that only the program around the node can fulfil.
+pub enum Ask {
+    /// Read the configuration again. The answer is the outcome.
+    Reload(oneshot::Sender<Result<(), Error>>),
+    /// Leave the cluster for good, and stop. The answer says whether the node has left.
+    Leave(oneshot::Sender<Result<(), Error>>),
+    /// Give access to the log.
+    Logs(oneshot::Sender<Logs>),
+}
+
+/// What the API needs of its node, besides the [`Context`].
+pub(crate) struct NodeParts {
+    /// The node's services and checks.
+    pub agent: Agent,
+    /// The members; `None` if the node does not gossip.
+    pub gossip: Option<Gossip>,
+    /// `None` on a client agent, like the next.
+    pub wan: Option<Wan>,
+    pub replication: Option<Replication>,
+    /// Requests for the program around the node.
+    pub asks: mpsc::Sender<Ask>,
+    /// Counts the answers to DNS questions.
+    pub dns: Arc<Meter>,
+    /// Where long answers are made, and its number of threads.
+    pub background: Option<(World, usize)>,
+}
+
+/// What all requests share.
+pub(crate) struct Edge {
+    context: Arc<Context>,
+    node: NodeParts,
+    config: Settings,
+    /// See [`Settings::domain`].
+    domain: ArcSwap<String>,
+    /// That of the port, whose shutdown so waits for the requests that other agents have sent here.
+    stopping: watch::Receiver<bool>,
+    /// Only a server has one.
+    relay: Option<crate::forward::Relay>,
+    autopilot: v1::metrics::Autopilot,
+    traffic: Traffic,
+    activity: Activity,
+    clients: rates::Clients,
+    backups: snapshot::Turns,
+    bodies: rendered::Bodies,
+    offload: offload::Offload,
+    /// On a client agent: the reads that several clients share, and the cache.
+    shared_queries: SharedQueries,
+    cache: AnswerCache,
+    verifiers: crate::login::Verifiers,
+    leaves: v1::leaf::Leaves,
+}
+
+impl std::ops::Deref for Edge {
+    type Target = Context;
+
+    fn deref(&self) -> &Context {
+        &self.context
+    }
+}
+
+impl Edge {
+    /// What happens to a request that no policy covers.
+    fn default_acl_policy(&self) -> &'static str {
+        if self.access.mode() == AclMode::Deny { "deny" } else { self.config.default_acl_policy }
+    }
+}
+
+/// A request whose route is known, before this node has decided who answers it.
+struct Incoming {
+    route: &'static Route,
+    head: Parts,
+    /// The parameters of `head`.
+    query: Query,
+    source: Source,
+}
+
+impl Incoming {
+    fn parse(route: &'static Route, head: Parts, source: Source) -> Result<Incoming, Failure> {
+        let query = Query::parse(head.uri.query().unwrap_or_default(), route.parameters)?;
+        Ok(Incoming { route, head, query, source })
+    }
+}
+
+/// A request on its way to its handler. The body is separate, because it cannot be shared between threads.
+pub(crate) struct Call {
+    edge: Arc<Edge>,
+    route: &'static Route,
+    head: Parts,
+    /// The address of the client, unless a client agent sent the request here.
+    peer: Option<IpAddr>,
+    query: Query,
+    caller: Caller,
+    /// Whether the request may wait: a blocking query, a request for a lock, or a stream.
+    waits: bool,
+    account: Account,
+    /// See [`Source::is_charged`].
+    is_charged: bool,
+    body_permits: OnceLock<BodyPermits>,
+}
+
+/// Routes whose answers do not end by themselves.
+const ENDLESS: [&str; 2] = [stream::ROUTE, monitor::ROUTE];
+
+/// Whether a request is a blocking query, a request for a lock, or a stream.
+fn may_wait(uri: &http::Uri) -> bool {
+    let waits =
+        |part: &str| part != "index=0" && ["index=", "hash=", "session="].iter().any(|name| part.starts_with(name));
+    uri.query().is_some_and(|query| query.split('&').any(waits)) || ENDLESS.contains(&uri.path())
+}
+
+/// What a handler returns.
+pub(crate) type Outcome = Result<Response, Failure>;
+
+impl Call {
+    fn new(edge: Arc<Edge>, incoming: Incoming, caller: Caller) -> Self {
+        let Incoming { route, head, query, source: Source { peer, connection, is_charged } } = incoming;
+        let waits = may_wait(&head.uri);
+        let (head, account) = (if waits { on_its_own(head) } else { head }, connection.account(edge.client(&caller)));
+        Call { edge, route, head, peer, query, caller, waits, account, is_charged, body_permits: OnceLock::new() }
+    }
+
+    /// Charges a request that may wait to its client.
+    fn wait_permit(&self) -> Result<Permit, Failure> {
+        match admission::waits_of(&self.head.uri, self.waits, &self.query) {
+            0 => Ok(Permit::default()),
+            waits => Ok(self.account.acquire_now(Resource::Waits, waits)?),
+        }
+    }
+
+    /// Returns a function that tells whether the answer hides something from the client. Clients without a token are
+    /// not told.
+    fn left_out(&self) -> impl Fn() -> bool + use<> {
+        let caller = &self.caller;
+        let (filtered, known) = (caller.filtered().clone(), !caller.token().is_empty() || caller.is_agent());
+        move || known && filtered.get()
+    }
+
+    /// Refuses a request that needs the service mesh, if it is off.
+    fn require_mesh(&self) -> Result<(), Failure> {
+        let text =
+            "Connect must be enabled in order to use this endpoint: see connect.enabled, and the agent's warnings";
+        if self.edge.config.mesh.enabled { Ok(()) } else { Err(Failure::internal(text)) }
+    }
+
+    /// Whether the client has asked an agent of another datacenter.
+    fn is_from_other_datacenter(&self) -> bool {
+        self.caller.datacenter() != self.edge.identity.datacenter
+    }
+
+    /// How to lay out the JSON.
+    fn style(&self) -> Style {
+        match self.edge.config.pretty {
+            _ if self.query.has("pretty") => Style::Pretty,
+            true => Style::Indented,
+            false => Style::Compact,
+        }
+    }
+}
+
+/// Copies a head into memory of its own. The head from hyper is a part of an 8 KiB read buffer, which is too much to
+/// keep while a blocking query waits.
+fn on_its_own(mut head: Parts) -> Parts {
+    if let Ok(uri) = head.uri.to_string().parse() {
+        head.uri = uri;
+    }
+    for value in head.headers.values_mut() {
+        if let Ok(copy) = HeaderValue::from_bytes(value.as_bytes()) {
+            *value = copy;
+        }
+    }
+    head
+}

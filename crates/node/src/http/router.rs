@@ -1,0 +1,392 @@
+//! Builds an axum router from the table of routes. Also answers 404 with a hint, 405 with `Allow`, `OPTIONS`, and
+//! redirects.
+//!
+//! axum finds the path, and an [`Endpoint`] finds the method. axum's own routing by method would answer `HEAD` with the
+//! handler of `GET`, and write another `Allow` than Consul does. Handlers read names from the path themselves, because
+//! axum's extractor refuses a key that is not UTF-8.
+
+use std::convert::Infallible;
+use std::future::ready;
+use std::mem;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use arc_swap::ArcSwap;
+use axum::body::Body;
+use axum::extract::Request;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use http::header::{ALLOW, DATE, LOCATION};
+use http::request::Parts;
+use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
+use tower::{Service, service_fn};
+
+use super::middleware::gate::{self, Admitted, Bound};
+use super::middleware::{datacenter, rules};
+use super::routes::{self, Content, Route};
+use super::server::body;
+use super::server::held;
+use super::server::reply::{self, Response};
+use super::ui;
+use super::{Call, Edge, Incoming, Source, extract};
+use crate::api::intention;
+use crate::forward::{AGENT, ITSELF, ORIGIN, RELAYED};
+use crate::serve::{Answers, Client, browser};
+
+/// Answers the requests to one node.
+pub(crate) struct Router {
+    pub(super) edge: Arc<Edge>,
+    paths: axum::Router,
+    /// The `Date` header of the current second.
+    date: ArcSwap<(u64, HeaderValue)>,
+}
+
+impl Router {
+    /// Creates the router of a node.
+    pub fn new(edge: &Arc<Edge>) -> Self {
+        let mut endpoints = axum::Router::new();
+        let mut patterns: Vec<&'static str> = routes::all().map(|route| route.path).collect();
+        patterns.dedup();
+        for pattern in patterns {
+            // axum clones the service for each request.
+            let endpoint = Arc::new(Endpoint::new(pattern, edge.clone()));
+            let service = service_fn(move |request| endpoint.serve(request).map(Ok::<_, Infallible>));
+            // `{*key}` needs at least one byte, but the empty key is valid too: it is the prefix of all keys.
+            for path in prefix(pattern).into_iter().chain([pattern]) {
+                endpoints = endpoints.route_service(path, service.clone());
+            }
+        }
+        let fallback = Fallback { edge: edge.clone(), endpoints: endpoints.clone() };
+        let paths = endpoints.fallback_service(service_fn(move |request: Request| {
+            fallback.clone().serve(request.into_parts().0).map(Ok::<_, Infallible>)
+        }));
+        Router { edge: edge.clone(), paths, date: ArcSwap::from_pointee((u64::MAX, HeaderValue::from_static(""))) }
+    }
+}
+
+impl Answers for Router {
+    fn may_wait(uri: &Uri) -> bool {
+        super::may_wait(uri)
+    }
+
+    // Not an `async fn`: it would hold the request, and hyper copies the future of each request several times.
+    fn answer(&self, mut request: Request, client: Client) -> impl Future<Output = Response> + Send {
+        // Only agents send these headers, and their requests do not come through this function.
+        for own in [ITSELF, AGENT, ORIGIN, RELAYED] {
+            request.headers_mut().remove(own);
+        }
+        let (config, method, path) = (&self.edge.config, request.method(), request.uri().path());
+        let now = || self.edge.world.clock.now();
+        let refused = browser::refused(method, request.headers(), client.loopback, &config.allowed_hosts)
+            .map(|why| reply::Failure::new(StatusCode::FORBIDDEN, why))
+            .or_else(|| rules::refused(config, method, path, client.address))
+            .or_else(|| self.edge.clients.refused(&config.rates, method, client.address, now));
+        let answer = match refused {
+            Some(refused) => ready(refused.into_response()).left_future(),
+            None => self.route(request, Some(client)).right_future(),
+        };
+        answer.map(|response| self.with_common_headers(response))
+    }
+}
+
+impl Router {
+    /// Answers a request that has passed the checks of this node or of another agent. `client` is there if it is
+    /// connected to this node.
+    pub fn route(&self, mut request: Request, client: Option<Client>) -> impl Future<Output = Response> + Send + use<> {
+        if let Some(client) = client {
+            request.extensions_mut().insert(client);
+        }
+        dispatch(&self.paths, request)
+    }
+
+    fn date(&self) -> HeaderValue {
+        let (now, last) = (self.edge.world.clock.wall().0 / 1000, self.date.load());
+        if last.0 == now {
+            return last.1.clone();
+        }
+        let text = httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_secs(now));
+        let date = HeaderValue::try_from(text).expect("a date is header text");
+        self.date.store(Arc::new((now, date.clone())));
+        date
+    }
+
+    fn with_common_headers(&self, mut response: Response) -> Response {
+        let (config, headers) = (&self.edge.config, response.headers_mut());
+        headers.insert(reply::DEFAULT_ACL_POLICY, HeaderValue::from_static(self.edge.default_acl_policy()));
+        headers.insert(DATE, self.date());
+        if self.edge.config.mesh.overrides_default()
+            && let Some(default) = headers.get_mut(intention::DEFAULT_HEADER)
+        {
+            *default = HeaderValue::from_static(intention::DENY);
+        }
+        for (name, value) in &config.headers {
+            headers.entry(name).or_insert_with(|| value.clone());
+        }
+        response
+    }
+}
+
+fn dispatch(router: &axum::Router, request: Request) -> impl Future<Output = Response> + Send + use<> {
+    // The clone counts a reference. A router is always ready, and `oneshot` would make the future larger.
+    router.clone().call(request).map(|Ok(response)| response)
+}
+
+/// Answers the paths outside of the table.
+#[derive(Clone)]
+struct Fallback {
+    edge: Arc<Edge>,
+    /// The paths of the table alone.
+    endpoints: axum::Router,
+}
+
+impl Fallback {
+    /// Answers with the web page, a redirect, or 404.
+    async fn serve(self, head: Parts) -> Response {
+        let page = match &self.edge.config.ui {
+            Some(ui) => ui::handler::get(ui, &head).await,
+            None => None,
+        };
+        match page {
+            Some(page) => page,
+            None => self.unknown(&head).await,
+        }
+    }
+
+    async fn unknown(&self, head: &Parts) -> Response {
+        let path = head.uri.path();
+        // Go's router redirects `/v1/kv` to `/v1/kv/`, and so does this one. If it took the path for the empty key, a
+        // `DELETE /v1/kv?recurse` without its slash, which is harmless with Consul, would delete all keys.
+        if routes::all().filter_map(|route| prefix(route.path)).any(|prefix| prefix.strip_suffix('/') == Some(path)) {
+            return moved(head, &format!("{path}/"));
+        }
+        // For clients whose base address ends with a slash. Only for GET, because clients follow a redirect with a GET.
+        let meant = without_doubled_slashes(path);
+        if meant != path && head.method == Method::GET && self.is_endpoint(&meant).await {
+            return moved(head, &meant);
+        }
+        match super::unsupported::refusal(path) {
+            Some(text) => reply::text(StatusCode::NOT_IMPLEMENTED, text),
+            None => reply::text(StatusCode::NOT_FOUND, hint(path)),
+        }
+    }
+
+    /// Every endpoint answers `OPTIONS`, and calls no handler for it.
+    async fn is_endpoint(&self, path: &str) -> bool {
+        let Ok(request) = Request::options(path).body(Body::empty()) else { return false };
+        dispatch(&self.endpoints, request).await.status() == StatusCode::OK
+    }
+}
+
+fn moved(head: &Parts, path: &str) -> Response {
+    let query = head.uri.query().map_or(String::new(), |query| format!("?{query}"));
+    let location = HeaderValue::try_from(format!("{path}{query}"));
+    let headers = location.into_iter().map(|location| (LOCATION, location)).collect();
+    reply::empty(StatusCode::MOVED_PERMANENTLY, headers)
+}
+
+/// Replaces several slashes by one, except in the name at the end of the path, which may contain any.
+fn without_doubled_slashes(path: &str) -> String {
+    let mut clean = String::new();
+    let mut rest = path;
+    while let Some(after) = rest.strip_prefix('/') {
+        rest = after.trim_start_matches('/');
+        clean.push('/');
+        if routes::all().any(|route| prefix(route.path) == Some(&clean)) {
+            return clean + after;
+        }
+        let end = rest.find('/').unwrap_or(rest.len());
+        clean.push_str(&rest[..end]);
+        rest = &rest[end..];
+    }
+    clean
+}
+
+/// The part of a path before `{*key}`, if it has one.
+fn prefix(path: &'static str) -> Option<&'static str> {
+    path.split_once("{*").map(|(prefix, _)| prefix)
+}
+
+/// All methods of one path.
+struct Endpoint {
+    edge: Arc<Edge>,
+    /// The routes, with their places in the table.
+    routes: Vec<(usize, &'static Route)>,
+    /// `OPTIONS,GET,…`
+    allow: HeaderValue,
+}
+
+impl Endpoint {
+    fn new(path: &str, edge: Arc<Edge>) -> Self {
+        let routes: Vec<(usize, &Route)> = routes::all().enumerate().filter(|(_, route)| route.path == path).collect();
+        let allow = routes.iter().fold("OPTIONS".to_string(), |allow, (_, route)| allow + "," + route.method.as_str());
+        let allow = HeaderValue::try_from(allow).expect("method names are header text");
+        Endpoint { edge, routes, allow }
+    }
+
+    fn serve(&self, request: Request) -> BoxFuture<'static, Response> {
+        let (mut head, body) = request.into_parts();
+        // axum has added a decoded copy of the path, which a waiting query should not hold.
+        let (peer, connection) = match mem::take(&mut head.extensions).remove() {
+            Some(Client { address, connection, .. }) => (Some(address), connection),
+            None => (None, self.edge.budgets.forwarded()),
+        };
+        let source = Source { peer, connection, is_charged: false };
+        let Some(&(place, route)) = self.routes.iter().find(|(_, route)| route.method == head.method) else {
+            return ready(self.other_method(&head.method)).boxed();
+        };
+        let body = if route.body == Content::Nothing { Body::empty() } else { body };
+        let incoming = match Incoming::parse(route, head, source) {
+            Ok(incoming) => incoming,
+            Err(refused) => return refuse(&self.edge, place, refused),
+        };
+        if !datacenter::may_leave(&self.edge, &incoming) {
+            return serve_here(&self.edge, place, incoming, body);
+        }
+        // An answer of this datacenter counts itself.
+        let (edge, count) = (self.edge.clone(), counter(&self.edge, place, true));
+        async move {
+            let mut is_here = false;
+            let here = Box::new(|incoming, body| {
+                is_here = true;
+                serve_here(&edge, place, incoming, body)
+            });
+            let answer = datacenter::serve(&edge, incoming, body, here).await;
+            let answer = answer.unwrap_or_else(reply::Failure::into_response);
+            if !is_here {
+                count(&answer);
+            }
+            answer
+        }
+        .boxed()
+    }
+
+    /// Answers a method that has no route.
+    fn other_method(&self, method: &Method) -> Response {
+        let mut response = match *method {
+            Method::OPTIONS => reply::empty(StatusCode::OK, HeaderMap::new()),
+            _ => reply::text(StatusCode::METHOD_NOT_ALLOWED, format!("method {method} not allowed")),
+        };
+        response.headers_mut().insert(ALLOW, self.allow.clone());
+        response
+    }
+}
+
+/// Answers a request in this datacenter. `place` is that of the route in the table.
+pub(super) fn serve_here(
+    edge: &Arc<Edge>,
+    place: usize,
+    incoming: Incoming,
+    body: Body,
+) -> BoxFuture<'static, Response> {
+    match gate::admit(edge, incoming) {
+        Ok(Admitted::Here(call, handler)) => {
+            let count = counter(edge, place, call.waits);
+            answered(call, handler, body).inspect(count).boxed()
+        }
+        Ok(Admitted::Elsewhere(carrier, incoming)) => {
+            let (count, edge, carrier) = (counter(edge, place, true), edge.clone(), carrier.clone());
+            async move { gate::carry(&edge, &carrier, incoming, body).await }.inspect(count).boxed()
+        }
+        Err(refused) => refuse(edge, place, refused),
+    }
+}
+
+fn refuse(edge: &Arc<Edge>, place: usize, refused: reply::Failure) -> BoxFuture<'static, Response> {
+    ready(refused.into_response()).inspect(counter(edge, place, false)).boxed()
+}
+
+/// Counts the answer to a request that begins now, and its time unless it `waits`.
+fn counter(edge: &Arc<Edge>, place: usize, waits: bool) -> impl FnOnce(&Response) + use<> {
+    let (edge, begun) = (edge.clone(), edge.world.clock.now());
+    move |answer| edge.traffic.of(place).add(answer.status(), (!waits).then(|| edge.world.clock.now().since(begun)))
+}
+
+/// Calls the handler if the client has the declared rights. A header says if something was left out of the answer.
+async fn answered(call: Box<Call>, handler: Bound, body: Body) -> Response {
+    let record = call.edge.context.audit(&call.caller, call.head.method.as_str(), || without_token(&call.head.uri));
+    let admitted = call.admit().await.and_then(|()| call.wait_permit());
+    let (account, is_read) = (call.account.clone(), call.route.method == Method::GET);
+    let left_out = call.left_out();
+    // A server needs no cache, but clients read this header.
+    let is_miss = call.peer.is_some() && call.route.declares("cached") && call.query.has("cached");
+    let mut answer = match admitted {
+        Err(refused) => {
+            body::discard(&call.edge.world, &call.head.headers, body);
+            refused.into_response()
+        }
+        Ok(wait) => held::metered(handler.run(call, body).await, account, wait, is_read),
+    };
+    if left_out() {
+        answer.headers_mut().insert(reply::FILTERED, HeaderValue::from_static("true"));
+    }
+    if is_miss && answer.status().is_success() {
+        answer.headers_mut().insert("x-cache", HeaderValue::from_static("MISS"));
+    }
+    if let Some(record) = record {
+        record.end(answer.status().as_u16());
+    }
+    answer
+}
+
+/// The path and the parameters, for the audit log.
+fn without_token(uri: &Uri) -> String {
+    let query = uri.query().unwrap_or_default().split('&');
+    let query: Vec<&str> = query.filter(|part| !part.is_empty() && !extract::is_token(part)).collect();
+    if query.is_empty() { uri.path().into() } else { format!("{}?{}", uri.path(), query.join("&")) }
+}
+
+/// A sentence that names the most similar path.
+fn hint(path: &str) -> String {
+    let alike = |route: &&Route| route.path.bytes().zip(path.bytes()).take_while(|(a, b)| a == b).count();
+    match routes::all().rev().max_by_key(alike).filter(|route| alike(route) > "/v1/".len()) {
+        Some(route) => {
+            format!("No endpoint at this path; the closest is {}", route.shown())
+        }
+        None => "No endpoint at this path; the HTTP API is under /v1/".into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// It has room for the request, and points to the future of the handler. Above 5 KiB, it made a read cost a quarter more.
+    #[test]
+    fn the_future_of_a_request_is_small() {
+        fn size<'a, F>(_: impl Fn(&'a Router, Request, Client) -> F) -> usize {
+            size_of::<F>()
+        }
+        let size = size(|router, request, client| router.answer(request, client));
+        assert!(size <= 512, "{size} bytes");
+    }
+
+    #[test]
+    fn doubled_slashes_are_taken_out_of_a_route_and_left_in_a_name() {
+        for (path, clean) in [
+            ("//v1/status/leader", "/v1/status/leader"),
+            ("/v1///status//leader", "/v1/status/leader"),
+            ("//v1/kv/a//b", "/v1/kv/a//b"),
+            ("//v1/kv//a", "/v1/kv//a"),
+            ("//v1/kv", "/v1/kv"),
+            ("//", "/"),
+            ("*", ""),
+        ] {
+            assert_eq!(without_doubled_slashes(path), clean, "{path}");
+        }
+    }
+
+    #[test]
+    fn a_path_outside_the_table_is_answered_with_the_closest_one() {
+        for (path, closest) in [
+            ("/v1/kvs", "/v1/kv/:key"),
+            ("/v1/status", "/v1/status/leader"),
+            ("/v1/status/peer", "/v1/status/peers"),
+            ("/v1/agent/", "/v1/agent/self"),
+        ] {
+            assert_eq!(hint(path), format!("No endpoint at this path; the closest is {closest}"), "{path}");
+        }
+        for path in ["", "*", "/v1/", "/v1/zzz", "/favicon.ico", "//"] {
+            assert_eq!(hint(path), "No endpoint at this path; the HTTP API is under /v1/", "{path}");
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! The table of all endpoints. The router, the gate and the OpenAPI document read it.
+//!
+//! To add an endpoint, write its handler in the file of its family in `v1`, and add a row to the `ROUTES` of that file.
+//! The row declares the parameters, the rights and who may answer. All of that is checked before the handler runs.
+
+mod row;
+#[cfg(test)]
+mod tests;
+
+use std::future::Future;
+
+use futures_util::TryFutureExt;
+
+use super::server::reply;
+use super::{Outcome, v1};
+
+pub use row::{Access, By, Content, Right, Route};
+pub(super) use row::{Answering, Handler, NodeHandler, Owner, ServerHandler};
+
+/// The rows of each family. If several paths are equally close to an unknown one, the hint names the first.
+static FAMILIES: &[&[Route]] = &[
+    v1::kv::ROUTES,
+    v1::lock::ROUTES,
+    v1::stream::ROUTES,
+    v1::session::ROUTES,
+    v1::txn::ROUTES,
+    v1::catalog::ROUTES,
+    v1::coordinate::ROUTES,
+    v1::health::ROUTES,
+    v1::summary::ROUTES,
+    v1::query::ROUTES,
+    v1::status::ROUTES,
+    v1::operator::ROUTES,
+    v1::cluster::ROUTES,
+    v1::datacenters::ROUTES,
+    v1::autopilot::ROUTES,
+    v1::keyring::ROUTES,
+    v1::snapshot::ROUTES,
+    v1::agent::ROUTES,
+    v1::host::ROUTES,
+    v1::metrics::ROUTES,
+    v1::activity::ROUTES,
+    v1::monitor::ROUTES,
+    v1::members::ROUTES,
+    v1::event::ROUTES,
+    v1::local::ROUTES,
+    v1::authority::ROUTES,
+    v1::leaf::ROUTES,
+    v1::intentions::ROUTES,
+    v1::config::ROUTES,
+    v1::etcd::ROUTES,
+    v1::openapi::ROUTES,
+    v1::acl::ROUTES,
+    v1::acl::login::ROUTES,
+    v1::acl::templates::ROUTES,
+];
+
+/// The whole table, always in the same order.
+pub fn all() -> impl DoubleEndedIterator<Item = &'static Route> {
+    FAMILIES.iter().copied().flatten()
+}
+
+/// Turns the future of a handler into the one type that all rows return.
+pub(super) fn boxed(handling: impl Future<Output = Outcome> + Send + 'static) -> Answering {
+    // An `async` block would hold the future twice.
+    Box::pin(handling.unwrap_or_else(reply::Failure::into_response))
+}

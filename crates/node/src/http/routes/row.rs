@@ -1,0 +1,113 @@
+//! The type of a row in the table of endpoints.
+
+use std::future::Future;
+use std::pin::Pin;
+
+use axum::body::Body;
+use http::Method;
+
+use super::super::parameters::Parameter;
+use super::super::{Call, ServerCall};
+pub use crate::acl::{Access, Right};
+use crate::http::middleware::datacenter::InSecondary;
+use crate::http::server::reply::{Failure, Response};
+
+/// The future of a handler's answer.
+pub(in crate::http) type Answering = Pin<Box<dyn Future<Output = Response> + Send>>;
+
+/// Starts the work of an endpoint.
+#[derive(Clone, Copy)]
+pub(in crate::http) enum Handler {
+    /// For [`By::Node`]. It runs on client agents too, so it has no store.
+    Node(NodeHandler),
+    /// For [`By::Server`] and [`By::Leader`].
+    Server(ServerHandler),
+    /// The same. In a secondary datacenter, the rule decides first whether the primary one answers.
+    Primary(PrimaryRule, ServerHandler),
+}
+
+pub(in crate::http) type PrimaryRule = fn(&InSecondary<'_>) -> Result<Owner, Failure>;
+
+/// The datacenter that answers a request which names none.
+pub(in crate::http) enum Owner {
+    Here,
+    /// With `awaits_copy`, the client can use here at once the tokens and rights that it has written.
+    Primary {
+        awaits_copy: bool,
+    },
+}
+
+pub(in crate::http) type NodeHandler = fn(Call, Body) -> Answering;
+pub(in crate::http) type ServerHandler = fn(ServerCall, Body) -> Answering;
+
+/// An endpoint: one method on one path.
+pub struct Route {
+    /// The method. `OPTIONS` works on every path.
+    pub method: Method,
+    /// The path. `{*key}` stands for the rest of the path, slashes included.
+    pub path: &'static str,
+    /// What the endpoint does, in one sentence.
+    pub docs: &'static str,
+    /// The parameters, besides [`COMMON`](super::super::parameters::COMMON). All others are ignored, as in Consul,
+    /// except that those which select a target are refused.
+    pub parameters: &'static [&'static [Parameter]],
+    pub body: Content,
+    /// The rights that a client needs, all of them. If there are none, everybody may ask.
+    pub needs: &'static [Right],
+    /// Who may answer.
+    pub by: By,
+    pub(in crate::http) handler: Handler,
+}
+
+impl Route {
+    /// A list for people, which any server can answer.
+    pub(in crate::http) const fn summary(
+        path: &'static str,
+        docs: &'static str,
+        parameters: &'static [&'static [Parameter]],
+        needs: &'static [Right],
+        handler: ServerHandler,
+    ) -> Route {
+        let handler = Handler::Server(handler);
+        Route { method: Method::GET, path, docs, parameters, body: Content::Nothing, needs, by: By::Server, handler }
+    }
+
+    /// The same endpoint for servers, with a rule for secondary datacenters.
+    pub(in crate::http) const fn in_primary(mut self, rule: PrimaryRule) -> Route {
+        let Handler::Server(handler) = self.handler else { panic!("only a server asks the primary datacenter") };
+        self.handler = Handler::Primary(rule, handler);
+        self
+    }
+
+    /// Whether the endpoint has this parameter.
+    pub fn declares(&self, name: &str) -> bool {
+        self.parameters.iter().copied().flatten().any(|own| own.name == name)
+    }
+
+    /// The path as the documentation writes it: `/v1/kv/:key`.
+    pub fn shown(&self) -> String {
+        self.path.replace("{*", ":").replace('{', ":").replace('}', "")
+    }
+}
+
+/// The body of a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Content {
+    /// No body. If the client sends one, it is not read.
+    Nothing,
+    /// A JSON document, and its description.
+    Json(&'static str),
+    /// Any bytes, and their description.
+    Bytes(&'static str),
+}
+
+/// Who may answer a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum By {
+    /// Only the node that the client asks, because the answer is about this node.
+    Node,
+    /// Any server of the datacenter.
+    Server,
+    /// The leader, because only it knows the answer. A server asks it.
+    Leader,
+}

@@ -1,0 +1,183 @@
+//! Charges answers to their clients until they are sent, because slow clients must not use up the memory that the state
+//! needs.
+//!
+//! An answer that can be very large is made with [`make`]. Every other one passes [`metered`].
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use axum::body::Body;
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use http_body_util::BodyExt;
+use hyper::body::{Body as _, Frame, SizeHint};
+
+use super::reply::{Failure, Response};
+use crate::budget::Resource::Answers;
+use crate::budget::{Account, Permit};
+use crate::limits;
+use crate::serve::body::with_permit;
+
+/// Marks an answer that has its permit.
+#[derive(Clone)]
+struct Charged;
+
+/// Makes an answer that can be made again, as reads can. If the client's share has no room for it, it is dropped, and
+/// made again when there is. So waiting answers use no memory.
+///
+/// # Errors
+/// 503 if there is no room for [`limits::BUDGET_WAIT`].
+pub async fn make(account: &Account, make: impl Fn() -> Response) -> Result<Response, Failure> {
+    make_with(account, || std::future::ready(Ok(make()))).await
+}
+
+/// [`make`] for an answer that takes time.
+///
+/// # Errors
+/// The same, and those of `make`.
+pub async fn make_with<F>(account: &Account, make: impl Fn() -> F) -> Result<Response, Failure>
+where
+    F: Future<Output = Result<Response, Failure>>,
+{
+    let size = {
+        let response = make().await?;
+        let size = size(&response);
+        match account.try_acquire(Answers, size) {
+            Some(permit) => return charged(response, permit),
+            None => size,
+        }
+    };
+    let permit = account.acquire(Answers, size).await?;
+    charged(make().await?, permit)
+}
+
+fn size(response: &Response) -> usize {
+    usize::try_from(response.body().size_hint().lower()).unwrap_or(usize::MAX)
+}
+
+fn charged(response: Response, permit: Permit) -> Result<Response, Failure> {
+    if size(&response) <= limits::UNCOUNTED_BYTES {
+        return Ok(response);
+    }
+    let (mut head, body) = response.into_parts();
+    let whole = body.collect().now_or_never().and_then(Result::ok);
+    let whole = whole.ok_or_else(|| Failure::internal("bug: an answer is not in memory"))?;
+    head.extensions.insert(Charged);
+    Ok(Response::from_parts(head, Body::from(with_permit(whole.to_bytes(), permit))))
+}
+
+/// Charges each piece of an answer, and makes the next one only while the share has room. Without room, a large answer
+/// that `is_read` is refused; that of a write is owed. `wait` is kept as long as a stream lasts.
+pub fn metered(response: Response, account: Account, wait: Permit, is_read: bool) -> Response {
+    let exact = response.body().size_hint().exact();
+    if exact.is_some_and(|size| size <= limits::UNCOUNTED_BYTES as u64)
+        || response.extensions().get::<Charged>().is_some()
+    {
+        return response;
+    }
+    if is_read && size(&response) > limits::CONNECTION_ALLOWANCE_BYTES && !account.has_room(Answers) {
+        return Failure::from(account.refuse(Answers)).into_response();
+    }
+    response.map(|body| Body::new(Metered { body, account, room: None, _wait: wait }))
+}
+
+struct Metered {
+    body: Body,
+    account: Account,
+    room: Option<BoxFuture<'static, ()>>,
+    _wait: Permit,
+}
+
+impl hyper::body::Body for Metered {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
+        let Metered { body, account, room, .. } = &mut *self;
+        if let Some(waiting) = room {
+            ready!(waiting.poll_unpin(cx));
+            *room = None;
+        }
+        let frame = ready!(Pin::new(&mut *body).poll_frame(cx));
+        let charge = |bytes: Bytes| {
+            let permit = account.charge(Answers, bytes.len());
+            with_permit(bytes, permit)
+        };
+        let frame = frame.map(|frame| frame.map(|frame| frame.map_data(charge)));
+        if !body.is_end_stream() && !account.has_room(Answers) {
+            let account = account.clone();
+            *room = Some(async move { account.room(Answers).await }.boxed());
+        }
+        Poll::Ready(frame)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+    use std::pin::pin;
+    use std::sync::Arc;
+
+    use futures_util::stream;
+
+    use super::*;
+    use crate::budget::{Budgets, Client, Host};
+    use crate::serve::testing::test_world;
+
+    fn account(budgets: &Arc<Budgets>) -> Account {
+        budgets.connection().account(Client::Host(Host::new(None, "")))
+    }
+
+    #[tokio::test]
+    async fn large_answers_wait_for_each_other_and_not_for_ever() {
+        let (world, clock) = test_world();
+        let budgets = Budgets::new(&world);
+        let (account, held) = (account(&budgets), || budgets.usage(Answers).used);
+        let memory = Arc::new(vec![7; limits::HELD_ANSWERS]);
+        struct Shared(Arc<Vec<u8>>);
+        impl AsRef<[u8]> for Shared {
+            fn as_ref(&self) -> &[u8] {
+                &self.0
+            }
+        }
+        let whole = || Response::new(Body::from(Bytes::from_owner(Shared(memory.clone()))));
+        let first = make(&account, whole).await.unwrap();
+        assert_eq!(held(), limits::HELD_ANSWERS);
+        assert!(make(&account, || Response::new(Body::from("small"))).await.is_ok(), "small ones take no room");
+        let in_use = Arc::strong_count(&memory);
+        let (mut second, mut third) = (pin!(make(&account, whole)), pin!(make(&account, whole)));
+        assert!(second.as_mut().now_or_never().is_none());
+        clock.advance(limits::HELD_WAIT / 2);
+        assert!(third.as_mut().now_or_never().is_none());
+        assert_eq!(Arc::strong_count(&memory), in_use, "who waits takes no memory");
+        clock.advance(limits::HELD_WAIT / 2);
+        assert!(second.now_or_never().expect("it has waited long enough").is_err());
+        assert_eq!(first.into_body().collect().await.unwrap().to_bytes().len(), limits::HELD_ANSWERS);
+        assert!(third.now_or_never().expect("the room is free again").is_ok());
+        assert_eq!(held(), 0);
+    }
+
+    #[test]
+    fn a_stream_pauses_while_its_unsent_pieces_fill_the_share() {
+        let budgets = Budgets::new(&test_world().0);
+        let (account, piece) = (account(&budgets), Bytes::from(vec![0; limits::MIB]));
+        let large = || Response::new(Body::from(piece.clone()));
+        let endless = Body::from_stream(stream::repeat(Ok::<_, Infallible>(piece.clone())));
+        let mut body = metered(Response::new(endless), account.clone(), Permit::default(), true).into_body();
+        let mut unsent = Vec::from_iter(std::iter::from_fn(|| body.frame().now_or_never()).take(1000));
+        assert_eq!(unsent.len(), 96);
+        let status = |is_read| metered(large(), account.clone(), Permit::default(), is_read).status().as_u16();
+        assert_eq!([status(true), status(false)], [503, 200]);
+        unsent.pop();
+        assert!(body.frame().now_or_never().is_some());
+    }
+}

@@ -1,0 +1,70 @@
+//! Connections to the HTTP server from inside the process, for the agent's watches and remote commands.
+//!
+//! They need neither a port nor a certificate. Their requests pass all checks, as those of a client on this host
+//! do. They do not count as connections of this address: each watch and each command has one, and
+//! [`limits::WATCHES`] and [`limits::EXECS`] bound those.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::{Arc, Weak};
+
+use async_trait::async_trait;
+
+use super::Server;
+use crate::client::address::Address;
+use crate::http::router::Router;
+use crate::limits;
+use crate::serve::{Client, serve_connection};
+use crate::world::{BoxListener, BoxStream, Interface, Network, World};
+
+/// The host in the errors of such requests.
+const HOST: &str = "in-process";
+
+impl Server {
+    /// A world in which every connection leads to this server, and an address for a client in that world.
+    pub(crate) fn in_process(&self, world: &World) -> (World, Address) {
+        // The address that a connection to the agent's own port would have, which `allow_write_http_from` may name.
+        let address = match self.addrs.iter().chain(&self.secure).next() {
+            Some(own) if !own.ip().is_unspecified() => own.ip(),
+            Some(SocketAddr::V6(_)) => Ipv6Addr::LOCALHOST.into(),
+            _ => Ipv4Addr::LOCALHOST.into(),
+        };
+        let router = Arc::downgrade(&self.router);
+        (World { net: Arc::new(InProcess { router, address }), ..world.clone() }, Address::open(HOST, 0))
+    }
+}
+
+struct InProcess {
+    /// Weak, because the server's shutdown waits until the router is dropped.
+    router: Weak<Router>,
+    address: IpAddr,
+}
+
+#[async_trait]
+impl Network for InProcess {
+    async fn connect(&self, _: SocketAddr) -> io::Result<BoxStream> {
+        let router = self.router.upgrade().filter(|router| !router.edge.is_stopping());
+        let router = router.ok_or_else(|| io::Error::other("the agent is stopping"))?;
+        let (world, stopping) = (router.edge.world.clone(), router.edge.stopping.clone());
+        let (ours, theirs) = tokio::io::duplex(limits::IN_PROCESS_BUFFER);
+        let client = Client { address: self.address, connection: router.edge.budgets.connection(), loopback: true };
+        world.spawn(serve_connection(world.clone(), router, stopping, client, Box::new(theirs)));
+        Ok(Box::new(ours))
+    }
+
+    async fn resolve(&self, _: &str) -> io::Result<Vec<IpAddr>> {
+        Ok(vec![self.address])
+    }
+
+    async fn listen(&self, _: SocketAddr) -> io::Result<BoxListener> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    fn interfaces(&self) -> io::Result<Vec<Interface>> {
+        Ok(Vec::new())
+    }
+
+    fn host_name(&self) -> String {
+        HOST.into()
+    }
+}

@@ -1,0 +1,174 @@
+//! Starts and stops the HTTP API of a node. The other files read bodies and write answers.
+
+pub(crate) mod body;
+pub(crate) mod held;
+mod in_process;
+pub(super) mod offload;
+pub(super) mod rendered;
+pub(super) mod reply;
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Weak};
+
+use arc_swap::ArcSwap;
+use async_trait::async_trait;
+use axum::body::Body;
+
+use self::offload::Offload;
+use self::reply::{Failure, Response};
+use super::middleware::traffic::Traffic;
+use super::router::Router;
+use super::v1::{activity, metrics};
+use super::{Edge, NodeParts, Settings};
+use crate::config::Config;
+use crate::context::{self, Context};
+use crate::error::{Error, Result};
+use crate::forward::{AnswerCache, Relay, SharedQueries};
+use crate::limits;
+use crate::serve::{self, Acceptor, Capacity, Port, Ports, Protocol, Reload, Tls};
+use crate::world::{BoxListener, World};
+
+/// A running HTTP server.
+pub(crate) struct Server {
+    addrs: Vec<SocketAddr>,
+    secure: Vec<SocketAddr>,
+    port: Port,
+    /// Keeps the router alive for requests that client agents send here.
+    router: Arc<Router>,
+}
+
+/// Listens on all addresses. The API takes all open files that the ports before it have left.
+///
+/// # Errors
+/// [`Error::Operator`] if an address cannot be used. Then the server listens on none.
+pub(crate) async fn start(ports: &mut Ports, node: NodeParts, config: Settings) -> Result<Server> {
+    let context = ports.context.clone();
+    let listeners = listen(&context.world, &config).await?;
+    let capacity = Capacity {
+        connections: limits::HTTP_CONNECTIONS,
+        per_client: config.connections_per_client,
+        files: usize::MAX,
+    };
+    let port = ports.open("HTTP", capacity);
+    let edge = Arc::new(Edge::new(context, node, config, &port));
+    metrics::register(&edge);
+    if let Some(store) = edge.backend.store() {
+        edge.world.spawn(activity::note(edge.clone(), store.clone()));
+    }
+    let router = Arc::new(Router::new(&edge));
+    let (mut addrs, mut secure) = (Vec::new(), Vec::new());
+    for Listening { listener, addr, tls } in listeners {
+        if tls.is_some() { &mut secure } else { &mut addrs }.extend(addr);
+        // With TLS, a browser has checked the name of the host.
+        let loopback = tls.is_none() && addr.is_some_and(|addr| addr.ip().to_canonical().is_loopback());
+        Acceptor { router: router.clone(), budgets: edge.budgets.clone(), loopback, tls }.spawn(&port, listener);
+    }
+    Ok(Server { addrs, secure, port, router })
+}
+
+struct Listening {
+    listener: BoxListener,
+    /// `None` for a Unix socket.
+    addr: Option<SocketAddr>,
+    tls: Option<Tls>,
+}
+
+async fn listen(world: &World, config: &Settings) -> Result<Vec<Listening>> {
+    let (secure, sockets) = (config.secure.as_ref(), &config.sockets);
+    let tls = secure.map(|secure| Tls { acceptor: secure.acceptor.clone(), patience: config.handshake });
+    let kinds = [
+        ("HTTP", &config.listen[..], &sockets.http, None),
+        ("HTTPS", secure.map_or(&[][..], |secure| &secure.listen), &sockets.https, tls),
+    ];
+    let mut all = Vec::new();
+    for (name, addrs, paths, tls) in kinds {
+        for addr in addrs {
+            let (addr, listener) = serve::listen(world, *addr, name).await?;
+            all.push(Listening { listener, addr: Some(addr), tls: tls.clone() });
+        }
+        for path in paths {
+            let listener = world.net.listen_path(path, &sockets.owner).await;
+            let listener =
+                listener.map_err(|error| Error::io(format!("cannot listen on {}", path.display()), &error))?;
+            all.push(Listening { listener, addr: None, tls: tls.clone() });
+        }
+    }
+    Ok(all)
+}
+
+impl Edge {
+    fn new(context: Arc<Context>, node: NodeParts, config: Settings, port: &Port) -> Edge {
+        let world = &context.world;
+        Edge {
+            domain: ArcSwap::from_pointee(config.domain.clone()),
+            stopping: port.stopping(),
+            relay: context.backend.store().map(|store| Relay::new(world, store)),
+            offload: match &node.background {
+                Some((pool, threads)) => Offload::on(pool, *threads),
+                None => Offload::new(world),
+            },
+            autopilot: Default::default(),
+            traffic: Traffic::new(),
+            activity: Default::default(),
+            clients: Default::default(),
+            backups: Default::default(),
+            bodies: Default::default(),
+            shared_queries: SharedQueries::default(),
+            cache: AnswerCache::new(),
+            verifiers: Default::default(),
+            leaves: Default::default(),
+            context,
+            node,
+            config,
+        }
+    }
+}
+
+impl Server {
+    /// What answers the requests of client agents.
+    pub fn forwarded(&self) -> Forwarded {
+        Forwarded(Arc::downgrade(&self.router))
+    }
+
+    /// Changes the DNS domain.
+    pub fn rename(&self, domain: &str) {
+        self.router.edge.domain.store(Arc::new(domain.into()));
+    }
+}
+
+#[async_trait]
+impl Protocol for Server {
+    fn addrs(&self, port: &str) -> &[SocketAddr] {
+        match port {
+            "http" => &self.addrs,
+            "https" => &self.secure,
+            _ => &[],
+        }
+    }
+
+    async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<Reload<'a>> {
+        Ok(Box::new(|| {
+            self.rename(&config.dns.domain);
+            Ok(())
+        }))
+    }
+
+    async fn shutdown(self: Box<Self>) {
+        drop(self.router);
+        self.port.shutdown().await;
+    }
+}
+
+/// Answers requests that client agents send here. The default is that of a server that is starting: it refuses them.
+#[derive(Clone, Default)]
+pub(crate) struct Forwarded(Weak<Router>);
+
+impl Forwarded {
+    pub async fn answer(self, request: hyper::Request<Body>) -> Response {
+        // A server that stops waits for the requests that hold its router. Those of a busy agent would overlap for ever.
+        match self.0.upgrade().filter(|router| !router.edge.is_stopping()) {
+            Some(router) => router.route(request, None).await,
+            None => Failure::from(context::not_serving()).into_response(),
+        }
+    }
+}

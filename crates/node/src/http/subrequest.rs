@@ -1,0 +1,50 @@
+//! A request that a handler of this node sends on behalf of its client, with that client's token.
+//!
+//! It takes the way of any request: a server answers it, and a client agent forwards it or answers from its cache. So a
+//! handler that needs the servers has one implementation for both.
+
+use http::{HeaderMap, HeaderValue, Method, Request, StatusCode};
+use serde::de::DeserializeOwned;
+
+use super::middleware::datacenter;
+use super::middleware::gate::TOKEN;
+use super::server::reply::Failure;
+use super::{Call, Incoming, Source, router, routes};
+use crate::limits;
+
+impl Call {
+    /// `target` is a path and its query.
+    ///
+    /// # Errors
+    /// The status and the text of any answer but 200.
+    pub(super) async fn subrequest<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        target: &str,
+        body: Vec<u8>,
+    ) -> Result<(HeaderMap, T), Failure> {
+        let path = target.split_once('?').map_or(target, |(path, _)| path);
+        let is_for = |own: &str| own.split_once("{*").map_or(own == path, |(start, _)| path.starts_with(start));
+        let route = routes::all().enumerate().find(|(_, route)| is_for(route.path) && route.method == method);
+        let (place, route) = route.ok_or_else(|| Failure::internal("bug: a subrequest has no route"))?;
+        let request = Request::builder().method(method).uri(target).body(());
+        let (mut head, ()) = request.map_err(|_| Failure::bad_request("The name is too long"))?.into_parts();
+        let token = HeaderValue::try_from(self.caller.token());
+        head.headers.insert(TOKEN, token.map_err(|_| Failure::new(StatusCode::FORBIDDEN, "ACL not found"))?);
+        let source = Source { peer: self.peer, connection: self.edge.budgets.forwarded(), is_charged: true };
+        let incoming = Incoming::parse(route, head, source)?;
+        let here = Box::new(|incoming, body| router::serve_here(&self.edge, place, incoming, body));
+        let response = match datacenter::may_leave(&self.edge, &incoming) {
+            true => Box::pin(datacenter::serve(&self.edge, incoming, body.into(), here)).await?,
+            false => here(incoming, body.into()).await,
+        };
+        let (head, body) = response.into_parts();
+        let unreadable =
+            |why: &dyn std::fmt::Display| Failure::internal(format!("Cannot read the servers' answer: {why}"));
+        let body = axum::body::to_bytes(body, limits::SUBREQUEST_BODY).await.map_err(|error| unreadable(&error))?;
+        if head.status != StatusCode::OK {
+            return Err(Failure::new(head.status, String::from_utf8_lossy(&body).into_owned()));
+        }
+        Ok((head.headers, serde_json::from_slice(&body).map_err(|error| unreadable(&error))?))
+    }
+}

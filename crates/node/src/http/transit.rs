@@ -1,0 +1,91 @@
+//! Charges a forwarded request to its client: its wait, and the part of its answer that this node receives in advance.
+//! Otherwise one client could use up the link to the server, which all clients of an agent share.
+
+use axum::body::Body;
+use http_body_util::BodyExt;
+use hyper::body::Body as _;
+
+use super::admission::waits_of;
+use super::middleware::gate;
+use super::server::reply::Response;
+use super::{ENDLESS, Edge, Incoming, may_wait};
+use crate::budget::Resource::{self, Answers, Waits};
+use crate::budget::{Account, Connection, Permit};
+use crate::error::Result;
+use crate::limits;
+use crate::store::Caller;
+
+/// A request that another node answers.
+pub(super) struct Transit<'a> {
+    edge: &'a Edge,
+    caller: Caller,
+    connection: Connection,
+    waits: usize,
+    is_endless: bool,
+}
+
+impl<'a> Transit<'a> {
+    pub fn new(edge: &'a Edge, incoming: &Incoming) -> Self {
+        let Incoming { route, head, query, source } = incoming;
+        Transit {
+            edge,
+            caller: gate::caller_of(edge, query, &head.headers, source.peer),
+            connection: source.connection.clone(),
+            waits: waits_of(&head.uri, may_wait(&head.uri), query) * limits::FORWARDED_WAIT_WEIGHT,
+            is_endless: ENDLESS.contains(&route.path),
+        }
+    }
+
+    /// Returns the answer, which keeps its permits until it is sent. If the share has no room for it, it is dropped and
+    /// requested `again` when there is. Without `again`, it is owed.
+    ///
+    /// # Errors
+    /// Those of the requests, and [`Error::Busy`](crate::error::Error::Busy) if the share has no room.
+    pub async fn answer(
+        &self,
+        first: impl Future<Output = Result<Response>>,
+        again: Option<impl Future<Output = Result<Response>>>,
+    ) -> Result<Response> {
+        let wait = match self.waits {
+            0 => Permit::default(),
+            waits => self.try_acquire(Waits, waits).await.ok_or_else(|| self.account().refuse(Waits))?,
+        };
+        let response = first.await?;
+        let window = u64::from(limits::CARRIED_WINDOW);
+        let buffered = response.body().size_hint().upper().map_or(window, |size| size.min(window)) as usize;
+        let (response, memory) = match again {
+            _ if buffered <= limits::UNCOUNTED_BYTES => return Ok(response),
+            _ if self.is_endless => (response, Permit::default()),
+            None => (response, self.account().charge(Answers, buffered)),
+            Some(again) => match self.try_acquire(Answers, buffered).await {
+                Some(permit) => (response, permit),
+                None => {
+                    drop(response);
+                    let permit = self.account().acquire(Answers, buffered).await?;
+                    (again.await?, permit)
+                }
+            },
+        };
+        let permits = [wait, memory];
+        // Unlike the other adapters, this one keeps the length of the body.
+        Ok(response.map(|body| {
+            Body::new(body.map_err(move |error| {
+                let _ = &permits;
+                error
+            }))
+        }))
+    }
+
+    fn account(&self) -> Account {
+        self.connection.clone().account(self.edge.client(&self.caller))
+    }
+
+    /// A token is resolved only if the anonymous clients have no room left.
+    async fn try_acquire(&self, resource: Resource, amount: usize) -> Option<Permit> {
+        if let Some(permit) = self.account().try_acquire(resource, amount) {
+            return Some(permit);
+        }
+        self.edge.identify(&self.caller).await;
+        self.account().try_acquire(resource, amount)
+    }
+}

@@ -1,0 +1,732 @@
+//! `/v1/acl`: tokens, policies and roles. `login.rs` has auth methods and binding rules.
+
+pub mod login;
+mod primary;
+mod shown;
+pub mod templates;
+
+use std::time::Duration;
+
+use axum::body::Body;
+use http::{HeaderMap, Method, StatusCode};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use uuid::Uuid;
+
+use self::shown::{behind, policy_of, role_of, token_of};
+use crate::acl;
+use crate::acl::Purpose;
+use crate::acl::templates::is_identity_name;
+use crate::acl::{Access, Authorizer, Resource, Rules};
+use crate::api::acl as api;
+use crate::api::decode::Unknown;
+use crate::api::login::Extended;
+use crate::api::{json, time};
+use crate::error::Error;
+use crate::http::parameters::{FRESH, Parameter, WAIT, flag, text};
+use crate::http::routes::{By, Content, Handler, Right, Route, ServerHandler, boxed};
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Call, Outcome, ServerCall, extract};
+use crate::limits;
+use crate::secret::Secret;
+use crate::state::acl::{
+    ANONYMOUS, Change, Extension, Grants, NodeIdentity, Owner, Policy, Role, RoleRow, ServiceIdentity, Token, TokenRow,
+};
+use crate::state::{Acl, Command, Reply, Response, State, Subject};
+use crate::store::{Found, ReadOptions, Scope};
+use crate::tokens;
+use crate::world::WallTime;
+
+const WITH_POLICY: Parameter = text("policy", "Only those with the policy of this id.");
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::PUT,
+        path: "/v1/acl/bootstrap",
+        docs: "Creates the first token, which has all rights.",
+        parameters: &[],
+        body: Content::Json("The secret of the token (`BootstrapSecret`). Can be empty."),
+        needs: &[],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(bootstrap(call, body))),
+    },
+    read_route(
+        "/v1/acl/tokens",
+        "Lists the tokens (blocking).",
+        &[
+            FRESH,
+            WAIT,
+            &[
+                WITH_POLICY,
+                text("role", "Only those with the role of this id."),
+                text("servicename", "Only those with the identity of this service."),
+                text("authmethod", "Only those from a login with this auth method."),
+            ],
+        ],
+        &[Right::Acl(Access::Read)],
+        |call, _| boxed(tokens(call)),
+    )
+    .in_primary(primary::token_read),
+    write_route("/v1/acl/token", "Creates a token.", Content::Json("Its policies and roles."), |call, body| {
+        boxed(set_token(call, body))
+    })
+    .in_primary(primary::token_change),
+    read_route("/v1/acl/token/self", "Shows the token of the request (blocking).", &[FRESH, WAIT], &[], |call, _| {
+        boxed(own_token(call))
+    })
+    .in_primary(primary::own_token),
+    read_route(
+        "/v1/acl/token/{*accessor}",
+        "Shows a token (blocking), with its policies and roles in full if asked to (`expanded`).",
+        &[FRESH, WAIT, &[flag("expanded", "Adds its policies and roles in full.")]],
+        &[Right::Acl(Access::Read)],
+        |call, _| boxed(token(call)),
+    )
+    .in_primary(primary::token_read),
+    write_route(
+        "/v1/acl/token/{*accessor}",
+        "Replaces a token, or with `/clone` at the end creates another one with the same rights.",
+        Content::Json("The whole token."),
+        |call, body| boxed(set_token(call, body)),
+    )
+    .in_primary(primary::token_change),
+    delete_route("/v1/acl/token/{*accessor}", "Deletes a token.", |call, _| boxed(delete_token(call)))
+        .in_primary(primary::token_change),
+    read_route(
+        "/v1/acl/policies",
+        "Lists the policies, without their rules (blocking).",
+        &[FRESH, WAIT],
+        &[Right::Acl(Access::Read)],
+        |call, _| boxed(policies(call)),
+    ),
+    write_route("/v1/acl/policy", "Creates a policy.", Content::Json("Its `Name` and `Rules`."), |call, body| {
+        boxed(set_policy(call, body))
+    })
+    .in_primary(primary::always),
+    read_route(
+        "/v1/acl/policy/{*id}",
+        "Shows a policy, by its id, or by its name after `name/` (blocking).",
+        &[FRESH, WAIT],
+        &[Right::Acl(Access::Read)],
+        |call, _| boxed(policy(call)),
+    ),
+    write_route("/v1/acl/policy/{*id}", "Replaces a policy.", Content::Json("The whole policy."), |call, body| {
+        boxed(set_policy(call, body))
+    })
+    .in_primary(primary::always),
+    delete_route("/v1/acl/policy/{*id}", "Deletes a policy.", |call, _| boxed(delete_policy(call)))
+        .in_primary(primary::always),
+    read_route(
+        "/v1/acl/roles",
+        "Lists the roles (blocking).",
+        &[FRESH, WAIT, &[WITH_POLICY]],
+        &[Right::Acl(Access::Read)],
+        |call, _| boxed(roles(call)),
+    ),
+    write_route("/v1/acl/role", "Creates a role.", Content::Json("Its `Name` and its policies."), |call, body| {
+        boxed(set_role(call, body))
+    })
+    .in_primary(primary::always),
+    read_route(
+        "/v1/acl/role/{*id}",
+        "Shows a role, by its id, or by its name after `name/` (blocking).",
+        &[FRESH, WAIT],
+        &[Right::Acl(Access::Read)],
+        |call, _| boxed(role(call)),
+    ),
+    write_route("/v1/acl/role/{*id}", "Replaces a role.", Content::Json("The whole role."), |call, body| {
+        boxed(set_role(call, body))
+    })
+    .in_primary(primary::always),
+    delete_route("/v1/acl/role/{*id}", "Deletes a role.", |call, _| boxed(delete_role(call)))
+        .in_primary(primary::always),
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/token/{*kind}",
+        docs: "Sets a token of this agent, such as the one for requests without a token (`default`).",
+        parameters: &[],
+        body: Content::Json("The secret, as `Token`. An empty one removes it."),
+        needs: &[Right::Agent(Access::Write)],
+        by: By::Node,
+        handler: Handler::Node(|call, body| boxed(agent_token(call, body))),
+    },
+];
+
+const fn read_route(
+    path: &'static str,
+    docs: &'static str,
+    parameters: &'static [&'static [Parameter]],
+    needs: &'static [Right],
+    handler: ServerHandler,
+) -> Route {
+    Route {
+        method: Method::GET,
+        path,
+        docs,
+        parameters,
+        body: Content::Nothing,
+        needs,
+        by: By::Server,
+        handler: Handler::Server(handler),
+    }
+}
+
+const fn write_route(path: &'static str, docs: &'static str, body: Content, handler: ServerHandler) -> Route {
+    Route {
+        method: Method::PUT,
+        path,
+        docs,
+        parameters: &[],
+        body,
+        needs: &[Right::Acl(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(handler),
+    }
+}
+
+const fn delete_route(path: &'static str, docs: &'static str, handler: ServerHandler) -> Route {
+    let (method, body) = (Method::DELETE, Content::Nothing);
+    Route {
+        method,
+        path,
+        docs,
+        parameters: &[],
+        body,
+        needs: &[Right::Acl(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(handler),
+    }
+}
+
+const TOKEN: &str = "/v1/acl/token/";
+const POLICY: &str = "/v1/acl/policy/";
+const ROLE: &str = "/v1/acl/role/";
+/// Replaces a secret that the client may not see.
+pub(crate) const HIDDEN: &str = "<hidden>";
+
+/// `PUT /v1/acl/bootstrap`
+pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
+    is_on(&call)?;
+    // The operator expects the tokens of the primary here, and so will never take the first one.
+    if let Some(primary) = &call.edge.access.primary {
+        return Err(Failure::internal(format!(
+            "Only the primary datacenter {primary} can bootstrap access control: send the request there. Its tokens count \
+             here once the servers have acl.tokens.replication"
+        )));
+    }
+    // A configured management token must come first.
+    call.store.wait_for_acl().await?;
+    let bytes = read_bytes(&call, body).await?;
+    let asked = if bytes.is_empty() { api::Bootstrap::default() } else { body::json(&call, &bytes, Unknown::Refused)? };
+    let world = &call.edge.world;
+    let secret = Some(asked.bootstrap_secret).filter(|secret| !secret.is_empty());
+    let secret = secret.map_or_else(|| Ok(world.entropy.uuid().to_string()), |secret| new_secret(&secret))?;
+    let (accessor, dir) = (world.entropy.uuid(), &call.edge.config.data_dir);
+    let token = acl::manager(Secret(secret.clone()), "Bootstrap Token (Global Management)", world.clock.wall().0);
+    let reset = tokens::reset(world, dir).await;
+    let change = Change::Bootstrap { accessor, token: token.clone(), reset };
+    // Nobody has a token yet, so no right is checked.
+    let request = call.request_id()?;
+    let Response { revision, reply } = call.store.unchecked().write(request, Command::Acl(Box::new(change))).await?;
+    match reply {
+        Reply::Done(true) => {
+            tokens::has_reset(world, dir).await;
+            // Nobody else knows the secret, so the answer must not depend on another read.
+            let row = TokenRow { token, until: None, create_index: revision, modify_index: revision };
+            let shown = call.store.unchecked().here(|state| token_of(state.acl(), accessor, &row, true));
+            answer(&call, &api::Token { id: secret, ..shown.base })
+        }
+        Reply::Done(false) => {
+            let index = call.store.unchecked().here(State::bootstrapped);
+            Err(Failure::new(
+                StatusCode::FORBIDDEN,
+                format!(
+                    "Permission denied: ACL bootstrap no longer allowed (reset index: {index}). If the first token is lost, write \
+                     {index} into {} in the data directory of a server, and send this request to that server again",
+                    tokens::RESET
+                ),
+            ))
+        }
+        reply => changed(reply),
+    }
+}
+
+/// `GET /v1/acl/tokens`
+pub async fn tokens(call: ServerCall) -> Outcome {
+    is_on(&call)?;
+    let id =
+        |name| call.query.text(name).filter(|id| !id.is_empty()).map(|id| Uuid::try_parse(&id).unwrap_or_default());
+    let (policy, role) = (id("policy"), id("role"));
+    let [service, method] =
+        ["servicename", "authmethod"].map(|name| call.query.text(name).filter(|name| !name.is_empty()));
+    let all = |state: &State, sight: &Authorizer| {
+        let (acl, now) = (state.acl(), call.edge.access.time());
+        let wanted = |accessor: Uuid, row: &TokenRow| {
+            let grants = &row.token.grants;
+            policy.is_none_or(|id| grants.policies.contains(&id))
+                && role.is_none_or(|id| grants.roles.contains(&id))
+                && service.as_ref().is_none_or(|name| grants.services.iter().any(|own| own.name == *name))
+                && method
+                    .as_ref()
+                    .is_none_or(|name| acl.auth_method_of(accessor).is_some_and(|own| own.eq_ignore_ascii_case(name)))
+        };
+        let mut rows: Vec<_> =
+            acl.all_tokens().filter(|(id, row)| wanted(*id, row) && !row.has_expired(state, || now)).collect();
+        // By age, with the anonymous token last, as in Consul.
+        rows.sort_by_key(|(id, row)| (*id == ANONYMOUS, row.create_index));
+        Some(rows.into_iter().map(|(id, row)| token_of(acl, id, row, may_write(sight))).collect::<Vec<_>>())
+    };
+    call.answer_subject(everything(), all).await
+}
+
+/// `GET /v1/acl/token/self`
+pub async fn own_token(call: ServerCall) -> Outcome {
+    is_on(&call)?;
+    let look = |state: &State, _: &Authorizer| {
+        let acl = state.acl();
+        let (id, row) = acl.borne(call.caller.token()).ok_or_else(no_token)?;
+        let mut token = token_of(acl, id, row, false);
+        token.secret_id = call.caller.token().into();
+        Ok(Found { value: Some(token), index: state.index_of(Subject::Acl) })
+    };
+    let answer = call.read(&call.query.read_options()?, everything(), look).await?;
+    Ok(reply::json(&call.head.headers, reply::indexed(&answer), json::to_vec(&answer.value, call.style())))
+}
+
+/// `GET /v1/acl/token/:accessor`
+pub async fn token(call: ServerCall) -> Outcome {
+    is_on(&call)?;
+    let id = accessor(&named(&call, TOKEN, "token AccessorID")?)?;
+    let expanded = call.query.switch("expanded")?;
+    let look = |state: &State, sight: &Authorizer| {
+        let acl = state.acl();
+        let row =
+            acl.token(id).filter(|row| !row.has_expired(state, || call.edge.access.time())).ok_or_else(no_token)?;
+        let token = token_of(acl, id, row, may_write(sight));
+        let shown = if expanded { json_of(&behind(&call, acl, row, token)) } else { json_of(&token) };
+        Ok(Found { value: Some(shown), index: state.index_of(Subject::Acl) })
+    };
+    let answer = call.read(&call.query.read_options()?, everything(), look).await?;
+    Ok(reply::json(&call.head.headers, reply::indexed(&answer), json::to_vec(&answer.value, call.style())))
+}
+
+/// `PUT /v1/acl/token`, also with an accessor at the end.
+pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
+    is_on(&call)?;
+    let path = extract::rest(&call.head.uri, TOKEN)?;
+    if let Some(of) = path.strip_suffix("/clone") {
+        return clone_token(&call, accessor(of)?, body).await;
+    }
+    let (asked, mut extension) = read_extended::<api::Token>(&call, body).await?;
+    let named = Some(&*path).filter(|path| !path.is_empty()).map(accessor).transpose()?;
+    if let Some(id) = named
+        && !asked.accessor_id.is_empty()
+        && accessor(&asked.accessor_id)? != id
+    {
+        return Err(Failure::bad_request("The accessor in the path differs from that in the body"));
+    }
+    let world = &call.edge.world;
+    let created = call.edge.access.time();
+    let life = if named.is_none() { life(&asked, WallTime(created))? } else { None };
+    if let Some(row) = named.and_then(|id| call.store.unchecked().here(|state| state.acl().token(id).cloned())) {
+        check_same_expiration(&asked.expiration_time, row.token.ends)?;
+    }
+    // Clients send back what they have read.
+    if let Some(method) = extension.auth_method.take()
+        && !stored(&call, |acl| named.and_then(|id| acl.auth_method_of(id)) == Some(&method)).await?
+    {
+        return Err(Failure::internal("Only a login sets the AuthMethod of a token: leave it out"));
+    }
+    let grants = stored(&call, |acl| grants(acl, &asked)).await?.map_err(Failure::internal)?;
+    let secret = match (asked.secret_id.is_empty(), named) {
+        (true, None) => world.entropy.uuid().to_string(),
+        (true, Some(_)) => String::new(),
+        (false, None) => new_secret(&asked.secret_id)?,
+        // What a client has read, it may send back.
+        (false, Some(_)) if asked.secret_id == HIDDEN => String::new(),
+        (false, Some(_)) => asked.secret_id,
+    };
+    let token = Token {
+        secret: Secret(secret),
+        description: asked.description,
+        grants,
+        local: asked.local,
+        created,
+        ends: life.map(|life| created.saturating_add(u64::try_from(life.as_millis()).unwrap_or(u64::MAX))),
+    };
+    let id = match named {
+        Some(id) => id,
+        None if asked.accessor_id.is_empty() => world.entropy.uuid(),
+        None => accessor(&asked.accessor_id)?,
+    };
+    store_token(&call, Change::SetToken { accessor: id, new: named.is_none(), token, life }.extended(extension), id)
+        .await
+}
+
+async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> Outcome {
+    let api::Copied { description } = body::json(call, &read_bytes(call, body).await?, Unknown::Ignored)?;
+    let (world, id) = (&call.edge.world, call.edge.world.entropy.uuid());
+    let (row, extension) =
+        stored(call, |acl| (acl.token(of).cloned(), acl.extension(Owner::Token(of)).cloned())).await?;
+    let (row, extension) = (row.ok_or_else(no_token)?, extension.as_deref().cloned().unwrap_or_default());
+    if extension.auth_method.is_some() {
+        return Err(Failure::internal("A token from a login cannot be cloned: log in again"));
+    }
+    let description = if description.is_empty() { row.token.description.clone() } else { description };
+    let (secret, created) = (Secret(world.entropy.uuid().to_string()), call.edge.access.time());
+    let life = row.token.ends.map(|ends| Duration::from_millis(ends.saturating_sub(created)));
+    let token = Token { secret, description, created, ..row.token.clone() };
+    store_token(call, Change::SetToken { accessor: id, new: true, token, life }.extended(extension), id).await
+}
+
+async fn store_token(call: &ServerCall, change: Change, id: Uuid) -> Outcome {
+    change_or_refuse(call, change).await?;
+    let shown = made(call, |acl| acl.token(id).map(|row| token_of(acl, id, row, true))).await?;
+    answer(call, &shown)
+}
+
+/// `DELETE /v1/acl/token/:accessor`
+pub async fn delete_token(call: ServerCall) -> Outcome {
+    is_on(&call)?;
+    let id = accessor(&named(&call, TOKEN, "token AccessorID")?)?;
+    // So whoever deletes tokens keeps one that can create others. This server has just authorized it, so it knows it.
+    if call.store.unchecked().here(|state| state.acl().borne(call.caller.token()).is_some_and(|(own, _)| own == id)) {
+        return Err(Failure::internal("A token cannot delete itself: use another token with the right acl:write"));
+    }
+    delete(&call, Change::DropToken(id), "token").await
+}
+
+/// `GET /v1/acl/policies`
+pub async fn policies(call: ServerCall) -> Outcome {
+    is_on(&call)?;
+    let all = |state: &State, _: &Authorizer| {
+        let mut rows: Vec<_> = state.acl().all_policies().collect();
+        rows.sort_by(|(_, a), (_, b)| a.policy.name.cmp(&b.policy.name));
+        Some(rows.into_iter().map(|(id, row)| api::PolicyHead::from(policy_of(id, row))).collect::<Vec<_>>())
+    };
+    call.answer_subject(everything(), all).await
+}
+
+/// `GET /v1/acl/policy/:id`, and `name/:name`
+pub async fn policy(call: ServerCall) -> Outcome {
+    is_on(&call)?;
+    let asked = named(&call, POLICY, "policy ID")?;
+    one(&call, |acl| {
+        let id =
+            asked.strip_prefix("name/").map_or_else(|| Uuid::try_parse(&asked).ok(), |name| acl.policy_named(name))?;
+        Some(policy_of(id, acl.policy(id)?))
+    })
+    .await
+}
+
+/// `PUT /v1/acl/policy`, also with an id at the end.
+pub async fn set_policy(call: ServerCall, body: Body) -> Outcome {
+    is_on(&call)?;
+    let asked: api::Policy = read(&call, body).await?;
+    let (id, new) = id_to_set(&call, POLICY, &asked.id)?;
+    fine_name("policy", &asked.name, "/-_")?;
+    Rules::check_storable(&asked.rules).map_err(|why| Failure::internal(format!("The rules cannot be read: {why}")))?;
+    let policy = Policy {
+        name: asked.name,
+        description: asked.description,
+        rules: asked.rules,
+        datacenters: asked.datacenters.unwrap_or_default(),
+    };
+    change_or_refuse(&call, Change::SetPolicy { id, new, policy }).await?;
+    answer(&call, &made(&call, |acl| acl.policy(id).map(|row| policy_of(id, row))).await?)
+}
+
+/// `DELETE /v1/acl/policy/:id`
+pub async fn delete_policy(call: ServerCall) -> Outcome {
+    is_on(&call)?;
+    let id = accessor(&named(&call, POLICY, "policy ID")?)?;
+    delete(&call, Change::DropPolicy(id), "policy").await
+}
+
+/// `GET /v1/acl/roles`
+pub async fn roles(call: ServerCall) -> Outcome {
+    is_on(&call)?;
+    let policy =
+        call.query.text("policy").filter(|id| !id.is_empty()).map(|id| Uuid::try_parse(&id).unwrap_or_default());
+    let all = |state: &State, _: &Authorizer| {
+        let acl = state.acl();
+        let wanted = |row: &RoleRow| policy.is_none_or(|id| row.role.grants.policies.contains(&id));
+        let mut rows: Vec<_> = acl.all_roles().filter(|(_, row)| wanted(row)).collect();
+        rows.sort_by(|(_, a), (_, b)| a.role.name.cmp(&b.role.name));
+        Some(rows.into_iter().map(|(id, row)| role_of(acl, id, row)).collect::<Vec<_>>())
+    };
+    call.answer_subject(everything(), all).await
+}
+
+/// `GET /v1/acl/role/:id`, and `name/:name`
+pub async fn role(call: ServerCall) -> Outcome {
+    is_on(&call)?;
+    let asked = named(&call, ROLE, "role ID")?;
+    one(&call, |acl| {
+        let id =
+            asked.strip_prefix("name/").map_or_else(|| Uuid::try_parse(&asked).ok(), |name| acl.role_named(name))?;
+        Some(role_of(acl, id, acl.role(id)?))
+    })
+    .await
+}
+
+/// `PUT /v1/acl/role`, also with an id at the end.
+pub async fn set_role(call: ServerCall, body: Body) -> Outcome {
+    is_on(&call)?;
+    let (asked, extension) = read_extended::<api::Role>(&call, body).await?;
+    if extension.auth_method.is_some() {
+        return Err(Failure::bad_request("A role has no AuthMethod: a binding rule gives it to logins"));
+    }
+    let (id, new) = id_to_set(&call, ROLE, &asked.id)?;
+    fine_name("role", &asked.name, "-_")?;
+    let links = api::Token {
+        policies: asked.policies,
+        service_identities: asked.service_identities,
+        node_identities: asked.node_identities,
+        ..Default::default()
+    };
+    let grants = stored(&call, |acl| grants(acl, &links)).await?.map_err(Failure::internal)?;
+    let role = Role { name: asked.name, description: asked.description, grants };
+    change_or_refuse(&call, Change::SetRole { id, new, role }.extended(extension)).await?;
+    answer(&call, &made(&call, |acl| acl.role(id).map(|row| role_of(acl, id, row))).await?)
+}
+
+/// `DELETE /v1/acl/role/:id`
+pub async fn delete_role(call: ServerCall) -> Outcome {
+    is_on(&call)?;
+    let id = accessor(&named(&call, ROLE, "role ID")?)?;
+    delete(&call, Change::DropRole(id), "role").await
+}
+
+/// `PUT /v1/agent/token/:kind`
+pub async fn agent_token(call: Call, body: Body) -> Outcome {
+    is_on(&call)?;
+    let kind = extract::rest(&call.head.uri, "/v1/agent/token/")?;
+    let asked: api::AgentToken = read(&call, body).await?;
+    check_not_hidden(&asked.token)?;
+    let purpose = Purpose::named(&kind).ok_or_else(|| {
+        let text = format!(
+            "An agent has no token {kind:?}: there are default, agent, agent_recovery, replication, \
+             config_file_service_registration and dns"
+        );
+        Failure::new(StatusCode::NOT_FOUND, text)
+    })?;
+    call.edge.tokens.give(purpose, Secret(asked.token)).await?;
+    Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
+}
+
+/// Consul's clients recognize a datacenter without access control by this status.
+fn is_on(call: &Call) -> Result<(), Failure> {
+    if call.edge.access.is_on() {
+        return Ok(());
+    }
+    Err(Failure::new(StatusCode::UNAUTHORIZED, "ACL support disabled: there is access control with acl.enabled = true"))
+}
+
+fn everything() -> Scope {
+    Scope::Prefix(Subject::Acl, "".into())
+}
+
+fn may_write(sight: &Authorizer) -> bool {
+    sight.rights().allows(Resource::Acl, "", Access::Write)
+}
+
+fn no_token() -> Failure {
+    Failure::new(StatusCode::FORBIDDEN, "ACL not found")
+}
+
+fn answer(call: &Call, body: &impl Serialize) -> Outcome {
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(body, call.style())))
+}
+
+fn json_of(body: &impl Serialize) -> serde_json::Value {
+    serde_json::to_value(body).unwrap_or_default()
+}
+
+async fn read_bytes(call: &Call, body: Body) -> Result<bytes::Bytes, Failure> {
+    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    call.read_body(body, &limit).await
+}
+
+async fn read<T: DeserializeOwned>(call: &Call, body: Body) -> Result<T, Failure> {
+    body::json(call, &read_bytes(call, body).await?, Unknown::Refused)
+}
+
+/// Reads a token or a role.
+async fn read_extended<T: DeserializeOwned>(call: &Call, body: Body) -> Result<(T, Extension), Failure> {
+    let document = body::json(call, &read_bytes(call, body).await?, Unknown::Refused)?;
+    let Extended { base, extension } = Extended::decode(document, Unknown::Refused)
+        .map_err(|error| Failure::bad_request(format!("Request decode failed: {error}")))?;
+    let extension = Extension::from(extension);
+    extension.templates.iter().try_for_each(|templated| templated.rules().map(drop)).map_err(Failure::internal)?;
+    Ok((base, extension))
+}
+
+/// Looks at the newest tokens, policies and roles, without a check of rights.
+async fn stored<T>(call: &ServerCall, look: impl Fn(&Acl) -> T) -> Result<T, Error> {
+    let found = call.store.unchecked().glance(&ReadOptions::default(), |state| look(state.acl())).await?;
+    found.value.ok_or_else(|| Error::Bug("a read of the access rules returned nothing".into()))
+}
+
+/// Shows what a change has stored. The change is done, so an error must not say that nothing was done (R3).
+async fn made<T>(call: &ServerCall, look: impl Fn(&Acl) -> Option<T>) -> Result<T, Failure> {
+    let found = match stored(call, look).await {
+        Ok(found) => found,
+        Err(why) => return Err(Error::Unknown(format!("It was changed, but cannot be shown: {why}")).into()),
+    };
+    found.ok_or_else(|| Failure::internal("It was changed, and then somebody deleted it"))
+}
+
+/// One policy or role, or 404.
+async fn one<T: Serialize + Send + 'static>(call: &ServerCall, find: impl Fn(&Acl) -> Option<T> + Sync) -> Outcome {
+    let look =
+        |state: &State, _: &Authorizer| Ok(Found { value: find(state.acl()), index: state.index_of(Subject::Acl) });
+    let answer = call.read(&call.query.read_options()?, everything(), look).await?;
+    let Some(found) = &answer.value else {
+        return Err(Failure::new(StatusCode::NOT_FOUND, "ACL not found: there is none with this id or name"));
+    };
+    Ok(reply::json(&call.head.headers, reply::indexed(&answer), json::to_vec(found, call.style())))
+}
+
+async fn change_or_refuse(call: &ServerCall, change: Change) -> Result<(), Failure> {
+    changed(call.write(Command::Acl(Box::new(change))).await?).map(drop)
+}
+
+/// Consul answers 500 to an invalid change.
+fn changed(reply: Reply) -> Outcome {
+    match reply {
+        Reply::Refused(why) => Err(Failure::internal(why)),
+        reply => super::kv::done(reply),
+    }
+}
+
+async fn delete(call: &ServerCall, change: Change, what: &str) -> Outcome {
+    match call.write(Command::Acl(Box::new(change))).await? {
+        Reply::Done(false) => Err(Failure::new(StatusCode::NOT_FOUND, format!("There is no such {what} to delete"))),
+        reply => changed(reply),
+    }
+}
+
+/// The rest of the path after a route.
+fn named(call: &Call, route: &str, what: &str) -> Result<String, Failure> {
+    let name = extract::rest(&call.head.uri, route)?;
+    if name.is_empty() { Err(Failure::bad_request(format!("Missing {what}"))) } else { Ok(name) }
+}
+
+/// The id of the policy or role to store, and whether it is new.
+fn id_to_set(call: &Call, route: &str, asked: &str) -> Result<(Uuid, bool), Failure> {
+    match extract::rest(&call.head.uri, route)? {
+        path if !path.is_empty() && (asked.is_empty() || asked == path) => Ok((accessor(&path)?, false)),
+        path if !path.is_empty() => Err(Failure::bad_request("The id in the path differs from that in the body")),
+        _ if asked.is_empty() => Ok((call.edge.world.entropy.uuid(), true)),
+        _ => Err(Failure::bad_request("A new policy or role gets its ID from the cluster: leave it out")),
+    }
+}
+
+/// Parses an id. Consul answers 500 to an invalid one.
+fn accessor(text: &str) -> Result<Uuid, Failure> {
+    let known = if text == "anonymous" { Some(ANONYMOUS) } else { Uuid::try_parse(text).ok() };
+    known.ok_or_else(|| Failure::internal(format!("{text:?} is not an id: an id is a UUID with 36 characters")))
+}
+
+/// Refuses the placeholder that a client has read instead of a secret, and now writes back. The stored secret cannot
+/// stand in for it: the client could then use rights that it does not have.
+pub(crate) fn check_not_hidden(secret: &str) -> Result<(), Failure> {
+    if secret != HIDDEN {
+        return Ok(());
+    }
+    Err(Failure::internal(format!(
+        "Token is {HIDDEN:?}, which stands for a secret that only acl:write may see: send a real secret, or none"
+    )))
+}
+
+/// Checks a secret that the client has chosen. It keeps its spelling, because secrets are compared byte by byte.
+fn new_secret(text: &str) -> Result<String, Failure> {
+    match Uuid::try_parse(text) {
+        Err(_) => Err(Failure::internal("A secret of your own must be a UUID, so that nobody can guess it")),
+        // Consul reserves these.
+        Ok(id) if id.as_u128() < 0x100 => Err(Failure::internal("Secrets that begin with zeros are reserved")),
+        Ok(_) => Ok(text.into()),
+    }
+}
+
+fn fine_name(what: &str, name: &str, also: &str) -> Result<(), Failure> {
+    let fine = |c: char| c.is_ascii_alphanumeric() || also.contains(c);
+    if !name.is_empty() && name.len() <= limits::MAX_ACL_NAME && name.chars().all(fine) {
+        return Ok(());
+    }
+    Err(Failure::internal(format!(
+        "The name of a {what} has 1 to {} letters, digits and any of {also:?}; found {name:?}",
+        limits::MAX_ACL_NAME
+    )))
+}
+
+/// The time until a new token expires.
+fn life(asked: &api::Token, now: WallTime) -> Result<Option<Duration>, Failure> {
+    let wrong = |why: &str| Failure::internal(format!("Invalid expiration of the token: {why}"));
+    let life = match (&asked.expiration_ttl, &*asked.expiration_time) {
+        (Some(ttl), "") => ttl.to_std().ok_or_else(|| wrong("ExpirationTTL must be above 0"))?,
+        (None, "") => return Ok(None),
+        (Some(_), _) => return Err(wrong("ExpirationTTL and ExpirationTime exclude each other")),
+        (None, written) => {
+            let ends =
+                time::unix_millis(written).ok_or_else(|| wrong("ExpirationTime is written as 2030-01-31T12:00:00Z"))?;
+            Duration::from_millis(ends.saturating_sub(now.0))
+        }
+    };
+    match life {
+        Duration::ZERO if asked.expiration_ttl.is_some() => Ok(None),
+        life if life < limits::TOKEN_LIFE_MIN => Err(wrong("it must live for a minute at least")),
+        life => Ok(Some(life)),
+    }
+}
+
+/// An update cannot change when a token expires. Clients send back the time that they have read, some in whole seconds.
+fn check_same_expiration(written: &str, ends: Option<u64>) -> Result<(), Failure> {
+    let same = time::unix_millis(written).zip(ends).is_some_and(|(written, ends)| written.abs_diff(ends) < 1000);
+    if same || written.is_empty() || written == super::datacenters::NEVER {
+        return Ok(());
+    }
+    Err(Failure::internal("The ExpirationTime of a token cannot change: leave it out, or make a new token"))
+}
+
+/// The links of a token, with the ids that belong to the names.
+fn grants(acl: &Acl, asked: &api::Token) -> Result<Grants, String> {
+    let find = |links: &[api::Link], what: &str, named: &dyn Fn(&str) -> Option<Uuid>| {
+        let mut ids = Vec::new();
+        for link in links {
+            let id = if link.id.is_empty() { named(&link.name) } else { Uuid::try_parse(&link.id).ok() };
+            let name = if link.id.is_empty() { &link.name } else { &link.id };
+            let id = id.ok_or_else(|| format!("There is no {what} {name:?}"))?;
+            if !ids.contains(&id) {
+                ids.push(id);
+            }
+        }
+        Ok::<_, String>(ids)
+    };
+    if let Some(wrong) = asked.service_identities.iter().find(|own| !is_identity_name(&own.service_name)) {
+        let name = &wrong.service_name;
+        return Err(format!(
+            "A service identity needs a ServiceName of small letters, digits, - and _; found {name:?}"
+        ));
+    }
+    if let Some(wrong) = asked.node_identities.iter().find(|own| own.node_name.is_empty() || own.datacenter.is_empty())
+    {
+        return Err(format!("A node identity needs a NodeName and a Datacenter; found {:?}", wrong.node_name));
+    }
+    Ok(Grants {
+        policies: find(&asked.policies, "policy", &|name| acl.policy_named(name))?,
+        roles: find(&asked.roles, "role", &|name| acl.role_named(name))?,
+        services: asked
+            .service_identities
+            .iter()
+            .map(|own| ServiceIdentity { name: own.service_name.clone(), datacenters: own.datacenters.clone() })
+            .collect(),
+        nodes: asked
+            .node_identities
+            .iter()
+            .map(|own| NodeIdentity { name: own.node_name.clone(), datacenter: own.datacenter.clone() })
+            .collect(),
+    })
+}

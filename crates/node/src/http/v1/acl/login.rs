@@ -1,0 +1,274 @@
+//! `/v1/acl/login` and `logout`, auth methods and binding rules.
+
+use std::time::Duration;
+
+use axum::body::Body;
+use futures_util::future::try_join_all;
+use http::{Method, StatusCode};
+use uuid::Uuid;
+
+use super::{
+    accessor, answer, change_or_refuse, changed, delete, delete_route, everything, fine_name, id_to_set, is_on, made,
+    named, no_token, one, read, read_route, stored, token_of, write_route,
+};
+use crate::acl::{Access, Authorizer};
+use crate::api::login as api;
+use crate::convert::acl::{auth_method, binding_rule};
+use crate::http::parameters::{FRESH, WAIT, text};
+use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Outcome, ServerCall, extract};
+use crate::limits;
+use crate::login::binding::{self, Bound};
+use crate::secret::Secret;
+use crate::state::acl::{AuthMethod, BindingRule, Change, Extension, Token};
+use crate::state::{Acl, Command, Reply, State};
+
+const METHOD: &str = "/v1/acl/auth-method/";
+const RULE: &str = "/v1/acl/binding-rule/";
+const READ: &[Right] = &[Right::Acl(Access::Read)];
+const A_METHOD: Content = Content::Json("Its `Name`, `Type` and `Config`.");
+const A_RULE: Content = Content::Json("Its `AuthMethod`, `Selector`, `BindType` and `BindName`.");
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::POST,
+        path: "/v1/acl/login",
+        docs: "Exchanges a credential of another system for a token.",
+        parameters: &[],
+        body: Content::Json("The name of an `AuthMethod`, and the `BearerToken`."),
+        needs: &[],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(login(call, body))),
+    },
+    Route {
+        method: Method::POST,
+        path: "/v1/acl/logout",
+        docs: "Deletes the token of the request, which is from a login.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(logout(call))),
+    }
+    .in_primary(super::primary::logout),
+    read_route(
+        "/v1/acl/auth-methods",
+        "Lists the auth methods, without their configurations (blocking).",
+        &[FRESH, WAIT],
+        READ,
+        |call, _| boxed(methods(call)),
+    ),
+    write_route("/v1/acl/auth-method", "Creates an auth method.", A_METHOD, |call, body| boxed(set_method(call, body))),
+    read_route("/v1/acl/auth-method/{*name}", "Shows an auth method (blocking).", &[FRESH, WAIT], READ, |call, _| {
+        boxed(method(call))
+    }),
+    write_route("/v1/acl/auth-method/{*name}", "Replaces an auth method.", A_METHOD, |call, body| {
+        boxed(set_method(call, body))
+    }),
+    delete_route("/v1/acl/auth-method/{*name}", "Deletes an auth method, with its rules and its tokens.", |call, _| {
+        boxed(delete_method(call))
+    }),
+    read_route(
+        "/v1/acl/binding-rules",
+        "Lists the binding rules (blocking).",
+        &[FRESH, WAIT, &[text("authmethod", "Only those of this auth method.")]],
+        READ,
+        |call, _| boxed(rules(call)),
+    ),
+    write_route("/v1/acl/binding-rule", "Creates a binding rule.", A_RULE, |call, body| boxed(set_rule(call, body))),
+    read_route("/v1/acl/binding-rule/{*id}", "Shows a binding rule (blocking).", &[FRESH, WAIT], READ, |call, _| {
+        boxed(rule(call))
+    }),
+    write_route("/v1/acl/binding-rule/{*id}", "Replaces a binding rule.", A_RULE, |call, body| {
+        boxed(set_rule(call, body))
+    }),
+    delete_route("/v1/acl/binding-rule/{*id}", "Deletes a binding rule.", |call, _| boxed(delete_rule(call))),
+];
+
+async fn login(call: ServerCall, body: Body) -> Outcome {
+    is_on(&call)?;
+    let api::Login { auth_method: name, bearer_token, meta } = read(&call, body).await?;
+    let unknown = || Failure::new(StatusCode::FORBIDDEN, format!("ACL not found: auth method {name:?} not found"));
+    let row = stored(&call, |acl| acl.auth_method(&name).cloned()).await?.ok_or_else(unknown)?;
+    let (world, method) = (&call.edge.world, &row.value);
+    check_locality(&call, method)?;
+    let claims = call.edge.verifiers.verify(world, &row, &bearer_token).await.map_err(Failure::internal)?;
+    let datacenter = &call.edge.identity.datacenter;
+    // The verification can take seconds.
+    let is_current = |acl: &Acl| acl.auth_method(&name).is_some_and(|now| now.modify_index == row.modify_index);
+    let bound = stored(&call, |acl| is_current(acl).then(|| binding::bind(acl, method, &claims, datacenter))).await?;
+    let changed_meanwhile = || Failure::internal("The auth method has just changed: log in again");
+    let bound = bound
+        .ok_or_else(changed_meanwhile)?
+        .map_err(|why| Failure::internal(format!("A binding rule fails: {why}")))?;
+    if bound == Bound::default() {
+        return Err(Failure::new(StatusCode::FORBIDDEN, "Permission denied"));
+    }
+    let (id, created) = (world.entropy.uuid(), call.edge.access.time());
+    let life = Some(method.max_token_ttl).filter(|life| !life.is_zero());
+    let meta = if meta.is_empty() { String::new() } else { format!(": {}", super::json_of(&meta)) };
+    let token = Token {
+        secret: Secret(world.entropy.uuid().to_string()),
+        description: format!("token created via login{meta}"),
+        grants: bound.grants,
+        local: method.token_locality != "global",
+        created,
+        ends: life.map(|life| created.saturating_add(u64::try_from(life.as_millis()).unwrap_or(u64::MAX))),
+    };
+    let extension = Extension { auth_method: Some(method.name.clone()), templates: bound.templates };
+    write_unchecked(&call, Change::SetToken { accessor: id, new: true, token, life }.extended(extension)).await?;
+    answer(&call, &made(&call, |acl| acl.token(id).map(|row| token_of(acl, id, row, true))).await?)
+}
+
+async fn logout(call: ServerCall) -> Outcome {
+    is_on(&call)?;
+    let find = |acl: &Acl| acl.borne(call.caller.token()).map(|(id, _)| (id, acl.auth_method_of(id).is_some()));
+    match stored(&call, find).await?.ok_or_else(no_token)? {
+        (id, true) => write_unchecked(&call, Change::DropToken(id)).await,
+        (_, false) => Err(Failure::new(StatusCode::FORBIDDEN, "Permission denied: token wasn't created via login")),
+    }
+}
+
+/// The credential or the token itself is the right. A repeated login must not return another client's token, so there is
+/// no request id.
+async fn write_unchecked(call: &ServerCall, change: Change) -> Outcome {
+    match call.store.unchecked().write(None, Command::Acl(Box::new(change))).await?.reply {
+        Reply::Done(false) => Err(no_token()),
+        reply => changed(reply),
+    }
+}
+
+/// Refuses a method whose tokens this datacenter could not store.
+fn check_locality(call: &ServerCall, method: &AuthMethod) -> Result<(), Failure> {
+    let is_hashed = |state: &State| state.replicas().acl().is_some_and(|row| row.source.hashed);
+    let why = match (&*method.token_locality, &call.edge.access.primary) {
+        ("global", Some(primary)) => format!("only the primary datacenter {primary} has methods with global tokens"),
+        ("" | "local", Some(_)) if call.store.unchecked().here(is_hashed) => {
+            "local tokens are disabled: set acl.enable_token_replication on the servers of this datacenter".into()
+        }
+        ("" | "local" | "global", _) => return Ok(()),
+        (other, _) => format!("TokenLocality is local or global, not {other:?}"),
+    };
+    Err(invalid_method(why))
+}
+
+fn invalid_method(why: String) -> Failure {
+    Failure::internal(format!("Invalid Auth Method: {why}"))
+}
+
+async fn methods(call: ServerCall) -> Outcome {
+    is_on(&call)?;
+    let all = |state: &State, _: &Authorizer| {
+        Some(Vec::from_iter(
+            state.acl().all_auth_methods().map(|row| api::AuthMethod { config: None, ..auth_method(row) }),
+        ))
+    };
+    call.answer_subject(everything(), all).await
+}
+
+async fn method(call: ServerCall) -> Outcome {
+    is_on(&call)?;
+    let name = named(&call, METHOD, "auth method name")?;
+    one(&call, |acl| acl.auth_method(&name).map(|row| auth_method(row))).await
+}
+
+async fn set_method(call: ServerCall, body: Body) -> Outcome {
+    is_on(&call)?;
+    let asked: api::AuthMethod = read(&call, body).await?;
+    if asked.max_token_ttl.is_some_and(|ttl| {
+        ttl.to_std().is_none_or(|ttl| (Duration::from_nanos(1)..limits::TOKEN_LIFE_MIN).contains(&ttl))
+    }) {
+        return Err(invalid_method("MaxTokenTTL must be a minute at least".into()));
+    }
+    let mut method = AuthMethod::from(asked);
+    match extract::rest(&call.head.uri, METHOD)? {
+        path if path.is_empty() => {}
+        path if stored(&call, |acl| acl.auth_method(&path).is_none()).await? => {
+            return Err(Failure::internal(format!("cannot find auth method {path:?}")));
+        }
+        path if method.name.is_empty() || method.name == path => method.name = path,
+        _ => return Err(Failure::bad_request("The name in the path differs from that in the body")),
+    }
+    fine_name("auth method", &method.name, "-_")?;
+    if method.kind.is_empty() {
+        let kind = stored(&call, |acl| acl.auth_method(&method.name).map(|row| row.value.kind.clone())).await?;
+        method.kind = kind.unwrap_or_default();
+    }
+    check_locality(&call, &method)?;
+    crate::login::check(&method).map_err(invalid_method)?;
+    let name = method.name.clone();
+    change_or_refuse(&call, Change::SetAuthMethod(method)).await?;
+    answer(&call, &made(&call, |acl| acl.auth_method(&name).map(|row| auth_method(row))).await?)
+}
+
+async fn delete_method(call: ServerCall) -> Outcome {
+    is_on(&call)?;
+    let name = named(&call, METHOD, "auth method name")?;
+    let (stranded, exists) =
+        stored(&call, |acl| (stranded_tokens(&call, acl, &name), acl.auth_method(&name).is_some())).await?;
+    let deletion = async |accessor| match call
+        .subrequest::<bool>(Method::DELETE, &format!("{}{accessor}", super::TOKEN), Vec::new())
+        .await
+    {
+        Err(failure) if !failure.is_not_found() => Err(failure),
+        _ => Ok(()),
+    };
+    for accessors in stranded.chunks(limits::TOKEN_DELETIONS) {
+        try_join_all(accessors.iter().copied().map(deletion)).await?;
+    }
+    if !exists && !stranded.is_empty() {
+        return Ok(reply::done(true));
+    }
+    delete(&call, Change::DropAuthMethod(name), "auth method").await
+}
+
+/// The global tokens of an auth method that a promotion has parted from them. The method stays in the former primary
+/// datacenter, or is lost with it, and the tokens belong to the new one.
+fn stranded_tokens(call: &ServerCall, acl: &Acl, name: &str) -> Vec<Uuid> {
+    let is_stranded = match (acl.auth_method(name), &call.edge.access.primary) {
+        (Some(method), Some(_)) => method.value.token_locality == "global",
+        (None, None) => true,
+        _ => false,
+    };
+    let is_of_method = |id: Uuid| acl.auth_method_of(id).is_some_and(|own| own.eq_ignore_ascii_case(name));
+    let tokens = acl.all_tokens().filter(|(id, row)| is_stranded && !row.token.local && is_of_method(*id));
+    tokens.map(|(id, _)| id).collect()
+}
+
+async fn rules(call: ServerCall) -> Outcome {
+    is_on(&call)?;
+    let method = call.query.text("authmethod").filter(|name| !name.is_empty());
+    let all = |state: &State, _: &Authorizer| {
+        Some(Vec::from_iter(state.acl().binding_rules_of(method.as_deref()).map(|(id, row)| binding_rule(id, row))))
+    };
+    call.answer_subject(everything(), all).await
+}
+
+async fn rule(call: ServerCall) -> Outcome {
+    is_on(&call)?;
+    let id = Uuid::try_parse(&named(&call, RULE, "binding rule ID")?).unwrap_or_default();
+    one(&call, |acl| acl.binding_rule(id).map(|row| binding_rule(id, row))).await
+}
+
+async fn set_rule(call: ServerCall, body: Body) -> Outcome {
+    is_on(&call)?;
+    let asked: api::BindingRule = read(&call, body).await?;
+    let ((id, new), mut rule) = (id_to_set(&call, RULE, &asked.id)?, BindingRule::from(asked));
+    let find = |acl: &Acl| {
+        let old = acl.binding_rule(id).map(|row| &row.value.auth_method).filter(|_| rule.auth_method.is_empty());
+        acl.auth_method(old.unwrap_or(&rule.auth_method)).cloned()
+    };
+    let unknown = || Failure::internal(format!("cannot find auth method with name {:?}", rule.auth_method));
+    let method = stored(&call, find).await?.ok_or_else(unknown)?;
+    rule.auth_method = method.value.name.clone();
+    binding::check(&rule, &method.value).map_err(|why| Failure::internal(format!("Invalid Binding Rule: {why}")))?;
+    change_or_refuse(&call, Change::SetBindingRule { id, new, rule }).await?;
+    answer(&call, &made(&call, |acl| acl.binding_rule(id).map(|row| binding_rule(id, row))).await?)
+}
+
+async fn delete_rule(call: ServerCall) -> Outcome {
+    is_on(&call)?;
+    let id = accessor(&named(&call, RULE, "binding rule ID")?)?;
+    delete(&call, Change::DropBindingRule(id), "binding rule").await
+}

@@ -1,0 +1,73 @@
+//! Which requests about tokens, policies and roles a secondary datacenter leaves to the primary one.
+
+use http::Method;
+use serde_json::Value;
+use uuid::Uuid;
+
+use super::TOKEN;
+use crate::http::middleware::datacenter::InSecondary;
+use crate::http::routes::Owner;
+use crate::http::server::reply::Failure;
+use crate::state::State;
+
+/// A change of a policy or a role.
+pub(in crate::http) fn always(request: &InSecondary<'_>) -> Result<Owner, Failure> {
+    decide(request, |_, _| Ok(true))
+}
+
+pub(in crate::http) fn token_change(request: &InSecondary<'_>) -> Result<Owner, Failure> {
+    decide(request, |state, is_hashed| match is_local(request, state) {
+        true if is_hashed && named(request).is_empty() => Err(Failure::internal(
+            "Local tokens are disabled: set acl.enable_token_replication on the servers of this datacenter",
+        )),
+        is_local => Ok(!is_local),
+    })
+}
+
+/// A copy with digests has no secrets to show.
+pub(in crate::http) fn token_read(request: &InSecondary<'_>) -> Result<Owner, Failure> {
+    decide(request, |state, is_hashed| Ok(is_hashed && !is_local(request, state)))
+}
+
+/// The primary datacenter shows a token that it resolves for this one.
+pub(in crate::http) fn own_token(request: &InSecondary<'_>) -> Result<Owner, Failure> {
+    let is_resolved = |state: &State| {
+        state.replicas().acl().is_none() && request.edge.access.resolver_for(state, &request.token()).is_some()
+    };
+    Ok(if request.store.here(is_resolved) { Owner::Primary { awaits_copy: false } } else { Owner::Here })
+}
+
+pub(in crate::http) fn logout(request: &InSecondary<'_>) -> Result<Owner, Failure> {
+    decide(request, |state, _| Ok(state.acl().borne(&request.token()).is_none_or(|(_, row)| !row.token.local)))
+}
+
+/// `is_for_primary` learns whether this datacenter has only digests of the secrets.
+fn decide(
+    request: &InSecondary<'_>,
+    is_for_primary: impl Fn(&State, bool) -> Result<bool, Failure>,
+) -> Result<Owner, Failure> {
+    let Some(primary) = &request.edge.access.primary else { return Ok(Owner::Here) };
+    let writes = request.incoming.route.method != Method::GET;
+    let is_joined =
+        request.edge.node.wan.as_ref().is_some_and(|wan| wan.is_joining() || wan.known_link(primary).is_some());
+    let leaves = request.store.here(|state| match state.replicas().acl() {
+        Some(replica) => is_for_primary(state, replica.source.hashed),
+        // It has its own tokens until replication begins. That would undo a change made here shortly before.
+        None if state.bootstrapped() > 0 && !(writes && is_joined) => Ok(false),
+        None => is_for_primary(state, true),
+    })?;
+    Ok(if leaves { Owner::Primary { awaits_copy: writes } } else { Owner::Here })
+}
+
+/// What the path has after [`TOKEN`].
+fn named<'a>(request: &InSecondary<'a>) -> &'a str {
+    request.incoming.head.uri.path().strip_prefix(TOKEN).unwrap_or_default()
+}
+
+/// Whether the token that a request names or creates belongs to this datacenter.
+fn is_local(request: &InSecondary<'_>, state: &State) -> bool {
+    match Uuid::try_parse(named(request).trim_end_matches("/clone")) {
+        Ok(accessor) => state.acl().token(accessor).is_some_and(|row| row.token.local),
+        Err(_) => named(request).is_empty() && request.field("Local") == Some(Value::Bool(true)),
+    }
+}

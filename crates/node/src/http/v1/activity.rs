@@ -1,0 +1,94 @@
+//! `/v1/agent/activity`: the number of reads and writes in the past, and the time of each index.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use http::{HeaderMap, Method};
+
+use crate::api::json;
+use crate::api::summary::Moment;
+use crate::http::parameters::number;
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
+use crate::http::server::reply;
+use crate::http::{Edge, Outcome, ServerCall};
+use crate::limits::{ACTIVITY_INTERVAL, ACTIVITY_MOMENTS};
+use crate::store::Store;
+
+pub static ROUTES: &[Route] = &[Route {
+    method: Method::GET,
+    path: "/v1/agent/activity",
+    docs: "Lists the number of reads and writes at moments in the past, and the newest index at each.",
+    parameters: &[&[number("since", "Only moments after this one, in milliseconds since 1970.")]],
+    body: Content::Nothing,
+    needs: &[Right::Agent(Access::Read)],
+    by: By::Server,
+    handler: Handler::Server(|call, _| boxed(get(call))),
+}];
+
+/// The remembered moments, oldest first. Older moments are thinned out.
+#[derive(Default)]
+pub struct Activity(Mutex<Vec<Moment>>);
+
+impl Activity {
+    fn note(&self, moment: Moment) {
+        // No code panics while it holds this lock.
+        let mut moments = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        moments.push(moment);
+        if moments.len() > ACTIVITY_MOMENTS {
+            let mut place = 0;
+            moments.retain(|_| {
+                place += 1;
+                place > ACTIVITY_MOMENTS / 2 || place % 2 == 1
+            });
+        }
+    }
+
+    fn since(&self, time: u64) -> Vec<Moment> {
+        let moments = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        moments[moments.partition_point(|moment| moment.time <= time)..].to_vec()
+    }
+}
+
+/// Notes the activity of the node, until the server stops.
+pub async fn note(edge: Arc<Edge>, store: Store) {
+    let world = edge.world.clone();
+    loop {
+        let figures = store.figures();
+        edge.activity.note(Moment {
+            time: world.clock.wall().0,
+            index: figures.index,
+            writes: figures.raft.committed.index,
+            reads: edge.traffic.reads() + edge.node.dns.read().times,
+        });
+        tokio::select! {
+            biased;
+            () = world.sleep(ACTIVITY_INTERVAL) => {}
+            () = edge.stopped() => return,
+        }
+    }
+}
+
+/// `GET /v1/agent/activity`
+pub async fn get(call: ServerCall) -> Outcome {
+    let moments = call.edge.activity.since(call.query.index("since")?.unwrap_or(0));
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&moments, call.style())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_long_ago_is_remembered_in_fewer_moments_and_never_forgotten() {
+        let activity = Activity::default();
+        let most = ACTIVITY_MOMENTS as u64;
+        for time in 1..=10 * most {
+            activity.note(Moment { time, index: time, writes: 0, reads: 0 });
+        }
+        let times: Vec<u64> = activity.since(0).iter().map(|moment| moment.time).collect();
+        assert!(times.len() <= ACTIVITY_MOMENTS && times.is_sorted());
+        assert_eq!(times[0], 1);
+        let newest: Vec<u64> = (10 * most - most / 4..=10 * most).collect();
+        assert!(times.ends_with(&newest), "the newest are all there");
+        assert_eq!(activity.since(10 * most - 1).len(), 1);
+    }
+}

@@ -1,0 +1,182 @@
+//! `/v1/agent` and `/`: describes this node.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use http::{HeaderMap, Method, StatusCode};
+use tokio::sync::oneshot;
+
+use super::members;
+use crate::api::agent::{AgentConfig, AgentSelf, BUILD_DATE, CONSUL_VERSION, DebugConfig, REVISION, Version};
+use crate::api::coordinate::Coord;
+use crate::api::json;
+use crate::context::Backend;
+use crate::gossip::{Gossip, Life};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
+use crate::http::server::reply::{self, Failure};
+use crate::http::ui;
+use crate::http::{Ask, Call, Edge, Outcome};
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/agent/self",
+        docs: "Describes this node: its configuration, its membership and its metrics.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[Right::Agent(Access::Read)],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(own(call))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/reload",
+        docs: "Reads the configuration again: services, checks and the log level take effect at once.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[Right::Agent(Access::Write)],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(reload(call))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/agent/version",
+        docs: "Shows this program's version.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(version(call))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/",
+        docs: "Redirects to the web page, or names this program.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(root(call))),
+    },
+];
+
+/// `GET /v1/agent/self`
+pub async fn own(call: Call) -> Outcome {
+    let style = call.style();
+    let identity = &call.edge.identity;
+    let body = AgentSelf {
+        config: AgentConfig {
+            datacenter: &identity.datacenter,
+            primary_datacenter: call.edge.config.primary.as_ref().unwrap_or(&identity.datacenter),
+            node_name: &identity.name,
+            node_id: identity.id,
+            revision: REVISION,
+            server: identity.server,
+            version: CONSUL_VERSION,
+            build_date: BUILD_DATE,
+        },
+        debug_config: debug_config(&call.edge),
+        coord: call.edge.node.gossip.as_ref().and_then(Gossip::coordinate).as_ref().map(Coord::from),
+        member: members::own(&call.edge).await?,
+        stats: stats(&call.edge),
+        meta: BTreeMap::from([("consul-network-segment", ""), ("consul-version", CONSUL_VERSION)]),
+    };
+    let mut body = serde_json::to_value(&body).unwrap_or_default();
+    for (name, value) in fingerprint(&call.edge) {
+        body["DebugConfig"][name] = value;
+    }
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, style)))
+}
+
+/// The further fields of `DebugConfig`, from which Nomad and other programs learn what this agent offers.
+fn fingerprint(edge: &Edge) -> [(&'static str, serde_json::Value); 6] {
+    let dns = edge.config.dns_addrs.iter().flat_map(|addr| ["tcp", "udp"].map(|way| format!("{way}://{addr}")));
+    [
+        ("ACLsEnabled", edge.access.is_on().into()),
+        ("ConnectEnabled", edge.config.mesh.enabled.into()),
+        ("DNSAddrs", dns.collect()),
+        ("EnableDebug", edge.config.enable_debug.into()),
+        ("GRPCPort", (-1).into()),
+        ("GRPCTLSPort", (-1).into()),
+    ]
+}
+
+/// Metrics for people, in sections. They have Consul's names where Consul has them.
+fn stats(edge: &Edge) -> Stats {
+    let mut stats = match &edge.backend {
+        Backend::Server(store) => store.unchecked().stats(),
+        Backend::Client(carrier) => BTreeMap::from([
+            ("build", BTreeMap::from([("version", edge.identity.version.to_string())])),
+            ("consul", BTreeMap::from([("known_servers", carrier.servers().to_string()), ("server", "false".into())])),
+        ]),
+    };
+    let agent = edge.node.agent.look(|local| {
+        let of_kind = |kind: &str| local.checks().filter(|own| own.check.kind == kind).count();
+        [
+            ("check_monitors", of_kind("script")),
+            ("check_ttls", of_kind("ttl")),
+            ("checks", local.checks().count()),
+            ("services", local.services().count()),
+        ]
+    });
+    if let Some((wan, consul)) = edge.node.wan.as_ref().zip(stats.get_mut("consul")) {
+        consul.insert("known_datacenters", (wan.datacenters().len() + 1).to_string());
+    }
+    stats.insert("agent", agent.into_iter().map(|(name, count)| (name, count.to_string())).collect());
+    let runtime = [("arch", std::env::consts::ARCH), ("os", std::env::consts::OS)];
+    stats.insert("runtime", runtime.into_iter().map(|(name, text)| (name, text.to_string())).collect());
+    if let Some(gossip) = &edge.node.gossip {
+        let members = gossip.members();
+        let count = |life: Life| members.iter().filter(|member| member.life == life).count().to_string();
+        let figures = [
+            ("members", members.len().to_string()),
+            ("failed", count(Life::Failed)),
+            ("left", count(Life::Left)),
+            ("event_time", gossip.events().next_time().to_string()),
+        ];
+        stats.insert("serf_lan", figures.into());
+    }
+    stats
+}
+
+type Stats = BTreeMap<&'static str, BTreeMap<&'static str, String>>;
+
+fn debug_config(edge: &Edge) -> DebugConfig {
+    let (config, nowhere) = (&edge.config, SocketAddr::new(edge.identity.advertise, 0));
+    DebugConfig {
+        dev_mode: config.pretty,
+        kv_max_value_size: config.max_value,
+        txn_max_req_len: config.max_body,
+        http_max_conns_per_client: config.connections_per_client,
+        acl_default_policy: edge.default_acl_policy(),
+        serf_advertise_addr_lan: format!("tcp://{}", edge.node.gossip.as_ref().map_or(nowhere, Gossip::address)),
+        dns_domain: format!("{}.", edge.domain.load()),
+        dns_port: config.dns_port.map_or(-1, i32::from),
+    }
+}
+
+/// `PUT /v1/agent/reload`
+pub async fn reload(call: Call) -> Outcome {
+    let (answer, done) = oneshot::channel();
+    let asked = call.edge.node.asks.send(Ask::Reload(answer)).await.is_ok();
+    match done.await {
+        Ok(done) if asked => done.map(|()| reply::empty(StatusCode::OK, HeaderMap::new())).map_err(Failure::from),
+        _ => Err(Failure::internal("This agent has no configuration to reload")),
+    }
+}
+
+/// `GET /v1/agent/version`
+pub async fn version(call: Call) -> Outcome {
+    let style = call.style();
+    let human_version = call.edge.identity.version;
+    let body = Version { sha: REVISION, build_date: BUILD_DATE, human_version, fips: "" };
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, style)))
+}
+
+/// `GET /`
+pub async fn root(call: Call) -> Outcome {
+    Ok(match &call.edge.config.ui {
+        Some(ui) => ui::handler::to(ui.path()),
+        None => reply::text(StatusCode::OK, "quorate agent: the HTTP API is under /v1/\n"),
+    })
+}

@@ -1,0 +1,338 @@
+//! `/v1/catalog`: reads and registers nodes and services.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use axum::body::Body;
+use http::{HeaderMap, Method};
+
+use crate::acl::{Access, Authorizer};
+use crate::api::catalog::{Node, NodeServiceList, NodeServices};
+use crate::api::decode::Unknown;
+use crate::api::json;
+use crate::api::register::Deregistration;
+use crate::convert::filter::{CatalogInstance, selector};
+use crate::convert::to_api;
+use crate::convert::to_state;
+use crate::http::extract::{self, Query};
+use crate::http::parameters::{CACHED, FILTER, FRESH, IN_MESH, NEAR, NODE_META, TAG, WAIT};
+use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Call, Outcome, ServerCall};
+use crate::state::catalog::{NodeRow, ServiceRow, first_id, in_mesh, watch_key};
+use crate::state::{Catalog, Command, Key, Reply, State, Subject};
+use crate::store::Scope;
+use crate::wan::Wan;
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/catalog/datacenters",
+        docs: "Lists the datacenters.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(datacenters(call))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/catalog/nodes",
+        docs: "Lists the nodes (blocking).",
+        parameters: &[FRESH, WAIT, &[NODE_META, NEAR, FILTER]],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(nodes(call))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/catalog/services",
+        docs: "Lists the services with their tags (blocking).",
+        parameters: &[FRESH, WAIT, &[CACHED, NODE_META, FILTER]],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Read)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(services(call))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/catalog/service/{*name}",
+        docs: "Lists the instances of a service with their nodes (blocking).",
+        parameters: &[FRESH, WAIT, &[CACHED, TAG, NODE_META, NEAR, FILTER]],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(service(call))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/catalog/connect/{*name}",
+        docs: "Lists the proxies of a service in a service mesh, and the instances that need no proxy (blocking).",
+        parameters: &[FRESH, WAIT, &[CACHED, TAG, NODE_META, NEAR, FILTER, IN_MESH]],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(connect(call))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/catalog/node/{*node}",
+        docs: "Shows a node with its services (blocking).",
+        parameters: &[FRESH, WAIT, &[FILTER]],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(node(call))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/catalog/node-services/{*node}",
+        docs: "Shows a node with its services as a list (blocking).",
+        parameters: &[FRESH, WAIT, &[FILTER]],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read), Right::Service(Access::Read)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(node_services(call))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/catalog/register",
+        docs: "Registers a node, a service and checks.",
+        parameters: &[],
+        body: Content::Json("A node, and a service and checks on it."),
+        needs: &[Right::Node(Access::Write), Right::Service(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(register(call, body))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/catalog/deregister",
+        docs: "Deregisters a node, a service or a check.",
+        parameters: &[],
+        body: Content::Json("A node, or what is on it."),
+        needs: &[Right::Node(Access::Write), Right::Service(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(deregister(call, body))),
+    },
+];
+
+const SERVICE: &str = "/v1/catalog/service/";
+const CONNECT: &str = "/v1/catalog/connect/";
+const NODE: &str = "/v1/catalog/node/";
+const NODE_SERVICES: &str = "/v1/catalog/node-services/";
+
+/// `GET /v1/catalog/datacenters`
+pub async fn datacenters(call: ServerCall) -> Outcome {
+    let style = call.style();
+    let others = call.edge.node.wan.iter().flat_map(Wan::datacenters).map(|datacenter| datacenter.name);
+    let names: Vec<String> = [call.edge.identity.datacenter.clone()].into_iter().chain(others).collect();
+    let body = json::to_vec(&names, style);
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), body))
+}
+
+/// `GET /v1/catalog/nodes`
+pub async fn nodes(call: ServerCall) -> Outcome {
+    let query = &call.query;
+    let (wanted, filter, near) = (Wanted::on_nodes(query), query.filter::<NodeRow>()?, call.near());
+    let nodes = move |state: &State, sight: &Authorizer| {
+        let catalog = state.catalog();
+        let nodes = catalog.nodes().filter(|row| wanted.has_meta(&row.node.meta) && sight.node(&row.node.name));
+        to_api::all(near.sorted(catalog, nodes.filter(|row| filter.wants(row)), |row| &row.node.name), to_api::node)
+    };
+    call.answer_list((Scope::Prefix(Subject::Node, "".into()), Subject::Node), nodes).await
+}
+
+/// `GET /v1/catalog/services`
+pub async fn services(call: ServerCall) -> Outcome {
+    let query = &call.query;
+    let (wanted, filter) = (Wanted::on_nodes(query), query.filter::<CatalogInstance>()?);
+    let services = move |state: &State, sight: &Authorizer| {
+        let catalog = state.catalog();
+        if wanted.meta.is_empty() && filter.wants_all() {
+            let mut services = catalog.services();
+            if !sight.is_open() {
+                services.retain(|name, _| sight.service(name));
+            }
+            return services;
+        }
+        let mut found: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        let rows = catalog.all_services().filter(|row| wanted.has_node(catalog, &row.node_name));
+        for row in rows.filter(selector(&filter, catalog)).filter(|row| sight.service(&row.service.name)) {
+            let tags = found.entry(row.service.name.clone()).or_default();
+            tags.extend(row.service.tags.iter().cloned());
+        }
+        for tags in found.values_mut() {
+            tags.sort();
+            tags.dedup();
+        }
+        found
+    };
+    // Checks do not change the list, so they end no wait. They do raise its index.
+    call.answer_list((Scope::Prefix(Subject::NodeServices, "".into()), Subject::Service), services).await
+}
+
+/// `GET /v1/catalog/service/:name`
+pub async fn service(call: ServerCall) -> Outcome {
+    listed(&call, listing(&call, SERVICE)?).await
+}
+
+/// `GET /v1/catalog/connect/:name`
+pub async fn connect(call: ServerCall) -> Outcome {
+    listed(&call, listing(&call, CONNECT)?).await
+}
+
+async fn listed(call: &ServerCall, name: String) -> Outcome {
+    let query = &call.query;
+    let (scope, wanted, near) = (of_service(&name), Wanted::tagged(query), call.near());
+    let filter = query.filter::<CatalogInstance>()?;
+    let instances = move |state: &State, sight: &Authorizer| {
+        let catalog = state.catalog();
+        let rows = catalog.instances(&name).filter(|row| wanted.has(catalog, row) && sight.instance(row));
+        let rows = near.sorted(catalog, rows.filter(selector(&filter, catalog)), |row| &row.node_name);
+        Vec::from_iter(rows.filter_map(|row| to_api::catalog_service(catalog, row)))
+    };
+    call.answer_list((scope, Subject::Service), instances).await
+}
+
+/// The name under which the catalog lists the instances that the client asks for.
+///
+/// # Errors
+/// If the service has no name.
+pub fn listing(call: &Call, route: &str) -> Result<String, Failure> {
+    match extract::rest(&call.head.uri, route)? {
+        name if name.is_empty() => Err(Failure::bad_request("Missing service name")),
+        name if route.ends_with("/connect/") => Ok(in_mesh(&name)),
+        name => Ok(name),
+    }
+}
+
+/// `GET /v1/catalog/node/:node`
+pub async fn node(call: ServerCall) -> Outcome {
+    let name = node_named(&call, NODE)?;
+    let filter = call.query.filter()?;
+    let found = |state: &State, sight: &Authorizer| {
+        let node = state.catalog().node_called(&name).filter(|row| sight.node(&row.node.name))?;
+        let node = to_api::node(node);
+        let services = services_on(state, sight, &node.node);
+        let services = filter.of(to_api::all(services, to_api::service));
+        Some(NodeServices { node, services: services.into_iter().map(|row| (row.id.clone(), row)).collect() })
+    };
+    call.answer_subject(on_node(&name), |state, sight| Some(found(state, sight))).await
+}
+
+/// `GET /v1/catalog/node-services/:node`
+pub async fn node_services(call: ServerCall) -> Outcome {
+    let name = node_named(&call, NODE_SERVICES)?;
+    call.store.warn_if_read_is_exempt(&call.caller, &name);
+    let filter = call.query.filter()?;
+    let found = |state: &State, sight: &Authorizer| {
+        let node = state.catalog().node_called(&name).filter(|row| sight.node(&row.node.name));
+        let node = node.map(|row| to_api::node(row));
+        let services = |node: &Node| filter.of(to_api::all(services_on(state, sight, &node.node), to_api::service));
+        Some(NodeServiceList { services: node.as_ref().map(services), node })
+    };
+    call.answer_subject(on_node(&name), found).await
+}
+
+/// The services on a node, as far as the client may see them.
+fn services_on<'a>(state: &'a State, sight: &'a Authorizer, node: &str) -> impl Iterator<Item = &'a Arc<ServiceRow>> {
+    state.catalog().services_on(node).filter(|row| sight.service(&row.service.name))
+}
+
+fn node_named(call: &Call, route: &str) -> Result<String, Failure> {
+    let name = extract::rest(&call.head.uri, route)?;
+    if name.is_empty() { Err(Failure::bad_request("Missing node name")) } else { Ok(name) }
+}
+
+/// What a blocking query for a node and its services waits for.
+fn on_node(name: &str) -> Scope {
+    match first_id(name) {
+        // Another node can get this id, so the query waits for all nodes.
+        Some(_) => Scope::Prefix(Subject::NodeServices, "".into()),
+        None => Scope::Key(Subject::NodeServices, Key::from(&*name.to_ascii_lowercase())),
+    }
+}
+
+/// What a blocking query for a service waits for.
+pub fn of_service(name: &str) -> Scope {
+    Scope::Prefix(Subject::Service, watch_key(name, "", ""))
+}
+
+/// `PUT /v1/catalog/register`
+pub async fn register(call: ServerCall, body: Body) -> Outcome {
+    let body = read(&call, body).await?;
+    let registration = body::json(&call, &body, Unknown::Refused)?;
+    let datacenter = &call.edge.identity.datacenter;
+    // Consul answers 500 to an invalid registration.
+    let registration = to_state::registration(registration, datacenter).map_err(Failure::internal)?;
+    write(&call, Command::Register(registration.into())).await
+}
+
+/// `PUT /v1/catalog/deregister`
+pub async fn deregister(call: ServerCall, body: Body) -> Outcome {
+    let body = read(&call, body).await?;
+    let Deregistration { node, service_id, check_id, .. } = body::json(&call, &body, Unknown::Refused)?;
+    if node.is_empty() {
+        return Err(Failure::internal("Must provide node"));
+    }
+    let filled = |text: String| Some(text).filter(|text| !text.is_empty());
+    let service = filled(service_id);
+    // If both are given, only the service is deregistered, as in Consul.
+    let check = filled(check_id).filter(|_| service.is_none());
+    write(&call, Command::Deregister { node, service, check }).await
+}
+
+async fn read(call: &Call, body: Body) -> Result<bytes::Bytes, Failure> {
+    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    call.read_body(body, &limit).await
+}
+
+async fn write(call: &ServerCall, command: Command) -> Outcome {
+    let request = call.request_id()?;
+    match call.store.write_catalog(&call.caller, request, command).await? {
+        // Consul answers 500 to an invalid registration.
+        Reply::Refused(text) => Err(Failure::internal(text)),
+        reply => super::kv::done(reply),
+    }
+}
+
+/// Selects instances by tags, and by the metadata of their nodes. Each given tag and pair must be there.
+pub struct Wanted {
+    tags: Vec<String>,
+    meta: Vec<(String, String)>,
+}
+
+impl Wanted {
+    /// Reads `node-meta`, which can be repeated.
+    pub fn on_nodes(query: &Query) -> Self {
+        let pair = |text: String| match text.split_once(':') {
+            Some((key, value)) => (key.to_string(), value.to_string()),
+            None => (text, String::new()),
+        };
+        Wanted { tags: Vec::new(), meta: query.texts("node-meta").map(pair).collect() }
+    }
+
+    /// Reads `node-meta` and `tag`, which can be repeated.
+    pub fn tagged(query: &Query) -> Self {
+        let tags = query.texts("tag").map(|tag| tag.to_lowercase()).collect();
+        Wanted { tags, ..Wanted::on_nodes(query) }
+    }
+
+    /// Whether an instance is selected.
+    pub fn has(&self, catalog: &Catalog, row: &ServiceRow) -> bool {
+        let tagged = |tag: &String| row.service.tags.iter().any(|own| own.to_lowercase() == *tag);
+        self.tags.iter().all(tagged) && self.has_node(catalog, &row.node_name)
+    }
+
+    /// Whether a node is selected.
+    pub fn has_node(&self, catalog: &Catalog, name: &str) -> bool {
+        self.meta.is_empty() || catalog.node(name).is_some_and(|row| self.has_meta(&row.node.meta))
+    }
+
+    /// Whether a node with this metadata is selected.
+    pub fn has_meta(&self, meta: &BTreeMap<String, String>) -> bool {
+        self.meta.iter().all(|(key, value)| meta.get(key) == Some(value))
+    }
+}

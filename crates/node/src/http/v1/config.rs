@@ -1,0 +1,129 @@
+//! `/v1/config`: the config entries of the service mesh.
+
+use axum::body::Body;
+use http::{HeaderMap, Method, StatusCode};
+use serde_json::Value;
+
+use super::local::read;
+use crate::acl::{self, Access, Authorizer, Resource};
+use crate::api::config_entry::{ConfigEntry, Invalid, check_kind};
+use crate::http::middleware::datacenter::InSecondary;
+use crate::http::parameters::{FRESH, Parameter, WAIT, number};
+use crate::http::routes::{By, Content, Handler, Owner, Right, Route, boxed};
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Outcome, ServerCall, extract};
+use crate::state::config::{self, ConfigChange};
+use crate::state::replica::Dataset;
+use crate::state::{Command, Reply, State, Subject};
+use crate::store::Scope;
+
+const CAS: Parameter = number("cas", "Only if this is the entry's ModifyIndex; 0 only if it does not exist.");
+const ENTRY: &str = "/v1/config/";
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::PUT,
+        path: "/v1/config",
+        docs: "Creates or replaces a config entry.",
+        parameters: &[&[CAS]],
+        body: Content::Json("The entry, with its `Kind` and `Name`."),
+        needs: &[Right::Service(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(set(call, body))),
+    }
+    .in_primary(owner),
+    Route {
+        method: Method::GET,
+        path: "/v1/config/{*entry}",
+        docs: "Lists the config entries of `KIND`, or shows the entry `KIND/NAME` (blocking).",
+        parameters: &[FRESH, WAIT],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Read)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(get(call))),
+    },
+    Route {
+        method: Method::DELETE,
+        path: "/v1/config/{*entry}",
+        docs: "Deletes the config entry `KIND/NAME`.",
+        parameters: &[&[CAS]],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(delete(call))),
+    }
+    .in_primary(owner),
+];
+
+/// Config entries belong to the primary datacenter. One that had entries before it became a secondary one keeps them
+/// until replication begins.
+pub(in crate::http) fn owner(request: &InSecondary<'_>) -> Result<Owner, Failure> {
+    let is_copy = |state: &State| state.replicas().get(&Dataset::Config).is_some() || !state.has_own(&Dataset::Config);
+    Ok(if request.store.here(is_copy) { Owner::Primary { awaits_copy: false } } else { Owner::Here })
+}
+
+/// The statuses are Consul's.
+impl From<Invalid> for Failure {
+    fn from(invalid: Invalid) -> Self {
+        match invalid {
+            Invalid::Malformed(why) => Failure::bad_request(format!("Request decoding failed: {why}")),
+            Invalid::Rejected(why) => Failure::internal(why),
+            Invalid::Unsupported(_) => Failure::new(StatusCode::NOT_IMPLEMENTED, invalid.to_string()),
+        }
+    }
+}
+
+/// The kind in the path, and the name, which can be empty.
+fn target(call: &ServerCall) -> Result<(String, String), Failure> {
+    let rest = extract::rest(&call.head.uri, ENTRY)?;
+    let (kind, name) = rest.split_once('/').unwrap_or((&rest, ""));
+    check_kind(kind)?;
+    Ok((kind.into(), name.into()))
+}
+
+/// `GET /v1/config/:kind` and `GET /v1/config/:kind/:name`
+async fn get(call: ServerCall) -> Outcome {
+    let (kind, name) = target(&call)?;
+    if name.is_empty() {
+        let all = |state: &State, authorizer: &Authorizer| {
+            let seen = state.config().of_kind(&kind).filter(|own| authorizer.config_entry(&kind, &own.entry.name));
+            Some(Vec::from_iter(seen.map(|own| own.entry.shown(own.indexes))))
+        };
+        return call.answer_subject(Scope::Prefix(Subject::Config, config::key(&kind, "")), all).await;
+    }
+    let one = |state: &State, authorizer: &Authorizer| {
+        match acl::guarding(&kind) {
+            Resource::Mesh => {}
+            resource => authorizer.demand(resource, &name, Access::Read)?,
+        }
+        Ok(state.config().get(&kind, &name).map(|own| own.entry.shown(own.indexes)))
+    };
+    let missing = || Failure::new(StatusCode::NOT_FOUND, format!("Config entry not found for {kind:?} / {name:?}"));
+    call.answer_checked(Scope::Key(Subject::Config, config::key(&kind, &name)), one, missing).await
+}
+
+/// `PUT /v1/config`
+async fn set(call: ServerCall, body: Body) -> Outcome {
+    let entry = ConfigEntry::read(read::<Value>(&call, body).await?)?;
+    entry.validate()?;
+    write(&call, ConfigChange::Set { entry: (&entry).into(), cas: call.query.index("cas")? }).await.map(reply::done)
+}
+
+/// `DELETE /v1/config/:kind/:name`
+async fn delete(call: ServerCall) -> Outcome {
+    let ((kind, name), cas) = (target(&call)?, call.query.index("cas")?);
+    if name.is_empty() {
+        return Err(Failure::bad_request("Must provide both a kind and name to delete"));
+    }
+    let done = write(&call, ConfigChange::Delete { kind, name, cas }).await?;
+    Ok(if cas.is_some() { reply::done(done) } else { reply::json(&call.head.headers, HeaderMap::new(), b"{}".into()) })
+}
+
+pub async fn write(call: &ServerCall, change: ConfigChange) -> Result<bool, Failure> {
+    match call.write(Command::Config(change.into())).await? {
+        Reply::Done(done) => Ok(done),
+        // Consul answers 500 to an entry that does not fit the others.
+        Reply::Refused(why) => Err(Failure::internal(why)),
+        other => super::kv::done(other).map(|_| true),
+    }
+}

@@ -1,0 +1,169 @@
+//! `/v1/coordinate`: the positions of nodes in the network.
+
+use std::collections::BTreeMap;
+
+use axum::body::Body;
+use http::{HeaderMap, Method, StatusCode};
+
+use crate::acl::{Access, Authorizer, Resource};
+use crate::api::coordinate::{Datacenter, Place, Update};
+use crate::api::decode::Unknown;
+use crate::api::json;
+use crate::coordinate::Coordinate;
+use crate::gossip::{Gossip, Life};
+use crate::http::parameters::{FRESH, SEGMENT, WAIT};
+use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Call, Outcome, ServerCall, extract};
+use crate::state::{Key, State, Subject};
+use crate::store::{Found, Scope};
+use crate::wan::Wan;
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/coordinate/datacenters",
+        docs: "Lists where the servers of each datacenter are in the network.",
+        parameters: &[FRESH],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(datacenters(call))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/coordinate/nodes",
+        docs: "Lists where the nodes are in the network (blocking).",
+        parameters: &[FRESH, WAIT, &[SEGMENT]],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(nodes(call))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/coordinate/node/{*node}",
+        docs: "Shows where a node is in the network (blocking).",
+        parameters: &[FRESH, WAIT, &[SEGMENT]],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(node(call))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/coordinate/update",
+        docs: "Notes within some seconds where a node is in the network.",
+        parameters: &[],
+        body: Content::Json("A `Node` and its `Coord`."),
+        needs: &[Right::Node(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(update(call, body))),
+    },
+];
+
+const NODE: &str = "/v1/coordinate/node/";
+
+/// All servers are instances of this service.
+const SERVERS: &str = "consul";
+
+/// `GET /v1/coordinate/datacenters`
+pub async fn datacenters(call: ServerCall) -> Outcome {
+    check_on(&call)?;
+    let pool = call.edge.node.wan.as_ref().and_then(Wan::pool).filter(Gossip::has_datacenters);
+    let look = |state: &State, sight: &Authorizer| {
+        if let Some(pool) = &pool {
+            return Ok(of_wan(pool, sight));
+        }
+        // There is only one datacenter, so distances within it are right.
+        let catalog = state.catalog();
+        let place = |node: &str| {
+            let at = catalog.place(node).map_or_else(Coordinate::default, |at| **at);
+            shown(node, &at)
+        };
+        let servers = catalog.instances(SERVERS).filter(|row| sight.node(&row.node_name));
+        let coordinates = servers.map(|row| place(&row.node_name)).collect();
+        Ok(vec![Datacenter { datacenter: call.edge.identity.datacenter.clone(), area_id: "wan".into(), coordinates }])
+    };
+    let all = call.glance(&call.query.freshness()?, look).await?.value;
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&all, call.style())))
+}
+
+/// The servers of each datacenter that have a coordinate in the WAN pool.
+fn of_wan(pool: &Gossip, sight: &Authorizer) -> Vec<Datacenter> {
+    let mut datacenters: BTreeMap<String, Vec<Place>> = BTreeMap::new();
+    for member in pool.members().iter().filter(|member| member.life != Life::Left) {
+        let name = super::members::node_name(member);
+        let place = pool.coordinate_of(member.id).or((member.life == Life::Alive).then(Coordinate::default));
+        let places = datacenters.entry(member.datacenter.clone()).or_default();
+        places.extend(place.filter(|_| sight.node(name)).map(|at| shown(name, &at)));
+    }
+    let shown = |(datacenter, coordinates)| Datacenter { datacenter, area_id: "wan".into(), coordinates };
+    datacenters.into_iter().map(shown).collect()
+}
+
+/// `GET /v1/coordinate/nodes`
+pub async fn nodes(call: ServerCall) -> Outcome {
+    check_on(&call)?;
+    let here = is_of_this_segment(&call);
+    let nodes = |state: &State, sight: &Authorizer| {
+        let all = state.catalog().places().filter(|(node, _)| here && sight.node(node));
+        Some(all.map(|(node, at)| shown(node, at)).collect::<Vec<_>>())
+    };
+    call.answer_subject(Scope::Prefix(Subject::Place, "".into()), nodes).await
+}
+
+/// `GET /v1/coordinate/node/:node`
+pub async fn node(call: ServerCall) -> Outcome {
+    check_on(&call)?;
+    let name = extract::rest(&call.head.uri, NODE)?;
+    let here = is_of_this_segment(&call);
+    let look = |state: &State, sight: &Authorizer| {
+        sight.demand(Resource::Node, &name, Access::Read)?;
+        let catalog = state.catalog();
+        let at = catalog
+            .node(&name)
+            .filter(|row| here && sight.node(&row.node.name))
+            .and_then(|row| Some((&row.node.name, catalog.place(&name)?)));
+        Ok(Found { value: at.map(|(node, at)| [shown(node, at)]), index: state.index_of(Subject::Place) })
+    };
+    let scope = Scope::Key(Subject::Place, Key::from(&*name.to_ascii_lowercase()));
+    let answer = call.read(&call.query.read_options()?, scope, look).await?;
+    let unknown = || Failure::new(StatusCode::NOT_FOUND, format!("The node {name:?} has no coordinate"));
+    let found = answer.value.as_ref().ok_or_else(unknown)?;
+    Ok(reply::json(&call.head.headers, reply::indexed(&answer), json::to_vec(found, call.style())))
+}
+
+/// `PUT /v1/coordinate/update`
+pub async fn update(call: ServerCall, body: Body) -> Outcome {
+    check_on(&call)?;
+    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let body = call.read_body(body, &limit).await?;
+    let Update { node, segment, coord, .. } = body::json(&call, &body, Unknown::Refused)?;
+    if node.is_empty() {
+        return Err(Failure::bad_request("Node is missing"));
+    }
+    if !segment.is_empty() {
+        return Err(Failure::bad_request("Segment must be empty: there are no network segments"));
+    }
+    // Consul answers 500 here.
+    let at = Coordinate::try_from(coord).map_err(|why| Failure::internal(format!("Invalid coordinate: {why}")))?;
+    call.store.update_coordinate(&call.caller, node, at).await?;
+    Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
+}
+
+fn shown(node: &str, at: &Coordinate) -> Place {
+    Place { node: node.into(), segment: String::new(), coord: at.into() }
+}
+
+/// There are no network segments, so a named segment has no nodes.
+fn is_of_this_segment(call: &Call) -> bool {
+    call.query.text("segment").is_none_or(|segment| segment.is_empty())
+}
+
+fn check_on(call: &Call) -> Result<(), Failure> {
+    let off =
+        || Failure::new(StatusCode::UNAUTHORIZED, "Coordinates are turned off on this server (disable_coordinates)");
+    if call.edge.config.coordinates { Ok(()) } else { Err(off()) }
+}

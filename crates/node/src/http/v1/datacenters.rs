@@ -1,0 +1,146 @@
+//! The links to other datacenters, and the replicas of their data: as an endpoint, in Consul's form, and as metrics.
+
+use std::time::Duration;
+
+use http::{HeaderMap, Method};
+
+use crate::api::datacenter::{Federation, Link, Replica};
+use crate::api::metrics::Labels;
+use crate::api::{acl, json};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
+use crate::http::server::reply;
+use crate::http::{Edge, Outcome, ServerCall};
+use crate::replication::{ReplicaStatus, Replication};
+use crate::state::replica::Dataset;
+use crate::telemetry::log::timestamp;
+use crate::telemetry::metrics::Metric;
+use crate::telemetry::metrics::Value::{self, Gauge, Seconds};
+use crate::wan::{LinkStatus, Wan};
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/operator/datacenters",
+        docs: "Shows the links to other datacenters, and how old the copies of their data can be.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[Right::Operator(Access::Read)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(federation(call))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/acl/replication",
+        docs: "Shows how tokens, policies and roles are replicated from the primary datacenter.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(acl_replication(call))),
+    },
+];
+
+/// How Go writes that there is no time.
+pub(super) const NEVER: &str = "0001-01-01T00:00:00Z";
+
+fn links(edge: &Edge) -> Vec<LinkStatus> {
+    edge.node.wan.as_ref().map(Wan::status).unwrap_or_default()
+}
+
+fn replicas(edge: &Edge) -> Vec<ReplicaStatus> {
+    edge.node.replication.as_ref().map(Replication::status).unwrap_or_default()
+}
+
+/// The kind of a replica, and its prefix.
+fn describe(replica: &ReplicaStatus) -> (String, String) {
+    match &replica.dataset {
+        Dataset::Acl => (if replica.source.hashed { "policies" } else { "tokens" }.into(), String::new()),
+        Dataset::Config => ("config".into(), String::new()),
+        Dataset::Prefix(prefix) => ("keys".into(), String::from_utf8_lossy(prefix.as_bytes()).into_owned()),
+    }
+}
+
+/// `GET /v1/operator/datacenters`
+async fn federation(call: ServerCall) -> Outcome {
+    let mut shown = Federation::default();
+    (shown.datacenter, shown.server) = (call.edge.identity.datacenter.clone(), call.edge.identity.name.clone());
+    for LinkStatus { datacenter, servers, alive, reachable, round_trip, queued } in links(&call.edge) {
+        let mut link = Link::default();
+        (link.datacenter, link.servers, link.alive_servers) = (datacenter, servers as u64, alive as u64);
+        (link.reachable, link.queued_requests) = (reachable, queued);
+        link.round_trip_seconds = round_trip.as_ref().map(Duration::as_secs_f64);
+        shown.links.push(link);
+    }
+    for status in replicas(&call.edge) {
+        let mut replica = Replica::default();
+        (replica.kind, replica.prefix) = describe(&status);
+        (replica.index, replica.lag_seconds) = (status.index, status.lag.as_ref().map(Duration::as_secs_f64));
+        replica.read_only = status.running;
+        replica.source_datacenter = status.source.datacenter;
+        replica.error =
+            status.health.last_error.filter(|_| status.health.failing).map(|(_, text)| text).unwrap_or_default();
+        shown.replicas.push(replica);
+    }
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&shown, call.style())))
+}
+
+/// `GET /v1/acl/replication`
+async fn acl_replication(call: ServerCall) -> Outcome {
+    let mut shown = acl::Replication { last_success: NEVER.into(), last_error: NEVER.into(), ..Default::default() };
+    if let Some(status) = replicas(&call.edge).into_iter().find(|status| status.dataset == Dataset::Acl) {
+        let (last_error, last_error_message) = status.health.last_error.clone().unzip();
+        shown = acl::Replication {
+            enabled: true,
+            running: status.running,
+            replication_type: describe(&status).0,
+            replicated_index: status.index,
+            replicated_role_index: status.index,
+            replicated_token_index: if status.source.hashed { 0 } else { status.index },
+            source_datacenter: status.source.datacenter,
+            last_success: status.health.last_success.map_or(shown.last_success, timestamp),
+            last_error: last_error.map_or(shown.last_error, timestamp),
+            last_error_message: last_error_message.unwrap_or_default(),
+        };
+    }
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&shown, call.style())))
+}
+
+pub(super) fn metrics(edge: &Edge) -> Vec<Metric> {
+    let links = links(edge);
+    let of_links = |name, help, value: fn(&LinkStatus) -> Option<Value>| {
+        let sample = |link: &LinkStatus| Some((Labels::from([("datacenter", link.datacenter.clone())]), value(link)?));
+        Metric { name, help, samples: links.iter().filter_map(sample).collect() }
+    };
+    let replicas = replicas(edge);
+    let of_replicas = |name, help, value: fn(&ReplicaStatus) -> Option<Value>| {
+        let sample = |replica: &ReplicaStatus| {
+            let ((kind, prefix), source) = (describe(replica), replica.source.datacenter.clone());
+            Some((Labels::from([("kind", kind), ("prefix", prefix), ("source", source)]), value(replica)?))
+        };
+        Metric { name, help, samples: replicas.iter().filter_map(sample).collect() }
+    };
+    vec![
+        of_links("quorate_wan_reachable", "1 if a server of the other datacenter answers, else 0.", |link| {
+            Some(Gauge(link.reachable.into()))
+        }),
+        of_links("quorate_wan_alive_servers", "Servers of the other datacenter that have not failed.", |link| {
+            Some(Gauge(link.alive as u64))
+        }),
+        of_links("quorate_wan_round_trip_seconds", "The round trip to the other datacenter.", |link| {
+            link.round_trip.map(Seconds)
+        }),
+        of_links("quorate_wan_queued_requests", "Requests that wait for the other datacenter.", |link| {
+            Some(Gauge(link.queued))
+        }),
+        of_replicas(
+            "quorate_replication_up",
+            "1 if the source has confirmed this server's copy lately, else 0.",
+            |replica| Some(Gauge((replica.lag.is_some() && !replica.health.failing).into())),
+        ),
+        of_replicas(
+            "quorate_replication_lag_seconds",
+            "The copy has all changes that are older than this.",
+            |replica| replica.lag.map(Seconds),
+        ),
+    ]
+}

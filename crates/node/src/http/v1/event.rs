@@ -1,0 +1,126 @@
+//! `/v1/event`: sends short messages to all agents, and lists those that this agent has received.
+
+use axum::body::Body;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::{HeaderMap, Method};
+
+use crate::acl::{Access, Resource};
+use crate::agent::pattern;
+use crate::api::event::UserEvent;
+use crate::api::exec::EVENT;
+use crate::api::json;
+use crate::gossip::Event;
+use crate::http::parameters::{FRESH, WAIT, text};
+use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::server::body::Limit;
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Call, Outcome, extract};
+use crate::limits;
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::PUT,
+        path: "/v1/event/fire/{*name}",
+        docs: "Sends a short message to all agents, or to some.",
+        parameters: &[&[
+            text("node", "Only nodes whose names match this regular expression."),
+            text("service", "Only nodes with a service whose name matches this regular expression."),
+            text("tag", "With `service`: only if it has a tag that matches this regular expression."),
+        ]],
+        body: Content::Bytes("What it says."),
+        needs: &[Right::Event(Access::Write)],
+        by: By::Node,
+        handler: Handler::Node(|call, body| boxed(fire(call, body))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/event/list",
+        docs: "Lists the messages that this agent has received (blocking).",
+        parameters: &[FRESH, WAIT, &[text("name", "Only messages with this name.")]],
+        body: Content::Nothing,
+        needs: &[Right::Event(Access::Read)],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(list(call))),
+    },
+];
+
+/// `PUT /v1/event/fire/:name`
+pub async fn fire(call: Call, body: Body) -> Outcome {
+    let name = extract::rest(&call.head.uri, "/v1/event/fire/")?;
+    if name.is_empty() {
+        return Err(Failure::bad_request("Missing name"));
+    }
+    let known = call.edge.checks_tokens().await || call.edge.enforces_tokens().is_some();
+    call.demand(&|sight| sight.demand(Resource::Event, &name, Access::Write)).await?;
+    // No server sees an event before it spreads.
+    if !known {
+        let why = "No known servers: this agent cannot tell yet whether events need a token; repeat the request";
+        return Err(Failure::internal(why));
+    }
+    let filter = |name: &str| call.query.text(name).unwrap_or_default().into_owned();
+    let (node, service, tag) = (filter("node"), filter("service"), filter("tag"));
+    if !tag.is_empty() && service.is_empty() {
+        return Err(Failure::internal("A tag needs a service: name the service as well"));
+    }
+    for (what, text) in [("node", &node), ("service", &service), ("tag", &tag)] {
+        pattern(text).map_err(|error| Failure::internal(format!("Invalid pattern for the {what}: {error}")))?;
+    }
+    let limit = Limit::new("Payload", limits::EVENT_BYTES, "a datagram takes no more");
+    let payload = call.read_body(body, &limit).await?.to_vec();
+    let gossip = call.edge.node.gossip.as_ref();
+    let gossip = gossip.ok_or_else(|| Failure::internal("This agent does not gossip (ports.serf_lan is -1)"))?;
+    let id = call.edge.world.entropy.uuid();
+    let event = Event { id, time: gossip.events().next_time(), name, payload, node, service, tag };
+    gossip.fire(event.clone()).await?;
+    let shown = UserEvent { time: 0, ..shown(&event) };
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&shown, call.style())))
+}
+
+/// `GET /v1/event/list`
+pub async fn list(call: Call) -> Outcome {
+    let options = call.query.read_options()?;
+    let name = call.query.text("name").filter(|name| !name.is_empty());
+    let wait = options.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
+    let until = call.edge.world.clock.now() + wait;
+    let sight = call.demand(&|_| Ok(())).await?;
+    let mut events = call.edge.node.agent.events();
+    loop {
+        let heard = events.borrow_and_update().clone();
+        // Internal messages of `quorate exec` are not shown.
+        let wanted = |event: &Event| event.name != EVENT && name.as_ref().is_none_or(|name| event.name == *name);
+        let found = heard.iter().filter(|event| wanted(event) && sight.event(&event.name));
+        let found: Vec<UserEvent> = found.map(|event| shown(event)).collect();
+        // Agents receive different events, so the index comes from the newest event of this agent.
+        let index = found.last().map_or(1, |event| index_of(event.id));
+        let left = until.since(call.edge.world.clock.now());
+        if options.index != index || left.is_zero() {
+            let headers = HeaderMap::from_iter([(reply::INDEX, index.into())]);
+            return Ok(reply::json(&call.head.headers, headers, json::to_vec(&found, call.style())));
+        }
+        tokio::select! {
+            _ = call.edge.world.timeout(left, events.changed()) => {}
+            () = call.edge.stopped() => return Err(Failure::internal("This agent is shutting down")),
+        }
+    }
+}
+
+/// Go's `IDToIndex`, with which its clients find their place in the list.
+fn index_of(id: uuid::Uuid) -> u64 {
+    let (high, low) = id.as_u64_pair();
+    high ^ low
+}
+
+fn shown(event: &Event) -> UserEvent {
+    let Event { id, time, name, payload, node, service, tag } = event.clone();
+    UserEvent {
+        id,
+        name,
+        payload: (!payload.is_empty()).then(|| STANDARD.encode(payload)),
+        node_filter: node,
+        service_filter: service,
+        tag_filter: tag,
+        version: 1,
+        time,
+    }
+}

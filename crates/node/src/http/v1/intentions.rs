@@ -1,0 +1,347 @@
+//! `/v1/connect/intentions` and `/v1/agent/connect/authorize`: which services may connect to which.
+//!
+//! An intention is found by its two names. One that was created by `POST` also has an id.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use axum::body::Body;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::{HeaderMap, HeaderValue, Method, StatusCode};
+use serde_json::json;
+use sha2::{Digest, Sha256};
+
+use super::authority::ROOTS;
+use super::config::write;
+use super::local::read;
+use crate::acl::{Access, Authorizer, Resource};
+use crate::api::ca::Roots;
+use crate::api::config_entry::{ConfigEntry, SERVICE_INTENTIONS};
+use crate::api::intention::{
+    ALLOW, ANY, AuthorizeRequest, DEFAULT_HEADER, DENY, Decision, Intention, decide, service_in,
+};
+use crate::api::json;
+use crate::api::time::date;
+use crate::client::path::Path;
+use crate::http::parameters::{CACHED, FILTER, FRESH, Parameter, WAIT, text, texts};
+use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Call, Edge, Outcome, ServerCall, extract};
+use crate::state::config::{self, ConfigChange, Selector};
+use crate::state::replica::Dataset;
+use crate::state::{AclMode, State, Subject};
+use crate::store::{ReadOptions, Scope};
+use crate::tls::mesh::ServiceId;
+
+const ALL: &str = "/v1/connect/intentions";
+const MATCH: &str = "/v1/connect/intentions/match";
+const EXACT: &str = "/v1/connect/intentions/exact";
+const BY_ID: &str = "/v1/connect/intentions/{id}";
+const PAIR: &[Parameter] = &[
+    text("source", "The service that connects, or `*`."),
+    text("destination", "The service that it connects to, or `*`."),
+];
+const INTENTION: Content = Content::Json("The intention, with its `Action`.");
+const READ: &[Right] = &[Right::Intention(Access::Read)];
+const WRITE: &[Right] = &[Right::Intention(Access::Write)];
+
+pub static ROUTES: &[Route] = &[
+    Route::summary(
+        ALL,
+        "Lists the intentions by precedence (blocking).",
+        &[FRESH, WAIT, &[FILTER]],
+        READ,
+        |call, _| boxed(list(call)),
+    ),
+    Route {
+        method: Method::POST,
+        path: ALL,
+        docs: "Creates an intention, and returns its id.",
+        parameters: &[],
+        body: INTENTION,
+        needs: WRITE,
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(create(call, body))),
+    }
+    .in_primary(super::config::owner),
+    Route::summary(
+        MATCH,
+        "Lists the intentions that apply to services, by precedence (blocking).",
+        &[FRESH, WAIT, &[CACHED, text("by", "`source` or `destination`."), texts("name", "A service.")]],
+        READ,
+        |call, _| boxed(matching(call)),
+    ),
+    Route::summary(
+        "/v1/connect/intentions/check",
+        "Says whether a connection is allowed.",
+        &[FRESH, PAIR, &[text("source-type", "Must be `consul`.")]],
+        &[Right::Service(Access::Read)],
+        |call, _| boxed(check(call)),
+    ),
+    Route::summary(EXACT, "Shows the intention with these names.", &[FRESH, PAIR], READ, |call, _| boxed(get(call))),
+    Route {
+        method: Method::PUT,
+        path: EXACT,
+        docs: "Creates or replaces the intention with these names.",
+        parameters: &[PAIR],
+        body: INTENTION,
+        needs: WRITE,
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(set(call, body))),
+    }
+    .in_primary(super::config::owner),
+    Route {
+        method: Method::DELETE,
+        path: EXACT,
+        docs: "Deletes the intention with these names.",
+        parameters: &[PAIR],
+        body: Content::Nothing,
+        needs: WRITE,
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(delete(call))),
+    }
+    .in_primary(super::config::owner),
+    Route::summary(BY_ID, "Shows the intention with this id.", &[FRESH], READ, |call, _| boxed(get(call))),
+    Route {
+        method: Method::PUT,
+        path: BY_ID,
+        docs: "Replaces the intention with this id.",
+        parameters: &[],
+        body: INTENTION,
+        needs: WRITE,
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(update(call, body))),
+    }
+    .in_primary(super::config::owner),
+    Route {
+        method: Method::DELETE,
+        path: BY_ID,
+        docs: "Deletes the intention with this id.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: WRITE,
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(delete_by_id(call))),
+    }
+    .in_primary(super::config::owner),
+    Route {
+        method: Method::POST,
+        path: "/v1/agent/connect/authorize",
+        docs: "Says whether the holder of a certificate that the caller has verified may connect to a service.",
+        parameters: &[],
+        body: Content::Json("`Target` and `ClientCertURI`."),
+        needs: &[Right::Service(Access::Write)],
+        by: By::Node,
+        handler: Handler::Node(|call, body| boxed(authorize(call, body))),
+    },
+];
+
+fn scope() -> Scope {
+    Scope::Prefix(Subject::Config, config::key(SERVICE_INTENTIONS, ""))
+}
+
+fn answer(call: &Call, body: &impl serde::Serialize) -> Outcome {
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(body, call.style())))
+}
+
+fn missing() -> Failure {
+    Failure::new(StatusCode::NOT_FOUND, "Intention not found")
+}
+
+fn service(call: &Call, parameter: &str) -> Result<String, Failure> {
+    let text = call.query.text(parameter).unwrap_or_default();
+    service_in(&text).map(str::to_owned).map_err(|why| Failure::bad_request(format!("Invalid {parameter}: {why}")))
+}
+
+fn pair(call: &Call) -> Result<(String, String), Failure> {
+    call.require_mesh()?;
+    Ok((service(call, "source")?, service(call, "destination")?))
+}
+
+/// Nothing is allowed by default while the first intentions are still to come: from the primary datacenter, or from
+/// the configuration.
+fn allows_by_default(edge: &Edge, state: &State) -> bool {
+    let mesh = &edge.config.mesh;
+    // A restored backup brings back a copy that was complete.
+    let was_complete = || state.has_own(&Dataset::Config) || state.replicas().lineage(&Dataset::Config).is_some();
+    let is_complete = match state.replicas().get(&Dataset::Config) {
+        Some(copy) => copy.cursor.position.is_some() || was_complete(),
+        None if edge.config.primary.is_some() => was_complete(),
+        None => {
+            state.index_of(Subject::Config) > 1 || mesh.bootstrap.iter().all(|entry| entry.kind != SERVICE_INTENTIONS)
+        }
+    };
+    is_complete
+        && mesh.allows_by_default.unwrap_or(edge.default_acl_policy() == ALLOW && state.acl_mode() < AclMode::Deny)
+}
+
+fn shown(intention: &Intention) -> Intention {
+    let mut shown = intention.clone();
+    if !shown.id.is_empty() {
+        shown.hash = STANDARD.encode(Sha256::digest(json::to_vec(intention, json::Style::Compact)));
+    }
+    shown
+}
+
+fn sorted<'a>(intentions: impl Iterator<Item = &'a Intention>) -> Vec<Intention> {
+    let mut all = Vec::from_iter(intentions.map(shown));
+    all.sort_by(Intention::order);
+    all
+}
+
+/// `GET /v1/connect/intentions`
+async fn list(call: ServerCall) -> Outcome {
+    call.require_mesh()?;
+    let filter = call.query.filter::<Intention>()?;
+    let all = |state: &State, authorizer: &Authorizer| {
+        Some(sorted(state.config().intentions().filter(|own| filter.wants(own) && authorizer.intention(own))))
+    };
+    call.answer_subject(scope(), all).await
+}
+
+/// `GET /v1/connect/intentions/match`
+async fn matching(call: ServerCall) -> Outcome {
+    call.require_mesh()?;
+    let (by, names) = (call.query.text("by").unwrap_or_default(), Vec::from_iter(call.query.texts("name")));
+    if !["source", "destination"].contains(&&*by) || names.is_empty() || names.len() > crate::limits::MAX_PAIRS {
+        return Err(Failure::bad_request("Give by=source or by=destination, and one name or a few"));
+    }
+    let allows = AtomicBool::new(false);
+    let found = |state: &State, authorizer: &Authorizer| {
+        allows.store(allows_by_default(&call.edge, state), Ordering::Relaxed);
+        let of = |text: &String| {
+            let (name, config) = (service_in(text).map_err(Failure::bad_request)?, state.config());
+            authorizer.demand(Resource::Intention, name, Access::Read)?;
+            let from = || sorted(config.intentions().filter(|own| [name, ANY].contains(&&*own.source_name)));
+            Ok((text.clone(), if by == "source" { from() } else { sorted(config.intentions_to(name)) }))
+        };
+        names.iter().map(of).collect::<Result<BTreeMap<_, _>, Failure>>().map(Some)
+    };
+    let mut response = call.answer_checked(scope(), found, missing).await?;
+    let default = if allows.into_inner() { ALLOW } else { DENY };
+    response.headers_mut().insert(DEFAULT_HEADER, HeaderValue::from_static(default));
+    Ok(response)
+}
+
+/// `GET /v1/connect/intentions/check`
+async fn check(call: ServerCall) -> Outcome {
+    let (source, destination) = pair(&call)?;
+    if call.query.text("source-type").is_some_and(|kind| !["", "consul"].contains(&&*kind)) {
+        return Err(Failure::bad_request("Invalid source-type: the only one is consul"));
+    }
+    let allowed = |state: &State, authorizer: &Authorizer| {
+        authorizer.demand(Resource::Service, &destination, Access::Read)?;
+        Ok(decide(&sorted(state.config().intentions_to(&destination)), &source, allows_by_default(&call.edge, state))
+            .authorized)
+    };
+    answer(&call, &json!({"Allowed": call.glance(&call.query.freshness()?, allowed).await?.value == Some(true)}))
+}
+
+/// The intention that the path or the parameters name.
+async fn find(call: &ServerCall, options: &ReadOptions) -> Result<Intention, Failure> {
+    call.require_mesh()?;
+    let names = (call.route.path == EXACT).then(|| pair(call)).transpose()?;
+    let id = extract::rest(&call.head.uri, "/v1/connect/intentions/")?;
+    let find = |state: &State, authorizer: &Authorizer| {
+        let is_named = |own: &&Intention| match &names {
+            Some((source, destination)) => (source, destination) == (&own.source_name, &own.destination_name),
+            None => own.id == id,
+        };
+        let found = state.config().intentions().find(is_named).ok_or_else(missing)?;
+        if !authorizer.intention(found) {
+            authorizer.demand(Resource::Intention, &found.destination_name, Access::Read)?;
+        }
+        Ok(shown(found))
+    };
+    call.glance(options, find).await?.value.ok_or_else(missing)
+}
+
+/// `GET /v1/connect/intentions/exact` and `GET /v1/connect/intentions/:id`
+async fn get(call: ServerCall) -> Outcome {
+    answer(&call, &find(&call, &call.query.freshness()?).await?)
+}
+
+/// Puts an intention in the place of another, or adds it.
+async fn replace(call: &ServerCall, old: Option<Selector>, new: Intention) -> Result<(), Failure> {
+    let (destination, source) = new.into_source().map_err(Failure::bad_request)?;
+    // It takes the way of a config entry, so that both have the same rules.
+    let entry = ConfigEntry::read(json!({"Kind": SERVICE_INTENTIONS, "Name": destination, "Sources": [source]}))?;
+    let new = Some(entry.fields["Sources"][0].to_string());
+    write(call, ConfigChange::Intention { destination, old, new }).await?.then_some(()).ok_or_else(missing)
+}
+
+fn now(call: &Call) -> String {
+    date(call.edge.world.clock.wall().0 / 1000)
+}
+
+/// `POST /v1/connect/intentions`
+async fn create(call: ServerCall, body: Body) -> Outcome {
+    call.require_mesh()?;
+    let mut new: Intention = read(&call, body).await?;
+    if !new.id.is_empty() {
+        return Err(Failure::bad_request("ID must be empty when creating a new intention"));
+    }
+    // A request that is repeated at another server must get the same id (R3).
+    let drawn = call.request_id()?.map(|id| uuid::Uuid::from_u128(id.incarnation.as_u128() ^ u128::from(id.sequence)));
+    let id = drawn.unwrap_or_else(|| call.edge.world.entropy.uuid()).to_string();
+    (new.id, new.created_at, new.updated_at) = (id.clone(), now(&call), now(&call));
+    replace(&call, None, new).await?;
+    answer(&call, &json!({"ID": id}))
+}
+
+/// `PUT /v1/connect/intentions/exact`
+async fn set(call: ServerCall, body: Body) -> Outcome {
+    let (mut new, (source, destination)) = (read::<Intention>(&call, body).await?, pair(&call)?);
+    (new.source_name, new.destination_name) = (source.clone(), destination);
+    (new.id, new.created_at, new.updated_at) = Default::default();
+    replace(&call, Some(Selector::Source(source)), new).await.map(|()| reply::done(true))
+}
+
+/// `PUT /v1/connect/intentions/:id`
+async fn update(call: ServerCall, body: Body) -> Outcome {
+    let (mut new, old) = (read::<Intention>(&call, body).await?, find(&call, &ReadOptions::default()).await?);
+    if new.destination_name != old.destination_name {
+        return Err(Failure::internal("Cannot modify DestinationName: delete the intention, and create another"));
+    }
+    (new.id, new.created_at, new.updated_at) = (old.id.clone(), old.created_at, now(&call));
+    replace(&call, Some(Selector::Id(old.id.clone())), new).await?;
+    answer(&call, &json!({"ID": old.id}))
+}
+
+/// `DELETE /v1/connect/intentions/exact`
+async fn delete(call: ServerCall) -> Outcome {
+    let (source, destination) = pair(&call)?;
+    write(&call, ConfigChange::Intention { destination, old: Some(Selector::Source(source)), new: None })
+        .await
+        .map(reply::done)
+}
+
+/// `DELETE /v1/connect/intentions/:id`
+async fn delete_by_id(call: ServerCall) -> Outcome {
+    let Intention { id, destination_name: destination, .. } = find(&call, &ReadOptions::default()).await?;
+    write(&call, ConfigChange::Intention { destination, old: Some(Selector::Id(id)), new: None }).await.map(reply::done)
+}
+
+/// `POST /v1/agent/connect/authorize`. A client agent answers from its cache, also while no server does.
+async fn authorize(call: Call, body: Body) -> Outcome {
+    call.require_mesh()?;
+    let AuthorizeRequest { target, client_cert_uri, .. } = read(&call, body).await?;
+    if target.is_empty() {
+        return Err(Failure::bad_request("Target service must be specified"));
+    }
+    let client = ServiceId::parse(&client_cert_uri);
+    let client = client.ok_or_else(|| Failure::bad_request("ClientCertURI not a valid Connect identifier"))?;
+    call.demand(&|authorizer| authorizer.demand(Resource::Service, &target, Access::Write)).await?;
+    let (_, roots) = call.subrequest::<Roots>(Method::GET, &format!("{ROOTS}?cached&stale"), Vec::new()).await?;
+    if client.trust_domain != roots.trust_domain {
+        return answer(&call, &Decision { authorized: false, reason: "The client is of another trust domain".into() });
+    }
+    let path = String::from(
+        Path::new(MATCH.into()).with("by", Some("destination")).with("name", Some(&target)).with("cached", None),
+    );
+    let (headers, found) = call.subrequest::<BTreeMap<String, Vec<Intention>>>(Method::GET, &path, Vec::new()).await?;
+    let allows = headers.get(DEFAULT_HEADER).is_some_and(|default| default == ALLOW)
+        && !call.edge.config.mesh.overrides_default();
+    answer(&call, &decide(&Vec::from_iter(found.into_values().flatten()), &client.name, allows))
+}

@@ -1,0 +1,153 @@
+//! `/v1/operator/keyring`: the keys that encrypt the traffic between agents.
+
+use std::collections::BTreeMap;
+
+use axum::body::Body;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::{HeaderMap, Method, StatusCode};
+
+use crate::api::decode::Unknown;
+use crate::api::json;
+use crate::api::operator::{Key, Keyring};
+use crate::error::Error;
+use crate::gossip::{Gossip, KeyStep};
+use crate::http::parameters::{Parameter, flag, text};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Call, Outcome, ServerCall};
+use crate::wan::keyring::PoolKeys;
+
+/// Parameters of requests about keys of the keyring.
+const KEYRING: &[Parameter] = &[
+    flag("local-only", "Leaves out the WAN pool and other datacenters."),
+    text("relay-factor", "From 0 to 5. It changes nothing: every agent is asked directly."),
+];
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/operator/keyring",
+        docs: "Lists the encryption keys of the agents, and how many agents have each.",
+        parameters: &[KEYRING],
+        body: Content::Nothing,
+        needs: &[Right::Keyring(Access::Read)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(list(call))),
+    },
+    Route {
+        method: Method::POST,
+        path: "/v1/operator/keyring",
+        docs: "Installs another key.",
+        parameters: &[KEYRING],
+        body: Content::Json("The key."),
+        needs: &[Right::Keyring(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(change(call, KeyStep::Install, body))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/operator/keyring",
+        docs: "Uses an installed key from now on.",
+        parameters: &[KEYRING],
+        body: Content::Json("The key."),
+        needs: &[Right::Keyring(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(change(call, KeyStep::Use, body))),
+    },
+    Route {
+        method: Method::DELETE,
+        path: "/v1/operator/keyring",
+        docs: "Removes a key that is not in use.",
+        parameters: &[KEYRING],
+        body: Content::Json("The key."),
+        needs: &[Right::Keyring(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(change(call, KeyStep::Remove, body))),
+    },
+];
+
+/// `GET /v1/operator/keyring`
+pub async fn list(call: ServerCall) -> Outcome {
+    check(&call)?;
+    let held = gossip(&call)?.keys().await;
+    let servers = PoolKeys::of(held.iter().filter(|(member, _)| member.server_port.is_some()).cloned())?;
+    let own = PoolKeys::of(held)?;
+    if own.0.iter().all(Vec::is_empty) {
+        return Err(Failure::internal(
+            "There are no keys: the traffic between these agents is not encrypted (encrypt)",
+        ));
+    }
+    let datacenter = &call.edge.identity.datacenter;
+    let mut rings = vec![counted(datacenter, false, &own)];
+    if !call.query.switch("local-only")? {
+        let (servers, others) = of_others(&call).await?.unwrap_or((servers, Vec::new()));
+        rings.insert(0, counted(datacenter, true, &servers));
+        rings.extend(others.iter().map(|(datacenter, keys)| counted(datacenter, false, keys)));
+    }
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&rings, call.style())))
+}
+
+/// See [`Wan::keys`](crate::wan::Wan::keys).
+async fn of_others(call: &Call) -> Result<Option<(PoolKeys, Vec<(String, PoolKeys)>)>, Error> {
+    match &call.edge.node.wan {
+        Some(wan) => wan.keys().await,
+        None => Ok(None),
+    }
+}
+
+/// Counts how many members of a pool have each key.
+fn counted(datacenter: &str, wan: bool, members: &PoolKeys) -> Keyring {
+    let (mut keys, mut primary_keys, mut num_nodes) = (BTreeMap::new(), BTreeMap::new(), 0);
+    for held in &members.0 {
+        num_nodes += 1;
+        for (place, key) in held.iter().enumerate() {
+            let key = STANDARD.encode(key);
+            if place == 0 {
+                *primary_keys.entry(key.clone()).or_default() += 1;
+            }
+            *keys.entry(key).or_default() += 1;
+        }
+    }
+    Keyring { wan, datacenter: datacenter.into(), segment: String::new(), keys, primary_keys, num_nodes }
+}
+
+/// `POST`, `PUT` and `DELETE /v1/operator/keyring`
+pub async fn change(call: ServerCall, step: KeyStep, body: Body) -> Outcome {
+    check(&call)?;
+    if call.query.switch("local-only")? {
+        return Err(Failure::bad_request("local-only is only for reading: a change affects all agents"));
+    }
+    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let body = call.read_body(body, &limit).await?;
+    let Key { key } = body::json(&call, &body, Unknown::Ignored)?;
+    let key = STANDARD.decode(key).map_err(|_| Failure::internal("The key is not written in base64"))?;
+    // Consul answers 500 to any error with a key.
+    if step != KeyStep::Install {
+        // A datacenter that has not got the new key would be shut out for good.
+        let unsure =
+            |error| Failure::internal(format!("Nothing was changed, because a datacenter may lack the key: {error}"));
+        of_others(&call).await.map_err(unsure)?;
+    }
+    gossip(&call)?.change_keys(step, &key).await.map_err(|error| Failure::internal(error.to_string()))?;
+    let partly = |error| {
+        Failure::internal(format!("Done here, but not in all datacenters; repeat this before you go on: {error}"))
+    };
+    of_others(&call).await.map_err(partly)?;
+    Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
+}
+
+fn gossip(call: &Call) -> Result<&Gossip, Failure> {
+    let gossip = call.edge.node.gossip.as_ref();
+    gossip.ok_or_else(|| Failure::internal("This agent does not gossip (ports.serf_lan is -1)"))
+}
+
+/// Checks `relay-factor`. Consul can ask through other members. Here every member is asked directly, so the parameter
+/// has no effect.
+fn check(call: &Call) -> Result<(), Failure> {
+    match call.query.text("relay-factor").as_deref().map(str::parse::<u8>) {
+        None | Some(Ok(0..=5)) => Ok(()),
+        Some(_) => Err(Failure::bad_request("Invalid relay-factor: a number from 0 to 5 is expected")),
+    }
+}

@@ -1,0 +1,216 @@
+//! `/v1/agent/connect/ca/leaf`: the certificate of a service, with a private key that never leaves this agent.
+//!
+//! The agent caches one for each service. Requests renew it: when about two thirds of its life are over, or when the root has
+//! changed. Every request needs the right to the service, also if the certificate is in the cache.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::{HeaderMap, Method};
+use tokio::sync::Mutex as AsyncMutex;
+
+use super::authority::{ROOTS, SIGN, check_service};
+use crate::acl::{Access, Resource};
+use crate::api::ca::{Leaf, Roots, SignRequest, SignResponse};
+use crate::api::json;
+use crate::context::Backend;
+use crate::http::parameters::{CACHED, FRESH, WAIT};
+use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Call, Outcome, extract};
+use crate::limits;
+use crate::lru::Lru;
+use crate::secret::Secret;
+use crate::sync::{Mutex, PoisonError};
+use crate::tls::ca::Description;
+use crate::tls::issue::KeyPair;
+use crate::world::{Instant, WallTime};
+
+pub static ROUTES: &[Route] = &[Route {
+    method: Method::GET,
+    path: "/v1/agent/connect/ca/leaf/{*service}",
+    docs: "Shows the certificate of a service with its private key, or waits for the next one (blocking).",
+    parameters: &[FRESH, WAIT, &[CACHED]],
+    body: Content::Nothing,
+    needs: &[Right::Service(Access::Write)],
+    by: By::Node,
+    handler: Handler::Node(|call, _| boxed(leaf(call))),
+}];
+
+/// The cache, by service.
+pub struct Leaves(Mutex<Lru<String, Slot>>);
+
+/// Locked during a renewal, so that requests share it.
+type Slot = Arc<AsyncMutex<Option<Cached>>>;
+
+#[derive(Clone)]
+struct Cached {
+    leaf: Leaf,
+    root_id: String,
+    roots_index: u64,
+    /// See [`Backend::generation`].
+    generation: u64,
+    renew_at: Instant,
+    expires: Instant,
+    /// The earliest time for the next attempt to renew it.
+    retry_at: Instant,
+}
+
+impl Default for Leaves {
+    fn default() -> Self {
+        Leaves(Mutex::new(Lru::counting(limits::CACHED_LEAVES)))
+    }
+}
+
+impl Leaves {
+    fn slot(&self, service: String) -> Slot {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let slot = all.get(&service).cloned().unwrap_or_default();
+        all.insert(service, slot.clone(), 0);
+        slot
+    }
+}
+
+/// `GET /v1/agent/connect/ca/leaf/:service`
+async fn leaf(call: Call) -> Outcome {
+    call.require_mesh()?;
+    let (service, options) = (extract::rest(&call.head.uri, "/v1/agent/connect/ca/leaf/")?, call.query.read_options()?);
+    let (world, wait) =
+        (&call.edge.world, options.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME));
+    let until = world.clock.now() + wait;
+    let (mut roots, mut roots_generation) = (None, None);
+    loop {
+        let generation = call.edge.backend.generation();
+        if roots_generation.replace(generation) != Some(generation) {
+            roots = world.timeout(limits::LEAF_RETRY, active_root(&call, 0, Duration::ZERO)).await.flatten();
+        }
+        call.demand_fresh(Resource::Service, &service, Access::Write).await?;
+        check_service(&service)?;
+        let cached = Box::pin(current(&call, &service, roots.as_ref())).await?;
+        let now = world.clock.now();
+        if cached.leaf.modify_index != options.index || now >= until {
+            let headers = HeaderMap::from_iter([(reply::INDEX, cached.leaf.modify_index.into())]);
+            let mut leaf = cached.leaf;
+            leaf.cert_pem = without_expired(&leaf.cert_pem, world.clock.wall());
+            return Ok(reply::json(&call.head.headers, headers, json::to_vec(&leaf, call.style())));
+        }
+        let due = if cached.is_due(now, roots.as_ref()) { cached.retry_at } else { cached.renew_at };
+        let (left, seen) = (due.min(until).since(now), roots.as_ref().map_or(0, |(index, _)| *index));
+        let changed = async {
+            loop {
+                match active_root(&call, seen, left).await {
+                    Some((index, id)) if index > seen => return (index, id),
+                    _ => world.sleep(limits::LEAF_RETRY).await,
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            () = call.edge.stopped() => return Err(Failure::internal("This agent is shutting down")),
+            () = generation_ended(&call, generation) => {}
+            changed = world.timeout(left, Box::pin(changed)) => roots = changed.or(roots),
+        }
+    }
+}
+
+async fn generation_ended(call: &Call, generation: u64) {
+    match &call.edge.backend {
+        Backend::Client(forwarder) => forwarder.generation_ended(generation).await,
+        Backend::Server(_) => std::future::pending().await,
+    }
+}
+
+/// A chain without its expired cross-signed certificates. Some TLS libraries refuse a chain that has one, even if they
+/// trust the leaf's own root.
+fn without_expired(chain: &str, now: WallTime) -> String {
+    const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
+    let mut certificates = chain.split(BEGIN).skip(1).map(|rest| format!("{BEGIN}{rest}"));
+    let leaf = certificates.next();
+    let has_expired = |pem: &str| Description::of(pem).is_ok_and(|own| own.not_after <= now.0 / 1000);
+    leaf.into_iter().chain(certificates.filter(|pem| !has_expired(pem))).collect()
+}
+
+/// The index of the roots and the id of the active one, as far as this agent knows them.
+async fn active_root(call: &Call, index: u64, wait: Duration) -> Option<(u64, String)> {
+    let target = format!("{ROOTS}?cached&stale&index={index}&wait={}ms", wait.as_millis());
+    let (headers, roots) = call.subrequest::<Roots>(Method::GET, &target, Vec::new()).await.ok()?;
+    Some((headers.get(reply::INDEX)?.to_str().ok()?.parse().ok()?, roots.active_root_id))
+}
+
+impl Cached {
+    fn is_due(&self, now: Instant, roots: Option<&(u64, String)>) -> bool {
+        now >= self.renew_at || roots.is_some_and(|(index, id)| *index > self.roots_index && *id != self.root_id)
+    }
+}
+
+/// A valid certificate. One that is due still serves while the servers cannot renew it.
+async fn current(call: &Call, service: &str, roots: Option<&(u64, String)>) -> Result<Cached, Failure> {
+    let world = &call.edge.world;
+    let slot = call.edge.leaves.slot(service.into());
+    let locked = world.timeout(limits::LEADER_WAIT * 2, slot.lock()).await;
+    let mut slot = locked.ok_or_else(|| Failure::internal(crate::api::NO_LEADER))?;
+    let (now, index) = (world.clock.now(), slot.as_ref().map_or(0, |cached| cached.leaf.modify_index));
+    let renewed = match slot
+        .as_mut()
+        .filter(|cached| now < cached.expires && cached.generation == call.edge.backend.generation())
+    {
+        None => sign(call, service, index).await?,
+        Some(valid) if now < valid.retry_at || !valid.is_due(now, roots) => return Ok(valid.clone()),
+        Some(valid) => match world.timeout(limits::LEAF_RETRY, sign(call, service, index)).await {
+            Some(Ok(renewed)) => renewed,
+            Some(Err(failure)) if failure.is_forbidden() => return Err(failure),
+            _ => {
+                valid.retry_at = world.clock.now() + limits::LEAF_RETRY;
+                return Ok(valid.clone());
+            }
+        },
+    };
+    Ok(slot.insert(renewed).clone())
+}
+
+/// Makes a key, and has a server sign it. `index` is that of the certificate before it.
+async fn sign(call: &Call, service: &str, index: u64) -> Result<Cached, Failure> {
+    let (world, KeyPair { public, private }) = (&call.edge.world, KeyPair::new(&call.edge.world)?);
+    let request = SignRequest { service: service.into(), public_key: STANDARD.encode(public) };
+    let (asked, generation) = (world.clock.now(), call.edge.backend.generation());
+    let (_, response) = call.subrequest(Method::POST, SIGN, json::to_vec(&request, json::Style::Compact)).await?;
+    let SignResponse { mut leaf, root_id, roots_index, lifetime } = response;
+    // The time, so that the index also rises over a restart of the agent.
+    let index = world.clock.wall().0.max(index + 1);
+    (leaf.private_key_pem, leaf.create_index, leaf.modify_index) = (Secret(private), index, index);
+    let life = Duration::from_secs(lifetime);
+    // Between 60 and 70 % of its life, so that agents do not all ask at once.
+    let renew_at = asked + life.mul_f64(0.6 + world.entropy.below(1000) as f64 / 10_000.0);
+    Ok(Cached {
+        leaf,
+        root_id,
+        roots_index,
+        generation,
+        renew_at,
+        expires: asked + life,
+        retry_at: asked + limits::LEAF_RETRY,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tls::ca::RootKey;
+    use crate::world::World;
+
+    #[test]
+    fn only_expired_certificates_after_the_leaf_are_left_out() {
+        crate::world::real::block_on(|world: World| async move {
+            let [leaf, short, long] = [1, 2, 100].map(|hours| {
+                let life = Duration::from_secs(hours * 3600);
+                RootKey::generate(&world, 256).self_signed(&world, "test.consul", life).unwrap()
+            });
+            let (chain, now) = (format!("{leaf}{short}{long}"), world.clock.wall());
+            assert_eq!(without_expired(&chain, now), chain);
+            assert_eq!(without_expired(&chain, WallTime(now.0 + 3 * 3_600_000)), format!("{leaf}{long}"));
+        })
+        .unwrap();
+    }
+}

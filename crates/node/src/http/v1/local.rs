@@ -1,0 +1,511 @@
+//! `/v1/agent/service`, `check`, `health` and `maintenance`: the services and checks of this node.
+
+use std::collections::BTreeMap;
+
+use axum::body::Body;
+use http::header::{ACCEPT, CONTENT_TYPE};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
+use serde::de::DeserializeOwned;
+use twox_hash::XxHash3_128;
+
+use super::local_rights::{LocalAuthorizer, Owner};
+use crate::acl::Authorizer;
+use crate::acl::{Access, Denied, Resource};
+use crate::agent::Agent;
+use crate::agent::local::{Local, NODE_MAINTENANCE, OwnCheck, OwnService, Refused, SERVICE_MAINTENANCE};
+use crate::api::agent::{AgentCheck, AgentService, CheckUpdate, ServiceHealth};
+use crate::api::catalog as api;
+use crate::api::decode::Unknown;
+use crate::api::definition::CheckDefinition;
+use crate::api::json;
+use crate::api::sidecar::Registration;
+use crate::convert::to_api;
+use crate::http::parameters::{FILTER, FORMAT, FRESH, MAINTENANCE, NOTE, WAIT, flag, text};
+use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Call, Outcome, extract};
+use crate::limits;
+use crate::state::catalog::Status;
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/agent/services",
+        docs: "Lists the services of this node.",
+        parameters: &[&[FILTER]],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Read)],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(services(call))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/agent/checks",
+        docs: "Lists the checks of this node, and with `changes` how often the status of each has changed within the last hour.",
+        parameters: &[&[
+            flag("changes", "Adds the number of changes to each check. A check with many changes flaps."),
+            FILTER,
+        ]],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Read)],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(checks(call))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/service/register",
+        docs: "Registers a service of this node with its checks.",
+        parameters: &[&[flag(
+            "replace-existing-checks",
+            "Removes the old checks of the service that the body does not contain.",
+        )]],
+        body: Content::Json("A service, with its `Check` or `Checks`, and its `Connect.SidecarService`."),
+        needs: &[Right::Service(Access::Write)],
+        by: By::Node,
+        handler: Handler::Node(|call, body| boxed(register(call, body))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/service/deregister/{*id}",
+        docs: "Removes a service of this node with its checks.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Write)],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(deregister(call))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/service/maintenance/{*id}",
+        docs: "Starts or ends maintenance of a service.",
+        parameters: &[MAINTENANCE],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Write)],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(service_maintenance(call))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/agent/service/{*id}",
+        docs: "Shows a service of this node, or waits until it changes.",
+        parameters: &[FRESH, WAIT, &[text("hash", "Waits until `ContentHash` differs from this one.")]],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Read)],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(service(call))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/maintenance",
+        docs: "Starts or ends maintenance of this node.",
+        parameters: &[MAINTENANCE],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Write)],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(node_maintenance(call))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/check/register",
+        docs: "Registers a check of this node, or of a service on it.",
+        parameters: &[],
+        body: Content::Json("The definition of the check."),
+        needs: &[Right::Service(Access::Write)],
+        by: By::Node,
+        handler: Handler::Node(|call, body| boxed(register_check(call, body))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/check/deregister/{*id}",
+        docs: "Removes a check.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Write)],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(deregister_check(call))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/check/pass/{*id}",
+        docs: "Reports that a check passes.",
+        parameters: &[&[NOTE]],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Write)],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(pass(call))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/check/warn/{*id}",
+        docs: "Reports a warning.",
+        parameters: &[&[NOTE]],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Write)],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(warn(call))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/check/fail/{*id}",
+        docs: "Reports that a check is critical.",
+        parameters: &[&[NOTE]],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Write)],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(fail(call))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/check/update/{*id}",
+        docs: "Reports the status of a check, with an output.",
+        parameters: &[],
+        body: Content::Json("`Status` and `Output`."),
+        needs: &[Right::Service(Access::Write)],
+        by: By::Node,
+        handler: Handler::Node(|call, body| boxed(update(call, body))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/agent/health/service/id/{*id}",
+        docs: "Shows the health of a service of this node, with status 200, 429 for a warning, or 503.",
+        parameters: &[&[FORMAT]],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Read)],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(health_by_id(call))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/agent/health/service/name/{*name}",
+        docs: "Shows the health of all instances of a service on this node together.",
+        parameters: &[&[FORMAT]],
+        body: Content::Nothing,
+        needs: &[Right::Service(Access::Read)],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(health_by_name(call))),
+    },
+];
+
+const CONTENT_HASH: HeaderName = HeaderName::from_static("x-consul-contenthash");
+const REASON: HeaderName = HeaderName::from_static("x-consul-reason");
+
+/// `GET /v1/agent/services`
+pub async fn services(call: Call) -> Outcome {
+    let query = &call.query;
+    let filter = query.filter()?;
+    let sight = call.demand(&|_| Ok(())).await?;
+    let services = call.edge.node.agent.look(|local| {
+        let seen = local.services().filter(|own| sight.service(&own.service.name));
+        seen.map(|own| service_of(&call, own)).collect()
+    });
+    let services: BTreeMap<String, AgentService> =
+        filter.of(services).into_iter().map(|service| (service.id.clone(), service)).collect();
+    let body = json::to_vec(&services, call.style());
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), body))
+}
+
+/// `GET /v1/agent/checks`
+pub async fn checks(call: Call) -> Outcome {
+    let (query, edge) = (&call.query, &call.edge);
+    let (filter, counted, now) = (query.filter::<api::Check>()?, query.has("changes"), edge.world.clock.now());
+    let sight = call.demand(&|_| Ok(())).await?;
+    let seen = |own: &&OwnCheck| match &own.check.service_name {
+        node if node.is_empty() => sight.node(&edge.identity.name),
+        service => sight.service(service),
+    };
+    let shown = |own: &OwnCheck| {
+        let check = to_api::check_on(&edge.identity.name, &own.check);
+        AgentCheck { check, changes: counted.then(|| Local::turns(own, now)) }
+    };
+    let checks: BTreeMap<String, AgentCheck> = call.edge.node.agent.look(|local| {
+        let wanted = local.checks().filter(seen).map(shown).filter(|own| filter.wants(&own.check));
+        wanted.map(|own| (own.check.check_id.clone(), own)).collect()
+    });
+    let body = json::to_vec(&checks, call.style());
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), body))
+}
+
+/// `GET /v1/agent/service/:id`. With `hash`, it waits until the service has another hash.
+pub async fn service(call: Call) -> Outcome {
+    let (query, id) = (&call.query, named(&call, "/v1/agent/service/", "service ID")?);
+    let known = query.text("hash");
+    let wait = query.read_options()?.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
+    let until = call.edge.world.clock.now() + wait;
+    loop {
+        let (found, seen) = look(&call, &id, |_, own| service_of(&call, own)).await?;
+        let mut service =
+            found.ok_or_else(|| Failure::new(StatusCode::NOT_FOUND, format!("unknown service ID: {id}")))?;
+        let text = json::to_vec(&service, json::Style::Compact);
+        let hash = format!("{:016x}", XxHash3_128::oneshot(&text) as u64);
+        let left = until.since(call.edge.world.clock.now());
+        if known.as_deref() != Some(&hash) || left.is_zero() {
+            let headers = HeaderMap::from_iter([(CONTENT_HASH, HeaderValue::try_from(&hash).expect("hex digits"))]);
+            service.content_hash = Some(hash);
+            return Ok(reply::json(&call.head.headers, headers, json::to_vec(&service, call.style())));
+        }
+        tokio::select! {
+            () = call.edge.node.agent.changed(seen, left) => {}
+            () = call.edge.stopped() => return Err(Failure::internal("This agent is shutting down")),
+        }
+    }
+}
+
+/// `PUT /v1/agent/service/register`
+pub async fn register(call: Call, body: Body) -> Outcome {
+    let replace = call.query.switch("replace-existing-checks")?;
+    let all = Registration::read(read(&call, body).await?);
+    let mut all = all.map_err(|why| Failure::bad_request(format!("Request decode failed: {why}")))?;
+    all.service.check_proxy().map_err(|why| Failure::bad_request(format!("Validation failed: {why}")))?;
+    let asked = Vec::from_iter(all.clone().definitions());
+    let agent = authorize(&call, move |authorizer| asked.iter().try_for_each(|one| authorizer.service(one))).await?;
+    for definition in [&mut all.service].into_iter().chain(&mut all.sidecar) {
+        definition.token = call.caller.token().into();
+        // The checks get the token of their service.
+        definition.check.iter_mut().chain(&mut definition.checks).for_each(|check| check.token.clear());
+    }
+    done(agent.register_all(all, replace).await)
+}
+
+/// `PUT /v1/agent/service/deregister/:id`
+pub async fn deregister(call: Call) -> Outcome {
+    let id = named(&call, "/v1/agent/service/deregister/", "service ID")?;
+    let agent = demand(&call, Owner::Service(id.clone())).await?;
+    done(agent.deregister(&id).await)
+}
+
+/// `PUT /v1/agent/service/maintenance/:id`
+pub async fn service_maintenance(call: Call) -> Outcome {
+    let id = named(&call, "/v1/agent/service/maintenance/", "service ID")?;
+    maintain(&call, Some(&id)).await
+}
+
+/// `PUT /v1/agent/maintenance`
+pub async fn node_maintenance(call: Call) -> Outcome {
+    maintain(&call, None).await
+}
+
+async fn maintain(call: &Call, service: Option<&str>) -> Outcome {
+    let query = &call.query;
+    if !query.has("enable") {
+        return Err(Failure::bad_request("Missing value for enable: use true or false"));
+    }
+    let agent = demand(call, service.map_or(Owner::Node, |id| Owner::Service(id.into()))).await?;
+    let reason = query.text("reason").unwrap_or_default();
+    let reason = query.switch("enable")?.then_some(&*reason);
+    done(agent.maintain_with(service, reason, call.caller.token().into()).await)
+}
+
+/// `PUT /v1/agent/check/register`
+pub async fn register_check(call: Call, body: Body) -> Outcome {
+    let mut definition: CheckDefinition = read(&call, body).await?;
+    let asked = definition.clone();
+    let agent = authorize(&call, move |authorizer| authorizer.check(&asked, None)).await?;
+    definition.token = call.caller.token().into();
+    done(agent.register_check(definition).await)
+}
+
+/// `PUT /v1/agent/check/deregister/:id`
+pub async fn deregister_check(call: Call) -> Outcome {
+    let id = named(&call, "/v1/agent/check/deregister/", "check ID")?;
+    let agent = demand(&call, Owner::Check(id.clone())).await?;
+    done(agent.deregister_check(&id).await)
+}
+
+/// `PUT /v1/agent/check/pass/:id`
+pub async fn pass(call: Call) -> Outcome {
+    report(&call, "/v1/agent/check/pass/", Status::Passing).await
+}
+
+/// `PUT /v1/agent/check/warn/:id`
+pub async fn warn(call: Call) -> Outcome {
+    report(&call, "/v1/agent/check/warn/", Status::Warning).await
+}
+
+/// `PUT /v1/agent/check/fail/:id`
+pub async fn fail(call: Call) -> Outcome {
+    report(&call, "/v1/agent/check/fail/", Status::Critical).await
+}
+
+async fn report(call: &Call, route: &str, status: Status) -> Outcome {
+    let (query, id) = (&call.query, named(call, route, "check ID")?);
+    let agent = demand(call, Owner::Check(id.clone())).await?;
+    let note = query.text("note").unwrap_or_default();
+    done(agent.report(&id, status, &note).await)
+}
+
+/// `PUT /v1/agent/check/update/:id`
+pub async fn update(call: Call, body: Body) -> Outcome {
+    let id = named(&call, "/v1/agent/check/update/", "check ID")?;
+    let CheckUpdate { status, output } = read(&call, body).await?;
+    let agent = demand(&call, Owner::Check(id.clone())).await?;
+    let known = to_api::status_named(&status);
+    let status = known.ok_or_else(|| {
+        Failure::bad_request(format!("Invalid check status {status:?}: use passing, warning or critical"))
+    })?;
+    done(agent.report(&id, status, &output).await)
+}
+
+/// `GET /v1/agent/health/service/id/:id`
+pub async fn health_by_id(call: Call) -> Outcome {
+    let id = named_or(&call, "/v1/agent/health/service/id/", || Failure::internal("Missing service ID"))?;
+    match look(&call, &id, |local, own| health(&call, local, own)).await?.0 {
+        Some(health) => healthy(&call, health.aggregated_status, &health),
+        None => {
+            let none = ServiceHealth { aggregated_status: "critical", checks: None, service: None };
+            unknown(&call, format!("ServiceId {id} not found"), &none)
+        }
+    }
+}
+
+/// `GET /v1/agent/health/service/name/:name`
+pub async fn health_by_name(call: Call) -> Outcome {
+    let name = named_or(&call, "/v1/agent/health/service/name/", || Failure::internal("Missing service name"))?;
+    let sight = call.demand(&|sight| sight.demand(Resource::Service, &name, Access::Read)).await?;
+    let all: Vec<ServiceHealth> = call.edge.node.agent.look(|local| {
+        let of_it = local.services().filter(|own| own.service.name.eq_ignore_ascii_case(&name));
+        of_it.filter(|own| sight.service(&own.service.name)).map(|own| health(&call, local, own)).collect()
+    });
+    match all.iter().map(|health| health.aggregated_status).max_by_key(|status| rank(status)) {
+        Some(worst) => healthy(&call, worst, &all),
+        None => unknown(&call, format!("ServiceName {name} Not Found"), &all),
+    }
+}
+
+/// The aggregated statuses, best first, with the HTTP status for load balancers that look only at that.
+const AGGREGATED: [(&str, StatusCode); 4] = [
+    ("passing", StatusCode::OK),
+    ("warning", StatusCode::TOO_MANY_REQUESTS),
+    ("critical", StatusCode::SERVICE_UNAVAILABLE),
+    ("maintenance", StatusCode::SERVICE_UNAVAILABLE),
+];
+
+fn rank(status: &str) -> Option<usize> {
+    AGGREGATED.iter().position(|(word, _)| *word == status)
+}
+
+fn health(call: &Call, local: &Local, own: &OwnService) -> ServiceHealth {
+    let (id, node) = (&own.service.id, &call.edge.identity.name);
+    let maintained = |id: &str| id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE);
+    let status = match local.checks_of(id).map(|check| check.status).max() {
+        _ if local.checks_of(id).any(|check| maintained(&check.id)) => "maintenance",
+        worst => to_api::status(worst.unwrap_or(Status::Passing)),
+    };
+    let checks = local.checks_of(id).filter(|check| !check.service_id.is_empty());
+    ServiceHealth {
+        aggregated_status: status,
+        checks: Some(checks.map(|check| to_api::check_on(node, check)).collect()),
+        service: Some(service_of(call, own)),
+    }
+}
+
+fn healthy(call: &Call, status: &'static str, body: &impl serde::Serialize) -> Outcome {
+    let code = rank(status).map_or(StatusCode::SERVICE_UNAVAILABLE, |rank| AGGREGATED[rank].1);
+    health_answer(call, code, status.into(), body)
+}
+
+fn unknown(call: &Call, why: String, body: &impl serde::Serialize) -> Outcome {
+    health_answer(call, StatusCode::NOT_FOUND, why, body)
+}
+
+/// Answers with JSON, or with the reason alone if the client wants text.
+fn health_answer(call: &Call, status: StatusCode, reason: String, body: &impl serde::Serialize) -> Outcome {
+    let query = &call.query;
+    let accepts = call.head.headers.get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default();
+    let text = query.text("format").is_some_and(|format| format == "text") || accepts.starts_with("text/plain");
+    let header = HeaderValue::try_from(&reason).unwrap_or_else(|_| HeaderValue::from_static("unknown"));
+    let mut response = match text {
+        true => reply::text(status, reason),
+        false => reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(body, call.style())),
+    };
+    *response.status_mut() = status;
+    response.headers_mut().insert(REASON, header);
+    if text {
+        // Load balancers compare the whole header.
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain"));
+    }
+    Ok(response)
+}
+
+/// A service of this node as the API shows it.
+fn service_of(call: &Call, own: &OwnService) -> AgentService {
+    let api::Service { kind, id, service, tags, address, tagged_addresses, meta, port, weights, socket_path, .. } =
+        to_api::instance(&own.service);
+    AgentService {
+        kind,
+        id,
+        service,
+        tags,
+        meta,
+        port,
+        address,
+        socket_path,
+        tagged_addresses,
+        weights,
+        enable_tag_override: own.service.enable_tag_override,
+        proxy: own.definition.proxy.clone(),
+        connect: own.definition.connect.shown(),
+        locality: own.definition.locality.clone(),
+        datacenter: call.edge.identity.datacenter.clone(),
+        content_hash: None,
+    }
+}
+
+/// Checks the client's right to something of this node. If that does not exist, the handler says so.
+async fn demand(call: &Call, owner: Owner) -> Result<Agent, Failure> {
+    authorize(call, move |authorizer| authorizer.item(&owner, Access::Write)).await
+}
+
+/// Checks the client's rights for a change. The result checks them again when it makes the change, because another
+/// client can register the same id meanwhile.
+async fn authorize(
+    call: &Call,
+    check: impl Fn(&LocalAuthorizer<'_>) -> Result<(), Denied> + Send + Sync + 'static,
+) -> Result<Agent, Failure> {
+    let edge = call.edge.clone();
+    let check = move |sight: &Authorizer, local: &Local| {
+        check(&LocalAuthorizer { rights: sight.rights(), node: &edge.identity, local })
+    };
+    let sight = call.demand(&|sight| call.edge.node.agent.look(|local| check(sight, local))).await?;
+    Ok(call
+        .edge
+        .node
+        .agent
+        .guarded(move |local| check(&sight, local).map_err(|denied| Refused::Denied(denied.to_string()))))
+}
+
+/// Reads a service of this node with the client's right to it. Also returns the number of the agent's changes.
+async fn look<T>(call: &Call, id: &str, show: impl Fn(&Local, &OwnService) -> T) -> Result<(Option<T>, u64), Failure> {
+    let (name, found, changes) = call.edge.node.agent.look(|local| {
+        let own = local.service(id);
+        (own.map(|own| own.service.name.clone()), own.map(|own| show(local, own)), local.changes())
+    });
+    call.demand(&|sight| name.iter().try_for_each(|name| sight.demand(Resource::Service, name, Access::Read))).await?;
+    Ok((found, changes))
+}
+
+pub(super) async fn read<T: DeserializeOwned>(call: &Call, body: Body) -> Result<T, Failure> {
+    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let body = call.read_body(body, &limit).await?;
+    body::json(call, &body, Unknown::Refused)
+}
+
+fn named(call: &Call, route: &str, what: &str) -> Result<String, Failure> {
+    named_or(call, route, || Failure::bad_request(format!("Missing {what}")))
+}
+
+fn named_or(call: &Call, route: &str, missing: impl FnOnce() -> Failure) -> Result<String, Failure> {
+    let name = extract::rest(&call.head.uri, route)?;
+    if name.is_empty() { Err(missing()) } else { Ok(name) }
+}
+
+fn done(done: Result<(), Refused>) -> Outcome {
+    let status = match &done {
+        Ok(()) => return Ok(reply::empty(StatusCode::OK, HeaderMap::new())),
+        Err(Refused::Invalid(_)) => StatusCode::BAD_REQUEST,
+        Err(Refused::Missing(_)) => StatusCode::NOT_FOUND,
+        Err(Refused::Denied(why)) if why.starts_with("Permission denied") => StatusCode::FORBIDDEN,
+        Err(Refused::Denied(_)) => StatusCode::INTERNAL_SERVER_ERROR,
+    };
+    Err(Failure::new(status, done.map_or_else(|refused| refused.text().to_string(), |()| String::new())))
+}

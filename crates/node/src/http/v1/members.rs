@@ -1,0 +1,233 @@
+//! `/v1/agent/members`, `join`, `leave` and `force-leave`: the nodes of the datacenter, as this node sees them.
+
+use std::collections::BTreeMap;
+
+use http::{HeaderMap, Method, StatusCode};
+use tokio::sync::oneshot;
+
+use crate::api::agent::{Member, Protocol};
+use crate::api::{json, operator};
+use crate::context::Backend;
+use crate::error::Error;
+use crate::gossip::{self, Gossip, Life};
+use crate::http::parameters::{FILTER, flag};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Ask, Call, Edge, Outcome, extract};
+use crate::store::Store;
+use crate::wan::Wan;
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/agent/members",
+        docs: "Lists the members of the datacenter with their status.",
+        parameters: &[&[flag("wan", "Only servers, of all datacenters."), FILTER]],
+        body: Content::Nothing,
+        needs: &[Right::Node(Access::Read)],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(members(call))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/join/{*address}",
+        docs: "Joins the node at an address, and all nodes that it knows.",
+        parameters: &[&[flag("wan", "Joins a server of another datacenter.")]],
+        body: Content::Nothing,
+        needs: &[Right::Agent(Access::Write)],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(join(call))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/leave",
+        docs: "Removes this node and its services from the datacenter, and stops its agent.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[Right::Agent(Access::Write)],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(leave(call))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/agent/force-leave/{*node}",
+        docs: "Marks a failed node as left.",
+        parameters: &[&[
+            flag("prune", "Also removes it from the list of members."),
+            flag("wan", "A server of the WAN pool, as `NODE.DATACENTER`."),
+        ]],
+        body: Content::Nothing,
+        needs: &[Right::Operator(Access::Write)],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(force_leave(call))),
+    },
+];
+
+/// `GET /v1/agent/members`
+pub async fn members(call: Call) -> Outcome {
+    let (query, edge) = (&call.query, &call.edge);
+    let wide = query.switch("wan").unwrap_or(true);
+    let filter = query.filter()?;
+    if wide && !edge.identity.server {
+        // Client agents do not know other datacenters.
+        return Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&(), call.style())));
+    }
+    let pool = edge.node.wan.as_ref().filter(|_| wide).and_then(Wan::pool);
+    let mut members = match pool.as_ref().or(edge.node.gossip.as_ref()) {
+        Some(gossip) => (*gossip.members()).clone(),
+        None => without_gossip(edge)?.members().await,
+    };
+    if wide && pool.is_none() {
+        // No other datacenter has joined, so the WAN pool would have the servers of this one.
+        members.retain(|member| member.server_port.is_some());
+        members.iter_mut().for_each(|member| member.name = format!("{}.{}", member.name, member.datacenter));
+    }
+    let sight = call.demand(&|_| Ok(())).await?;
+    let members = current(&members).filter(|member| sight.node(if wide { node_name(member) } else { &member.name }));
+    let members = members.map(|member| shown(edge, member));
+    let members = filter.of(members.collect());
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&members, call.style())))
+}
+
+/// The name of a member of the WAN pool within its datacenter.
+pub fn node_name(member: &gossip::Member) -> &str {
+    member.name.strip_suffix(&member.datacenter).and_then(|name| name.strip_suffix('.')).unwrap_or(&member.name)
+}
+
+/// This node as a member.
+pub async fn own(edge: &Edge) -> Result<Member, Failure> {
+    let members = match &edge.node.gossip {
+        Some(gossip) => (*gossip.members()).clone(),
+        None => vec![without_gossip(edge)?.member()],
+    };
+    let own = members.iter().find(|member| member.id == edge.identity.id);
+    Ok(own.map(|member| shown(edge, member)).expect("a node is a member"))
+}
+
+/// What knows the members if this node does not gossip. Only a server can do without.
+fn without_gossip(edge: &Edge) -> Result<&Store, Failure> {
+    match &edge.backend {
+        Backend::Server(store) => Ok(store.unchecked()),
+        Backend::Client(_) => Err(Failure::internal("This agent does not gossip (ports.serf_lan is -1)")),
+    }
+}
+
+/// One member for each name, because the old id of a rebuilt host is still remembered. If several of them are alive, the operator
+/// must see them all.
+fn current(members: &[gossip::Member]) -> impl Iterator<Item = &gossip::Member> {
+    members.chunk_by(|one, other| one.name == other.name).flat_map(|same| {
+        let one_lives = same.iter().any(|member| member.life == Life::Alive);
+        let shown = if one_lives { same } else { &same[same.len() - 1..] };
+        shown.iter().filter(move |member| !one_lives || member.life == Life::Alive)
+    })
+}
+
+/// A member with Consul's names and tags.
+fn shown(edge: &Edge, member: &gossip::Member) -> Member {
+    // Consul's clients recognize a server by this role.
+    let role = if member.server_port.is_some() { "consul" } else { "node" };
+    let mut tags = BTreeMap::from([
+        // Nomad expects a colon, and then a revision.
+        ("build", crate::api::agent::compatible_version(&member.version) + ":"),
+        ("dc", member.datacenter.clone()),
+        ("id", member.id.to_string()),
+        ("role", role.into()),
+        ("segment", String::new()),
+        ("vsn", "2".into()),
+        ("vsn_max", "3".into()),
+        ("vsn_min", "2".into()),
+    ]);
+    if let Some(port) = member.server_port {
+        // Gossip does not carry it, and a datacenter has access control on all agents or on none.
+        let more = [
+            ("acls", u8::from(edge.access.is_on()).to_string()),
+            ("port", port.to_string()),
+            ("raft_vsn", operator::PROTOCOL.to_string()),
+        ];
+        tags.extend(more);
+    }
+    Member {
+        name: member.name.clone(),
+        addr: member.address.ip(),
+        port: member.address.port(),
+        tags: tags.into_iter().map(|(name, value)| (name.to_string(), value)).collect(),
+        status: match member.life {
+            Life::Unknown => 0,
+            Life::Alive => 1,
+            Life::Left => 3,
+            Life::Failed => 4,
+        },
+        protocol: Protocol::default(),
+    }
+}
+
+/// The pool that a request is for.
+async fn gossip(call: &Call) -> Result<Gossip, Failure> {
+    if call.query.switch("wan")? {
+        let wan = call.edge.node.wan.as_ref();
+        let wan = wan.ok_or_else(|| Failure::internal("Only servers are in the WAN pool: send this request to one"))?;
+        return Ok(wan.open().await?);
+    }
+    call.edge.node.gossip.clone().ok_or_else(|| Failure::internal("This agent does not gossip (ports.serf_lan is -1)"))
+}
+
+fn done() -> Outcome {
+    Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
+}
+
+/// `PUT /v1/agent/join/:address`
+pub async fn join(call: Call) -> Outcome {
+    let address = extract::rest(&call.head.uri, "/v1/agent/join/")?;
+    match gossip(&call).await?.join(&[address]).await {
+        Ok(_) => done(),
+        Err(error) => Err(Failure::internal(error.to_string())),
+    }
+}
+
+/// `PUT /v1/agent/force-leave/:node`
+pub async fn force_leave(call: Call) -> Outcome {
+    let node = extract::rest(&call.head.uri, "/v1/agent/force-leave/")?;
+    match gossip(&call).await?.dismiss(&node, call.query.has("prune")).await {
+        Ok(()) => done(),
+        Err(Error::Request(text)) => Err(Failure::internal(text)),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// `PUT /v1/agent/leave`
+pub async fn leave(call: Call) -> Outcome {
+    let (answer, left) = oneshot::channel();
+    let asked = call.edge.node.asks.send(Ask::Leave(answer)).await.is_ok();
+    match left.await {
+        Ok(left) if asked => left.map_err(Failure::from).and_then(|()| done()),
+        _ => Err(Failure::internal("This agent runs inside another program, which decides when it ends")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use uuid::Uuid;
+
+    use super::*;
+
+    #[test]
+    fn a_host_that_was_built_anew_is_listed_once() {
+        let listed = |all: &[(&str, Life)]| {
+            let member = |(id, (name, life)): (u128, &(&str, Life))| gossip::Member {
+                id: Uuid::from_u128(id),
+                name: (*name).into(),
+                address: "10.0.0.1:8301".parse().unwrap(),
+                server_port: None,
+                datacenter: "dc1".into(),
+                version: "1.0.0".into(),
+                life: *life,
+            };
+            let all: Vec<_> = (0..).zip(all).map(member).collect();
+            current(&all).map(|member| member.id.as_u128()).collect::<Vec<_>>()
+        };
+        use Life::{Alive, Failed, Left};
+        assert_eq!(listed(&[("a", Failed), ("b", Failed), ("b", Alive), ("b", Left), ("c", Alive)]), [0, 2, 4]);
+        assert_eq!(listed(&[("a", Failed), ("a", Left)]), [1]);
+        assert_eq!(listed(&[("a", Alive), ("a", Alive)]), [0, 1], "two hosts have one name by mistake");
+    }
+}

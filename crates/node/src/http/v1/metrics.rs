@@ -1,0 +1,241 @@
+//! `/v1/agent/metrics`: shows the registry of this node, and registers the parts of the node in it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arc_swap::ArcSwapOption;
+use http::header::{ACCEPT, CONTENT_TYPE};
+use http::{HeaderMap, HeaderValue, Method};
+
+use super::autopilot::{all_healthy, tolerance};
+use crate::agent::local::Local;
+use crate::api::json;
+use crate::api::metrics::{self, Labels, Metrics};
+use crate::budget;
+use crate::context::Backend;
+use crate::convert::to_api;
+use crate::gossip::{Gossip, Life};
+use crate::http::parameters::text;
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
+use crate::http::server::reply;
+use crate::http::{Call, Edge, Outcome, extract};
+use crate::limits;
+use crate::meter::Meter;
+use crate::state::catalog::Status;
+use crate::telemetry::log;
+use crate::telemetry::metrics::Value::{Counter, Gauge};
+use crate::telemetry::metrics::consul::{self, Renamed};
+use crate::telemetry::metrics::statsd::Sink;
+use crate::telemetry::metrics::{Metric, Value, process, server};
+
+pub static ROUTES: &[Route] = &[Route {
+    method: Method::GET,
+    path: "/v1/agent/metrics",
+    docs: "Shows the metrics of this node, as JSON or in the format of Prometheus.",
+    parameters: &[&[text(
+        "format",
+        "`prometheus` for its text format. By default, the client's `Accept` header decides.",
+    )]],
+    body: Content::Nothing,
+    needs: &[Right::Agent(Access::Read)],
+    by: By::Node,
+    handler: Handler::Node(|call, _| boxed(get(call))),
+}];
+
+/// `GET /v1/agent/metrics`
+pub async fn get(call: Call) -> Outcome {
+    let (registry, settings) = (&call.edge.metrics, &call.edge.config.telemetry);
+    let renamed = renamed(&call.edge).await;
+    if call.query.text("format").as_deref() == Some("prometheus") || is_prometheus(&call.head.headers) {
+        let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(metrics::PROMETHEUS))]);
+        return Ok(reply::whole(
+            &call.head.headers,
+            headers,
+            (registry.prometheus() + &consul::prometheus(&renamed, settings)).into(),
+        ));
+    }
+    // `2006-01-02 15:04:05 +0000 UTC`, as Go prints a time.
+    let now = log::timestamp(call.edge.world.clock.wall()).replace('T', " ");
+    let now = format!("{} +0000 UTC", now.split('.').next().unwrap_or_default());
+    let mut body = serde_json::to_value(Metrics::new(now, &registry.families())).unwrap_or_default();
+    consul::extend_json(&mut body, &renamed, settings);
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, call.style())))
+}
+
+/// What autopilot last said. Only the leader has it.
+#[derive(Default)]
+pub struct Autopilot {
+    /// Whether all servers are healthy, and how many may fail.
+    health: ArcSwapOption<(bool, usize)>,
+    /// How long ago each follower had answered, whenever the metrics were read.
+    contacts: Meter,
+}
+
+/// The metrics with Consul's names. Asks autopilot first, because a collector must not wait.
+async fn renamed(edge: &Edge) -> Vec<Renamed> {
+    if let Some(store) = edge.backend.store() {
+        let asked = async { if store.figures().raft.leads { store.health().await.ok() } else { None } };
+        let conditions = edge.world.timeout(limits::METRICS_WAIT, asked).await.flatten();
+        for follower in conditions.iter().flatten().filter(|condition| !condition.server.leader) {
+            edge.autopilot.contacts.add(follower.last_contact);
+        }
+        edge.autopilot.health.store(conditions.map(|all| Arc::new((all_healthy(&all), tolerance(&all)))));
+    }
+    consul::renamed(&edge.metrics.collect(), &edge.config.telemetry)
+}
+
+/// Sends the metrics until the server stops.
+async fn push(edge: Arc<Edge>, mut sinks: Vec<Sink>) {
+    while edge.world.timeout(limits::STATSD_PERIOD, edge.stopped()).await.is_none() {
+        let renamed = renamed(&edge).await;
+        for sink in &mut sinks {
+            sink.send(&edge.world, &renamed, &edge.config.telemetry).await;
+        }
+    }
+}
+
+/// Whether the client wants the format of Prometheus. Other clients accept plain text too, but without a version.
+fn is_prometheus(headers: &HeaderMap) -> bool {
+    extract::listed(headers, ACCEPT).any(|kind| {
+        let (kind, parameters) = kind.split_once(';').unwrap_or((kind, ""));
+        let versioned = parameters.split(';').any(|parameter| parameter.trim().starts_with("version="));
+        kind.trim() == "application/openmetrics-text" || (kind.trim() == "text/plain" && versioned)
+    })
+}
+
+/// Registers the parts of the node that the API knows from its start.
+pub fn register(edge: &Arc<Edge>) {
+    let sinks = Sink::all(&edge.config.telemetry, &edge.world.net.host_name());
+    if !sinks.is_empty() {
+        edge.world.spawn(push(edge.clone(), sinks));
+    }
+    let of_process = |edge: &Edge| process::collect(&edge.world);
+    for collect in
+        [of_data, of_autopilot, of_gossip, of_dns, of_agent, of_http, super::datacenters::metrics, of_process]
+    {
+        // Weak, because the edge holds the registry.
+        let weak = Arc::downgrade(edge);
+        edge.metrics.register(move || weak.upgrade().map(|edge| collect(&edge)).unwrap_or_default());
+    }
+}
+
+fn of_data(edge: &Edge) -> Vec<Metric> {
+    match &edge.backend {
+        Backend::Server(store) => {
+            let store = store.unchecked();
+            let mut metrics = server::collect(&store.figures());
+            metrics.extend(server::activity(store.activity()).into_iter().chain(edge.traffic.writes()));
+            metrics.extend(store.here(server::storage));
+            metrics.extend(server::fitness(store.raft(), edge.relay.as_ref().map_or(0, |relay| relay.requests())));
+            let (help, conflicts) =
+                ("Settings and clocks in which the servers differ.", store.setting_conflicts().len());
+            metrics.push(Metric::one("quorate_setting_conflicts", help, Gauge(conflicts as u64)));
+            metrics
+        }
+        Backend::Client(carrier) => {
+            let help = "Servers that this agent can ask.";
+            let [requests, failures] = carrier.counts().map(Counter);
+            vec![
+                Metric::one("quorate_known_servers", help, Gauge(carrier.servers() as u64)),
+                Metric::one(
+                    "quorate_forwarded_requests_total",
+                    "Requests that this agent has sent to servers.",
+                    requests,
+                ),
+                Metric::one("quorate_forwarded_failures_total", "Those of them that have failed.", failures),
+            ]
+        }
+    }
+}
+
+fn of_autopilot(edge: &Edge) -> Vec<Metric> {
+    let Some((healthy, tolerance)) = edge.autopilot.health.load().as_deref().copied() else { return Vec::new() };
+    let contact = "Time since the leader has heard from a follower, whenever the metrics were read.";
+    vec![
+        Metric::one("quorate_autopilot_healthy", "1 if all servers are healthy, else 0.", Gauge(healthy.into())),
+        Metric::one(
+            "quorate_autopilot_failure_tolerance",
+            "Servers that can fail without an outage.",
+            Gauge(tolerance as u64),
+        ),
+        Metric::one("quorate_raft_follower_contact_seconds", contact, Value::times(&edge.autopilot.contacts)),
+    ]
+}
+
+fn of_gossip(edge: &Edge) -> Vec<Metric> {
+    let Some(members) = edge.node.gossip.as_ref().map(Gossip::members) else { return Vec::new() };
+    let count = |wanted: fn(Life, bool) -> bool| {
+        Gauge(members.iter().filter(|one| wanted(one.life, one.server_port.is_some())).count() as u64)
+    };
+    vec![
+        Metric::one(
+            "quorate_gossip_servers",
+            "Servers that are alive.",
+            count(|life, server| life == Life::Alive && server),
+        ),
+        Metric::one(
+            "quorate_gossip_clients",
+            "Client agents that are alive.",
+            count(|life, server| life == Life::Alive && !server),
+        ),
+        Metric::one("quorate_gossip_failed", "Members that have failed.", count(|life, _| life == Life::Failed)),
+    ]
+}
+
+fn of_dns(edge: &Edge) -> Vec<Metric> {
+    let help = "Time that answers to DNS questions took.";
+    vec![Metric::one("quorate_dns_question_seconds", help, Value::times(&edge.node.dns))]
+}
+
+fn of_agent(edge: &Edge) -> Vec<Metric> {
+    let now = edge.world.clock.now();
+    let (services, checks, flapping) = edge.node.agent.look(|local| {
+        let mut checks = BTreeMap::from([(Status::Passing, 0), (Status::Warning, 0), (Status::Critical, 0)]);
+        local.checks().for_each(|own| *checks.entry(own.check.status).or_default() += 1);
+        (local.services().count(), checks, local.checks().filter(|own| Local::flaps(own, now)).count())
+    });
+    let by_status = |(status, count)| (Labels::from([("status", to_api::status(status).to_string())]), Gauge(count));
+    vec![
+        Metric::one("quorate_agent_services", "Services of this node.", Gauge(services as u64)),
+        Metric {
+            name: "quorate_agent_checks",
+            help: "Checks of this node, by their status.",
+            samples: checks.into_iter().map(by_status).collect(),
+        },
+        Metric::one(
+            "quorate_agent_flapping_checks",
+            "Checks of this node whose status has changed six times and more within the last hour.",
+            Gauge(flapping as u64),
+        ),
+    ]
+}
+
+fn of_budgets(budgets: &budget::Budgets) -> [Metric; 4] {
+    let usages = budget::Resource::ALL.map(|resource| (resource, budgets.usage(resource)));
+    let metric = |name, help, value: &dyn Fn(budget::Resource, budget::Usage) -> Value| {
+        let sample = |(resource, usage): (budget::Resource, _)| {
+            (Labels::from([("resource", resource.name().into())]), value(resource, usage))
+        };
+        Metric { name, help, samples: usages.map(sample).into() }
+    };
+    [
+        metric("quorate_budget_capacity", "What clients share.", &|resource, _| Gauge(resource.capacity() as u64)),
+        metric("quorate_budget_used", "What they hold of it.", &|_, usage| Gauge(usage.used as u64)),
+        metric("quorate_budget_waiting", "Requests that wait for room.", &|_, usage| Gauge(usage.waiting as u64)),
+        metric("quorate_budget_refusals_total", "Requests beyond the share of their client.", &|_, usage| {
+            Counter(usage.refusals)
+        }),
+    ]
+}
+
+fn of_http(edge: &Edge) -> Vec<Metric> {
+    let help = "Bytes of large answers that their clients have not read yet.";
+    let mut metrics = vec![Metric::one(
+        "quorate_http_held_bytes",
+        help,
+        Gauge(edge.budgets.usage(budget::Resource::Answers).used as u64),
+    )];
+    metrics.extend(of_budgets(&edge.budgets));
+    metrics.extend(edge.traffic.metrics());
+    metrics
+}

@@ -1,0 +1,56 @@
+//! `/v1/agent/monitor`: streams the log of this node, at the level that the reader asks for.
+
+use std::convert::Infallible;
+
+use axum::body::Body;
+use http::header::{CACHE_CONTROL, CONTENT_TYPE};
+use http::{HeaderMap, HeaderValue, Method};
+use tokio::sync::oneshot;
+
+use crate::http::parameters::{flag, text};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Ask, Call, Outcome};
+use crate::limits;
+use crate::telemetry::log;
+
+pub const ROUTE: &str = "/v1/agent/monitor";
+
+pub static ROUTES: &[Route] = &[Route {
+    method: Method::GET,
+    path: ROUTE,
+    docs: "Streams the log of this node.",
+    parameters: &[&[
+        text("loglevel", "The lowest level to show: `trace`, `debug`, `info`, `warn` or `error`."),
+        flag("logjson", "Lines of JSON."),
+    ]],
+    body: Content::Nothing,
+    needs: &[Right::Agent(Access::Read)],
+    by: By::Node,
+    handler: Handler::Node(|call, _| boxed(get(call))),
+}];
+
+/// `GET /v1/agent/monitor`
+pub async fn get(call: Call) -> Outcome {
+    let name = call.query.text("loglevel").filter(|name| !name.is_empty()).unwrap_or("info".into());
+    let level = log::level_named(&name).map_err(|why| Failure::bad_request(format!("Invalid loglevel: {why}")))?;
+    let (answer, logs) = oneshot::channel();
+    let asked = call.edge.node.asks.send(Ask::Logs(answer)).await;
+    let (Ok(()), Ok(logs)) = (asked, logs.await) else {
+        return Err(Failure::internal("This agent runs inside another program, which keeps the log to itself"));
+    };
+    let reader = logs.read(level, call.query.has("logjson"))?;
+    let (world, stopped) = (call.edge.world.clone(), Box::pin(call.edge.stopped()));
+    let lines = futures_util::stream::unfold((reader, world, stopped), |(mut reader, world, mut stopped)| async {
+        let lines = tokio::select! {
+            biased;
+            () = &mut stopped => return None,
+            lines = world.timeout(limits::LOG_SILENCE, reader.next()) => lines,
+        };
+        let lines = lines.unwrap_or_else(|| reader.silence());
+        Some((Ok::<_, Infallible>(lines), (reader, world, stopped)))
+    });
+    let headers = [(CONTENT_TYPE, "text/plain; charset=utf-8"), (CACHE_CONTROL, "no-store")];
+    let headers: HeaderMap = headers.into_iter().map(|(name, value)| (name, HeaderValue::from_static(value))).collect();
+    Ok(reply::streamed(headers, Body::from_stream(lines)))
+}

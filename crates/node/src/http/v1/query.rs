@@ -1,0 +1,286 @@
+//! `/v1/query`: prepared queries.
+
+use axum::body::Body;
+use http::{HeaderMap, Method, StatusCode};
+use uuid::Uuid;
+
+use super::acl;
+use crate::acl::{Access, Authorizer, Resource};
+use crate::api::decode::Unknown;
+use crate::api::json;
+use crate::api::query::{Created, Execution, Explanation, Origin, Query};
+use crate::http::extract;
+use crate::http::parameters::{CACHED, FRESH, NEAR, WAIT, flag, number};
+use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Call, Outcome, ServerCall};
+use crate::prepared_query;
+use crate::state::{Command, Key, QueryRow, Reply, State, Subject};
+use crate::store::{Answer, Found, Scope};
+use crate::wan::query::{fail_over, instances};
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/query",
+        docs: "Lists the prepared queries (blocking).",
+        parameters: &[FRESH, WAIT],
+        body: Content::Nothing,
+        needs: &[Right::Query(Access::Read)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(all(call))),
+    },
+    Route {
+        method: Method::POST,
+        path: "/v1/query",
+        docs: "Creates a prepared query and returns its id.",
+        parameters: &[],
+        body: Content::Json("The query: its `Name`, and the `Service` that it asks for."),
+        needs: &[Right::Query(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(create(call, body))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/query/{id}",
+        docs: "Shows a prepared query (blocking).",
+        parameters: &[FRESH, WAIT],
+        body: Content::Nothing,
+        needs: &[Right::Query(Access::Read)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(get(call))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/query/{id}",
+        docs: "Replaces a prepared query.",
+        parameters: &[],
+        body: Content::Json("The whole query."),
+        needs: &[Right::Query(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(update(call, body))),
+    },
+    Route {
+        method: Method::DELETE,
+        path: "/v1/query/{id}",
+        docs: "Deletes a prepared query.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[Right::Query(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(delete(call))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/query/{name}/execute",
+        docs: "Lists the instances that a prepared query finds, in the order in which clients should try them.",
+        parameters: &[
+            FRESH,
+            &[
+                CACHED,
+                NEAR,
+                number("limit", "At most so many."),
+                flag("connect", "Finds the instances in the service mesh."),
+            ],
+        ],
+        body: Content::Nothing,
+        needs: &[Right::Query(Access::Read), Right::Node(Access::Read), Right::Service(Access::Read)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(execute(call))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/query/{name}/explain",
+        docs: "Shows the query that answers for a name, with the name filled in.",
+        parameters: &[FRESH],
+        body: Content::Nothing,
+        needs: &[Right::Query(Access::Read)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(explain(call))),
+    },
+];
+
+/// The beginning of the paths. The rest is an id or a name.
+const QUERY: &str = "/v1/query/";
+
+/// `GET /v1/query`
+pub async fn all(call: ServerCall) -> Outcome {
+    let all = |state: &State, sight: &Authorizer| {
+        let rows = state.queries().iter().filter(|(_, row)| sight.query(&row.query.name, row.query.template));
+        Some(rows.map(|(id, row)| shown_to(sight, id, row)).collect::<Vec<_>>())
+    };
+    call.answer_subject(Scope::Prefix(Subject::Query, "".into()), all).await
+}
+
+/// `POST /v1/query`
+pub async fn create(call: ServerCall, body: Body) -> Outcome {
+    let query = read(&call, body).await?;
+    if !query.id.is_empty() {
+        return Err(Failure::internal("A new query gets its ID from the cluster: leave it out"));
+    }
+    let id = store(&call, call.edge.world.entropy.uuid(), true, query).await?;
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&Created { id }, call.style())))
+}
+
+/// `GET /v1/query/:id`
+pub async fn get(call: ServerCall) -> Outcome {
+    let id = id(&call)?;
+    let one = |state: &State, sight: &Authorizer| {
+        let row = state.queries().get(id);
+        row.map_or(Ok(()), |row| readable(sight, &row.query.name, row.query.template))?;
+        Ok(Found { value: row.map(|row| [shown_to(sight, id, row)]), index: state.index_of(Subject::Query) })
+    };
+    let scope = Scope::Key(Subject::Query, Key::from(&id.as_bytes()[..]));
+    let answer = call.read(&call.query.read_options()?, scope, one).await?;
+    let Some(query) = &answer.value else { return Err(unknown()) };
+    Ok(reply::json(&call.head.headers, reply::discovered(&answer), json::to_vec(query, call.style())))
+}
+
+/// `PUT /v1/query/:id`
+pub async fn update(call: ServerCall, body: Body) -> Outcome {
+    let id = id(&call)?;
+    let query = read(&call, body).await?;
+    store(&call, id, false, query).await?;
+    Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
+}
+
+/// `DELETE /v1/query/:id`
+pub async fn delete(call: ServerCall) -> Outcome {
+    let id = id(&call)?;
+    match call.write(Command::QueryDelete { id }).await? {
+        Reply::Done(true) => Ok(reply::empty(StatusCode::OK, HeaderMap::new())),
+        // Consul answers 500 here.
+        Reply::Done(false) => Err(Failure::internal(format!("There is no query {id} to delete"))),
+        reply => super::kv::done(reply),
+    }
+}
+
+/// `GET /v1/query/:name/execute`
+pub async fn execute(call: ServerCall) -> Outcome {
+    let limit = call.query.number("limit")?.filter(|limit| *limit > 0);
+    let limit = limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
+    let asked_near = call.query.text("near").filter(|near| !near.is_empty()).map(|near| near.into_owned());
+    let (identity, seed) = (&call.edge.identity, call.edge.world.entropy.u64());
+    let in_mesh = call.query.switch("connect")?;
+    let found = resolved(&call, "/execute", |state, sight, mut query| {
+        query.service.connect |= in_mesh;
+        query.service.near = asked_near.clone().unwrap_or(query.service.near);
+        let order = (call.asking(), seed, limit);
+        Ok((instances((state, &call.edge.access), (&call.caller, sight), &query, order)?, query))
+    });
+    let (origin, headers, found) = found.await?;
+    let Some((nodes, query)) = found else { return Ok(missing(&origin, headers)) };
+    let (service, dns, datacenter) = (query.service.service.clone(), query.dns.clone(), identity.datacenter.clone());
+    let mut execution = Execution { service, nodes, dns, datacenter, ..Execution::default() };
+    if let Some(wan) = call.edge.node.wan.as_ref().filter(|_| execution.nodes.is_empty()) {
+        fail_over(wan, &call.store, &call.caller, query, limit, &call.query.freshness()?, &mut execution).await;
+    }
+    execution.origin = Origin { results_filtered_by_acls: call.left_out()(), ..origin };
+    Ok(reply::json(&call.head.headers, headers, json::to_vec(&execution, call.style())))
+}
+
+/// `GET /v1/query/:name/explain`
+pub async fn explain(call: ServerCall) -> Outcome {
+    let (origin, headers, query) = resolved(&call, "/explain", |_, sight, query| {
+        readable(sight, &query.name, !query.template.kind.is_empty())?;
+        Ok(Query { token: hidden(sight, query.token), ..query })
+    })
+    .await?;
+    let Some(query) = query else { return Ok(missing(&origin, headers)) };
+    Ok(reply::json(&call.head.headers, headers, json::to_vec(&Explanation { query, origin }, call.style())))
+}
+
+/// Finds the query for the name in the path, and describes how fresh the answer is.
+async fn resolved<T>(
+    call: &ServerCall,
+    end: &str,
+    look: impl Fn(&State, &Authorizer, Query) -> Result<T, Failure>,
+) -> Result<(Origin, HeaderMap, Option<T>), Failure> {
+    let name = extract::rest(&call.head.uri, QUERY)?;
+    let name = name.strip_suffix(end).unwrap_or(&name);
+    let resolve = |state: &State, sight: &Authorizer| {
+        let query = prepared_query::resolve(state, name).map_err(Failure::internal)?;
+        query.map(|query| look(state, sight, query)).transpose()
+    };
+    let answer = call.glance(&call.query.freshness()?, resolve).await?;
+    // This is no blocking query, so the index is always 1.
+    let answer = Answer { index: 1, ..answer };
+    let origin = origin(&answer);
+    let headers = reply::discovered(&answer);
+    Ok((origin, headers, answer.value.flatten()))
+}
+
+/// A server that lags may only not know the query yet, so it says how old its state can be (R7).
+fn missing(origin: &Origin, headers: HeaderMap) -> reply::Response {
+    let mut response = unknown().into_response();
+    if origin.last_contact > 0 {
+        response.headers_mut().extend(headers);
+    }
+    response
+}
+
+/// How fresh an answer is, for bodies that repeat their headers.
+pub fn origin<T>(answer: &Answer<T>) -> Origin {
+    Origin {
+        consistency_level: reply::freshness(answer.consistency).into(),
+        index: answer.index,
+        known_leader: answer.known_leader,
+        last_contact: i64::try_from(answer.last_contact.as_nanos()).unwrap_or(i64::MAX).unsigned_abs(),
+        ..Origin::default()
+    }
+}
+
+/// Checks the right to read a query. A query without a name needs none, because only those who have its id know it.
+fn readable(sight: &Authorizer, name: &str, template: bool) -> Result<(), Failure> {
+    let named = !name.is_empty() || template;
+    if named {
+        sight.demand(Resource::Query, name, Access::Read)?;
+    }
+    Ok(())
+}
+
+/// A query, without its token if the client may not see it.
+fn shown_to(sight: &Authorizer, id: Uuid, row: &QueryRow) -> Query {
+    let query = prepared_query::shown(id, row);
+    Query { token: hidden(sight, query.token), ..query }
+}
+
+/// The token of a query. Only clients that may see all tokens get it.
+fn hidden(sight: &Authorizer, token: String) -> String {
+    let shown = token.is_empty() || sight.rights().allows(Resource::Acl, "", Access::Write);
+    if shown { token } else { acl::HIDDEN.into() }
+}
+
+fn unknown() -> Failure {
+    Failure::new(StatusCode::NOT_FOUND, "Query not found")
+}
+
+/// The id in the path.
+fn id(call: &Call) -> Result<Uuid, Failure> {
+    let text = extract::rest(&call.head.uri, QUERY)?;
+    // Consul answers 500 here.
+    prepared_query::id(&text)
+        .ok_or_else(|| Failure::internal(format!("{text:?} is not an id: GET /v1/query shows all ids")))
+}
+
+async fn read(call: &Call, body: Body) -> Result<Query, Failure> {
+    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let body = call.read_body(body, &limit).await?;
+    body::json(call, &body, Unknown::Refused)
+}
+
+/// Stores a query and returns its id. If the request is a repeat, that is the id from the first time.
+async fn store(call: &ServerCall, id: Uuid, new: bool, query: Query) -> Result<Uuid, Failure> {
+    acl::check_not_hidden(&query.token)?;
+    // Consul answers 500 to an invalid query.
+    let wrong = |why: String| Failure::internal(format!("Invalid prepared query: {why}"));
+    let query = Box::new(prepared_query::checked(query).map_err(wrong)?);
+    match call.write(Command::QuerySet { id, new, query }).await? {
+        Reply::Query(id) => Ok(id),
+        Reply::Refused(why) => Err(wrong(why)),
+        reply => {
+            super::kv::done(reply).and_then(|_| Err(Failure::internal("bug: the answer to another kind of write")))
+        }
+    }
+}

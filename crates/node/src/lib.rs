@@ -1,0 +1,27 @@
+//! A node of quorate: its protocols, and the code that starts and connects all its parts.
+//!
+//! Programs that embed a node use the crate `quorate`. Start with [`node`].
+
+pub mod compat;
+pub mod dns;
+pub mod etcd;
+pub mod http;
+pub mod limits;
+pub mod node;
+mod serve;
+
+use quorate_agent::{agent, backup, context, forward, login, replication, telemetry, tokens, wan};
+use quorate_base::{backoff, coordinate, lru, meter, seats, secret, sync};
+use quorate_cluster::{budget, leader};
+use quorate_state::{convert, prepared_query};
+
+// The simulator and the fuzz targets use these, too.
+pub use {
+    quorate_agent::config,
+    quorate_api::{api, filter, hcl},
+    quorate_base::{codec, error, identity},
+    quorate_client as client,
+    quorate_cluster::{gossip, raft, rpc, storage, store},
+    quorate_state::{acl, archive, import, state},
+    quorate_world::{tls, world},
+};

@@ -1,0 +1,230 @@
+//! The limits of this crate, with their reasons. The limits of the crates below it are re-exported.
+
+use std::time::Duration;
+
+pub use quorate_agent::limits::*;
+
+// --- Requests --------------------------------------------------------------------------------------------------------
+
+/// The memory that the objects and values of a body of up to [`MAX_BODY`] may take. More than 15,000 small objects fit.
+pub(crate) const MAX_DECODED_REQUEST: usize = 48 * MIB;
+/// The copies of a request's bytes on its way to the log: the command, its entry, and the frames of that.
+pub(crate) const REQUEST_COPIES: usize = 4;
+/// A wait counts once more for this many bytes of its keys or its URL, which it keeps several times.
+pub(crate) const WAIT_BYTES: usize = KIB;
+/// A client must send its whole request head within this time. Otherwise it is disconnected.
+pub const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
+/// A client must send its whole body within this time. A backup may take longer if it keeps coming ([`UPLOAD_RATE`]).
+pub const BODY_TIMEOUT: Duration = Duration::from_secs(30);
+/// An HTTP connection is closed if it transfers nothing for this long, between two requests or while an answer is sent.
+/// Far above the idle time of clients' connection pools (90 s in Go), so that the client closes first.
+pub const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
+/// Query parameters of one request. The API has about forty names, and some can repeat.
+pub const MAX_PARAMETERS: usize = 256;
+/// Entries of one page (`?limit=`). The server finds the end of a page before it sends the first byte.
+pub const MAX_PAGE: usize = 10_000;
+/// Rows of a summary if the request has no limit.
+pub const SUMMARY_ROWS: usize = 100;
+/// Names in one row of a summary, such as the first waiters of a lock.
+pub const SUMMARY_NAMES: usize = 20;
+/// Characters of a check's output in a summary.
+pub const SUMMARY_OUTPUT: usize = 400;
+/// Largest file of the web page, if the page comes from a directory.
+pub const PAGE_FILE: usize = 4 * MIB;
+/// How often a node records its activity for the web page.
+pub const ACTIVITY_INTERVAL: Duration = Duration::from_secs(5);
+/// Records of activity in memory. They cover the last hour, and the time before with larger and larger gaps.
+pub const ACTIVITY_MOMENTS: usize = 1_440;
+/// Bodies of answers about services that a server keeps for the next client. Above that, it forgets all of them.
+pub const RENDERED_BODIES: usize = 16_384;
+/// The bytes of these bodies and of their questions. The newest body can exceed the bound.
+pub const RENDERED_BYTES: usize = 64 * MIB;
+/// Bytes of a refused body that the server still reads. Closing the socket earlier would reset the connection, and the
+/// client could not read the error.
+pub const DRAIN_BYTES: usize = 4 * MIB;
+/// How long the server reads a refused body.
+pub const DRAIN_TIME: Duration = Duration::from_secs(2);
+/// How long the answer "too many connections" may take.
+pub const REFUSAL_TIME: Duration = Duration::from_secs(1);
+/// Shortest JSON body that is compressed for clients that accept gzip. Consul's number.
+pub const GZIP_MIN: usize = 1_400;
+
+// --- DNS -------------------------------------------------------------------------------------------------------------
+
+/// Largest datagram that every DNS client accepts, in bytes (RFC 1035).
+pub const DNS_DATAGRAM: usize = 512;
+/// Records in such a datagram, even if `udp_answer_limit` allows more. Consul's number.
+pub const DNS_DATAGRAM_RECORDS: usize = 8;
+/// Longest question, in bytes. Its name has at most 255 bytes; the rest is for options.
+pub const DNS_QUESTION: usize = 4 * KIB;
+/// Name servers in the answer for a zone. Consul's number.
+pub const DNS_NAME_SERVERS: usize = 3;
+/// Aliases that are followed one after the other, because they can form a ring. Consul's number.
+pub const DNS_ALIAS_STEPS: usize = 3;
+/// Aliases to names outside our zones that are looked up for one answer.
+pub const DNS_ALIASES: usize = 8;
+/// Records that an answer takes from the lookup of such an alias.
+pub const DNS_ALIAS_RECORDS: usize = 32;
+/// UDP questions that wait for another name server or for the leader. If there are more, they are dropped.
+pub const DNS_PENDING: usize = 1_024;
+/// TCP connections from one client address.
+pub const DNS_CONNECTIONS_PER_CLIENT: usize = 64;
+/// How long a connection may be idle between two questions, and how long sending an answer may take.
+pub const DNS_IDLE: Duration = Duration::from_secs(10);
+
+// --- The state -------------------------------------------------------------------------------------------------------
+
+/// Clients whose requests are counted, if the configuration limits their rate.
+pub const RATED_CLIENTS: usize = 16_384;
+/// Longest name of a policy or a role, in bytes. Consul's number.
+pub const MAX_ACL_NAME: usize = 128;
+/// Shortest lifetime of a token that expires. Consul's number.
+pub const TOKEN_LIFE_MIN: Duration = Duration::from_secs(60);
+
+// --- Backups ---------------------------------------------------------------------------------------------------------
+
+/// Bytes per second that the upload of a backup needs on average. A slower download gives way to one that waits.
+pub const UPLOAD_RATE: u64 = 150_000;
+/// A transfer that was faster may be slower for this long.
+pub(crate) const TRANSFER_CREDIT: Duration = Duration::from_secs(300);
+/// How often a slow download looks whether another one waits.
+pub(crate) const SLOW_DOWNLOAD_CHECK: Duration = Duration::from_secs(1);
+/// Backups that a server sends at a time. Each keeps the rows in memory that are replaced meanwhile.
+pub(crate) const SNAPSHOT_DOWNLOADS: usize = 2;
+/// How long a backup or a restore waits until this node has finished another one.
+pub const SNAPSHOT_TURN: Duration = Duration::from_secs(60);
+
+// --- Log lines -------------------------------------------------------------------------------------------------------
+
+/// After this time without a log line, the reader gets a line that says so. Shorter than the idle timeouts of proxies.
+pub const LOG_SILENCE: Duration = Duration::from_secs(45);
+
+// --- The client and the command line ---------------------------------------------------------------------------------
+
+/// How long a node may take to stop after a signal. Then the process ends. Consul's number.
+pub const LEAVE_WAIT: Duration = Duration::from_secs(15);
+/// Bytes in each direction of a connection inside the process that the reader has not taken yet. The writer then waits.
+pub(crate) const IN_PROCESS_BUFFER: usize = 64 * KIB;
+/// Eighths of the remaining open files that connections to the HTTP port may take.
+pub const HTTP_FILES: usize = 5;
+/// The same for DNS.
+pub const DNS_FILES: usize = 1;
+/// Bytes of keys and values in the answer of one transaction.
+pub const MAX_TXN_ANSWER: usize = 32 * MIB;
+/// Bytes of complete answers that clients have not read yet, over all clients.
+pub const HELD_ANSWERS: usize = ANSWER_BYTES;
+/// How long a large answer waits for room.
+pub const HELD_WAIT: Duration = BUDGET_WAIT;
+
+// --- Forwarding ------------------------------------------------------------------------------------------------------
+
+/// Largest request body that a client agent keeps until the answer arrives, so that it can ask another server.
+pub const CARRIED_BODY: usize = MAX_VALUE_CEILING;
+/// DNS answers that a client agent caches with `dns_config.use_cache`.
+pub(crate) const DNS_CACHE_ANSWERS: usize = 16_384;
+/// Bytes of these answers together.
+pub(crate) const DNS_CACHE_BYTES: usize = 16 * MIB;
+
+// --- Datacenters -----------------------------------------------------------------------------------------------------
+
+/// Largest answer whose addresses an agent translates: more than 100,000 instances.
+pub(crate) const MAX_TRANSLATED: usize = 256 * MIB;
+/// The largest file in the data directory of a Consul agent, and how many of its members are joined.
+pub(crate) const CONSUL_FILE: usize = 64 * MIB;
+pub(crate) const CONSUL_MEMBERS: usize = 64;
+/// How long the certificate of a client agent is valid (`auto_encrypt`), as in Consul.
+pub(crate) const AGENT_CERTIFICATE_LIFE: Duration = Duration::from_secs(72 * 60 * 60);
+/// The shortest and the longest time between two requests for one.
+pub(crate) const ENROLLMENT_RETRY: Duration = Duration::from_millis(250);
+pub(crate) const ENROLLMENT_PAUSE: Duration = Duration::from_secs(15);
+/// The open requests on one HTTP/2 connection of a client, as in Go. A client then opens another one.
+pub(crate) const HTTP2_STREAMS: u32 = 250;
+/// Bytes of one request that its client may send before the server reads them.
+pub(crate) const HTTP2_STREAM_WINDOW: u32 = 256 * KIB as u32;
+/// The same for all requests of a connection. h2 counts 256 bytes for each small frame that is unread, and ends the
+/// connection at half of this. So it is 128 times [`ETCD_STREAM_WINDOW`]: a window full of the smallest messages fits.
+pub(crate) const HTTP2_CONNECTION_WINDOW: u32 = 16 * MIB as u32;
+/// How often in [`IDLE_TIMEOUT`] such a connection looks whether its client still reads.
+pub(crate) const HTTP2_IDLE_CHECKS: u32 = 20;
+/// The frames that such a connection collects for one write, and how long the answer to a ping waits for others.
+pub(crate) const HTTP2_WRITE_BUFFER: usize = 64 * KIB;
+pub(crate) const HTTP2_DELAYED_ACK: Duration = Duration::from_millis(20);
+/// Between two messages to statsd, and the size of one.
+pub(crate) const STATSD_PERIOD: Duration = Duration::from_secs(2);
+/// How long a request for the metrics waits for autopilot.
+pub(crate) const METRICS_WAIT: Duration = Duration::from_secs(1);
+/// The most worker threads that a server and a client agent start by default, and the most that can be configured.
+pub(crate) const SERVER_WORKERS: usize = 32;
+pub(crate) const CLIENT_WORKERS: usize = 4;
+/// A read of the catalog that looks at more rows runs in the background. Fewer cost less than the way there and back.
+pub(crate) const INLINE_ROWS: usize = 100;
+/// How long such a read waits for its turn before it is refused.
+pub(crate) const OFFLOAD_WAIT: Duration = Duration::from_secs(10);
+/// From this share of the storage quota on, servers warn. They look this often, and repeat the warning that often.
+pub(crate) const QUOTA_WARNING_PERCENT: u64 = 80;
+pub(crate) const QUOTA_POLL: Duration = Duration::from_secs(5);
+pub(crate) const QUOTA_WARNING_PAUSE: Duration = Duration::from_secs(10 * 60);
+/// A client agent with more rules in `service_ttl` sends only a fingerprint of its DNS settings with a question.
+pub(crate) const DNS_INLINE_TTLS: usize = 4;
+/// How many such settings a server remembers.
+pub(crate) const DNS_SETTINGS_CACHED: usize = 256;
+
+// --- The service mesh ------------------------------------------------------------------------------------------------
+
+/// Services whose certificates an agent caches. Above it, the one that nobody has asked for longest goes.
+pub(crate) const CACHED_LEAVES: usize = 4096;
+/// The longest wait for the servers while the agent has a valid certificate, and the pause before it asks them again.
+pub(crate) const LEAF_RETRY: Duration = Duration::from_secs(1);
+/// Largest answer to a request that an agent sends to itself. The intentions of a service and of `*` fit.
+pub(crate) const SUBREQUEST_BODY: usize = 8 * MIB;
+/// How often a server looks whether it has become the leader, and must write the mesh's settings of its configuration.
+pub(crate) const MESH_BOOTSTRAP: Duration = Duration::from_millis(250);
+
+// --- etcd's API ------------------------------------------------------------------------------------------------------
+
+/// Open calls on one connection. etcd's client sends all its calls over one.
+pub(crate) const ETCD_STREAMS: u32 = 4096;
+/// [`HTTP2_STREAM_WINDOW`] for a call. It makes a burst of messages wait at its client, and still lets the largest
+/// request arrive within etcdctl's 5 s over a round trip of 300 ms.
+pub(crate) const ETCD_STREAM_WINDOW: u32 = 128 * KIB as u32;
+/// Connections from one address. One kube-apiserver holds about 60, and one more for each custom resource.
+pub(crate) const ETCD_CONNECTIONS_PER_CLIENT: usize = 2048;
+/// Eighths of the open files that its connections may take. They are part of [`HTTP_FILES`].
+pub(crate) const ETCD_FILES: usize = 1;
+/// A request in JSON, whose bytes are in base64.
+pub(crate) const ETCD_JSON_REQUEST: usize = 3 * MIB;
+/// The memory of a decoded comparison or operation, with its copies and its result.
+pub(crate) const ETCD_OPERATION_BYTES: usize = KIB;
+/// The memory of a key in an answer or of an event before it is sent, beside the bytes of its key and its value.
+pub(crate) const ETCD_ROW_BYTES: usize = 320;
+/// Largest answer. etcd's client accepts no more.
+pub(crate) const ETCD_ANSWER: usize = i32::MAX as usize;
+/// An answer above this size is encoded on another thread.
+pub(crate) const ETCD_LONG_ANSWER: usize = 2 * MIB;
+/// Renewals of one stream that are under way.
+pub(crate) const ETCD_RENEWALS: usize = 64;
+/// Bytes of the events that a stream of watches prepares ahead, to catch up for a report of progress.
+pub(crate) const ETCD_PREPARED_BYTES: usize = 32 * MIB;
+/// How often a quiet watch with `progress_notify` hears of progress, and how soon it notices a lost right.
+pub(crate) const ETCD_PROGRESS: Duration = Duration::from_secs(5);
+/// How often the port looks at its leader, its cache and its settings in the state.
+pub(crate) const ETCD_UPKEEP: Duration = Duration::from_millis(500);
+/// After this time without a leader, streams that require one end. An ordinary election takes less.
+pub(crate) const ETCD_LEADERLESS: Duration = Duration::from_secs(2);
+/// How often a server without the port looks whether it has still advertised one.
+pub(crate) const ETCD_WITHDRAW: Duration = Duration::from_secs(30);
+/// Keys in one answer of `GET /v1/etcd/keys`, and in one request of an import.
+pub const ETCD_LISTED_KEYS: usize = 1_000;
+/// How long the source may take for them.
+pub(crate) const ETCD_IMPORT_TIMEOUT: Duration = Duration::from_secs(60);
+
+// --- Settings and procedures -----------------------------------------------------------------------------------------
+
+/// How often a server compares its configuration with the facts of the cluster, and with the other servers.
+pub(crate) const SETTINGS_POLL: Duration = Duration::from_millis(500);
+/// How often a leader with a wrong configuration looks for a successor.
+pub(crate) const SETTINGS_HANDOVER: Duration = Duration::from_secs(5);
+/// How long the refusal of a delayed semaphore is held back. Consul's clients try again at once.
+pub(crate) const SEMAPHORE_PAUSE: Duration = Duration::from_millis(500);
+/// The tokens of an auth method that are deleted in the primary datacenter at a time.
+pub(crate) const TOKEN_DELETIONS: usize = 16;

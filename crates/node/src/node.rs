@@ -1,0 +1,435 @@
+//! A running node: starts a server or a client agent on a [`World`], and connects its modules.
+//!
+//! The command line starts it on the real world, and the simulator on its own. This module makes no decisions that a
+//! lower layer could make.
+//!
+//! Start with [`start`].
+
+mod consul;
+mod data;
+mod edges;
+mod enrollment;
+mod mesh;
+mod protection;
+mod recovery;
+mod server;
+mod service;
+mod settings;
+mod wan;
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use futures_util::future::{BoxFuture, join_all};
+use tokio::sync::{mpsc, watch};
+use uuid::Uuid;
+
+use crate::acl::AccessControl;
+use crate::agent::exec::Exec;
+use crate::agent::watches::{self, Watches};
+use crate::agent::{Agent, Defined};
+use crate::config::Config;
+use crate::context::{Context, Stop};
+use crate::error::{Error, Result};
+use crate::forward::{Data, Forwarder};
+use crate::gossip::{self, Gossip, Keyring};
+use crate::http::ui::Ui;
+use crate::identity::{Identity, VERSION};
+use crate::leader::Nodes;
+use crate::limits;
+use crate::raft::{Cluster, Member};
+use crate::rpc;
+use crate::serve::Protocol;
+use crate::storage::checkpoint::{CheckpointStore, FjallCheckpoint, MemoryCheckpoint};
+use crate::store::Store;
+use crate::telemetry::audit::Audit;
+use crate::tls::Certificates;
+use crate::wan::Wan;
+use crate::world::{Lock, MemoryDisk, Pool, Task, World};
+
+use edges::Joined;
+use protection::Protection;
+use server::Server;
+
+pub use crate::http::Ask;
+#[doc(hidden)]
+pub use recovery::Offline;
+
+/// Opens the checkpoint store in a directory. A [`World`] cannot do this, because fjall opens files and starts threads
+/// itself.
+pub type OpenCheckpoint =
+    Box<dyn FnOnce(World, PathBuf) -> BoxFuture<'static, Result<Arc<dyn CheckpointStore>>> + Send>;
+
+/// A running node.
+pub struct Node {
+    context: Arc<Context>,
+    stop: Stop,
+    /// `None` on a client agent.
+    server: Option<Server>,
+    /// `None` if the node does not gossip.
+    gossip: Option<Gossip>,
+    /// `None` on a client agent.
+    wan: Option<Wan>,
+    agent: Agent,
+    protocols: Vec<Box<dyn Protocol>>,
+    watches: Watches,
+    protection: Protection,
+    /// `None` if remote commands are off.
+    exec: Option<Exec>,
+    /// The task of `auto_encrypt`.
+    enrollment: Option<Stopping>,
+    _mesh: Option<Stopping>,
+    _settings: Option<Stopping>,
+    /// The task of scheduled backups.
+    backups: Option<Stopping>,
+    /// Requests of clients for the program around the node.
+    asks: mpsc::Receiver<Ask>,
+    /// Held until the node has stopped, so that no other process uses the directory.
+    _lock: Box<dyn Lock>,
+}
+
+/// A task that stops when it is dropped.
+struct Stopping(Task<()>);
+
+impl Drop for Stopping {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+/// Starts a node with its data in `config.data_dir`, or in memory with `-dev`.
+///
+/// # Errors
+/// [`Error::Operator`] with the cure, for example if another process uses the directory or a port.
+pub fn start(world: World, config: Config) -> BoxFuture<'static, Result<Node>> {
+    let open: OpenCheckpoint = if config.data_dir.is_some() {
+        Box::new(|world, dir| {
+            Box::pin(
+                async move { Ok(Arc::new(FjallCheckpoint::open(&world, &dir).await?) as Arc<dyn CheckpointStore>) },
+            )
+        })
+    } else {
+        Box::new(|_, _| Box::pin(async { Ok(Arc::new(MemoryCheckpoint::default()) as Arc<dyn CheckpointStore>) }))
+    };
+    start_with(world, config, open)
+}
+
+/// Like [`start`], with another checkpoint store. The future is boxed, because an `async fn` is compiled again in every
+/// crate that awaits it, and this one reaches the whole program.
+///
+/// # Errors
+/// Those of [`start`].
+pub fn start_with(world: World, config: Config, open_checkpoint: OpenCheckpoint) -> BoxFuture<'static, Result<Node>> {
+    Box::pin(launch(world, config, open_checkpoint))
+}
+
+async fn launch(mut world: World, mut config: Config, open_checkpoint: OpenCheckpoint) -> Result<Node> {
+    // Reports mistakes in watches before anything is started.
+    watches::read(&config.watches)?;
+    // With the disk of the machine, even if the node's data is in memory.
+    let machine = world.clone();
+    let ui = config.ui.clone().map(|ui| Ui::new(&ui.content_path, ui.dir, machine.disk.clone()));
+    let audit = match config.audit.clone() {
+        Some(log) => Some(Audit::start(&world, log).await?),
+        None => None,
+    };
+    if config.data_dir.is_none() {
+        world.disk = Arc::new(MemoryDisk::default());
+    }
+    let dir = config.data_dir.clone().unwrap_or_default();
+    let interfaces = world.net.interfaces().map_err(|e| Error::io("cannot list this machine's addresses", &e))?;
+    let advertise = config.advertise_addr(&interfaces)?;
+    let own = |config: &Config, id, server_port| Identity {
+        id,
+        name: config.node_name.clone(),
+        datacenter: config.datacenter.clone(),
+        server: config.server,
+        advertise,
+        server_port,
+        version: VERSION,
+    };
+    let workers = pool(&world, &config, Pool::Workers)?;
+    if !config.server {
+        if config.ports.serf_lan.is_none() {
+            return Err(Error::Operator(
+                "a client agent finds its servers by gossip: leave its port on (ports.serf_lan, -serf-lan-port)".into(),
+            ));
+        }
+        let (id, lock) = data::open_client(&world, &dir, &config).await?;
+        let (identity, known_as) = (own(&config, id, 0), rpc::Identity::new(id));
+        let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, &known_as.guard).await?;
+        let gossip = gossip(&world, &config, &identity, (&known_as, keyring)).await?;
+        let gossip = gossip.ok_or_else(|| Error::Bug("the port for gossip is on".into()))?;
+        let carrier = Forwarder::new(&workers, &known_as, &identity.name, &gossip);
+        let (data, gossip) = (Data::Elsewhere(carrier), Some(gossip));
+        let joined = Joined { machine, identity, data, server: None, gossip, wan: None, ui, audit, protection, lock };
+        return serve_on(&world, workers, config, joined).await;
+    }
+    let mut data = data::open(&world, &dir, &config).await?;
+    let address = SocketAddr::new(advertise, config.ports.server.unwrap_or(0)).to_string();
+    let member = Member { name: config.node_name.clone(), address };
+    let open_checkpoint = Box::pin(recovery::apply(&world, &config, &dir, member, &mut data, open_checkpoint)).await?;
+    recovery::rejoin(&world, &mut config, &dir, &data).await?;
+    let data::Data { id, wal, copied, lock } = data;
+    let cluster = Cluster::open(&world, &dir, id).await?.supporting(config.supported_version);
+    let guard = &cluster.identity().guard;
+    let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, guard).await?;
+    let bound = server::bind(&world, &workers, &config, cluster).await?;
+    let identity = own(&config, id, bound.port());
+    let gossip = gossip(&world, &config, &identity, (bound.cluster.identity(), keyring.clone())).await?;
+    let in_wan = rpc::Identity { guard: protection.wan.clone(), ..bound.cluster.identity().clone() };
+    gossip.iter().for_each(|gossip| bound.set_gossip_port(gossip.address().port()));
+    let nodes = gossip.as_ref().map(|gossip| Nodes { members: gossip.follow(), dismissals: gossip.dismissals() });
+    let data = (&*dir, wal, copied);
+    let server = Box::pin(bound.start(&world, &config, &identity, nodes, data, open_checkpoint)).await?;
+    let data = Data::Here(server.store.clone());
+    let wan = wan::start(&config, &identity, &server, (in_wan, keyring, gossip.clone())).await?;
+    let (server, wan) = (Some(server), Some(wan));
+    let joined = Joined { machine, identity, data, server, gossip, wan, ui, audit, protection, lock };
+    serve_on(&world, workers, config, joined).await
+}
+
+/// How many threads serve clients. One processor is left for raft and gossip.
+fn worker_threads(world: &World, config: &Config) -> usize {
+    let most = if config.server { limits::SERVER_WORKERS } else { limits::CLIENT_WORKERS };
+    config.worker_threads.unwrap_or_else(|| world.spawn.processors().saturating_sub(1).clamp(1, most))
+}
+
+fn pool(world: &World, config: &Config, pool: Pool) -> Result<World> {
+    let started = world.pool(pool, worker_threads(world, config));
+    started.map_err(|error| Error::io("cannot start the threads of performance.worker_threads", &error))
+}
+
+/// Starts the rest on the workers, so that its sockets belong to them. Clients are served once the caller has the node, so
+/// a client that gets an answer can also stop it in order.
+async fn serve_on(world: &World, workers: World, config: Config, joined: Joined) -> Result<Node> {
+    let (open, opened) = watch::channel(());
+    let started = workers.run(Box::pin(edges::start(workers.clone(), config, joined, opened))).await;
+    world.spawn(async move { drop(open) });
+    started.map_err(|lost| Error::Bug(format!("starting: {lost}")))?
+}
+
+/// Starts gossip, unless its port is off.
+async fn gossip(
+    world: &World,
+    config: &Config,
+    identity: &Identity,
+    (known_as, keyring): (&rpc::Identity, Keyring),
+) -> Result<Option<Gossip>> {
+    let Some(port) = config.ports.serf_lan else { return Ok(None) };
+    let join = &config.join;
+    let settings = gossip::Settings {
+        listen: SocketAddr::new(server::listen(config), port),
+        advertise: identity.advertise,
+        join: join.retry_join.iter().chain(&join.start_join).cloned().collect(),
+        port: if port == 0 { limits::GOSSIP_PORT } else { port },
+        interval: join.retry_interval,
+        most: join.retry_max,
+        reconnect: join.reconnect,
+        known: config.data_dir.as_ref().map(|dir| dir.join("gossip")),
+        rejoin: join.rejoin_after_leave,
+        from: join.from.clone(),
+        coordinates: config.coordinates,
+    };
+    Gossip::start_with(world, identity, known_as, keyring, settings, config.gossip_lan).await.map(Some)
+}
+
+/// Checks the services, checks, watches and ports of a configuration.
+///
+/// # Errors
+/// [`Error::Operator`] with the mistake.
+pub fn check(config: &Config) -> Result<()> {
+    defined(config, Certificates::default()).validate(&config.node_name, config.mesh.sidecar_ports.clone())?;
+    config.check_ports()?;
+    watches::read(&config.watches).map(drop)
+}
+
+/// The services and checks of the configuration.
+fn defined(config: &Config, certificates: Certificates) -> Defined {
+    Defined {
+        rules: config.check_rules,
+        services: config.services.clone(),
+        checks: config.checks.clone(),
+        certificates,
+    }
+}
+
+/// Access control as configured.
+fn access_control(config: &Config) -> AccessControl {
+    let acl = &config.acl;
+    let mut access = match acl.enabled {
+        true => AccessControl::new(acl.default_policy, acl.key_lists, &config.datacenter)
+            .secondary_to(config.other_primary.clone()),
+        false => AccessControl::off_in(&config.datacenter),
+    };
+    access.key_lists = acl.key_lists;
+    access.async_cache = config.async_token_cache;
+    access
+}
+
+/// An event that the program around the node must handle.
+pub enum Event {
+    /// The node has failed and must stop.
+    Failed(Error),
+    /// A client has a request for the program.
+    Asked(Ask),
+}
+
+impl Node {
+    pub fn node_id(&self) -> Uuid {
+        self.context.identity.id
+    }
+
+    /// The addresses for HTTP.
+    pub fn http_addrs(&self) -> &[SocketAddr] {
+        self.addrs("http")
+    }
+
+    /// The addresses for HTTPS.
+    pub fn https_addrs(&self) -> &[SocketAddr] {
+        self.addrs("https")
+    }
+
+    /// The addresses for DNS.
+    pub fn dns_addrs(&self) -> &[SocketAddr] {
+        self.addrs("dns")
+    }
+
+    /// The addresses for etcd's API.
+    pub fn etcd_addrs(&self) -> &[SocketAddr] {
+        self.addrs("etcd")
+    }
+
+    fn addrs(&self, port: &str) -> &[SocketAddr] {
+        self.protocols.iter().map(|protocol| protocol.addrs(port)).find(|addrs| !addrs.is_empty()).unwrap_or_default()
+    }
+
+    /// The address for other nodes. `None` if its port is off.
+    pub fn rpc_addr(&self) -> Option<SocketAddr> {
+        self.server.as_ref().and_then(Server::addr)
+    }
+
+    /// The address for gossip. `None` if its port is off.
+    pub fn gossip_addr(&self) -> Option<SocketAddr> {
+        self.gossip.as_ref().map(Gossip::address)
+    }
+
+    /// The address for other datacenters. `None` until its port is open.
+    pub fn wan_addr(&self) -> Option<SocketAddr> {
+        Some(self.wan.as_ref()?.pool()?.address())
+    }
+
+    /// Whether the node has not yet tried the addresses that it is to join.
+    #[doc(hidden)]
+    pub fn is_joining(&self) -> bool {
+        self.gossip.as_ref().is_some_and(Gossip::is_joining)
+    }
+
+    /// Whether this client agent waits for its first certificate.
+    #[doc(hidden)]
+    pub fn is_enrolling(&self) -> bool {
+        self.server.is_none() && self.enrollment.is_some() && !self.protection.issued.exists()
+    }
+
+    /// The store. `None` on a client agent.
+    pub fn store(&self) -> Option<&Store> {
+        self.server.as_ref().map(|server| &server.store)
+    }
+
+    /// Waits for the next event.
+    pub async fn next(&mut self) -> Event {
+        let failed = async {
+            match &self.server {
+                Some(server) => server.raft.failed().await,
+                None => std::future::pending().await,
+            }
+        };
+        let gave_up = async {
+            match &self.gossip {
+                Some(gossip) => gossip.gave_up().await,
+                None => std::future::pending().await,
+            }
+        };
+        let gave_up_wan = async {
+            match &self.wan {
+                Some(wan) => wan.gave_up().await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            error = failed => Event::Failed(error),
+            error = gave_up_wan => Event::Failed(error),
+            error = gave_up => Event::Failed(error),
+            Some(ask) = self.asks.recv() => Event::Asked(ask),
+        }
+    }
+
+    /// Waits until the node fails, and returns the reason. Other events are ignored.
+    pub async fn stopped(&mut self) -> Error {
+        loop {
+            if let Event::Failed(error) = self.next().await {
+                return error;
+            }
+        }
+    }
+
+    /// Applies what can change while the node runs: services, checks, watches, certificates, tokens, and DNS.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] with the mistake. Then nothing has changed.
+    pub async fn reload(&self, config: &Config) -> Result<()> {
+        let watches = watches::read(&config.watches)?;
+        let certificates = self.protection.read(config).await?;
+        let defined = defined(config, self.protection.for_checks(config).await?);
+        let mut reloads = Vec::new();
+        for protocol in &self.protocols {
+            reloads.push(protocol.prepare_reload(config).await?);
+        }
+        self.agent.reload(defined).await.map_err(|refused| Error::Operator(refused.text().into()))?;
+        self.protection.renew(certificates)?;
+        reloads.into_iter().try_for_each(|reload| reload())?;
+        self.context.tokens.configure(config.acl.tokens.clone());
+        self.watches.run(watches);
+        Ok(())
+    }
+
+    /// Leaves the cluster for good. A server gives up its vote, so the others need a smaller majority. The services of
+    /// the node are removed from the catalog. Call [`Node::shutdown`] afterwards.
+    ///
+    /// # Errors
+    /// Those of [`Raft::leave`](crate::raft::Raft::leave).
+    pub async fn leave(&self) -> Result<()> {
+        let left = match &self.server {
+            Some(server) => server.raft.leave().await,
+            None => Ok(()),
+        };
+        if left.is_ok() {
+            let pools: Vec<Gossip> =
+                self.gossip.clone().into_iter().chain(self.wan.as_ref().and_then(Wan::pool)).collect();
+            join_all(pools.iter().map(Gossip::leave)).await;
+        }
+        left
+    }
+
+    /// Hands over the leadership, stops accepting requests, finishes the open ones, and stops.
+    pub async fn shutdown(self) {
+        drop((self.watches, self.exec, self.enrollment, self.backups));
+        // This comes first, while clients are still served. Their requests go to the next leader.
+        self.agent.shutdown().await;
+        if let Some(server) = &self.server {
+            server.raft.step_down().await;
+        }
+        drop(self.stop);
+        join_all(self.protocols.into_iter().map(Protocol::shutdown)).await;
+        if let Some(server) = self.server {
+            server.shutdown().await;
+        }
+        if let Some(wan) = self.wan {
+            wan.shutdown().await;
+        }
+        if let Some(gossip) = self.gossip {
+            gossip.shutdown().await;
+        }
+    }
+}

@@ -1,0 +1,252 @@
+//! Takes over what a Consul agent has left in its data directory: services, checks, tokens, keys and known members.
+//!
+//! This happens at the first start. Consul's files stay as they are, so the operator can go back. A server's raft data
+//! is never read, because only a snapshot has all of it.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::Value;
+use sha2::{Digest, Sha256};
+
+use super::protection::KEYRING;
+use crate::acl::{Named, Purpose};
+use crate::agent::local::Kept;
+use crate::agent::{self, States};
+use crate::api::decode::{self, Unknown};
+use crate::api::definition::{CheckDefinition, ServiceDefinition};
+use crate::config::Config;
+use crate::error::{Error, Result};
+use crate::gossip::Keyring;
+use crate::limits;
+use crate::secret::Secret;
+use crate::state::catalog::Status;
+use crate::storage::small;
+use crate::tokens::{TOKENS, Tokens};
+use crate::world::World;
+
+/// Says that the import is done. It has the digest of a file that Consul changes in each run.
+pub(super) const IMPORTED: &str = "consul-imported";
+/// What an earlier move has left.
+const OUTDATED: [&str; 11] = [
+    "agent",
+    "cluster-id",
+    "last-cluster-id",
+    "left-cluster-id",
+    "gossip",
+    "gossip-wan",
+    "members",
+    super::enrollment::CERTIFICATE,
+    KEYRING,
+    TOKENS,
+    IMPORTED,
+];
+const GUIDE: &str = "docs/migrating.md has the steps";
+
+/// Whether the directory is Consul's, and has not been imported yet.
+///
+/// # Errors
+/// [`Error::Operator`] with the way to migrate, if a server finds the data of a Consul server.
+pub(super) async fn is_pending(world: &World, dir: &Path, server: bool) -> Result<bool> {
+    let has = async |folder: &str, names: &[&str]| {
+        world.disk.list(&dir.join(folder)).await.is_ok_and(|all| all.iter().any(|name| names.contains(&&**name)))
+    };
+    if server && (has("raft", &["raft.db", "peers.info"]).await || has("raft/wal", &["wal-meta.db"]).await) {
+        let raft = dir.join("raft");
+        return Err(Error::Operator(format!(
+            "{0} holds the data of a Consul server, which is unchanged. To migrate, run `consul snapshot save` while Consul \
+             runs, stop all its servers, rename {0} to {0}.consul on each, start quorate, and run `quorate snapshot \
+             restore`. {GUIDE}",
+            raft.display()
+        )));
+    }
+    if !has("serf", &["local.snapshot", "local.keyring"]).await {
+        return Ok(false);
+    }
+    let (source, marker) = (Source { world, dir }, dir.join(IMPORTED));
+    match source.read(&marker).await? {
+        imported if imported.is_empty() => Ok(true),
+        // The operator went back to Consul, and moves again. A server that has our log goes on with it.
+        imported => Ok(!has("raft", &["wal"]).await && imported != source.digest().await?.as_bytes()),
+    }
+}
+
+/// Leaves what quorate has stored itself. After a crash, it can be repeated.
+///
+/// # Errors
+/// [`Error::Operator`] with a file that cannot be read or written.
+pub(super) async fn import(world: &World, dir: &Path, config: &Config) -> Result<()> {
+    let (source, mut own) = (Source { world, dir }, world.disk.list(dir).await.unwrap_or_default());
+    if own.iter().any(|name| name == IMPORTED) {
+        // The marker is the last one.
+        for name in OUTDATED.iter().filter(|name| own.iter().any(|own| own == *name)) {
+            let (path, suffix) = (dir.join(name), format!("{}.old", world.clock.wall().0));
+            let renamed = world.disk.rename(&path, &path.with_added_extension(suffix)).await;
+            renamed.map_err(|error| Error::io(format!("cannot put {} aside", path.display()), &error))?;
+        }
+        own.clear();
+    }
+    let lacks = |name: &str| !own.iter().any(|own| own == name);
+    let (kept, states) = source.registrations().await?;
+    let count = kept.len();
+    agent::import(world, dir.join("agent"), kept, states).await?;
+    if config.acl.persist && lacks(TOKENS) {
+        Tokens::import(world, source.tokens().await?, &dir.join(TOKENS)).await?;
+    }
+    if config.encrypt.keyring_file && lacks(KEYRING) {
+        Keyring::import(world, &source.keys().await?, &config.encrypt, &dir.join(KEYRING)).await?;
+    }
+    let (mut lan, mut wan) = (String::new(), String::new());
+    if lacks("gossip") {
+        lan = source.members("serf/local.snapshot", |name| name != config.node_name).await?;
+    }
+    // The file opens the WAN port. Consul lists the servers of its own datacenter too, also if it knows no other.
+    if config.server && lacks("gossip-wan") {
+        let is_remote = |name: &str| {
+            name.rsplit_once('.').is_some_and(|(_, datacenter)| !datacenter.eq_ignore_ascii_case(&config.datacenter))
+        };
+        wan = source.members("serf/remote.snapshot", is_remote).await?;
+    }
+    for (name, text) in [("gossip", lan), ("gossip-wan", wan), (IMPORTED, source.digest().await?)] {
+        let path = dir.join(name);
+        if !text.is_empty() {
+            let written = small::replace(world, &path, |_| text.into_bytes()).await;
+            written.map_err(|error| Error::io(format!("cannot write {}", path.display()), &error))?;
+        }
+    }
+    tracing::info!(services_and_checks = count, dir = %dir.display(), "took over the data directory of a Consul agent");
+    Ok(())
+}
+
+struct Source<'a> {
+    world: &'a World,
+    dir: &'a Path,
+}
+
+impl Source<'_> {
+    /// Empty if there is no such file.
+    async fn read(&self, path: &Path) -> Result<Vec<u8>> {
+        match self.world.disk.read_all(path, limits::CONSUL_FILE).await {
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::IsADirectory) => {
+                Ok(Vec::new())
+            }
+            read => read.map_err(|error| Error::io(format!("cannot read Consul's file {}", path.display()), &error)),
+        }
+    }
+
+    async fn digest(&self) -> Result<String> {
+        Ok(crate::codec::hex(&Sha256::digest(self.read(&self.dir.join("serf/local.snapshot")).await?)))
+    }
+
+    /// Null for an empty file, which a power failure leaves behind.
+    async fn json(&self, path: &Path) -> Result<Value> {
+        let bytes = self.read(path).await?;
+        if bytes.is_empty() {
+            Ok(Value::Null)
+        } else {
+            serde_json::from_slice(&bytes).map_err(|why| damaged(path, why))
+        }
+    }
+
+    async fn folder(&self, name: &str) -> Result<Vec<(PathBuf, Value)>> {
+        let (folder, mut found) = (self.dir.join(name), Vec::new());
+        let names = match self.world.disk.list(&folder).await {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+            names => names.map_err(|error| Error::io(format!("cannot read {}", folder.display()), &error))?,
+        };
+        // Other names are folders, and files that were not completed.
+        for name in names.iter().filter(|name| name.bytes().all(|byte| byte.is_ascii_hexdigit())) {
+            let path = folder.join(name);
+            found.extend(Some(self.json(&path).await?).filter(|json| !json.is_null()).map(|json| (path, json)));
+        }
+        Ok(found)
+    }
+
+    async fn registrations(&self) -> Result<(Vec<Kept>, States)> {
+        let (mut kept, mut states, now) = (Vec::new(), States::new(), self.world.clock.wall().0 / 1000);
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        for (path, mut file) in self.folder("services").await? {
+            let (name, service) = (text(&file["Service"]["Service"]), file["Service"].take());
+            let service: ServiceDefinition =
+                decode::from_value(service, Unknown::Ignored).map_err(|why| damaged(&path, why))?;
+            kept.push(Kept::Service(ServiceDefinition { name, token: text(&file["Token"]), ..service }.into()));
+        }
+        let mut reports = BTreeMap::new();
+        for (_, state) in self.folder("checks/state").await? {
+            reports.extend(
+                state["Expires"]
+                    .as_u64()
+                    .is_some_and(|end| end > now)
+                    .then(|| (text(&state["CheckID"]), state.clone())),
+            );
+        }
+        for (path, mut file) in self.folder("checks").await? {
+            let probe: Option<CheckDefinition> =
+                decode::from_value(file["ChkType"].take(), Unknown::Ignored).map_err(|why| damaged(&path, why))?;
+            let [id, name, notes, service_id] =
+                ["CheckID", "Name", "Notes", "ServiceID"].map(|key| text(&file["Check"][key]));
+            let mut check = CheckDefinition {
+                id,
+                name,
+                notes,
+                service_id,
+                token: text(&file["Token"]),
+                ..probe.unwrap_or_default()
+            };
+            if let Some(report) = reports.get(&check.id) {
+                check.status = text(&report["Status"]);
+                let status = [("passing", Status::Passing), ("warning", Status::Warning)];
+                let status = status
+                    .iter()
+                    .find(|(name, _)| *name == check.status)
+                    .map_or(Status::Critical, |(_, status)| *status);
+                states.insert(check.id.to_ascii_lowercase(), (status, text(&report["Output"])));
+            }
+            kept.push(Kept::Check(check.into()));
+        }
+        Ok((kept, states))
+    }
+
+    async fn tokens(&self) -> Result<Named> {
+        let file = self.json(&self.dir.join("acl-tokens.json")).await?;
+        let token = |(name, secret): (&String, &Value)| Some((Purpose::named(name)?, Secret(secret.as_str()?.into())));
+        Ok(file
+            .as_object()
+            .into_iter()
+            .flatten()
+            .filter_map(token)
+            .filter(|(_, secret)| !secret.0.is_empty())
+            .collect())
+    }
+
+    /// The key in use comes first.
+    async fn keys(&self) -> Result<Vec<Vec<u8>>> {
+        let path = self.dir.join("serf/local.keyring");
+        let key = |key: &Value| STANDARD.decode(key.as_str()?).ok();
+        let keys: Option<Vec<_>> = self.json(&path).await?.as_array().into_iter().flatten().map(key).collect();
+        keys.ok_or_else(|| damaged(&path, "a key is not base64"))
+    }
+
+    /// The addresses of the members with a wanted name that were alive at the end, one on each line.
+    async fn members(&self, file: &str, is_wanted: impl Fn(&str) -> bool) -> Result<String> {
+        let log = self.read(&self.dir.join(file)).await?;
+        let (log, mut alive) = (String::from_utf8_lossy(&log), BTreeMap::new());
+        for line in log.lines() {
+            match line.split_once(": ") {
+                Some(("alive", member)) => alive.extend(member.rsplit_once(' ')),
+                Some(("not-alive", name)) => drop(alive.remove(name)),
+                None if line == "leave" => alive.clear(),
+                _ => {}
+            }
+        }
+        alive.retain(|name: &&str, _| is_wanted(name));
+        Ok(alive.values().take(limits::CONSUL_MEMBERS).map(|address| format!("{address}\n")).collect())
+    }
+}
+
+fn damaged(path: &Path, why: impl std::fmt::Display) -> Error {
+    Error::Operator(format!("Consul's file {} cannot be taken over: {why}. Correct it or move it away", path.display()))
+}

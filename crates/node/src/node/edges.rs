@@ -1,0 +1,211 @@
+//! Starts the parts of a node that serve clients: first what they share, then the agent, then the protocols.
+
+use std::sync::Arc;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use tokio::sync::{mpsc, watch};
+
+use super::enrollment::{self, Enrollment};
+use super::protection::Protection;
+use super::server::{self, Server};
+use super::service::Edges;
+use super::{Node, Stopping, access_control, defined, mesh, pool, settings, worker_threads};
+use crate::agent::watches::{self, Watches};
+use crate::agent::{self, Agent, Distant, Servers, SyncService, exec};
+use crate::config::Config;
+use crate::context::{self, Backend, Context};
+use crate::error::Result;
+use crate::forward::Data;
+use crate::gossip::Gossip;
+use crate::http::ui::Ui;
+use crate::identity::Identity;
+use crate::meter::Meter;
+use crate::replication::Replication;
+use crate::serve::{Ports, Protocol};
+use crate::state::catalog;
+use crate::telemetry::audit::Audit;
+use crate::telemetry::metrics;
+use crate::tokens::{TOKENS, Tokens};
+use crate::wan::Wan;
+use crate::world::{Lock, Pool, World};
+use crate::{backup, dns, etcd, http, limits};
+
+/// A node that takes part in its cluster, and serves no client yet.
+pub(super) struct Joined {
+    /// With the disk of the machine, even if the node's data is in memory.
+    pub machine: World,
+    pub identity: Identity,
+    pub data: Data,
+    pub server: Option<Server>,
+    pub gossip: Option<Gossip>,
+    pub wan: Option<Wan>,
+    pub ui: Option<Ui>,
+    pub audit: Option<Audit>,
+    pub protection: Protection,
+    pub lock: Box<dyn Lock>,
+}
+
+/// No connection is accepted until the sender of `opened` is dropped.
+pub(super) async fn start(world: World, config: Config, joined: Joined, opened: watch::Receiver<()>) -> Result<Node> {
+    let Joined { machine, identity, data, server, gossip, wan, ui, audit, protection, lock } = joined;
+    let (world, config, store) = (&world, &config, server.as_ref().map(|server| &server.store));
+    let spawn = |task: BoxFuture<'static, ()>| Stopping(world.spawn(task));
+    let file = config.data_dir.as_ref().filter(|_| config.acl.persist).map(|dir| dir.join(TOKENS));
+    let tokens = Tokens::open(world, config.acl.tokens.clone(), file).await?;
+    let access = Arc::new(access_control(config));
+    let _settings = store.map(|store| spawn(settings::follow(store, &access, server::founded(config, world)).boxed()));
+    let replication = store
+        .zip(wan.clone())
+        .map(|(store, wan)| Replication::start(store.clone(), wan, &access, tokens.clone(), config));
+    let (context, stop) = Context::start(context::Setup {
+        world: world.clone(),
+        machine,
+        identity,
+        data,
+        wan: wan.clone(),
+        access,
+        tokens,
+        audit,
+        data_dir: config.data_dir.clone(),
+        token_ttl: config.acl.token_ttl,
+        down_policy: config.acl.down_policy,
+    })
+    .await;
+    let (servers, sync): (Arc<dyn Servers>, _) = match &context.backend {
+        Backend::Client(forwarder) => (Arc::new(Distant::new(forwarder.clone(), &config.datacenter)), None),
+        Backend::Server(store) => {
+            // The agent of a server is authorized and audited like all others.
+            let sync = Arc::new(SyncService::new(context.clone(), store.clone(), config));
+            (sync.clone(), Some((store.clone(), sync)))
+        }
+    };
+    let agent = start_agent(&context, config, &protection, servers, gossip.clone()).await?;
+    let enrollment = enroll(&context, config, &protection, server.as_ref(), gossip.clone()).map(spawn);
+    let _mesh = store.and_then(|store| mesh::task(store, config)).map(spawn);
+    let backups = schedule_backups(&context, config)?;
+    register_metrics(&context, &protection, server.as_ref());
+
+    let ports = &mut Ports::new(context.clone(), limits::HTTP_FILES + limits::DNS_FILES, Some(opened));
+    let answered = Arc::<Meter>::default();
+    let dns = dns::start(ports, dns::Setup::of(config, wan.clone(), answered.clone())).await?;
+    let dns_addrs = dns.addrs("dns").into();
+    let mut protocols: Vec<Box<dyn Protocol>> = vec![Box::new(dns)];
+    protocols.extend(Box::pin(etcd::start(ports, config)).await?);
+    // The HTTP API comes last, because it takes the open files that are left. The node itself is one of its clients.
+    let (ask, asks) = mpsc::channel(1);
+    let background = config.server.then(|| pool(world, config, Pool::Background)).transpose()?;
+    let parts = http::NodeParts {
+        agent: agent.clone(),
+        gossip: gossip.clone(),
+        wan: wan.clone(),
+        replication,
+        asks: ask,
+        dns: answered,
+        background: background.map(|pool| (pool, worker_threads(world, config))),
+    };
+    let secure = protection.https(config.https_addrs());
+    let http =
+        http::start(ports, parts, http::Settings { ui, secure, dns_addrs, ..http::Settings::of(config) }).await?;
+    if let Some((server, (store, sync))) = server.as_ref().zip(sync) {
+        server.service.open(Edges { context: context.clone(), store, http: http.forwarded(), sync });
+    }
+    let (inside, own) = http.in_process(world);
+    protocols.push(Box::new(http));
+    let watches = Watches::through(world, Some((inside.clone(), own.clone())));
+    watches.run(watches::read(&config.watches)?);
+    let exec = config
+        .remote_exec
+        .then(|| exec::serve(&inside, &config.node_name, own, context.tokens.clone(), agent.events()));
+    Ok(Node {
+        context,
+        stop,
+        server,
+        gossip,
+        wan,
+        agent,
+        protocols,
+        watches,
+        protection,
+        exec,
+        enrollment,
+        _mesh,
+        _settings,
+        backups,
+        asks,
+        _lock: lock,
+    })
+}
+
+async fn start_agent(
+    context: &Context,
+    config: &Config,
+    protection: &Protection,
+    servers: Arc<dyn Servers>,
+    gossip: Option<Gossip>,
+) -> Result<Agent> {
+    let Identity { id, name, datacenter, advertise, version, server, .. } = &context.identity;
+    let mut node = catalog::Node::with_agent(*id, name, datacenter, *advertise, Some(version));
+    node.meta.extend(config.node_meta.clone());
+    node.tagged_addresses
+        .extend(config.wan.advertise.iter().map(|(tag, address)| ((*tag).into(), address.to_string())));
+    let setup = agent::Setup {
+        servers,
+        tokens: context.tokens.clone(),
+        node,
+        server: *server,
+        gossip,
+        dir: config.data_dir.as_ref().map(|dir| dir.join("agent")),
+        defined: defined(config, protection.for_checks(config).await?),
+        sidecar_ports: config.mesh.sidecar_ports.clone(),
+    };
+    Agent::open(&context.world, setup).await
+}
+
+/// The task of `auto_encrypt`: a client agent gets its certificates, and a server admits those that it has issued.
+fn enroll(
+    context: &Context,
+    config: &Config,
+    protection: &Protection,
+    server: Option<&Server>,
+    gossip: Option<Gossip>,
+) -> Option<BoxFuture<'static, ()>> {
+    match (&context.backend, server, config.auto_encrypt.clone().zip(gossip)) {
+        (Backend::Client(forwarder), _, Some((settings, gossip))) => {
+            let enrollment = Enrollment {
+                world: context.world.clone(),
+                node: context.identity.name.clone(),
+                settings,
+                file: config.data_dir.clone().unwrap_or_default().join(enrollment::CERTIFICATE),
+                tokens: context.tokens.clone(),
+                gossip,
+                forwarder: forwarder.clone(),
+                issued: protection.issued.clone(),
+            };
+            Some(enrollment.run().boxed())
+        }
+        (_, Some(server), _) if config.tls.keyed_clients => {
+            let guard = server.service.guard.get_or_init(|| protection.issued.guard.clone());
+            Some(enrollment::admit_agents(server.store.clone(), guard.clone()).boxed())
+        }
+        _ => None,
+    }
+}
+
+fn schedule_backups(context: &Context, config: &Config) -> Result<Option<Stopping>> {
+    let Some((store, schedule)) = context.backend.store().zip(config.backup.clone()) else { return Ok(None) };
+    let (backups, task) = backup::start(&context.world, store.clone(), schedule)?;
+    context.metrics.register(move || backups.metrics());
+    Ok(Some(Stopping(context.world.spawn(task))))
+}
+
+fn register_metrics(context: &Context, protection: &Protection, server: Option<&Server>) {
+    let (monitor, clock) = (protection.expiry(), context.world.clock.clone());
+    context.metrics.register(move || metrics::certificates::collect(&monitor.expiries(), clock.wall()));
+    if let Some(server) = server {
+        // Weak, so that the checkpoint closes with its server.
+        let checkpoint = Arc::downgrade(&server.checkpoint);
+        let collect = move || Vec::from_iter(checkpoint.upgrade().map(|store| metrics::server::checkpoint(&*store)));
+        context.metrics.register(collect);
+    }
+}

@@ -1,0 +1,61 @@
+//! Writes what a server's configuration says about the service mesh, each time that the server becomes the leader.
+//!
+//! It only creates what is missing. So a later change by an operator stays.
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+
+use crate::api::config_entry::{ConfigEntry, SERVICE_INTENTIONS};
+use crate::api::intention::DENY;
+use crate::config::{Config, Mesh};
+use crate::error::{Error, Result};
+use crate::leader::authority;
+use crate::limits;
+use crate::state::config::ConfigChange;
+use crate::state::{Command, Reply, SETTINGS_VERSION};
+use crate::store::{ReadOptions, Store};
+
+/// A task that runs until it is dropped. `None` if the configuration has nothing to write.
+pub(super) fn task(store: &Store, config: &Config) -> Option<BoxFuture<'static, ()>> {
+    let mut mesh = config.mesh.clone();
+    // A secondary datacenter gets its entries from the primary one.
+    mesh.bootstrap.retain(|_| config.other_primary.is_none());
+    (mesh.authority.is_some() || !mesh.bootstrap.is_empty()).then(|| bootstrap(store.clone(), mesh).boxed())
+}
+
+async fn bootstrap(store: Store, mesh: Mesh) {
+    let mut is_done = false;
+    loop {
+        let leads = store.figures().raft.leads && store.here(|state| state.cluster_version() >= SETTINGS_VERSION);
+        is_done = leads && (is_done || write_missing(&store, &mesh).await.is_ok());
+        store.world().sleep(limits::MESH_BOOTSTRAP).await;
+    }
+}
+
+async fn write_missing(store: &Store, mesh: &Mesh) -> Result<()> {
+    let mut entries = Vec::from_iter(&mesh.bootstrap);
+    // An entry that needs others comes after them. Apart from that, intentions come first.
+    entries.sort_by_key(|entry| (!entry.requirements().is_empty(), entry.kind != SERVICE_INTENTIONS));
+    for entry in entries {
+        let create =
+            |entry: &ConfigEntry| Command::Config(ConfigChange::Set { entry: entry.into(), cas: Some(0) }.into());
+        let Reply::Refused(why) = store.write(None, create(entry)).await?.reply else { continue };
+        tracing::error!(kind = entry.kind, name = entry.name, why, "an entry of config_entries.bootstrap is refused");
+        // Its denials must hold all the same, and permissions deny.
+        let (mut plain, mut sources) = (entry.clone(), entry.sources());
+        for source in sources.iter_mut().filter(|source| source.action.is_empty()) {
+            (source.action, source.permissions) = (DENY.into(), Vec::new());
+        }
+        if plain.set_sources(sources).is_ok() {
+            store.write(None, create(&plain)).await?;
+        }
+    }
+    let current =
+        store.glance(&ReadOptions::default(), |state| state.authority().clone()).await?.value.unwrap_or_default();
+    let Some(wanted) = mesh.authority.as_ref().filter(|_| current.row().indexes.1 == 0) else { return Ok(()) };
+    match authority::configure(&store.raft().world_with_cluster_time(), &current, wanted) {
+        Err(Error::Request(why)) => tracing::error!(why, "connect.ca_config is refused"),
+        command => drop(store.write(None, command?).await?),
+    }
+    Ok(())
+}

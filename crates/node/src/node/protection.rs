@@ -1,0 +1,221 @@
+//! Protects the ports of a node with the datacenter's key and with certificates, and warns if there is neither.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+use super::server;
+use crate::config::Config;
+use crate::error::{Error, Result};
+use crate::gossip::Keyring;
+use crate::http::Secure;
+use crate::rpc::{Guard, Own};
+use crate::sync::{Mutex, PoisonError};
+use crate::tls::expiry::{Expiries, ExpiryMonitor};
+use crate::tls::{self, Acceptor, Credential, Files, Served};
+use crate::world::World;
+
+/// The file with the keys.
+pub(super) const KEYRING: &str = "keyring";
+
+/// The keys and certificates of a node.
+pub(super) struct Protection {
+    /// With the disk of the machine, even if the node's data is in memory.
+    machine: World,
+    pub(super) issued: Arc<Issued>,
+    /// The guard of the port for other datacenters.
+    pub(super) wan: Guard,
+    expiry: Arc<ExpiryMonitor>,
+}
+
+/// Puts the certificates in use: those of the files, and the one from `auto_encrypt` where the files have none.
+pub(super) struct Issued {
+    machine: World,
+    /// The guard of the port for servers.
+    pub guard: Guard,
+    https: OnceLock<Acceptor>,
+    current: Mutex<(Configured, Option<Credential>)>,
+}
+
+/// What the files have.
+#[derive(Clone, Default)]
+struct Configured {
+    own: Option<Own>,
+    /// With whether TLS 1.2 is refused. Its authorities are those that clients need a certificate of.
+    https: Option<(tls::Certificates, bool)>,
+}
+
+impl Issued {
+    pub fn install(&self, credential: Credential) -> Result<()> {
+        self.change(|(_, issued)| *issued = Some(credential))
+    }
+
+    pub fn exists(&self) -> bool {
+        self.current.lock().unwrap_or_else(PoisonError::into_inner).1.is_some()
+    }
+
+    fn change(&self, change: impl FnOnce(&mut (Configured, Option<Credential>))) -> Result<()> {
+        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut next = current.clone();
+        change(&mut next);
+        let (Configured { mut own, https }, issued) = next.clone();
+        if let Some((certificates, newest)) = https {
+            // Until the servers have answered, no client accepts the certificate.
+            let provisional = || Credential::of_secret(self.machine.entropy.uuid().as_bytes());
+            let credential = certificates.credential.or_else(|| issued.clone()).unwrap_or_else(provisional);
+            let served = Served { credential, clients: certificates.authorities, newest };
+            match self.https.get() {
+                Some(https) => https.replace(&self.machine, served)?,
+                None => drop(self.https.set(Acceptor::new(&self.machine, served)?)),
+            }
+        }
+        if let Some(own) = &mut own {
+            own.certificates.credential = own.certificates.credential.take().or(issued);
+        }
+        self.guard.change(&self.machine, |rules| rules.own = own)?;
+        *current = next;
+        Ok(())
+    }
+}
+
+impl Protection {
+    /// Protects the ports for other nodes. This happens before they open. The given guard is for the port for servers.
+    /// Gossip has its own guard, because client agents may have no certificate.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] if keys or certificates cannot be read, or if they are required and missing.
+    pub(super) async fn begin(
+        (world, machine): (&World, &World),
+        config: &Config,
+        dir: &Path,
+        guard: &Guard,
+    ) -> Result<(Protection, Keyring)> {
+        let Renewed { configured, expiries } =
+            Renewed::read(machine, config, !config.https_addrs().is_empty() || !config.sockets.https.is_empty())
+                .await?;
+        let wan = Guard::default();
+        wan.change(machine, |rules| rules.own = configured.own.clone().map(for_wan))?;
+        let issued = Issued {
+            machine: machine.clone(),
+            guard: guard.clone(),
+            https: OnceLock::new(),
+            current: Mutex::default(),
+        };
+        issued.change(|(current, _)| *current = configured)?;
+        let guards = vec![guard.clone(), wan.clone(), Guard::default()];
+        let keyring = Keyring::open(world, guards, &config.encrypt, Some(dir.join(KEYRING))).await?;
+        expose(config, guard.is_closed(), keyring.guard().is_closed())?;
+        let expiry = Arc::<ExpiryMonitor>::default();
+        expiry.watch(machine, expiries);
+        Ok((Protection { machine: machine.clone(), issued: issued.into(), wan, expiry }, keyring))
+    }
+
+    pub(super) fn expiry(&self) -> Arc<ExpiryMonitor> {
+        self.expiry.clone()
+    }
+
+    /// The settings of HTTPS, if it is on.
+    pub(super) fn https(&self, listen: Vec<SocketAddr>) -> Option<Secure> {
+        self.issued.https.get().cloned().map(|acceptor| Secure { listen, acceptor })
+    }
+
+    /// Reads the certificates that health checks use. By default they use none of the agent's.
+    ///
+    /// # Errors
+    /// Those of [`Protection::begin`].
+    pub(super) async fn for_checks(&self, config: &Config) -> Result<tls::Certificates> {
+        let files = if config.tls.for_checks { config.tls.internal_rpc.files() } else { Files::default() };
+        files.read(&self.machine).await
+    }
+
+    /// Reads the certificates again, for [`Protection::renew`].
+    ///
+    /// # Errors
+    /// Those of [`Protection::begin`].
+    pub(super) async fn read(&self, config: &Config) -> Result<Renewed> {
+        Renewed::read(&self.machine, config, self.issued.https.get().is_some() && config.ports.https.is_some()).await
+    }
+
+    /// Uses the certificates for new connections. Open connections do not change.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] if a certificate cannot be used. Then it is not replaced.
+    pub(super) fn renew(&self, Renewed { configured, expiries }: Renewed) -> Result<()> {
+        let for_wan = configured.own.clone().map(for_wan);
+        self.issued.change(|(current, _)| *current = configured)?;
+        self.wan.change(&self.machine, |rules| rules.own = for_wan)?;
+        self.expiry.watch(&self.machine, expiries);
+        Ok(())
+    }
+}
+
+/// Certificates that were read again.
+pub(super) struct Renewed {
+    configured: Configured,
+    /// When they expire.
+    expiries: Expiries,
+}
+
+impl Renewed {
+    async fn read(machine: &World, config: &Config, serves_https: bool) -> Result<Renewed> {
+        let (mut configured, mut expiries) =
+            (Configured { own: own(machine, config).await?, https: None }, Expiries::default());
+        expiries.read(machine, &config.tls.internal_rpc.files()).await?;
+        if let Some(etcd) = config.etcd.as_ref().and_then(|etcd| etcd.tls.as_ref()) {
+            expiries.read(machine, &etcd.files()).await?;
+        }
+        if serves_https {
+            let wanted = &config.tls.https;
+            let mut certificates = wanted.files().read(machine).await?;
+            certificates.authorities.take_if(|_| !wanted.verify_incoming);
+            configured.https = Some((certificates, wanted.newest));
+            expiries.read(machine, &wanted.files()).await?;
+        }
+        Ok(Renewed { configured, expiries })
+    }
+}
+
+/// The operator's own certificates for other agents.
+async fn own(machine: &World, config: &Config) -> Result<Option<Own>> {
+    let tls = &config.tls;
+    let wanted = &tls.internal_rpc;
+    let certificates = wanted.files().read(machine).await?;
+    let name = format!("server.{}.{}", config.datacenter, config.dns.domain.trim_end_matches('.'));
+    Ok((certificates.authorities.is_some() || certificates.credential.is_some()).then(|| Own {
+        certificates,
+        verify_incoming: wanted.verify_incoming,
+        verify_outgoing: wanted.verify_outgoing,
+        server_name: wanted.verify_server_hostname.then_some(name),
+        keyed_clients: tls.keyed_clients,
+    }))
+}
+
+/// The same between datacenters, where each peer is a server of any of them.
+fn for_wan(own: Own) -> Own {
+    let any = |name: String| Some(format!("server.*.{}", name.splitn(3, '.').nth(2)?));
+    Own { server_name: own.server_name.and_then(any), keyed_clients: false, ..own }
+}
+
+/// Warns about ports that strangers can use, or refuses to start.
+fn expose(config: &Config, servers_closed: bool, gossip_closed: bool) -> Result<()> {
+    let listen = server::listen(config);
+    if listen.is_loopback() {
+        return Ok(());
+    }
+    let serves = config.server && config.ports.server.is_some();
+    let open = match (servers_closed || !serves, gossip_closed || config.ports.serf_lan.is_none()) {
+        (true, true) => return Ok(()),
+        (false, _) => {
+            "the port for servers takes requests without a key or a certificate: whoever reaches it can read and change everything"
+        }
+        (true, false) => {
+            "agents gossip without a key: whoever reaches that port can join them, and pretend to be one of them"
+        }
+    };
+    const CURE: &str = "Make a key with quorate keygen, and give it to all agents (encrypt)";
+    if config.require_auth {
+        return Err(Error::Operator(format!("{open}. {CURE}. This agent may not start without (require_auth)")));
+    }
+    tracing::warn!(%listen, "{open}. {CURE}");
+    Ok(())
+}

@@ -1,0 +1,160 @@
+//! Recovery from a lost majority in a data directory: shows what it has, and writes and applies `raft/peers.json`.
+//!
+//! `raft/recovery` has the rules.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use uuid::Uuid;
+
+use super::data::{self, Data};
+use super::protection::Protection;
+use super::{OpenCheckpoint, server};
+use crate::config::Config;
+use crate::error::{Error, Result};
+use crate::raft::recovery::{Election, Outcome, Peer, Peers, Survivor, enter_cluster};
+use crate::raft::{self, Cluster, Member, Records};
+use crate::storage::checkpoint::FjallCheckpoint;
+use crate::storage::{self, Wal, original, small};
+use crate::world::{Lock, World};
+use crate::{limits, rpc};
+
+const PEERS: &str = "raft/peers.json";
+/// The name of the file after the recovery.
+const APPLIED: &str = "raft/peers.applied";
+
+/// The data directory of a stopped server.
+pub struct Offline {
+    pub id: Uuid,
+    pub survivor: Survivor,
+    pub records: Records,
+    pub is_copy: bool,
+    dir: PathBuf,
+    _lock: Box<dyn Lock>,
+}
+
+impl Offline {
+    /// # Errors
+    /// [`Error::Operator`] if the server runs, or if the directory has no data that a cluster can continue with.
+    pub async fn open(world: &World, dir: &Path) -> Result<Offline> {
+        let log = data::wal(dir);
+        let empty = || Error::Operator(format!("{} has no data of a server: check -data-dir", dir.display()));
+        let id = raft::read_id(world, dir, data::ID).await?.ok_or_else(empty)?;
+        if !Wal::exists(world, &log).await? {
+            return Err(empty());
+        }
+        let lock = storage::lock(world, dir).await?;
+        let wal = Wal::open(world, &log, limits::SEGMENT_BYTES).await?;
+        wal.close().await;
+        wal.last().ok_or_else(empty)?;
+        let store = Arc::new(FjallCheckpoint::open(world, &data::checkpoint(dir)).await?);
+        let survivor = Survivor::load(world, &wal, store).await?;
+        let (records, is_copy) = (raft::records(world, dir).await?, original::is_copy(world, &log).await?);
+        Ok(Offline { id, survivor, records, is_copy, dir: dir.into(), _lock: lock })
+    }
+
+    /// Writes the ids and addresses of the servers that continue. Returns the path of the file.
+    pub async fn write_peers(&self, world: &World, servers: Vec<(Uuid, String)>) -> Result<PathBuf> {
+        let peers = servers.into_iter().map(|(id, address)| Peer { id, address, non_voter: false }).collect();
+        let peers = Peers::new(peers, self.id).map_err(|why| Error::Request(format!("the list is wrong: {why}")))?;
+        let path = self.dir.join(PEERS);
+        let written = small::replace(world, &path, |_| peers.to_json().into_bytes()).await;
+        written.map_err(|error| Error::io(format!("cannot write {}", path.display()), &error))?;
+        Ok(path)
+    }
+}
+
+/// Recovers the cluster if the directory has a `peers.json`. Returns how to open the checkpoint afterwards.
+///
+/// # Errors
+/// [`Error::Operator`] with the cure.
+pub(super) async fn apply(
+    world: &World,
+    config: &Config,
+    dir: &Path,
+    member: Member,
+    data: &mut Data,
+    mut open_checkpoint: OpenCheckpoint,
+) -> Result<OpenCheckpoint> {
+    let path = dir.join(PEERS);
+    let Some(peers) = read_peers(world, &path, data.id).await? else { return Ok(open_checkpoint) };
+    let (Some(cluster), Some(last)) = (Cluster::open(world, dir, data.id).await?.id(), data.wal.last()) else {
+        return Err(Error::Operator(format!(
+            "this server has no data to recover: remove {}, and it joins as a new server",
+            path.display()
+        )));
+    };
+    tracing::warn!(term = last.term, index = last.index, "found peers.json; recovering the cluster");
+    let identity = rpc::Identity::new(data.id);
+    let _protection = Protection::begin((world, world), config, dir, &identity.guard).await?;
+    let election = Election::new(world, &identity, &peers, cluster, last);
+    let listener = match config.ports.server {
+        Some(port) => Some(election.listen(SocketAddr::new(server::listen(config), port)).await?),
+        None => None,
+    };
+    match election.outcome().await? {
+        Outcome::Chosen => {
+            let store = open_checkpoint(world.clone(), data::checkpoint(dir)).await?;
+            let mut survivor = Survivor::load(world, &data.wal, store.clone()).await?;
+            election.check_lost(&survivor).await?;
+            survivor.recover(world, dir, cluster, (data.id, member)).await?;
+            tracing::warn!(
+                index = survivor.state().revision(),
+                lock_delay = ?survivor.state().lock_delay(),
+                "recovered the cluster with this server's data. All sessions have ended, and all locks are delayed"
+            );
+            open_checkpoint = Box::new(|_, _| Box::pin(async { Ok(store) }));
+        }
+        Outcome::Join(recovered) => {
+            data.wal.close().await;
+            let old = set_aside(world, dir, cluster).await?;
+            enter_cluster(world, dir, recovered).await?;
+            data.wal = Wal::open(world, &data::wal(dir), config.log_segment_bytes).await?;
+            tracing::warn!(old_data = %old.display(), "another server has recovered the cluster; joining it");
+        }
+    }
+    original::mark(world, &data::wal(dir)).await?;
+    data.copied = None;
+    let failed = |error| Error::io(format!("cannot rename {}", path.display()), &error);
+    world.disk.rename(&path, &dir.join(APPLIED)).await.map_err(failed)?;
+    world.disk.sync_dir(&dir.join("raft")).await.map_err(failed)?;
+    if let Some(listener) = listener {
+        listener.shutdown().await;
+    }
+    Ok(open_checkpoint)
+}
+
+/// Makes a server that has set its data aside join the recovered cluster. It must not found another one.
+pub(super) async fn rejoin(world: &World, config: &mut Config, dir: &Path, data: &Data) -> Result<()> {
+    if data.wal.last().is_none()
+        && let Some(peers) = read_peers(world, &dir.join(APPLIED), data.id).await?
+    {
+        (config.bootstrap, config.bootstrap_expect) = (false, 0);
+        config.join.retry_join.extend(peers.iter().filter(|peer| peer.id != data.id).map(|peer| peer.address.clone()));
+    }
+    Ok(())
+}
+
+async fn read_peers(world: &World, path: &Path, own: Uuid) -> Result<Option<Peers>> {
+    let text = small::read(world, path).await;
+    let text = text.map_err(|error| Error::io(format!("cannot read {}", path.display()), &error))?;
+    let peers = text.map(|text| Peers::parse(&text, own)).transpose();
+    peers.map_err(|why| Error::Operator(format!("cannot use {}: {why}", path.display())))
+}
+
+/// Moves the log and the checkpoint into a directory of their own, and returns it.
+async fn set_aside(world: &World, dir: &Path, cluster: Uuid) -> Result<PathBuf> {
+    let old = dir.join(format!("raft/replaced-{cluster}"));
+    let failed = |error| Error::io(format!("cannot move the old data to {}", old.display()), &error);
+    world.disk.create_dir_all(&old).await.map_err(failed)?;
+    for (from, name) in [(data::checkpoint(dir), "checkpoint"), (data::wal(dir), "wal")] {
+        match world.disk.rename(&from, &old.join(name)).await {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(failed(error)),
+            _ => {}
+        }
+    }
+    world.disk.sync_dir(&old).await.map_err(failed)?;
+    world.disk.sync_dir(&dir.join("raft")).await.map_err(failed)?;
+    Ok(old)
+}

@@ -1,0 +1,193 @@
+//! The parts that only a server has: its log, raft, and the port for other nodes.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+use super::service::Service;
+use super::{OpenCheckpoint, Stopping, data};
+use crate::acl;
+use crate::config::Config;
+use crate::error::Result;
+use crate::gossip::Members;
+use crate::identity::Identity;
+use crate::leader::{self, Leader, News, Nodes};
+use crate::limits;
+use crate::raft::{Checkpoints, Cluster, Discovery, Member, Options, Raft};
+use crate::rpc;
+use crate::state::AutopilotConfig;
+use crate::state::acl::Change;
+use crate::state::history::Bounds;
+use crate::storage::{CheckpointStore, Wal, original};
+use crate::store::{Settings, Store, WatchIndex};
+use crate::world::World;
+
+/// A server whose port is open, but that does not take part in raft yet.
+pub(super) struct Bound {
+    pub(super) cluster: Cluster,
+    service: Service,
+    /// `None` if the port is off. Then the server is alone.
+    rpc: Option<rpc::Server>,
+}
+
+/// A server that takes part in raft.
+pub(super) struct Server {
+    pub(super) raft: Raft,
+    leader: Leader,
+    _quota: Stopping,
+    pub(super) store: Store,
+    pub(super) service: Service,
+    pub(super) checkpoint: Arc<dyn CheckpointStore>,
+    rpc: Option<rpc::Server>,
+}
+
+/// Opens the port for other nodes: on `bind_addr`, or else on all IPv4 addresses, as Consul does. With `-dev` only on
+/// loopback.
+pub(super) async fn bind(world: &World, workers: &World, config: &Config, cluster: Cluster) -> Result<Bound> {
+    let service = Service::new(workers, cluster.supported_version());
+    let Some(port) = config.ports.server else { return Ok(Bound { cluster, service, rpc: None }) };
+    let addr = SocketAddr::new(listen(config), port);
+    let rpc = rpc::serve(world, addr, cluster.identity(), Arc::new(service.clone())).await?;
+    Ok(Bound { cluster, service, rpc: Some(rpc) })
+}
+
+/// Warns while the data nears its quota.
+async fn warn_about_quota(store: Store) {
+    loop {
+        let (bytes, quota) = store.here(|state| (state.stored_bytes(), state.storage_quota()));
+        let near = quota.filter(|quota| bytes >= quota / 100 * limits::QUOTA_WARNING_PERCENT);
+        if let Some(quota) = near {
+            let cure = "delete data, or raise it with quorate operator cluster set -quota-bytes";
+            tracing::warn!(
+                bytes,
+                quota,
+                "the data is near or at the storage quota, where writes that add data fail: {cure}"
+            );
+        }
+        store.world().sleep(if near.is_some() { limits::QUOTA_WARNING_PAUSE } else { limits::QUOTA_POLL }).await;
+    }
+}
+
+/// The address to listen on for other nodes.
+pub(super) fn listen(config: &Config) -> IpAddr {
+    let any = if config.dev { Ipv4Addr::LOCALHOST } else { Ipv4Addr::UNSPECIFIED };
+    config.bind_addr.unwrap_or(IpAddr::V4(any))
+}
+
+impl Bound {
+    /// The port. 0 if it is off.
+    pub(super) fn port(&self) -> u16 {
+        self.rpc.as_ref().map_or(0, |rpc| rpc.addr.port())
+    }
+
+    /// Lets nodes join that only know the port for servers.
+    pub(super) fn set_gossip_port(&self, port: u16) {
+        let _ = self.service.gossip_port.set(port);
+    }
+
+    /// Starts raft.
+    pub(super) async fn start(
+        self,
+        world: &World,
+        config: &Config,
+        identity: &Identity,
+        nodes: Option<Nodes>,
+        (dir, wal, copied): (&Path, Wal, Option<PathBuf>),
+        open_checkpoint: OpenCheckpoint,
+    ) -> Result<Server> {
+        let checkpoint: Arc<dyn CheckpointStore> = open_checkpoint(world.clone(), data::checkpoint(dir)).await?;
+        let watch = Arc::new(WatchIndex::remembering(world.entropy.portion(limits::WATCH_RECENT)));
+        let news = News::new(world);
+        let address = SocketAddr::new(identity.advertise, identity.server_port).to_string();
+        let options = Options {
+            cluster: self.cluster,
+            member: Member { name: identity.name.clone(), address },
+            bootstrap: config.bootstrap || config.bootstrap_expect == 1,
+            multiplier: config.performance.raft_multiplier,
+            checkpoints: Checkpoints { interval: config.checkpoints.interval, trailing: config.checkpoints.trailing },
+            read_replica: config.read_replica,
+            discovery: discovery(config, nodes.as_ref().map(|nodes| nodes.members.clone())),
+            copied: copied.clone(),
+        };
+        let raft = Raft::start(world, options, wal, checkpoint.clone(), vec![watch.clone(), news.clone()]).await?;
+        raft.share_settings(super::settings::shared(config));
+        self.service.raft.open(raft.clone());
+        if copied.is_some() {
+            raft.go_on_with_copy().await?;
+            original::mark(world, &data::wal(dir)).await?;
+        }
+        let settings = Settings {
+            default_query_time: config.default_query_time,
+            max_query_time: config.max_query_time,
+            session_ttl_min: config.session_ttl_min,
+        };
+        let leader = Leader::start(world, identity.clone(), leading(config, world), nodes, raft.clone(), &news);
+        let store = Store::new(world, identity.clone(), settings, (raft.clone(), leader.clone()), watch);
+        let _quota = Stopping(world.spawn(warn_about_quota(store.clone())));
+        Ok(Server { raft, leader, store, _quota, checkpoint, service: self.service, rpc: self.rpc })
+    }
+}
+
+impl Server {
+    /// The address for other nodes.
+    pub(super) fn addr(&self) -> Option<SocketAddr> {
+        self.rpc.as_ref().map(|rpc| rpc.addr)
+    }
+
+    pub(super) async fn shutdown(mut self) {
+        if let Some(rpc) = &mut self.rpc {
+            // Agents can open new streams all the time, so the end of the last one can take for ever.
+            let most = limits::SHUTDOWN_GRACE + limits::RPC_LINGER;
+            self.store.world().timeout(most, self.service.streams.finish(rpc)).await;
+        }
+        // It may have become the leader while it stopped.
+        self.raft.step_down().await;
+        self.leader.shutdown();
+        self.raft.shutdown().await;
+        if let Some(rpc) = self.rpc {
+            rpc.shutdown().await;
+        }
+    }
+}
+
+/// The settings that the cluster gets from this server if it leads.
+fn leading(config: &Config, world: &World) -> leader::Settings {
+    let (history, autopilot) = (&config.history, &config.autopilot);
+    leader::Settings {
+        history: Bounds { revisions: history.revisions, bytes: history.bytes },
+        autopilot: AutopilotConfig {
+            cleanup_dead_servers: autopilot.cleanup_dead_servers,
+            last_contact_threshold: autopilot.last_contact_threshold,
+            max_trailing_logs: autopilot.max_trailing_logs,
+            min_quorum: autopilot.min_quorum,
+            server_stabilization_time: autopilot.server_stabilization_time,
+        },
+        founded: founded(config, world),
+    }
+}
+
+/// The first tokens and policies, if the configuration has access control.
+pub(super) fn founded(config: &Config, world: &World) -> Option<Change> {
+    config.acl.enabled.then(|| {
+        let management = config.acl.initial_management.clone().map(|secret| (world.entropy.uuid(), secret));
+        acl::founded(management, world.clock.wall().0)
+    })
+}
+
+/// How this server finds others: by gossip, or else at the configured addresses.
+fn discovery(config: &Config, members: Option<watch::Receiver<Members>>) -> Discovery {
+    let join = &config.join;
+    let told: Vec<String> = join.retry_join.iter().chain(&join.start_join).cloned().collect();
+    let gossips = members.is_some();
+    Discovery {
+        expect: config.bootstrap_expect,
+        rejoin: join.rejoin_after_leave || (gossips && !told.is_empty()),
+        addresses: if gossips { Vec::new() } else { told },
+        port: config.ports.server.unwrap_or(limits::SERVER_PORT),
+        interval: if gossips { limits::GREETING_PAUSE } else { join.retry_interval },
+        most: join.retry_max,
+        members,
+    }
+}

@@ -1,0 +1,170 @@
+//! Answers other nodes on the port for servers: raft messages, and requests of client agents.
+
+use std::sync::{Arc, OnceLock};
+
+use async_trait::async_trait;
+use axum::body::Body;
+use bytes::Bytes;
+use futures_util::future::{Either, ready};
+use http::{HeaderMap, Request};
+
+use crate::agent::SyncService;
+use crate::context::{Context, remote_rights};
+use crate::dns;
+use crate::error::{Error, Result};
+use crate::forward::{self, Streams};
+use crate::gossip;
+use crate::http::Forwarded;
+use crate::raft;
+use crate::rpc::{self, CallKind, Peer, Receiver, Sender, StreamKind};
+use crate::store::AuthorizedStore;
+use crate::wan::{Wan, WeakWan};
+use crate::world::World;
+
+/// The port opens before the server is ready, so that an occupied port is noticed early.
+#[derive(Clone)]
+pub(super) struct Service {
+    /// Where the requests of client agents run.
+    pub(super) workers: World,
+    dns_settings: Arc<dns::SettingsCache>,
+    supported_version: u8,
+    pub(super) raft: raft::Service,
+    edges: Arc<OnceLock<Edges>>,
+    pub(super) streams: Streams,
+    pub(super) gossip_port: Arc<OnceLock<u16>>,
+    pub(super) wan: Arc<OnceLock<WeakWan>>,
+    /// Set if this server issues certificates.
+    pub(super) guard: Arc<OnceLock<rpc::Guard>>,
+}
+
+/// What answers client agents.
+pub(super) struct Edges {
+    pub context: Arc<Context>,
+    pub store: AuthorizedStore,
+    pub http: Forwarded,
+    pub sync: Arc<SyncService>,
+}
+
+impl Service {
+    pub(super) fn new(workers: &World, supported_version: u8) -> Service {
+        let (raft, streams) = (raft::Service::default(), Streams::default());
+        let (edges, gossip_port, wan, guard, dns_settings) = Default::default();
+        Service {
+            workers: workers.clone(),
+            dns_settings,
+            supported_version,
+            raft,
+            edges,
+            streams,
+            gossip_port,
+            wan,
+            guard,
+        }
+    }
+
+    /// Begins to answer client agents.
+    pub(super) fn open(&self, edges: Edges) {
+        let _ = self.edges.set(edges);
+    }
+
+    pub(super) fn edges(&self) -> Result<&Edges> {
+        self.edges.get().ok_or_else(starting)
+    }
+
+    fn wan(&self) -> Option<Wan> {
+        self.wan.get()?.upgrade()
+    }
+}
+
+fn starting() -> Error {
+    Error::Retry("this server is starting; ask again".into())
+}
+
+#[async_trait]
+impl rpc::Service for Service {
+    fn is_member(&self, peer: &Peer) -> bool {
+        self.raft.is_member(peer)
+    }
+
+    fn call_world(&self, kind: u8) -> Option<World> {
+        CallKind::from_number(kind).is_some_and(CallKind::is_for_agents).then(|| self.workers.clone())
+    }
+
+    fn stream_world(&self, kind: u8) -> Option<World> {
+        (kind == StreamKind::Http.number()).then(|| self.workers.clone())
+    }
+
+    async fn enroll(&self, request: &[u8]) -> Vec<u8> {
+        match self.edges.get().zip(self.guard.get()) {
+            Some((edges, guard)) => {
+                super::enrollment::answer(edges.store.unchecked(), &edges.context.access, guard, request).await
+            }
+            None => br#"{"Err":"it is starting"}"#.into(),
+        }
+    }
+
+    async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
+        match CallKind::admit(&peer, kind)?.known_in(self.supported_version)? {
+            CallKind::Append
+            | CallKind::Vote
+            | CallKind::PreVote
+            | CallKind::Transfer
+            | CallKind::Write
+            | CallKind::Read
+            | CallKind::Greet
+            | CallKind::Join
+            | CallKind::Remove
+            | CallKind::HandOver
+            | CallKind::Servers
+            | CallKind::Ask
+            | CallKind::Recall
+            | CallKind::Version
+            | CallKind::Role
+            | CallKind::ClusterVersion
+            | CallKind::Recovery => self.raft.call(peer, kind, body).await,
+            CallKind::Dns => {
+                dns::Resolver::new(&self.edges()?.store, self.wan().as_ref())
+                    .answer_call(&body, &self.dns_settings)
+                    .await
+            }
+            CallKind::Rights => remote_rights::answer(self.edges()?.context.serving_store()?, &body).await,
+            CallKind::ResolveToken => remote_rights::resolve_here(self.edges()?.context.serving_store()?, &body).await,
+            CallKind::SyncCatalog => self.edges()?.sync.answer_sync(&body).await,
+            CallKind::ReadNode => self.edges()?.sync.answer_read(&body).await,
+            CallKind::UpdateCoordinate => self.edges()?.sync.answer_coordinate(&body).await,
+            CallKind::Locate => gossip::locate_response(self.gossip_port.get().copied()),
+            CallKind::LocateWan => {
+                gossip::locate_wan_response(Some(self.wan().ok_or_else(starting)?.open().await?.address()))
+            }
+            CallKind::ExecuteQuery | CallKind::ListKeys | CallKind::SourcePosition => {
+                Err(Error::Request("only the port for other datacenters answers this (ports.serf_wan)".into()))
+            }
+        }
+    }
+
+    async fn stream(&self, peer: Peer, kind: u8, incoming: Receiver, outgoing: Sender) {
+        match StreamKind::admit(&peer, kind) {
+            Some(StreamKind::Append | StreamKind::Snapshot) => self.raft.stream(peer, kind, incoming, outgoing).await,
+            Some(StreamKind::Http) => self.serve_http(incoming, outgoing, |_| {}).await,
+            Some(StreamKind::Replica) | None => tracing::debug!(peer = %peer.node, kind, "refused a stream"),
+        }
+    }
+}
+
+impl Service {
+    /// `mark` changes the headers of each request.
+    pub(super) async fn serve_http(&self, incoming: Receiver, outgoing: Sender, mark: fn(&mut HeaderMap)) {
+        // A server that is starting refuses each request. If it only ended the stream, the agent would not know whether a
+        // write was applied.
+        let edges = self.edges.clone();
+        let answer = move |mut request: Request<Body>| {
+            let probed = edges.get().and_then(|edges| forward::probe_response(edges.store.unchecked(), &request));
+            mark(request.headers_mut());
+            match probed {
+                Some(response) => Either::Left(ready(response)),
+                None => Either::Right(edges.get().map(|edges| edges.http.clone()).unwrap_or_default().answer(request)),
+            }
+        };
+        self.streams.serve(&self.workers, incoming, outgoing, answer).await;
+    }
+}

@@ -1,0 +1,123 @@
+//! Connects a server to other datacenters, and answers what they send to its WAN port.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use http::HeaderValue;
+
+use super::server::{self, Server};
+use super::service::Service;
+use crate::config::Config;
+use crate::error::{Error, Result};
+use crate::forward::{ITSELF, ORIGIN};
+use crate::gossip::{self, Gossip, Keyring};
+use crate::identity::Identity;
+use crate::limits;
+use crate::replication::Source;
+use crate::rpc::{self, CallKind, Peer, Receiver, Sender, StreamKind};
+use crate::storage::small;
+use crate::wan::{self, Setup, Wan};
+use crate::world::World;
+
+/// The file with the addresses of the WAN pool.
+const KNOWN: &str = "gossip-wan";
+
+/// `known_as` has the guard for the WAN port.
+pub(super) async fn start(
+    config: &Config,
+    own: &Identity,
+    server: &Server,
+    (known_as, keyring, lan): (rpc::Identity, Keyring, Option<Gossip>),
+) -> Result<Wan> {
+    let (wan, known) = (&config.wan, config.data_dir.as_ref().map(|dir| dir.join(KNOWN)));
+    let service = Arc::new(WanService { service: server.service.clone(), identity: known_as.clone(), lan });
+    let setup = config.ports.serf_wan.map(|port| {
+        let settings = gossip::Settings {
+            listen: SocketAddr::new(wan.bind.unwrap_or_else(|| server::listen(config)), port),
+            advertise: wan.advertise.get("wan").copied().unwrap_or(own.advertise),
+            join: wan.join.clone(),
+            port: if port == 0 { limits::WAN_PORT } else { port },
+            interval: wan.retry_interval,
+            most: wan.retry_max,
+            reconnect: wan.reconnect,
+            known: known.clone(),
+            rejoin: config.join.rejoin_after_leave,
+            from: wan.allowed.clone(),
+            coordinates: config.coordinates,
+        };
+        Setup { identity: known_as, keyring, settings, timing: wan.timing, service }
+    });
+    let was_joined = match &known {
+        Some(file) => small::read(server.store.world(), file).await.is_ok_and(|addresses| addresses.is_some()),
+        None => false,
+    };
+    let opens = setup.is_some() && (wan.open || was_joined);
+    let wan = Wan::new(server.store.clone(), server.service.workers.clone(), setup);
+    let _ = server.service.wan.set(wan.downgrade());
+    // Its own datacenter needs this server all the same.
+    if opens && let Err(error) = wan.open().await {
+        tracing::error!(%error, "other datacenters cannot reach this server: correct serf_wan");
+    }
+    Ok(wan)
+}
+
+/// Gossip has checked that the peer is a server from an allowed network.
+struct WanService {
+    service: Service,
+    identity: rpc::Identity,
+    lan: Option<Gossip>,
+}
+
+impl WanService {
+    fn source(&self) -> Result<Source> {
+        let edges = self.service.edges()?;
+        Ok(Source {
+            store: edges.store.unchecked().clone(),
+            access: edges.context.access.clone(),
+            identity: self.identity.clone(),
+        })
+    }
+}
+
+#[async_trait]
+impl rpc::Service for WanService {
+    fn call_world(&self, kind: u8) -> Option<World> {
+        // The numbers of gossip have no row.
+        CallKind::from_number(kind).filter(|kind| *kind != CallKind::LocateWan).map(|_| self.service.workers.clone())
+    }
+
+    fn stream_world(&self, _kind: u8) -> Option<World> {
+        Some(self.service.workers.clone())
+    }
+
+    async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
+        match CallKind::admit(&peer, kind)? {
+            CallKind::Dns | CallKind::ResolveToken | CallKind::Rights => self.service.call(peer, kind, body).await,
+            CallKind::ExecuteQuery => wan::query::answer(self.service.edges()?.context.serving_store()?, &body).await,
+            CallKind::SourcePosition => self.source()?.position(&body).await,
+            // While the port takes connections without a key, the caller may be anybody.
+            CallKind::ListKeys => match self.lan.as_ref().filter(|_| self.identity.guard.is_closed()) {
+                Some(lan) => wan::keyring::answer(lan).await,
+                None => Err(Error::Operator("its agents do not gossip, or may do so without a key".into())),
+            },
+            _ => Err(Error::Request("this is a port for other datacenters (ports.serf_wan)".into())),
+        }
+    }
+
+    async fn stream(&self, peer: Peer, kind: u8, incoming: Receiver, outgoing: Sender) {
+        match (StreamKind::admit(&peer, kind), self.source()) {
+            (Some(StreamKind::Http), _) => {
+                // No agent of another datacenter syncs here.
+                let mark: fn(&mut http::HeaderMap) = |headers| {
+                    headers.remove(ITSELF);
+                    headers.entry(ORIGIN).or_insert(HeaderValue::from_static("?"));
+                };
+                self.service.serve_http(incoming, outgoing, mark).await;
+            }
+            (Some(StreamKind::Replica), Ok(source)) => source.serve(incoming, outgoing).await,
+            _ => tracing::debug!(peer = %peer.node, kind, "refused a stream of another datacenter"),
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! Drops the bodies of refused requests, and keeps permits until an answer is sent.
+
+use std::pin::Pin;
+
+use axum::body::{Body, HttpBody};
+use bytes::Bytes;
+use http::HeaderMap;
+use http::header::EXPECT;
+use http_body_util::BodyExt;
+
+use super::Response;
+use crate::budget::Permit;
+use crate::limits;
+use crate::world::World;
+
+/// Returns the refusal of an unread body, once its client can read that.
+pub async fn refuse<E>(world: &World, headers: &HeaderMap, mut body: Body, refusal: E) -> E {
+    if !headers.contains_key(EXPECT) {
+        Box::pin(drain(world, Pin::new(&mut body))).await;
+    }
+    refusal
+}
+
+/// Drops what arrives of a refused body of any size for a while, so that its client gets to read the refusal. Reading
+/// would tell a client with `Expect` to send its body.
+pub fn discard(world: &World, headers: &HeaderMap, mut body: Body) {
+    if headers.contains_key(EXPECT) || body.size_hint().upper().is_some_and(|size| size <= limits::SMALL_REQUEST as u64)
+    {
+        return;
+    }
+    let (own, draining) = (world.clone(), async move { while let Some(Ok(_)) = body.frame().await {} });
+    world.spawn(async move { own.timeout(limits::DRAIN_TIME, draining).await });
+}
+
+/// Reads a bounded part of a refused body and drops it, so that the client gets to read the refusal; see
+/// [`limits::DRAIN_BYTES`]. A client with `Expect: 100-continue` has not sent its body yet, and does not need this.
+pub async fn drain(world: &World, mut body: Pin<&mut Body>) {
+    let draining = async {
+        let mut drained = 0;
+        while let Some(Ok(frame)) = body.frame().await {
+            drained += frame.data_ref().map_or(0, Bytes::len);
+            if drained > limits::DRAIN_BYTES {
+                break;
+            }
+        }
+    };
+    world.timeout(limits::DRAIN_TIME, draining).await;
+}
+
+/// Bytes that keep a permit until the connection has written them.
+pub(crate) fn with_permit(bytes: Bytes, permit: Permit) -> Bytes {
+    struct Owner(Bytes, #[expect(dead_code, reason = "it is dropped with the bytes")] Permit);
+    impl AsRef<[u8]> for Owner {
+        fn as_ref(&self) -> &[u8] {
+            &self.0
+        }
+    }
+    if bytes.len() <= limits::UNCOUNTED_BYTES { bytes } else { Bytes::from_owner(Owner(bytes, permit)) }
+}
+
+/// Keeps a value until the body of an answer is sent or dropped.
+pub(crate) fn holding<T: Send + 'static>(
+    answer: Response,
+    held: T,
+) -> hyper::Response<impl HttpBody<Data = Bytes, Error = axum::Error> + Send + 'static> {
+    answer.map(|body| {
+        body.map_err(move |error| {
+            let _ = &held;
+            error
+        })
+    })
+}

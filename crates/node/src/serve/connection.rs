@@ -1,0 +1,178 @@
+//! Serves the connections of a port with HTTP/1.1 or HTTP/2, and closes them. hyper speaks HTTP over the streams of any
+//! world.
+
+#[cfg(test)]
+mod tests;
+
+use std::convert::Infallible;
+use std::net::IpAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use bytes::Bytes;
+use futures_util::FutureExt;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::sync::watch;
+
+use super::body::holding;
+use super::patience::{Patience, Watched};
+use super::{Accepted, Port, Response, http2};
+use crate::budget::{Budgets, Connection};
+use crate::limits;
+use crate::tls;
+use crate::world::{BoxListener, BoxStream, World};
+
+/// Answers the requests of a connection.
+pub(crate) trait Answers: Send + Sync + 'static {
+    /// The open requests of one connection with HTTP/2.
+    const STREAMS: u32 = limits::HTTP2_STREAMS;
+    /// The bytes of one of them that may be unread.
+    const STREAM_WINDOW: u32 = limits::HTTP2_STREAM_WINDOW;
+    /// Whether clients may speak HTTP/2 without TLS.
+    const PLAIN_HTTP2: bool = false;
+
+    /// Whether the answer to a request is a stream that can be silent for any time. It must close its connection.
+    fn is_silent(_uri: &http::Uri) -> bool {
+        false
+    }
+
+    /// Whether a request can wait for long. It ends when its client closes its side of the connection.
+    fn may_wait(_uri: &http::Uri) -> bool {
+        false
+    }
+
+    /// What answers a client whose certificate has this name.
+    fn for_certificate(self: Arc<Self>, _common_name: String) -> Arc<Self> {
+        self
+    }
+
+    /// Answers one request.
+    fn answer(&self, request: hyper::Request<Body>, client: Client) -> impl Future<Output = Response> + Send;
+}
+
+/// The client of a request.
+#[derive(Clone)]
+pub(crate) struct Client {
+    pub address: IpAddr,
+    pub connection: Connection,
+    /// Whether it connected to a loopback address.
+    pub loopback: bool,
+}
+
+/// Accepts the connections of one address.
+pub(crate) struct Acceptor<R> {
+    pub router: Arc<R>,
+    pub budgets: Arc<Budgets>,
+    /// Whether the listener has a loopback address.
+    pub loopback: bool,
+    /// Does the TLS handshakes, if the listener is for HTTPS.
+    pub tls: Option<Tls>,
+}
+
+/// The TLS settings of a listener.
+#[derive(Clone)]
+pub(crate) struct Tls {
+    pub acceptor: tls::Acceptor,
+    /// The longest time for a handshake.
+    pub patience: Duration,
+}
+
+impl Tls {
+    async fn accept(&self, world: &World, stream: BoxStream) -> Option<tls::Negotiated> {
+        match world.timeout(self.patience, self.acceptor.negotiate(stream)).await {
+            Some(Ok(stream)) => Some(stream),
+            Some(Err(error)) => {
+                tracing::debug!(error = tls::explain(&error), "a TLS handshake with a client failed");
+                None
+            }
+            None => None,
+        }
+    }
+}
+
+/// A client that speaks HTTP/2 without TLS begins with `PRI`.
+async fn detect_http2(world: &World, stream: BoxStream) -> Option<tls::Negotiated> {
+    let mut stream = BufReader::with_capacity(4, stream);
+    let is_http2 = world.timeout(limits::HEAD_TIMEOUT, stream.fill_buf()).await?.ok()?.starts_with(b"PR");
+    Some(tls::Negotiated { stream: Box::new(stream), is_http2, common_name: None })
+}
+
+impl<R: Answers> Acceptor<R> {
+    pub fn spawn(self, port: &Port, listener: BoxListener) {
+        let (Acceptor { router, budgets, loopback, tls }, world) = (self, port.world.clone());
+        // With TLS, an answer would need a handshake.
+        let refusal = tls.is_none().then(too_many_connections);
+        port.accept(listener, refusal, move |Accepted { stream, client, stopping, seat }| {
+            let (world, router, tls) = (world.clone(), router.clone(), tls.clone());
+            let client = Client { address: client, connection: budgets.connection(), loopback };
+            async move {
+                let negotiated = match tls {
+                    Some(tls) => tls.accept(&world, stream).await,
+                    None if R::PLAIN_HTTP2 => detect_http2(&world, stream).await,
+                    None => Some(tls::Negotiated { stream, is_http2: false, common_name: None }),
+                };
+                let Some(tls::Negotiated { stream, is_http2, common_name }) = negotiated else { return };
+                let router = common_name.into_iter().fold(router, R::for_certificate);
+                match is_http2 {
+                    true => Box::pin(http2::serve(world, router, stopping, client, stream)).await,
+                    false => serve_connection(world, router, stopping, client, stream).await,
+                }
+                drop(seat);
+            }
+        });
+    }
+}
+
+/// Serves one connection until it ends. If the client closes it, a request that waits ends at once: hyper reads on while
+/// a handler runs, and drops the handler's future when the stream ends.
+pub(crate) async fn serve_connection<R: Answers>(
+    world: World,
+    router: Arc<R>,
+    mut stopping: watch::Receiver<bool>,
+    client: Client,
+    stream: BoxStream,
+) {
+    let patience = Patience::new(world.clone());
+    let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
+        let (patience, is_silent) = (&patience, R::is_silent(request.uri()));
+        let answering = patience.busy(is_silent || R::may_wait(request.uri()));
+        router.answer(request.map(|body| patience.body(body)), client.clone()).map(move |answer| {
+            if !is_silent {
+                patience.answered();
+            }
+            Ok::<_, Infallible>(holding(answer, answering))
+        })
+    });
+    let stream = TokioIo::new(Watched::new(stream, patience.clone()));
+    let connection = http1::Builder::new()
+        // The router writes it, with the clock of the world.
+        .auto_date_header(false)
+        // See `patience`.
+        .header_read_timeout(None)
+        .max_buf_size(limits::MAX_HEAD)
+        // Writes `X-Consul-Index` as Go does, because scripts search for it.
+        .title_case_headers(true)
+        .serve_connection(stream, service);
+    let mut connection = pin!(connection);
+    // It does not matter how the connection ended.
+    tokio::select! {
+        biased;
+        _ = connection.as_mut() => return,
+        () = patience.exhausted() => return,
+        _ = stopping.wait_for(|stopping| *stopping) => {}
+    }
+    connection.as_mut().graceful_shutdown();
+    world.timeout(limits::SHUTDOWN_GRACE, connection).await;
+}
+
+/// The answer to a client with too many connections, as Consul gives it.
+fn too_many_connections() -> Bytes {
+    const TEXT: &str = "Too many connections from this address (limits.http_max_conns_per_client)";
+    let head = "HTTP/1.1 429 Too Many Requests\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n";
+    format!("{head}Content-Length: {}\r\n\r\n{TEXT}", TEXT.len()).into()
+}

@@ -1,0 +1,295 @@
+//! Serves a connection whose client has chosen HTTP/2.
+//!
+//! One task runs the connection and all its streams. So a batch of answers wakes one task, and leaves with one write.
+
+use std::convert::Infallible;
+use std::future::poll_fn;
+use std::panic::AssertUnwindSafe;
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
+use std::task::Poll;
+
+use axum::body::Body;
+use bytes::{Buf, Bytes};
+use futures_util::future::{BoxFuture, select};
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use http::header::HOST;
+use http::{HeaderValue, Request, Uri};
+use http_body_util::BodyExt;
+use hyper::body::{Frame, Incoming};
+use hyper::rt::Executor;
+use hyper::server::conn::http2;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use tokio::sync::watch;
+use tokio::task::coop::{has_budget_remaining, unconstrained};
+
+use super::body::holding;
+use super::cork::Cork;
+use super::{Answers, Client};
+use crate::limits;
+use crate::sync::{Mutex, PoisonError};
+use crate::world::{BoxStream, World};
+
+/// What has ended.
+#[derive(PartialEq)]
+enum Ended {
+    Stream,
+    Connection,
+}
+
+/// The streams that hyper has accepted, and that do not run yet.
+type Queue = Mutex<Vec<BoxFuture<'static, Ended>>>;
+
+/// Adds streams to the queue. Each of them keeps a clone, so a strong reference would be a cycle.
+#[derive(Clone)]
+struct Accepted(Weak<Queue>);
+
+impl<F: Future + Send + 'static> Executor<F> for Accepted {
+    fn execute(&self, stream: F) {
+        let Some(queue) = self.0.upgrade() else { return };
+        // A panic resets only its own stream.
+        let stream = AssertUnwindSafe(stream).catch_unwind().map(|_| Ended::Stream).boxed();
+        queue.lock().unwrap_or_else(PoisonError::into_inner).push(stream);
+    }
+}
+
+/// Makes a [`FuturesUnordered`] yield when the task has used up its turn. tokio's own deferred wakes would let it poll
+/// all its other members in vain, and reverse their order.
+fn cooperative(mut member: BoxFuture<'_, Ended>) -> impl Future<Output = Ended> {
+    poll_fn(move |cx| {
+        if has_budget_remaining() {
+            return member.poll_unpin(cx);
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    })
+}
+
+pub(super) async fn serve<R: Answers>(
+    world: World,
+    router: Arc<R>,
+    stopping: watch::Receiver<bool>,
+    client: Client,
+    stream: BoxStream,
+) {
+    let (queue, cork) = (Arc::<Queue>::default(), Cork::new(stream));
+    let accepted = Accepted(Arc::downgrade(&queue));
+    let connection = run_connection(world.clone(), router, stopping, client, cork.clone(), accepted);
+    let mut connection = pin!(connection);
+    // A socket keeps only one waker for writing. So one future does all the writing.
+    let connection = poll_fn(|cx| {
+        let has_ended = connection.as_mut().poll(cx).is_ready();
+        // The connection may have used up this task's turn.
+        let sent = unconstrained(poll_fn(|cx| cork.poll_send(&world, cx))).poll_unpin(cx);
+        if has_ended || matches!(sent, Poll::Ready(Err(_))) { Poll::Ready(Ended::Connection) } else { Poll::Pending }
+    });
+    let mut running = FuturesUnordered::from_iter([cooperative(connection.boxed())]);
+    poll_fn(|cx| {
+        while let Poll::Ready(Some(ended)) = running.poll_next_unpin(cx) {
+            if ended == Ended::Connection {
+                return Poll::Ready(());
+            }
+        }
+        let mut new = queue.lock().unwrap_or_else(PoisonError::into_inner);
+        if !new.is_empty() {
+            running.extend(new.drain(..).map(cooperative));
+            cx.waker().wake_by_ref();
+        }
+        Poll::Pending
+    })
+    .await;
+}
+
+/// A piece of an answer that notes when h2 sends a part of it. The socket cannot tell, because pings go on while flow
+/// control holds all answers back.
+struct Unsent {
+    bytes: Bytes,
+    has_sent: Option<Arc<AtomicBool>>,
+}
+
+impl Buf for Unsent {
+    fn remaining(&self) -> usize {
+        self.bytes.len()
+    }
+
+    fn chunk(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    fn advance(&mut self, sent: usize) {
+        self.bytes.advance(sent);
+        if let Some(has_sent) = self.has_sent.as_ref().filter(|_| sent > 0) {
+            has_sent.store(true, Relaxed);
+        }
+    }
+}
+
+/// Reads and writes frames until the client leaves or stops reading, the connection is idle, or the server stops.
+async fn run_connection<R: Answers>(
+    world: World,
+    router: Arc<R>,
+    mut stopping: watch::Receiver<bool>,
+    client: Client,
+    stream: Cork,
+    accepted: Accepted,
+) {
+    // Each open request holds a reference.
+    let was_used = Arc::new(AtomicBool::new(false));
+    // Each unsent piece of an answer holds one.
+    let has_sent = Arc::new(AtomicBool::new(false));
+    let service = service_fn(|request: Request<Incoming>| {
+        let (router, client, open, has_sent) =
+            (router.clone(), client.clone(), was_used.clone(), Arc::downgrade(&has_sent));
+        open.store(true, Relaxed);
+        async move {
+            let is_head = request.method() == http::Method::HEAD;
+            let answer = router.answer(as_http1(request), client).await;
+            // hyper leaves it out only in HTTP/1.
+            let answer = holding(if is_head { answer.map(|_| Body::empty()) } else { answer }, open);
+            let unsent =
+                move |frame: Frame<Bytes>| frame.map_data(|bytes| Unsent { bytes, has_sent: has_sent.upgrade() });
+            Ok::<_, Infallible>(answer.map(|body| body.map_frame(unsent)))
+        }
+    });
+    let mut builder = http2::Builder::new(accepted);
+    builder
+        .auto_date_header(false)
+        .max_concurrent_streams(R::STREAMS)
+        .initial_stream_window_size(R::STREAM_WINDOW)
+        .initial_connection_window_size(limits::HTTP2_CONNECTION_WINDOW)
+        // A client that gives up its calls while the server stalls must keep its connection.
+        .max_pending_accept_reset_streams(R::STREAMS as usize)
+        .max_header_list_size(limits::MAX_HEAD as u32);
+    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+    let idle = async {
+        // The checks in a row that have found no request, and those that have found an answer standing still.
+        let (mut unused, mut stalled) = (0, 0);
+        while unused.max(stalled) < limits::HTTP2_IDLE_CHECKS {
+            world.sleep(limits::IDLE_TIMEOUT / limits::HTTP2_IDLE_CHECKS).await;
+            let (is_sending, is_moving) = (Arc::strong_count(&has_sent) > 1, has_sent.swap(false, Relaxed));
+            let is_used = was_used.swap(false, Relaxed) || Arc::strong_count(&was_used) > 1 || is_sending;
+            unused = if is_used { 0 } else { unused + 1 };
+            stalled = if is_sending && !is_moving { stalled + 1 } else { 0 };
+        }
+    };
+    tokio::select! {
+        biased;
+        _ = stopping.wait_for(|stopping| *stopping) => {}
+        _ = connection.as_mut() => return,
+        () = idle => {}
+    }
+    connection.as_mut().graceful_shutdown();
+    // The timer comes first, because a client that never pauses uses up each turn.
+    select(world.sleep(limits::SHUTDOWN_GRACE), connection).await;
+}
+
+/// Moves the host from the target into its header, where all other code looks for it.
+fn as_http1(request: Request<Incoming>) -> Request<Body> {
+    let (mut head, body) = request.into_parts();
+    let host = head.uri.authority().and_then(|host| HeaderValue::from_str(host.as_str()).ok());
+    head.headers.extend(host.map(|host| (HOST, host)));
+    head.uri = head.uri.path_and_query().cloned().map(Uri::from).unwrap_or_default();
+    head.version = http::Version::HTTP_11;
+    Request::from_parts(head, Body::new(body))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tokio::io::AsyncWriteExt;
+
+    use super::*;
+    use crate::budget::Budgets;
+    use crate::forward::Tasks;
+    use crate::serve::Response;
+    use crate::world::real::block_on;
+
+    const LARGE: usize = 3_000_000;
+
+    struct Large;
+
+    fn client(world: &World) -> Client {
+        Client { address: [127, 0, 0, 1].into(), connection: Budgets::new(world).connection(), loopback: true }
+    }
+
+    impl Answers for Large {
+        async fn answer(&self, request: Request<Body>, _: Client) -> Response {
+            assert!(request.uri() != "/panic", "in a handler");
+            Response::new(Bytes::from(vec![7; LARGE]).into())
+        }
+    }
+
+    #[test]
+    fn a_stream_that_is_accepted_as_its_connection_ends_is_freed() {
+        let run = block_on(async |world| {
+            let ((mut near, far), (_stop, stopping)) = (tokio::io::duplex(1_000), watch::channel(false));
+            let headers = |id: u8, block: &[u8]| [&[0, 0, block.len() as u8, 1, 4, 0, 0, 0, id], block].concat();
+            let (preface, settings) = (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", [0, 0, 0, 4, 0, 0, 0, 0, 0]);
+            // hyper ends the connection at a CONNECT with a content length.
+            let (get, connect) =
+                (headers(1, b"\x82\x86\x84\x01\x01a"), headers(3, b"\x02\x07CONNECT\x01\x01a\x5c\x011"));
+            near.write_all(&[&preface[..], &settings, &get, &connect].concat()).await.unwrap();
+            let (router, client) = (Arc::new(Large), client(&world));
+            let served = Box::pin(serve(world.clone(), router.clone(), stopping, client, Box::new(far)));
+            world.timeout(Duration::from_secs(60), served).await.unwrap();
+            assert_eq!(Arc::strong_count(&router), 1);
+        });
+        run.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_client_keeps_its_answer_only_while_it_reads() {
+        let (world, clock) = crate::serve::testing::test_world();
+        let ((near, far), (_stop, stopping)) = (tokio::io::duplex(100_000), watch::channel(false));
+        let router = Arc::new(Large);
+        world.spawn(serve(world.clone(), router.clone(), stopping, client(&world), Box::new(far)));
+        let (mut sender, connection) = h2::client::handshake(near).await.unwrap();
+        world.spawn(connection);
+        let (answer, _) = sender.send_request(Request::get("http://agent/").body(()).unwrap(), true).unwrap();
+        let mut body = answer.await.unwrap().into_body();
+        let pass = async |checks| {
+            for _ in 0..checks {
+                for _ in 0..100 {
+                    tokio::task::yield_now().await;
+                }
+                clock.advance(limits::IDLE_TIMEOUT / limits::HTTP2_IDLE_CHECKS);
+            }
+        };
+        for _ in 0..3 {
+            pass(limits::HTTP2_IDLE_CHECKS - 2).await;
+            while let Some(data) = unconstrained(body.data()).now_or_never() {
+                body.flow_control().release_capacity(data.unwrap().unwrap().len()).unwrap();
+            }
+        }
+        assert!(Arc::strong_count(&router) > 1, "a slow reader is served");
+        pass(limits::HTTP2_IDLE_CHECKS + 4).await;
+        assert_eq!(Arc::strong_count(&router), 1);
+    }
+
+    /// The client's windows are so large that it sends nothing while it reads. Only the socket wakes the server.
+    #[test]
+    fn large_answers_pass_a_full_socket_beside_a_stream_that_panics() {
+        let run = block_on(async |world| {
+            let ((near, far), (_stop, stopping)) = (tokio::io::duplex(1_000), watch::channel(false));
+            let client = client(&world);
+            world.spawn(serve(world.clone(), Arc::new(Large), stopping, client, Box::new(far)));
+            let mut builder = hyper::client::conn::http2::Builder::new(Tasks(world.clone()));
+            builder.initial_stream_window_size(1 << 30).initial_connection_window_size(1 << 30);
+            let (sender, connection) = builder.handshake(TokioIo::new(near)).await.unwrap();
+            world.spawn(connection);
+            let get = async |path: &str| {
+                let request = Request::get(format!("http://agent{path}")).body(Body::empty()).unwrap();
+                let answer = sender.clone().send_request(request).await.ok()?;
+                Some(answer.into_body().collect().await.ok()?.to_bytes().len())
+            };
+            let all = async { tokio::join!(get("/"), get("/panic"), get("/")) };
+            let lengths = world.timeout(Duration::from_secs(60), Box::pin(all)).await;
+            assert_eq!(lengths, Some((Some(LARGE), None, Some(LARGE))));
+        });
+        run.unwrap();
+    }
+}

@@ -1,0 +1,42 @@
+//! What every protocol needs to serve clients: a port, its share of the open files, and HTTP connections.
+//!
+//! It knows no protocol. Start with [`Protocol`], and then `port.rs`, which accepts connections. `connection.rs` speaks
+//! HTTP on them.
+
+pub(crate) mod body;
+pub(crate) mod browser;
+mod connection;
+mod cork;
+mod http2;
+mod patience;
+mod port;
+mod request_line;
+#[cfg(test)]
+pub(crate) mod testing;
+
+use std::net::SocketAddr;
+
+use async_trait::async_trait;
+
+pub(crate) use self::connection::{Acceptor, Answers, Client, Tls, serve_connection};
+pub(crate) use self::port::{Accepted, Capacity, Port, Ports, listen};
+use crate::config::Config;
+use crate::error::Result;
+
+pub(crate) type Response = http::Response<axum::body::Body>;
+
+/// A running protocol. Dropping it stops it without waiting.
+#[async_trait]
+pub(crate) trait Protocol: Send + Sync {
+    /// Where it listens for the port with this name in `ports`. A port that was configured as 0 has its real number.
+    fn addrs(&self, port: &str) -> &[SocketAddr];
+
+    /// Checks a new configuration and reads its files. Nothing changes until the result is called.
+    async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<Reload<'a>>;
+
+    /// Stops accepting connections, lets open requests finish, and returns when all connections are closed.
+    async fn shutdown(self: Box<Self>);
+}
+
+/// Applies a configuration that has been checked.
+pub(crate) type Reload<'a> = Box<dyn FnOnce() -> Result<()> + Send + 'a>;

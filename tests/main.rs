@@ -1,0 +1,10 @@
+//! The tests of the whole product, as one program: it is linked once, and tests that wait run beside those that compute.
+
+mod api;
+mod checkpoint;
+mod configuration;
+mod locks;
+mod process;
+mod released;
+mod support;
+mod tidy;

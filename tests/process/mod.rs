@@ -1,0 +1,40 @@
+//! The program as users see it: real processes and commands, and wrong input.
+
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "tests drive real processes from outside")]
+
+mod access;
+mod agent_tokens;
+mod bad_input;
+mod budgets;
+mod capacity;
+mod certificates;
+mod client;
+mod commands;
+mod configuration;
+mod data_directory;
+mod dns;
+mod docker;
+mod durability;
+mod etcd;
+mod exec;
+mod files;
+mod greed;
+mod http_settings;
+mod https;
+mod lifecycle;
+mod listeners;
+mod login;
+mod mesh;
+mod migration;
+mod orphans;
+mod policies;
+mod run;
+mod services;
+mod snapshot;
+mod stream;
+mod suggestions;
+mod targets;
+mod telemetry;
+mod upgrade;
+mod watch;
+mod watches;
