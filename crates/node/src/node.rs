@@ -421,7 +421,10 @@ impl Node {
             server.raft.step_down().await;
         }
         drop(self.stop);
-        join_all(self.protocols.into_iter().map(Protocol::shutdown)).await;
+        let (last, first): (Vec<_>, Vec<_>) = self.protocols.into_iter().partition(|protocol| protocol.stops_last());
+        for protocols in [first, last] {
+            join_all(protocols.into_iter().map(Protocol::shutdown)).await;
+        }
         if let Some(server) = self.server {
             server.shutdown().await;
         }

@@ -142,6 +142,11 @@ impl Protocol for Server {
         self.prepare(config.dns.clone(), config.dns_cache)
     }
 
+    /// The programs of a host have no other name server for our zones.
+    fn stops_last(&self) -> bool {
+        true
+    }
+
     async fn shutdown(self: Box<Self>) {
         self.port.shutdown().await;
     }

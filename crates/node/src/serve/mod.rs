@@ -34,6 +34,11 @@ pub(crate) trait Protocol: Send + Sync {
     /// Checks a new configuration and reads its files. Nothing changes until the result is called.
     async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<Reload<'a>>;
 
+    /// Whether it serves on while the others finish their requests.
+    fn stops_last(&self) -> bool {
+        false
+    }
+
     /// Stops accepting connections, lets open requests finish, and returns when all connections are closed.
     async fn shutdown(self: Box<Self>);
 }

@@ -110,8 +110,8 @@ mod tests {
 
     #[test]
     fn lines_are_counted_by_area_and_gaps_are_joined() {
-        let lcov = "SF:/t/src/forward/a.rs\nDA:1,5\nDA:2,0\nDA:4,0\nDA:5,10\nDA:9,0\nend_of_record\n\
-                    SF:/t/src/cli/b.rs\nDA:1,0\nend_of_record\nSF:/t/src/agent/tell.rs\nDA:1,1\nend_of_record\n";
+        let lcov = "SF:/t/crates/agent/src/forward/a.rs\nDA:1,5\nDA:2,0\nDA:4,0\nDA:5,10\nDA:9,0\nend_of_record\n\
+                    SF:/t/src/cli/b.rs\nDA:1,0\nend_of_record\nSF:/t/crates/agent/src/agent/tell.rs\nDA:1,1\nend_of_record\n";
         let report = lines(lcov, Path::new("/t"));
         let rows: Vec<String> =
             report.lines().map(|row| row.split_whitespace().collect::<Vec<_>>().join(" ")).collect();

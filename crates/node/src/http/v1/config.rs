@@ -59,7 +59,8 @@ pub static ROUTES: &[Route] = &[
 /// until replication begins.
 pub(in crate::http) fn owner(request: &InSecondary<'_>) -> Result<Owner, Failure> {
     let is_copy = |state: &State| state.replicas().get(&Dataset::Config).is_some() || !state.has_own(&Dataset::Config);
-    Ok(if request.store.here(is_copy) { Owner::Primary { awaits_copy: false } } else { Owner::Here })
+    let leaves = request.edge.node.wan.is_some() && request.store.here(is_copy);
+    Ok(if leaves { Owner::Primary { awaits_copy: false } } else { Owner::Here })
 }
 
 /// The statuses are Consul's.
