@@ -306,7 +306,7 @@ mod tests {
 
     #[test]
     fn a_bug_without_its_own_switch_is_named_and_refused() {
-        let [old, new] = ["pub mod node;", "pub mod nodes;"];
+        let [old, new] = ["mod proxy;", "mod proxies;"];
         let plant = |code: &str| {
             let patch = format!(
                 "What: -\nAfter: -\n\ndiff --git a/src/lib.rs b/src/lib.rs\n+++ b/src/lib.rs\n@@ -1 +1 @@\n-{old}\n+{new}{code}\n"
