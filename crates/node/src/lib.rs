@@ -2,10 +2,15 @@
 //!
 //! Programs that embed a node use the crate `quorate`. Start with [`node`].
 
+#[doc(hidden)]
 pub mod compat;
+#[doc(hidden)]
 pub mod dns;
+#[doc(hidden)]
 pub mod etcd;
+#[doc(hidden)]
 pub mod http;
+#[doc(hidden)]
 pub mod limits;
 pub mod node;
 mod serve;
@@ -16,6 +21,7 @@ use quorate_cluster::{budget, leader};
 use quorate_state::{convert, prepared_query};
 
 // The simulator and the fuzz targets use these, too.
+#[doc(hidden)]
 pub use {
     quorate_agent::config,
     quorate_api::{api, filter, hcl},
