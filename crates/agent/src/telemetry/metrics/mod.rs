@@ -154,7 +154,7 @@ impl EncodeMetric for Value {
     }
 }
 
-/// A histogram of times, with the bounds of [`limits::LATENCY_BUCKETS`].
+/// A histogram of times, with the bounds of `limits::LATENCY_BUCKETS`.
 pub struct Latency {
     buckets: histogram::Histogram,
     /// For the JSON, because the library's histogram cannot be read.
