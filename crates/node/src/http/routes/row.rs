@@ -72,7 +72,8 @@ impl Route {
         Route { method: Method::GET, path, docs, parameters, body: Content::Nothing, needs, by: By::Server, handler }
     }
 
-    /// The same endpoint for servers, with a rule for secondary datacenters.
+    /// The same endpoint for servers, with a rule for secondary datacenters. The rows are statics, so the panic can only
+    /// happen at compile time.
     pub(in crate::http) const fn in_primary(mut self, rule: PrimaryRule) -> Route {
         let Handler::Server(handler) = self.handler else { panic!("only a server asks the primary datacenter") };
         self.handler = Handler::Primary(rule, handler);
