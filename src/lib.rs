@@ -36,7 +36,7 @@ pub use {
     compat::*,
     quorate_api::{filter, hcl},
     quorate_base::{codec, coordinate, identity, meter, seats, secret, sync},
-    quorate_cluster::{gossip, leader, raft, rpc, storage, store},
+    quorate_cluster::{gossip, leader, raft, rpc, storage, store, validation},
     quorate_state::{archive, import, state},
     quorate_world::tls,
 };

@@ -26,6 +26,36 @@ pub const BENCH_RECONNECT: Duration = Duration::from_millis(20);
 /// How long `bench -check` tries to read a key. A restarted cluster must elect a leader first.
 pub const BENCH_VERIFY: Duration = Duration::from_secs(60);
 
+// --- Folders ---------------------------------------------------------------------------------------------------------
+
+/// Files and directories that `kv push` reads. Links inside a directory can multiply them without end.
+pub(crate) const DIRECTORY_ENTRIES: usize = 1_000_000;
+/// How long the shortest diff of one value is searched. After that, a longer one is printed.
+pub(crate) const DIFF_TIME: Duration = Duration::from_secs(1);
+/// How long `-wait` waits for the hosts by default.
+pub(crate) const ROLLOUT_TIMEOUT: Duration = Duration::from_secs(300);
+/// The pause between two queries of `-wait`.
+pub(crate) const ROLLOUT_POLL: Duration = Duration::from_millis(50);
+/// How long one of them waits. The end of a draft may not wake it.
+pub(crate) const ROLLOUT_QUERY: Duration = Duration::from_secs(5);
+/// The hosts that one line names.
+pub(crate) const ROLLOUT_NAMES: usize = 5;
+/// How often `kv sync` checks its files and repeats its report.
+pub(crate) const SYNC_INTERVAL: Duration = Duration::from_secs(60);
+/// Its first pause after a failed request. Each further failure doubles it, up to [`SYNC_RETRY_CAP`].
+pub(crate) const SYNC_RETRY: Duration = Duration::from_millis(250);
+pub(crate) const SYNC_RETRY_CAP: Duration = Duration::from_secs(10);
+/// How long it tries to delete its report when it is stopped.
+pub(crate) const SYNC_FAREWELL: Duration = Duration::from_secs(2);
+/// The files that it writes at once, so that they share the flushes of the disk.
+pub(crate) const SYNC_WRITES: usize = 16;
+/// How often it checks whether a silent command has ended.
+pub(crate) const SYNC_COMMAND_POLL: Duration = Duration::from_millis(50);
+/// The last bytes of a failed command's output, for the report.
+pub(crate) const SYNC_OUTPUT: usize = 300;
+/// The bytes of the error in a report. Less than a server accepts.
+pub(crate) const SYNC_ERROR: usize = 1000;
+
 // --- Datacenters -----------------------------------------------------------------------------------------------------
 
 /// How long an agent waits for its first one before it tells systemd that it is ready.
@@ -45,6 +75,8 @@ pub(crate) const PROXY_LOCAL_CONNECT: Duration = Duration::from_secs(5);
 pub(crate) const PROXY_ATTEMPTS: usize = 3;
 /// The bytes that a proxy reads at once in each direction: two records of TLS.
 pub(crate) const PROXY_BUFFER: usize = 32 * KIB;
+/// When one side of a connection has failed, the other has this long to take what was sent before.
+pub(crate) const PROXY_LINGER: Duration = Duration::from_secs(30);
 /// How long a query of a proxy waits for a change. An agent that has fallen silent is noticed after that.
 pub(crate) const PROXY_WAIT: Duration = Duration::from_secs(60);
 /// The pause of a proxy after a failed query or accept, and the shortest time between two queries without news.

@@ -50,10 +50,11 @@ macro_rules! scripts {
     };
 }
 
-scripts! { agent any_key bad_parameters blocking catalog consistency coordinate delete encoding fences filters get habits keys lists locks methods page paging past put query recurse request_id session sizes snapshot summary txn watch }
+scripts! { agent any_key bad_parameters blocking catalog consistency coordinate delete encoding fences filters folder get habits keys lists locks methods page paging past put query recurse request_id session sizes snapshot summary txn watch }
 
 /// The fields that contain an index.
-const INDEXES: [&str; 5] = ["CreateIndex", "ModifyIndex", "Index", "Oldest", "Fence"];
+const INDEXES: [&str; 8] =
+    ["CreateIndex", "ModifyIndex", "Index", "Oldest", "Fence", "Revision", "DraftRevision", "Base"];
 
 /// Starts a node in `-dev` mode: one server in memory, with indented JSON.
 /// The node stops when the sender is dropped.
@@ -194,6 +195,10 @@ impl Runner {
                 }
             }
             serde_json::Value::Array(list) => list.iter_mut().for_each(|value| self.make_relative(value)),
+            serde_json::Value::String(text) if text.len() == 20 && text.starts_with("20") && text.ends_with('Z') => {
+                *text = "(time)".into();
+            }
+            serde_json::Value::String(text) if text.starts_with("127.0.0.1 on ") => *text = "(this host)".into(),
             serde_json::Value::String(text) if uuid::Uuid::try_parse(text).is_ok() => *text = self.number(text),
             _ => {}
         }

@@ -3,6 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
+use quorate::tls::constraints;
 use quorate::tls::normalize::{Place, normalized};
 use quorate_fuzz::edit;
 
@@ -14,6 +15,9 @@ fuzz_target!(|data: &[u8]| {
         bytes = quorate::tls::issue::parse(VALID).expect("a certificate").to_vec();
         edit(&mut bytes, edits);
     }
+    let _ = constraints::check_authority(&bytes);
+    constraints::without_uris(data, &[b"spiffe://a.consul/web"]);
+    constraints::without_uris(b"\xa0\x06\x30\x04\x86\x02.a", &[data]);
     let certificate = bytes.into();
     for place in [Place::Leaf, Place::Authority] {
         normalized(&certificate, place);

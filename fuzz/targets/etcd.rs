@@ -1,4 +1,5 @@
-//! Calls of etcd's API. The first byte chooses the call and its format, and the rest is its request.
+//! Calls of etcd's API. The first byte chooses the call and its format, and the rest is its request, or the frames of a
+//! connection with HTTP/2.
 
 #![no_main]
 
@@ -8,18 +9,26 @@ use libfuzzer_sys::fuzz_target;
 use quorate_fuzz::{ETCD, Node};
 
 /// Each call by its path in gRPC and in the gateway.
-const CALLS: [(&str, &str); 11] = [
-    ("KV/Range", "kv/range"),
-    ("KV/Put", "kv/put"),
-    ("KV/DeleteRange", "kv/deleterange"),
-    ("KV/Txn", "kv/txn"),
-    ("KV/Compact", "kv/compaction"),
-    ("Watch/Watch", "watch"),
-    ("Lease/LeaseGrant", "lease/grant"),
-    ("Lease/LeaseRevoke", "lease/revoke"),
-    ("Lease/LeaseKeepAlive", "lease/keepalive"),
-    ("Lease/LeaseTimeToLive", "lease/timetolive"),
-    ("Auth/Authenticate", "auth/authenticate"),
+const CALLS: [(&str, &str); 19] = [
+    ("etcdserverpb.KV/Range", "kv/range"),
+    ("etcdserverpb.KV/Put", "kv/put"),
+    ("etcdserverpb.KV/DeleteRange", "kv/deleterange"),
+    ("etcdserverpb.KV/Txn", "kv/txn"),
+    ("etcdserverpb.KV/Compact", "kv/compaction"),
+    ("etcdserverpb.Watch/Watch", "watch"),
+    ("etcdserverpb.Lease/LeaseGrant", "lease/grant"),
+    ("etcdserverpb.Lease/LeaseRevoke", "lease/revoke"),
+    ("etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive"),
+    ("etcdserverpb.Lease/LeaseTimeToLive", "lease/timetolive"),
+    ("etcdserverpb.Auth/Authenticate", "auth/authenticate"),
+    ("etcdserverpb.Maintenance/HashKV", "maintenance/hashkv"),
+    ("v3lockpb.Lock/Lock", "lock/lock"),
+    ("v3lockpb.Lock/Unlock", "lock/unlock"),
+    ("v3electionpb.Election/Campaign", "election/campaign"),
+    ("v3electionpb.Election/Proclaim", "election/proclaim"),
+    ("v3electionpb.Election/Leader", "election/leader"),
+    ("v3electionpb.Election/Observe", "election/observe"),
+    ("v3electionpb.Election/Resign", "election/resign"),
 ];
 
 thread_local! {
@@ -29,18 +38,23 @@ thread_local! {
 fuzz_target!(|data: &[u8]| {
     let Some((choice, request)) = data.split_first() else { return };
     let (grpc, gateway) = CALLS[usize::from(choice % 32) % CALLS.len()];
-    let (path, kind, body) = match choice / 32 {
-        0 => (format!("/etcdserverpb.{grpc}"), "grpc", request.to_vec()),
-        1 | 2 => {
-            let length = (request.len() as u32).to_be_bytes();
-            (format!("/etcdserverpb.{grpc}"), "grpc", [&[0], &length[..], request].concat())
-        }
-        _ => (format!("/v3/{gateway}"), "json", request.to_vec()),
+    let post = |path: &str, kind: &str, body: &[u8]| {
+        let headers =
+            format!("Host: fuzz\r\nConnection: close\r\nGrpc-Encoding: gzip\r\nContent-Type: application/{kind}");
+        let head = format!("POST /{path} HTTP/1.1\r\n{headers}\r\nContent-Length: {}\r\n\r\n", body.len());
+        [head.as_bytes(), body].concat()
     };
-    let headers = format!("Host: fuzz\r\nConnection: close\r\nContent-Type: application/{kind}");
-    let head = format!("POST {path} HTTP/1.1\r\n{headers}\r\nContent-Length: {}\r\n\r\n", body.len());
+    let framed = |is_compressed: u8| [&[is_compressed], &(request.len() as u32).to_be_bytes()[..], request].concat();
+    let bytes = match choice / 32 {
+        0 => post(grpc, "grpc", request),
+        1 | 2 => post(grpc, "grpc", &framed(0)),
+        6 => post(grpc, "grpc", &framed(1)),
+        // The preface, and empty settings.
+        7 => [b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0", request].concat(),
+        _ => post(&format!("v3/{gateway}"), "json", request),
+    };
     NODE.with_borrow_mut(|node| {
-        node.ask_at(ETCD, &[head.as_bytes(), &body].concat());
+        node.ask_at(ETCD, &bytes);
         node.must_run();
     });
 });

@@ -9,6 +9,8 @@ use std::ffi::OsString;
 
 use clap::{Arg, ArgAction, Command};
 
+pub use crate::api::weak::parse_bool as go_bool;
+
 /// Translates a command line. Its first element is the name of the program.
 pub fn normalize(root: &Command, args: Vec<OsString>) -> Vec<OsString> {
     let mut args = args.into_iter();
@@ -85,15 +87,6 @@ fn push_flag(
 
 fn is_called(arg: &Arg, name: &str) -> bool {
     arg.get_long() == Some(name) || arg.get_all_aliases().unwrap_or_default().contains(&name)
-}
-
-/// The words for true and false in Go.
-pub fn go_bool(text: &str) -> Option<bool> {
-    match text {
-        "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
-        "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
-        _ => None,
-    }
 }
 
 #[cfg(test)]

@@ -36,6 +36,34 @@ pub fn run(cx: &mut Context, completion: &Completion) -> anyhow::Result<ExitCode
     // The generator panics if a pipe is closed, so it writes to a buffer.
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut super::Cli::command(), "quorate", &mut script);
-    cx.out.write_all(&script)?;
+    for line in String::from_utf8_lossy(&script).lines() {
+        writeln!(cx.out, "{}", with_one_dash(completion.shell, line))?;
+    }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Makes a line of the script offer flags with one dash, too. The generator knows only those with two.
+fn with_one_dash(shell: Shell, line: &str) -> String {
+    let both = |one: String| format!("{one}\n{line}");
+    match (shell, line.trim_start()) {
+        // One list would show each flag twice, so it follows what the user has typed.
+        (Shell::Bash, r#"case "${cmd}" in"#) => both(
+            "    local dashes=-\n    [[ ${cur} == --* ]] && dashes=--\n    [[ ${prev} == -[!-]* ]] && prev=-${prev}"
+                .into(),
+        ),
+        (Shell::Bash, _) => line.replace(r#"-W "${opts}""#, r#"-W "${opts// --/ ${dashes}}""#),
+        (Shell::Zsh, spec) if spec.starts_with('\'') => match line.split_once('[') {
+            Some((flag, help)) if flag.contains("--") => both(format!("{}[{help}", flag.replace("--", "-"))),
+            _ => line.into(),
+        },
+        (Shell::Fish, _) => match line.split_once(" -l ").filter(|_| line.starts_with("complete ")) {
+            Some((head, rest)) => format!("{head} -o {} -l {rest}", rest.split(' ').next().unwrap_or_default()),
+            None => line.into(),
+        },
+        (Shell::Elvish, flag) if flag.starts_with("cand --") => both(line.replacen("--", "-", 1)),
+        (Shell::Powershell, flag) if flag.starts_with("[CompletionResult]::new('--") => {
+            both(line.replacen("'--", "'-", 2))
+        }
+        _ => line.into(),
+    }
 }

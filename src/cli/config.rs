@@ -80,6 +80,9 @@ pub struct List {
     /// The kind of the entries
     #[arg(long)]
     kind: String,
+    /// Only those that this expression selects, such as 'Protocol == "http"'
+    #[arg(long, value_name = "EXPRESSION")]
+    filter: Option<String>,
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -133,7 +136,12 @@ pub async fn run(cx: &mut Context, config: Config) -> anyhow::Result<ExitCode> {
             print(cx, &entry)?;
         }
         Config::List(list) => {
-            for entry in list.http.client(cx).await?.config_entries(&list.kind).await? {
+            let client = list.http.client(cx).await?;
+            let entries = match &list.filter {
+                Some(filter) => client.config_entries_matching(&list.kind, filter).await?,
+                None => client.config_entries(&list.kind).await?,
+            };
+            for entry in entries {
                 // The one entry of the kind `mesh` shows no name.
                 writeln!(cx.out, "{}", entry["Name"].as_str().unwrap_or(&list.kind))?;
             }

@@ -116,7 +116,7 @@ enum Command {
     Keyring(keyring::Keyring),
     /// Reads and writes keys
     #[command(subcommand)]
-    Kv(kv::Kv),
+    Kv(Box<kv::Kv>),
     /// Makes an agent leave the datacenter and stop
     Leave(join::Leave),
     /// Runs a program while it holds a lock
@@ -210,11 +210,17 @@ async fn run(cx: &mut Context, args: Vec<OsString>) -> ExitCode {
         Err(error) if is_broken_pipe(&error) => ExitCode::FAILURE,
         Err(error) => {
             // If standard error is closed, only the exit code is left.
-            let _ = writeln!(cx.err, "Error! {error:#}");
+            let _ = writeln!(cx.err, "Error! {error:#}{}", cure(&error));
             real::process::report_failure(&format!("{error:#}"));
             ExitCode::FAILURE
         }
     }
+}
+
+/// What the agent cannot say, because programs compare the whole text of its answer.
+fn cure(error: &anyhow::Error) -> &'static str {
+    let is_off = format!("{error:#}").ends_with(crate::api::phrase::ACL_DISABLED);
+    if is_off { ". To turn access control on, set acl.enabled = true and restart the agents" } else { "" }
 }
 
 /// Explains that a flag after an argument counts as an argument, because other tools accept it.
@@ -232,7 +238,10 @@ fn flag_like(arg: &str) -> bool {
     arg.starts_with('-') && !arg.starts_with("--")
 }
 
-fn parse(args: Vec<OsString>) -> Result<Cli, clap::Error> {
+fn parse(mut args: Vec<OsString>) -> Result<Cli, clap::Error> {
+    if let Some(first) = args.get_mut(1).filter(|first| *first == "-v") {
+        *first = "version".into();
+    }
     let root = Cli::command();
     let args = argv::normalize(&root, args);
     Cli::from_arg_matches(&root.try_get_matches_from(args)?)
@@ -260,7 +269,7 @@ async fn dispatch(cx: &mut Context, command: Command) -> anyhow::Result<ExitCode
         Command::Join(join) => join::join(cx, join).await,
         Command::Keygen(keygen) => keygen::run(cx, &keygen),
         Command::Keyring(keyring) => keyring::run(cx, keyring).await,
-        Command::Kv(kv) => kv::run(cx, kv).await,
+        Command::Kv(kv) => Box::pin(kv::run(cx, *kv)).await,
         Command::Leave(leave) => join::leave(cx, leave).await,
         Command::Lock(lock) => Box::pin(lock::run(cx, *lock)).await,
         Command::Maint(maint) => maint::run(cx, maint).await,

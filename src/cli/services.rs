@@ -57,6 +57,9 @@ pub struct Register {
     /// The id of this instance [default: the name]
     #[arg(long)]
     id: Option<String>,
+    /// The role in a service mesh, such as mesh-gateway [default: an ordinary service]
+    #[arg(long)]
+    kind: Option<String>,
     /// The address [default: that of the node]
     #[arg(long)]
     address: Option<String>,
@@ -191,6 +194,7 @@ impl Register {
         Ok(ServiceDefinition {
             id: self.id.clone().unwrap_or_default(),
             name: name.into(),
+            kind: self.kind.clone().unwrap_or_default(),
             tags: self.tag.clone(),
             address: self.address.clone().unwrap_or_default(),
             tagged_addresses,

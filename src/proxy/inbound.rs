@@ -18,7 +18,7 @@ use crate::api::intention::{ALLOW, DEFAULT_HEADER, Decision, Intention, decide};
 use crate::client::http::{Http, Reply};
 use crate::client::path::Path;
 use crate::error::Result;
-use crate::world::BoxStream;
+use crate::world::Connection;
 
 /// Who may connect. The default denies everybody.
 #[derive(Default, PartialEq)]
@@ -59,14 +59,14 @@ pub(super) async fn listen<'a>(
     newest(&mut policy).await;
     let (listener, public) = (proxy.listen(&public.host, public.port).await?, Arc::new(public.clone()));
     tracing::info!(host = public.host, port = public.port, "listening for the mesh");
-    Ok(proxy.accept(listener, move |stream| serve(proxy.clone(), public.clone(), policy.clone(), stream)).boxed())
+    Ok(proxy.accept(listener, move |client| serve(proxy.clone(), public.clone(), policy.clone(), client)).boxed())
 }
 
 async fn serve(
     proxy: Arc<Proxy>,
     public: Arc<Public>,
     mut policy: Followed<Arc<Policy>>,
-    stream: BoxStream,
+    Connection { stream, control }: Connection,
 ) -> io::Result<()> {
     let tls = proxy.identity.borrow().tls.clone();
     // Boxed, because an open connection would keep the room of its handshake.
@@ -96,12 +96,12 @@ async fn serve(
         let connect = async {
             match &public.application {
                 Application::Port(host, port) => proxy.dial(host, *port).await,
-                Application::Socket(path) => proxy.world.net.connect_path(path).await,
+                Application::Socket(path) => proxy.world.net.connect_path(path).await.map(Connection::from),
             }
         };
         let application = Box::pin(proxy.within(public.connect_timeout, connect)).await;
         let application = application.inspect_err(|error| tracing::warn!(%error, "cannot connect to the service"))?;
-        relay(stream, application).await
+        relay(&proxy.world, Connection { stream, control }, application).await
     };
     // The decision comes first, so the service never sees a client that is denied.
     tokio::select! {

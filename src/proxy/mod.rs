@@ -32,7 +32,7 @@ use crate::client::http::Http;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::seats::affordable;
-use crate::world::{BoxListener, BoxStream, World};
+use crate::world::{BoxListener, Connection, World};
 
 /// What all connections share.
 struct Proxy {
@@ -118,10 +118,10 @@ impl Proxy {
     }
 
     /// Connects to the first address of a host that answers.
-    async fn dial(&self, host: &str, port: u16) -> io::Result<BoxStream> {
+    async fn dial(&self, host: &str, port: u16) -> io::Result<Connection> {
         let mut outcome = Err(io::Error::new(io::ErrorKind::NotFound, "the name has no address"));
         for address in self.resolve(host, port).await? {
-            outcome = self.world.net.connect(address).await;
+            outcome = self.world.net.connect_with_control(address).await;
             if outcome.is_ok() {
                 break;
             }
@@ -138,16 +138,16 @@ impl Proxy {
     }
 
     /// Serves each connection in a task of its own. At the bound, new ones wait in the queue of the port.
-    async fn accept<F>(&self, listener: BoxListener, serve: impl Fn(BoxStream) -> F) -> Infallible
+    async fn accept<F>(&self, listener: BoxListener, serve: impl Fn(Connection) -> F) -> Infallible
     where
         F: Future<Output = io::Result<()>> + Send + 'static,
     {
         loop {
-            match listener.accept().await {
-                Ok((stream, client)) => {
+            match listener.accept_with_control().await {
+                Ok((connection, client)) => {
                     let permit = self.connections.clone().acquire_owned().await;
                     let ended = move |error| tracing::debug!(%client, %error, "a connection has failed");
-                    self.world.spawn(serve(stream).unwrap_or_else(ended).map(|()| drop(permit)));
+                    self.world.spawn(serve(connection).unwrap_or_else(ended).map(|()| drop(permit)));
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a connection");

@@ -21,7 +21,7 @@ use crate::client::http::{Http, Reply};
 use crate::client::path::Path;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::world::{BoxStream, SocketOwner};
+use crate::world::{Connection, SocketOwner};
 
 #[derive(PartialEq)]
 struct Endpoint {
@@ -105,10 +105,10 @@ pub(super) async fn listen<'a>(proxy: &'a Arc<Proxy>, port: &Outbound) -> Result
     // Proxies begin at different instances.
     let turn = AtomicUsize::new(proxy.world.entropy.below(1 << 16) as usize);
     let target = Arc::new(Target { name, discovery, timeout, max_connections, turn });
-    Ok(proxy.accept(listener, move |stream| serve(proxy.clone(), target.clone(), stream)).boxed())
+    Ok(proxy.accept(listener, move |client| serve(proxy.clone(), target.clone(), client)).boxed())
 }
 
-async fn serve(proxy: Arc<Proxy>, target: Arc<Target>, stream: BoxStream) -> io::Result<()> {
+async fn serve(proxy: Arc<Proxy>, target: Arc<Target>, client: Connection) -> io::Result<()> {
     let warn = |error: &io::Error| tracing::warn!(upstream = target.name, %error, "cannot connect");
     let destination = match target.discovery {
         Discovery::Service(_) => Destination::Upstream(target.name.clone()),
@@ -116,10 +116,10 @@ async fn serve(proxy: Arc<Proxy>, target: Arc<Target>, stream: BoxStream) -> io:
     };
     let _admitted = proxy.open.admit(destination, target.max_connections).inspect_err(warn)?;
     // Boxed, because an open connection would keep the room of its handshake.
-    relay(stream, Box::pin(connect(&proxy, &target)).await.inspect_err(warn)?).await
+    relay(&proxy.world, client, Box::pin(connect(&proxy, &target)).await.inspect_err(warn)?).await
 }
 
-async fn connect(proxy: &Proxy, target: &Target) -> io::Result<BoxStream> {
+async fn connect(proxy: &Proxy, target: &Target) -> io::Result<Connection> {
     let discover = async {
         match &target.discovery {
             Discovery::Service(followed) => {
@@ -136,9 +136,12 @@ async fn connect(proxy: &Proxy, target: &Target) -> io::Result<BoxStream> {
     let (tls, mut outcome) = (proxy.identity.borrow().tls.clone(), Err(io::Error::other("it has no healthy instance")));
     for attempt in 0..all.len().min(limits::PROXY_ATTEMPTS) {
         let Endpoint { host, port, service } = &all[first.wrapping_add(attempt) % all.len()];
-        let connected = async { tls.connect(buffered(proxy.dial(host, *port).await?), service).await };
+        let connected = async {
+            let Connection { stream, control } = proxy.dial(host, *port).await?;
+            Ok(Connection { stream: tls.connect(buffered(stream), service).await?, control })
+        };
         match proxy.within(target.timeout, connected).await {
-            Ok(stream) => return Ok(stream),
+            Ok(connection) => return Ok(connection),
             Err(error) => outcome = Err(io::Error::other(format!("{host}:{port}: {error}"))),
         }
     }

@@ -1,16 +1,20 @@
 //! Copies bytes between two connections. A connection that waits has no buffer.
+//!
+//! Each side sees the other end as it has ended: first all that it has sent, and then a clean end or a reset.
 
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use futures_util::future::{Either, pending, select};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio_util::io::poll_read_buf;
 
-use crate::limits::PROXY_BUFFER;
-use crate::world::BoxStream;
+use crate::limits::{PROXY_BUFFER, PROXY_LINGER};
+use crate::world::{BoxStream, Connection, Control, World};
 
 /// Reads into a new buffer, which is freed if nothing has arrived. It is empty at the end of the stream.
 fn poll_chunk(from: &mut (impl AsyncRead + Unpin), cx: &mut Context<'_>) -> Poll<io::Result<Bytes>> {
@@ -66,21 +70,124 @@ impl AsyncWrite for Buffered {
     }
 }
 
-/// Copies in both directions until both have ended. The end of one direction is passed on.
-pub(super) async fn relay(one: BoxStream, other: BoxStream) -> io::Result<()> {
-    let ((from_one, to_one), (from_other, to_other)) = (tokio::io::split(one), tokio::io::split(other));
-    tokio::try_join!(copy(from_one, to_other), copy(from_other, to_one)).map(drop)
+/// What both directions know of one connection.
+struct Side {
+    control: Box<dyn Control>,
+    /// The system reports a reset only once. If a write has got the report, a read finds what looks like a clean end.
+    is_reset: AtomicBool,
 }
 
-async fn copy(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin) -> io::Result<()> {
-    loop {
-        let chunk = poll_fn(|cx| poll_chunk(&mut from, cx)).await?;
-        if chunk.is_empty() {
-            return to.shutdown().await;
-        }
-        to.write_all(&chunk).await?;
-        to.flush().await?;
+impl Side {
+    /// Until a clean end is passed on, any other end is a reset: also a denial, or the death of this process.
+    fn new(control: Box<dyn Control>) -> Side {
+        control.set_reset_on_close(true);
+        Side { control, is_reset: false.into() }
     }
+
+    async fn sent(&self) {
+        poll_fn(|cx| self.control.poll_sent(cx)).await;
+    }
+}
+
+/// Why one direction has stopped.
+enum Failure<R> {
+    /// All that came before it is written.
+    Read(io::Error),
+    /// With the source, which may still be sending.
+    Write(io::Error, R),
+}
+
+/// Copies in both directions until both have ended. The end of one direction is passed on.
+pub(super) async fn relay(world: &World, one: Connection, other: Connection) -> io::Result<()> {
+    let ((from_one, to_one), (from_other, to_other)) = (tokio::io::split(one.stream), tokio::io::split(other.stream));
+    let (one, other) = (Side::new(one.control), Side::new(other.control));
+    let (there, back) = (pin!(copy(from_one, to_other, &one, &other)), pin!(copy(from_other, to_one, &other, &one)));
+    let (ended, opposite, source, sink) = match select(there, back).await {
+        Either::Left((ended, back)) => (ended, back, &one, &other),
+        Either::Right((ended, there)) => (ended, there, &other, &one),
+    };
+    match ended {
+        Ok(()) => match opposite.await {
+            Ok(()) => Ok(()),
+            Err(Failure::Read(error)) => Box::pin(linger(world, source.sent(), async {}, error)).await,
+            Err(Failure::Write(error, _)) => Err(error),
+        },
+        Err(Failure::Read(error)) => {
+            let drain = async {
+                if let Err(Failure::Write(_, from)) = opposite.await {
+                    discard(from).await;
+                }
+            };
+            Box::pin(linger(world, sink.sent(), drain, error)).await
+        }
+        // The sink may have answered before it closed.
+        Err(Failure::Write(error, from)) => {
+            let deliver = async {
+                if opposite.await.is_err() {
+                    source.sent().await;
+                }
+            };
+            Box::pin(linger(world, deliver, discard(from), error)).await
+        }
+    }
+}
+
+/// Lets the side that is left take its last bytes. `drain` reads from it, because it may read only after it has sent all.
+/// Callers box this, because an open connection would keep its room.
+async fn linger(
+    world: &World,
+    deliver: impl Future<Output = ()>,
+    drain: impl Future<Output = ()>,
+    error: io::Error,
+) -> io::Result<()> {
+    let drain = async {
+        drain.await;
+        pending::<()>().await;
+    };
+    world.timeout(PROXY_LINGER, select(pin!(deliver), pin!(drain))).await;
+    Err(error)
+}
+
+async fn discard(mut from: impl AsyncRead + Unpin) {
+    while poll_fn(|cx| poll_chunk(&mut from, cx)).await.is_ok_and(|chunk| !chunk.is_empty()) {}
+}
+
+async fn copy<R: AsyncRead + Unpin>(
+    mut from: R,
+    mut to: impl AsyncWrite + Unpin,
+    source: &Side,
+    sink: &Side,
+) -> Result<(), Failure<R>> {
+    let error = loop {
+        let chunk = match poll_fn(|cx| poll_chunk(&mut from, cx)).await {
+            // Many programs end TLS without its last message.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Bytes::new(),
+            read => read.map_err(Failure::Read)?,
+        };
+        if chunk.is_empty() {
+            if source.is_reset.load(Ordering::Relaxed) {
+                return Err(Failure::Read(io::ErrorKind::ConnectionReset.into()));
+            }
+            // Closing resets a connection with unread bytes, and the system would drop the unsent ones.
+            sink.sent().await;
+            sink.control.set_reset_on_close(false);
+            match to.shutdown().await {
+                Ok(()) => return Ok(()),
+                Err(error) => break error,
+            }
+        }
+        if let Err(error) = write(&mut to, &chunk).await {
+            break error;
+        }
+    };
+    // After a clean end, the error is a broken pipe.
+    sink.is_reset.store(error.kind() == io::ErrorKind::ConnectionReset, Ordering::Relaxed);
+    Err(Failure::Write(error, from))
+}
+
+async fn write(to: &mut (impl AsyncWrite + Unpin), chunk: &[u8]) -> io::Result<()> {
+    to.write_all(chunk).await?;
+    to.flush().await
 }
 
 #[cfg(test)]
@@ -91,7 +198,7 @@ mod tests {
 
     #[test]
     fn the_answer_to_a_closed_request_arrives_whole() {
-        crate::world::real::block_on(async |_| {
+        crate::world::real::block_on(async |world| {
             let ((mut client, one), (other, mut server)) = (tokio::io::duplex(50_000), tokio::io::duplex(50_000));
             let sent = Vec::from_iter((0..300_000u32).map(|number| (number % 251) as u8));
             let ask = async {
@@ -106,9 +213,42 @@ mod tests {
                 server.write_all(&request).await?;
                 server.shutdown().await
             };
-            let (answer, (), ()) =
-                tokio::try_join!(ask, echo, relay(buffered(Box::new(one)), Box::new(other))).unwrap();
+            let relayed = relay(&world, buffered(Box::new(one)).into(), (Box::new(other) as BoxStream).into());
+            let (answer, (), ()) = tokio::try_join!(ask, echo, relayed).unwrap();
             assert!(answer == sent);
+        })
+        .unwrap();
+    }
+
+    /// Both ends of a TCP connection.
+    async fn pair(world: &World) -> (Connection, Connection) {
+        let listener = world.net.listen("127.0.0.1:0".parse().unwrap()).await.unwrap();
+        let near = world.net.connect_with_control(listener.local_addr().unwrap()).await.unwrap();
+        (near, listener.accept_with_control().await.unwrap().0)
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_slow_client_gets_all_that_came_before_a_reset_and_then_the_reset() {
+        crate::world::real::block_on(async |world| {
+            let ((mut client, one), (other, mut server)) = (pair(&world).await, pair(&world).await);
+            let answer = async move {
+                server.stream.write_all(&vec![7; 1 << 20]).await.unwrap();
+                poll_fn(|cx| server.control.poll_sent(cx)).await;
+                server.control.set_reset_on_close(true);
+            };
+            let read = async {
+                let (mut part, mut total) = (vec![0; 16_384], 0);
+                loop {
+                    world.sleep(std::time::Duration::from_millis(1)).await;
+                    match client.stream.read(&mut part).await {
+                        Ok(length @ 1..) => total += length,
+                        end => return (total, end.map_err(|error| error.kind())),
+                    }
+                }
+            };
+            let (_, (), read) = tokio::join!(relay(&world, one, other), answer, read);
+            assert_eq!(read, (1 << 20, Err(io::ErrorKind::ConnectionReset)));
         })
         .unwrap();
     }

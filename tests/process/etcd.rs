@@ -1,5 +1,9 @@
 //! etcd's API on a real agent, through its JSON gateway. `tests/programs/run etcd` compares it with a real etcd.
 
+mod grpc;
+mod locks;
+mod maintenance;
+
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpStream};
 
@@ -44,18 +48,45 @@ impl Etcd {
         self.call("kv/put", json!({"key": STANDARD.encode(key), "value": STANDARD.encode(value)}))
     }
 
-    /// The results of a stream, each with its revision in place of its header.
-    fn watch(&self, requests: &[Value]) -> impl Iterator<Item = Value> + use<> {
+    /// Begins a call, and returns the documents of its answer. Dropping them closes the connection.
+    fn begin(&self, path: &str, requests: &[Value]) -> impl Iterator<Item = Value> + use<> {
         let (body, mut stream) =
             (String::from_iter(requests.iter().map(Value::to_string)), TcpStream::connect(self.port).unwrap());
         let headers = format!("Host: localhost\r\nAuthorization: {}\r\nContent-Length: {}", self.token, body.len());
-        write!(stream, "POST /v3/watch HTTP/1.1\r\n{headers}\r\n\r\n{body}").unwrap();
+        write!(stream, "POST /v3/{path} HTTP/1.1\r\nConnection: close\r\n{headers}\r\n\r\n{body}").unwrap();
         stream.set_read_timeout(Some(HANG)).unwrap();
-        BufReader::new(stream).lines().map(Result::unwrap).filter(|line| line.starts_with('{')).map(|line| {
-            let mut result = serde_json::from_str::<Value>(&line).unwrap()["result"].take();
+        let lines = BufReader::new(stream).lines().map(Result::unwrap).filter(|line| line.starts_with('{'));
+        lines.map(|line| serde_json::from_str(&line).unwrap())
+    }
+
+    /// The results of a stream, each with its revision in place of its header.
+    fn watch(&self, requests: &[Value]) -> impl Iterator<Item = Value> + use<> {
+        self.begin("watch", requests).map(|mut document| {
+            let mut result = document["result"].take();
             result["header"] = result["header"]["revision"].take();
             result
         })
+    }
+
+    /// The file of the call Snapshot.
+    fn snapshot(&self) -> Vec<u8> {
+        let blob = |message: Value| STANDARD.decode(message["result"]["blob"].as_str().unwrap()).unwrap();
+        self.begin("maintenance/snapshot", &[]).flat_map(blob).collect()
+    }
+
+    fn restore(&self, backup: &[u8]) {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, backup).unwrap();
+        let restored = self.agent.run(&["snapshot", "restore", file.path().to_str().unwrap()]);
+        assert!(restored.status.success(), "{}", stderr(&restored));
+    }
+
+    /// A new token with these rules, once the management token works.
+    fn token_with(&self, rules: &str) -> Value {
+        wait_until("the first token", || self.call("lease/leases", json!({}))["header"].is_string());
+        let name = format!("p{}", self.manage("GET", "/v1/acl/policies", Value::Null).as_array().unwrap().len());
+        self.manage("PUT", "/v1/acl/policy", json!({"Name": name, "Rules": rules}));
+        self.manage("PUT", "/v1/acl/token", json!({"Policies": [{"Name": name}]}))
     }
 
     fn manage(&self, method: &str, path: &str, body: Value) -> Value {
@@ -170,10 +201,10 @@ fn bad_requests_get_the_words_of_etcd() {
         ),
         ("auth/authenticate", json!({}), 9, "etcdserver: authentication is not enabled"),
         (
-            "maintenance/snapshot",
+            "cluster/member/add",
             json!({}),
             12,
-            "quorate does not have /v3/maintenance/snapshot: use quorate snapshot save",
+            "quorate does not have /v3/cluster/member/add: use quorate join, and quorate operator raft remove-peer",
         ),
     ] {
         assert_eq!(etcd.call(path, body), json!({"error": words, "code": code, "message": words}));
@@ -233,11 +264,23 @@ fn an_import_keeps_revisions_and_leases_and_goes_on_above_the_source() {
 }
 
 #[test]
+fn the_limit_of_operations_can_be_raised() {
+    for (settings, most) in [(&[][..], 128), (&["-hcl=etcd { max_txn_ops = 512 }"], 512)] {
+        let etcd = Etcd::start(settings);
+        let put = |number: usize| json!({"request_put": {"key": STANDARD.encode(number.to_string())}});
+        let txn = |count| etcd.call("kv/txn", json!({"success": Vec::from_iter((0..count).map(put))}));
+        assert_eq!(txn(most)["succeeded"], true);
+        assert_eq!(txn(most + 1)["error"], "etcdserver: too many operations in txn request");
+    }
+}
+
+#[test]
 fn settings_that_cannot_work_are_refused() {
     let file = tempfile::Builder::new().suffix(".hcl").tempfile().unwrap();
     for (settings, words) in [
         ("ports { etcd = 2379 }", "only servers"),
         ("server = true ports { etcd = 8500 }", "collides with ports.http"),
+        ("server = true ports { etcd = 2379 } etcd { max_txn_ops = 5000 }", "not between 128 and 4096"),
         ("server = true ports { etcd = 2379 } etcd { tls = true }", "TLS needs a certificate"),
         (r#"server = true ports { etcd = 2379 } etcd { certificate_tokens { a = "b" } }"#, "verify_incoming"),
     ] {

@@ -77,6 +77,22 @@ fn the_service_manager_hears_when_the_agent_answers() {
     assert_eq!(agent.get("/v1/agent/self").status, 200);
 }
 
+#[test]
+#[cfg(target_os = "linux")]
+fn the_socket_of_the_service_manager_can_be_abstract() {
+    use std::os::linux::net::SocketAddrExt;
+    let port = free_port();
+    let name = format!("manager-{port}");
+    let manager = UnixDatagram::bind_addr(&std::os::unix::net::SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
+    manager.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+    let mut command = Command::new(program());
+    command.env("NOTIFY_SOCKET", format!("@{name}"));
+    let _agent = Agent::spawn_by(command, &["agent".into(), "-dev".into(), format!("-http-port={port}")], port);
+    let mut message = [0; 64];
+    let length = manager.recv(&mut message).unwrap();
+    assert_eq!(message[..length].trim_ascii(), b"READY=1");
+}
+
 /// The first output of a check.
 fn output_of(agent: &Agent, id: &str) -> (String, String) {
     let field = |name: &str| agent.get("/v1/agent/checks").json()[id][name].as_str().unwrap().to_owned();

@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::{Value, json};
 
-use crate::support::{Agent, Response, web_server};
+use crate::support::{Agent, Response, wait_until, web_server};
 
 /// The public keys of the Ed25519 seeds that consist of ones and of twos.
 const PUBLIC: [&str; 2] =
@@ -125,4 +125,43 @@ fn keys_follow_their_issuer() {
     assert_eq!([works(0, &url), works(1, &url), works(0, "other")], [true, false, false]);
     *published.lock().unwrap() = PUBLIC[1];
     assert_eq!([works(1, &url), works(0, &url)], [true, false]);
+}
+
+#[test]
+fn keys_come_in_the_type_of_kubernetes_and_through_redirects_on_their_host() {
+    let issuer = web_server(|head| {
+        let port = head.lines().find_map(|line| line.strip_prefix("Host: ")?.split_once(':')).unwrap().1;
+        let keys = json!({"keys": [{"kty": "OKP", "crv": "Ed25519", "x": PUBLIC[0]}]});
+        match head.split(' ').nth(1).unwrap() {
+            "/moved" => "HTTP/1.1 301 Moved\r\nLocation: /keys\r\n\r\n".into(),
+            "/away" => format!("HTTP/1.1 302 Found\r\nLocation: http://localhost:{port}/keys\r\n\r\n").into(),
+            _ if !head.contains("*/*") => "HTTP/1.1 406 Not Acceptable\r\n\r\n".into(),
+            _ => format!("HTTP/1.1 200 OK\r\nContent-Type: application/jwk-set+json\r\n\r\n{keys}").into(),
+        }
+    });
+    let agent = agent_with(json!({"JWKSURL": format!("http://{issuer}/moved")}));
+    let token = login(&agent, &jwt(0, json!({"job": 12.0})));
+    assert_eq!(token.status, 200, "{}", token.text());
+    assert_eq!(token.json()["ServiceIdentities"], json!([{"ServiceName": "12"}]));
+
+    let away = json!({"Config": {"JWKSURL": format!("http://{issuer}/away"), "BoundAudiences": ["store"]}});
+    assert_eq!(agent.put("/v1/acl/auth-method/ci?token=root", away.to_string()).status, 200);
+    assert_eq!(
+        login(&agent, &jwt(0, json!({}))).text().trim(),
+        "cannot fetch the keys of the issuer: the server's log says why"
+    );
+    wait_until("the cause", || agent.log().contains("which leaves its host or HTTPS"));
+}
+
+#[test]
+fn a_client_without_a_token_does_not_learn_where_kubernetes_is() {
+    let agent = agent_with(json!({"JWTValidationPubKeys": [FIRST_PEM]}));
+    let server = web_server(|_| "HTTP/1.1 403 Forbidden\r\n\r\n".into());
+    let authority = include_str!("certificates/policies.crt");
+    let config = json!({"Host": format!("http://{server}"), "CACert": authority, "ServiceAccountJWT": "reviewer"});
+    let method = json!({"Name": "pods", "Type": "kubernetes", "Config": config});
+    assert_eq!(agent.put("/v1/acl/auth-method?token=root", method.to_string()).status, 200);
+    let response = agent.request("POST", "/v1/acl/login", br#"{"AuthMethod": "pods", "BearerToken": "a"}"#);
+    assert_eq!(response.text().trim(), "cannot ask Kubernetes about the token: the server's log says why");
+    wait_until("the cause", || agent.log().contains("tokenreviews: 403 Forbidden"));
 }

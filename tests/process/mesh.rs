@@ -1,6 +1,6 @@
 //! The service mesh: real proxies at a client agent whose server denies by default.
 
-use std::io::{Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -150,6 +150,40 @@ fn a_connection_lasts_while_an_intention_allows_it_and_outlives_roots_and_server
     wait_until("a connection", || connect(local).is_some());
     mesh.server.kill();
     assert!(connect(local).is_some(), "proxies go on without servers");
+}
+
+#[test]
+fn an_early_answer_arrives_and_a_reset_stays_a_reset() {
+    let (mut mesh, local, listener) = (Mesh::start(), free_port(), TcpListener::bind("127.0.0.1:0").unwrap());
+    mesh.sidecar("db", listener.local_addr().unwrap().port(), json!([]));
+    mesh.sidecar("web", 1, json!([{"DestinationName": "db", "LocalBindPort": local}]));
+    mesh.run("intention create", &["web", "db"]);
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            // Closing with unread bytes is a reset, so only `x` gets a clean end.
+            let mut first = [0];
+            if stream.peek(&mut first).is_ok() && first == *b"x" {
+                stream.read_exact(&mut first).unwrap();
+            }
+            let _ = stream.write_all(b"answer");
+        }
+    });
+    wait_until("a connection", || connect(local).is_some());
+    let ask = |request: &[u8]| {
+        let (stream, mut answer) = (TcpStream::connect(("127.0.0.1", local)).unwrap(), Vec::new());
+        stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        std::thread::scope(|scope| {
+            scope.spawn(|| (&stream).write_all(request));
+            let end = (&stream).read_to_end(&mut answer).map(drop).map_err(|error| error.kind());
+            (String::from_utf8(answer).unwrap(), end)
+        })
+    };
+    assert_eq!(ask(b"x"), ("answer".into(), Ok(())));
+    assert_eq!(ask(b"y"), ("answer".into(), Err(ErrorKind::ConnectionReset)));
+    let upload = vec![0; 32 << 20];
+    for _ in 0..30 {
+        assert_eq!(ask(&upload).0, "answer");
+    }
 }
 
 #[test]

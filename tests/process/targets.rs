@@ -61,7 +61,10 @@ fn every_route_refuses_a_target_that_it_cannot_honour() {
             assert_refused("datacenter=dc2", "", "No path to datacenter");
         }
         if matches!(route.body, Content::Json(_)) {
-            assert_refused("dc=dc1", r#"{"datacenter": "dc2"}"#, "No path to datacenter");
+            // A push is too large to be searched for a target, and has no such field.
+            let why =
+                if route.path.starts_with("/v1/folder/content/") { "unknown field" } else { "No path to datacenter" };
+            assert_refused("dc=dc1", r#"{"datacenter": "dc2"}"#, why);
         }
     }
 }
@@ -99,8 +102,9 @@ fn every_command_refuses_another_datacenter() {
     let (agent, dir) = (start(), tempfile::tempdir().unwrap());
     let backup = dir.path().join("backup").display().to_string();
     assert!(agent.run(&["snapshot", "save", "-datacenter=dc1", &backup]).status.success());
-    let [bearer, sink, entry, authority] =
-        ["bearer", "sink", "entry", "authority"].map(|name| dir.path().join(name).display().to_string());
+    let [bearer, sink, entry, authority, folder] =
+        ["bearer", "sink", "entry", "authority", "folder"].map(|name| dir.path().join(name).display().to_string());
+    std::fs::create_dir(&folder).unwrap();
     std::fs::write(&bearer, "jwt").unwrap();
     std::fs::write(&entry, "kind = \"mesh\"").unwrap();
     std::fs::write(&authority, "provider = \"consul\"").unwrap();
@@ -132,6 +136,12 @@ fn every_command_refuses_another_datacenter() {
             ["join"] => &["127.0.0.1:1"],
             ["keyring"] => &["-list"],
             ["kv", "import"] => &[r#"[{"key": "a", "value": ""}]"#],
+            ["kv", "diff" | "rollback"] => &["-to=1", "a/"],
+            ["kv", "push"] => &[&folder, "a/"],
+            ["kv", "sync"] => &["-once", "a/", &folder],
+            ["kv", "draft", "publish" | "discard"] => &["a/", "d"],
+            ["kv", "erase"] => &["a", "text"],
+            ["kv", "status"] | ["kv", "rule", "set" | "delete"] => &["a/"],
             ["lock"] => &["a", "true"],
             [.., "set-config"] => &["-max-trailing-logs=7"],
             ["operator", "cluster", "set"] => &["-enforce-agent-tokens"],

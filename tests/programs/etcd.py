@@ -7,6 +7,7 @@ Packages: iproute2 openssl etcd-server etcd-client
 
 import json
 import os
+from multiprocessing.pool import ThreadPool
 from pathlib import Path
 
 from gateway import Gateway, certificate, endpoints, start_agent, start_etcd, start_secure_servers, start_servers
@@ -84,8 +85,6 @@ def use_keys(servers):
 
 def inspect(servers):
     host = user("operator", servers)
-    # For a status, etcdctl 3.4 sends the whole URL as the name of the host, which HTTP/2 does not allow.
-    host.environment["ETCDCTL_ENDPOINTS"] = endpoints(servers).replace("http://", "")
 
     def members():
         found = json.loads(host.run("etcdctl member list -w json"))["members"]
@@ -99,8 +98,39 @@ def inspect(servers):
     host.run("etcdctl defrag")
     refused(host, "etcdctl member remove 1", "Unimplemented", "quorate operator raft remove-peer")
     refused(host, "etcdctl user add somebody:secret", "Unimplemented", "quorate acl")
-    refused(user("backup", servers[:1]), "etcdctl snapshot save file", "Unimplemented", "quorate snapshot save")
-    say("etcdctl shows the members, and a missing call names its replacement")
+    host.run("etcdctl alarm disarm")
+    revision = min(Gateway(server).revision() for server in servers)
+    hashes = json.loads(host.run(f"etcdctl endpoint hashkv --rev={revision} -w json"))
+    assert len({answer["HashKV"]["hash"] for answer in hashes}) == 1, hashes
+    user("backup", servers[:1]).run("etcdctl snapshot save file && quorate snapshot inspect file")
+    follower = next(status["header"]["member_id"] for status in statuses if status["leader"] != status["header"]["member_id"])
+    host.run(f"etcdctl move-leader {follower:x}")
+    wait_until("the new leader", lambda: Gateway(servers[0]).call("maintenance/status", {})[1].get("leader") == str(follower))
+    say("etcdctl shows the members, saves a backup and moves the lead. A missing call names its replacement")
+
+
+def share_lock(servers):
+    """`etcdctl lock` builds its lock itself. It waits for one of the service Lock, which then waits for it."""
+    host, gateway = user("mixed", servers[:1]), Gateway(servers[1])
+
+    def queue():
+        return host.run("etcdctl get --prefix mixed/ --keys-only --sort-by=CREATE").split()
+
+    gateway.call("lease/grant", {"ID": 1 << 40, "TTL": 3600})
+    request, key = {"name": b"mixed", "lease": 1 << 40}, b"mixed/10000000000"
+    assert gateway.call("lock/lock", request)[0] == 200
+    client = host.start("etcdctl lock mixed")
+    wait_until("the waiter", lambda: len(queue()) == 2)
+    assert not said(host)
+    gateway.call("lock/unlock", {"key": key})
+    wait_until("the lock of etcdctl", lambda: "mixed/" in said(host))
+    with ThreadPool(1) as pool:
+        waiter = pool.apply_async(gateway.call, ("lock/lock", request))
+        wait_until("the waiter", lambda: len(queue()) == 2)
+        assert not waiter.ready()
+        client.terminate()
+        assert waiter.get()[0] == 200 and queue() == [key.decode()]
+    say("The service Lock and etcdctl lock exclude each other")
 
 
 def take_over(servers, name, arguments):
@@ -196,6 +226,7 @@ def main():
         holders.append(take_over(servers, "elect", "elect elect me"))
     for holder in holders:
         next(holder)
+    share_lock(servers)
     inspect(servers)
     control_access()
     copy(etcd)

@@ -30,6 +30,7 @@ pub fn framed(message: &[u8]) -> Vec<u8> {
 pub struct Grpc {
     socket: BufReader<TcpStream>,
     token: String,
+    pub authority: &'static str,
     /// The frames that leave before the next read, in one write.
     unsent: Vec<u8>,
     /// What may still be sent on each stream. 0 is the connection.
@@ -45,7 +46,7 @@ impl Grpc {
         socket.set_nodelay(true).unwrap();
         let (unsent, windows) = (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(), BTreeMap::from([(0, 65_535)]));
         let (socket, (received, ended)) = (BufReader::new(socket), Default::default());
-        let mut this = Grpc { socket, token: token.into(), unsent, windows, received, ended };
+        let mut this = Grpc { socket, token: token.into(), authority: "localhost", unsent, windows, received, ended };
         this.frame(SETTINGS, 0, 0, &[]);
         this.flush();
         this
@@ -58,10 +59,11 @@ impl Grpc {
         }
     }
 
-    /// Begins a call, and returns its stream.
+    /// Begins a call, and returns its stream. `name` is a whole path, or a call of the package `etcdserverpb`.
     pub fn begin(&mut self, name: &str) -> u32 {
-        let (stream, path) = (self.windows.len() as u32 * 2 - 1, format!("/etcdserverpb.{name}"));
-        let fields = [(":method", "POST"), (":scheme", "http"), (":path", &path), (":authority", "localhost")];
+        let package = if name.starts_with('/') { "" } else { "/etcdserverpb." };
+        let (stream, path) = (self.windows.len() as u32 * 2 - 1, format!("{package}{name}"));
+        let fields = [(":method", "POST"), (":scheme", "http"), (":path", &path), (":authority", self.authority)];
         let fields = fields.into_iter().chain([("content-type", "application/grpc"), ("token", &self.token)]);
         let literal = |(name, value): (&str, &str)| {
             [&[0, name.len() as u8], name.as_bytes(), &[value.len() as u8], value.as_bytes()].concat()

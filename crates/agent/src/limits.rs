@@ -22,6 +22,8 @@ pub const HTTP_CONNECTIONS: usize = 16_384;
 pub const LIST_CHUNK: usize = 64 * KIB;
 /// How long the TLS handshake of a client may take. `limits.https_handshake_timeout` changes it. Consul's default.
 pub const HTTPS_HANDSHAKE: Duration = Duration::from_secs(5);
+/// The same if the setting is `0s`, which means no limit in Consul. A silent client must not keep a connection for ever.
+pub(crate) const HTTPS_HANDSHAKE_UNLIMITED: Duration = Duration::from_secs(300);
 /// How long a stopping server waits for requests in flight. It answers blocking queries at once.
 pub const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 
@@ -302,12 +304,18 @@ pub(crate) const LOGIN_FETCH: Duration = Duration::from_secs(5);
 pub(crate) const LOGIN_DOCUMENT: usize = MIB;
 /// How many auth methods keep their keys in memory.
 pub(crate) const LOGIN_VERIFIERS: usize = 1024;
-/// The most keys of one issuer.
-pub(crate) const JWKS_KEYS: usize = 256;
+/// The most keys that are tried for one JWT. `JWTValidationPubKeys` has no room for more.
+pub(crate) const JWKS_KEYS: usize = 1200;
+/// The library refuses shorter RSA keys, as Go does.
+pub(crate) const RSA_BITS_MIN: usize = 1024;
+/// What RFC 7518 demands. Consul accepts less, so less is only a warning.
+pub(crate) const RSA_BITS_ADVISED: usize = 2048;
 /// How long a key that its issuer has removed still works.
 pub(crate) const JWKS_FRESH: Duration = Duration::from_secs(5 * 60);
 /// The same while the issuer cannot be reached.
 pub(crate) const JWKS_STALE: Duration = Duration::from_secs(60 * 60);
+/// For this long after a fetch has begun, logins wait for it although they could use older keys.
+pub(crate) const JWKS_WAIT: Duration = Duration::from_secs(2);
 /// Between two fetches of the keys of one method.
 pub(crate) const JWKS_PAUSE: Duration = Duration::from_secs(1);
 pub(crate) const STATSD_DATAGRAM: usize = 1400;

@@ -5,12 +5,15 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use hyper::header::HeaderValue;
 use hyper::{Method, StatusCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 
 use super::http::{Http, Reply, Request};
 use super::path::Path;
+use crate::api::duration::GoDuration;
+use crate::api::folder::MESSAGE_HEADER;
 use crate::error::{Error, Result};
 use crate::limits;
 
@@ -106,6 +109,15 @@ pub struct PutOptions {
     pub datacenter: Option<String>,
 }
 
+/// What a write says besides its value.
+#[derive(Debug, Clone, Default)]
+pub struct Annotations {
+    /// Why it was made. It stays with the version, if a rule keeps versions.
+    pub message: String,
+    /// The key is deleted after this time, unless it is written again.
+    pub expire: Option<Duration>,
+}
+
 /// The condition of a write.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum When {
@@ -179,7 +191,24 @@ impl Http {
     /// # Errors
     /// As [`Http::kv_put`].
     pub async fn kv_put_fenced(&self, key: &str, value: Bytes, options: &PutOptions) -> Result<(bool, Option<u64>)> {
+        self.kv_put_annotated(key, value, options, &Annotations::default()).await
+    }
+
+    /// As [`Http::kv_put_fenced`], with a message or an expiry. Consul ignores both.
+    ///
+    /// # Errors
+    /// As [`Http::kv_put`].
+    pub async fn kv_put_annotated(
+        &self,
+        key: &str,
+        value: Bytes,
+        options: &PutOptions,
+        annotations: &Annotations,
+    ) -> Result<(bool, Option<u64>)> {
         let mut path = path(key);
+        if let Some(expire) = annotations.expire {
+            path = path.with("expire", Some(&GoDuration::from(expire).to_string()));
+        }
         if options.flags != 0 {
             path = path.with("flags", Some(&options.flags.to_string()));
         }
@@ -192,7 +221,8 @@ impl Http {
                 path.with("release", Some(session)).with("fence", Some(&fence.to_string()))
             }
         };
-        self.write(Method::PUT, self::under(path, options.under.as_ref()), value, options.datacenter.as_deref()).await
+        let path = self::under(path, options.under.as_ref());
+        self.write(Method::PUT, path, value, &annotations.message, options.datacenter.as_deref()).await
     }
 
     /// Deletes keys. Returns `false` if the condition was not true.
@@ -212,7 +242,7 @@ impl Http {
             Delete::Prefix => path(key).with("recurse", None),
         };
         let path = self::under(path, under);
-        self.write(Method::DELETE, path, Bytes::new(), datacenter).await.map(|(done, _)| done)
+        self.write(Method::DELETE, path, Bytes::new(), "", datacenter).await.map(|(done, _)| done)
     }
 
     /// Sends any read. A 404 with an index returns the default of `T`.
@@ -258,12 +288,18 @@ impl Http {
         method: Method,
         mut path: Path,
         body: Bytes,
+        message: &str,
         datacenter: Option<&str>,
     ) -> Result<(bool, Option<u64>)> {
         if datacenter.is_some() {
             path = path.with("dc", datacenter);
         }
-        let reply = self.send(Request { body, ..Request::new(method, path.into()) }).await?;
+        let mut request = Request { body, ..Request::new(method, path.into()) };
+        if !message.is_empty() {
+            let encoded = HeaderValue::try_from(utf8_percent_encode(message, KEY).to_string());
+            request.headers.insert(MESSAGE_HEADER, encoded.map_err(|e| Error::Bug(format!("a message: {e}")))?);
+        }
+        let reply = self.send(request).await?;
         match (reply.status, reply.body.trim_ascii()) {
             (StatusCode::OK, b"true") => Ok((true, reply.number(FENCE))),
             (StatusCode::OK, b"false") => Ok((false, None)),

@@ -16,6 +16,7 @@
 //! # Keys
 //!
 //! [`kv`] reads and writes keys, [`txn`] changes several at once, and [`stream`] follows every change.
+//! [`folder`] has versions, drafts and rollouts of configuration.
 //!
 //! ```ignore
 //! client.kv_put("guide/color", "red".into(), &PutOptions::default()).await?;
@@ -96,6 +97,7 @@ pub mod catalog;
 mod cluster;
 mod contend;
 pub mod election;
+pub mod folder;
 pub mod health;
 pub mod http;
 pub mod keeper;

@@ -44,3 +44,7 @@ pub const STREAM_SILENCE: Duration = Duration::from_secs(3 * BOOKMARK_INTERVAL.a
 pub const STREAM_RETRY: Duration = Duration::from_millis(250);
 /// Longest pause before a lost event stream is opened again.
 pub const STREAM_RETRY_CAP: Duration = Duration::from_secs(5);
+/// How long the client waits for a push, a rule or an erasure. A server checks and replicates them in many steps.
+pub(crate) const FOLDER_TIMEOUT: Duration = Duration::from_secs(300);
+/// After this many failures in a row, a follower reads its whole folder again, because the cluster may be another one.
+pub(crate) const FOLLOW_FAILURES: u32 = 4;

@@ -40,6 +40,11 @@ impl Http {
         self.exchange_json(Method::GET, Path::named("/v1/config/", kind), None).await
     }
 
+    /// The same, but only those that a filter selects.
+    pub async fn config_entries_matching(&self, kind: &str, filter: &str) -> Result<Vec<Value>> {
+        self.exchange_json(Method::GET, Path::named("/v1/config/", kind).with("filter", Some(filter)), None).await
+    }
+
     /// One config entry. If it does not exist, the error has the status 404.
     pub async fn config_entry(&self, kind: &str, name: &str) -> Result<Value> {
         self.exchange_json(Method::GET, entry(kind, name), None).await

@@ -11,6 +11,7 @@ pub mod raft;
 pub mod rpc;
 pub mod storage;
 pub mod store;
+pub mod validation;
 
 use quorate_api::api;
 use quorate_base::{backoff, codec, coordinate, error, identity, lru, meter, seats, secret, sync};

@@ -456,6 +456,8 @@ pub(crate) const ETCD_LONG_READS: usize = 2;
 /// Changes that a watch looks at in one turn, and the bytes that it takes. It always finishes a revision.
 pub(crate) const ETCD_WATCH_SCAN: usize = 1_000;
 pub(crate) const ETCD_WATCH_BYTES: usize = MIB;
+/// How soon a call that waits for a lock or observes an election notices a lost right.
+pub(crate) const ETCD_RIGHTS_CHECK: Duration = Duration::from_secs(5);
 /// The shortest TTL of a lease, in seconds: an election must fit into it. etcd's number.
 pub(crate) const MIN_ETCD_TTL: u64 = 2;
 
@@ -510,3 +512,27 @@ pub(crate) const EARLIEST_TIME: u64 = 1_767_225_600;
 pub(crate) const CROSS_SIGNED_ROOTS: usize = 5;
 /// How long a write waits for the revocation that has overtaken it, before it asks the leader.
 pub(crate) const REVOCATION_WAIT: Duration = Duration::from_millis(500);
+
+// --- Folders ---------------------------------------------------------------------------------------------------------
+
+/// Bytes of keys and values in one entry of a push. A larger push is staged in such parts.
+pub(crate) const PUSH_PART: usize = MIB;
+/// Values up to this size are validated on the thread of their request, unless they have a schema or aliases.
+pub(crate) const INLINE_VALIDATION: usize = 4 * KIB;
+/// Validations that run on other threads at once, each for another client, and how long one waits for its turn.
+pub(crate) const VALIDATIONS: usize = 2;
+pub(crate) const VALIDATION_WAIT: Duration = Duration::from_secs(10);
+/// How deep a validated value may be nested. The parser of JSON has the same bound.
+pub(crate) const MAX_DOCUMENT_DEPTH: usize = 128;
+/// The memory that a parsed value may take, with its aliases expanded. A value has at most [`MAX_VALUE_CEILING`].
+pub(crate) const MAX_DOCUMENT: usize = 128 * MIB;
+/// The steps that the aliases and the schema of one value may take. A step can leave 200 bytes of errors.
+pub(crate) const VALIDATION_STEPS: usize = 2_000_000;
+/// All values of a write share those steps, and each of their bytes adds this many.
+pub(crate) const STEPS_PER_BYTE: usize = 16;
+/// Subschemas that are applied inside of each other, also by references. Each takes stack.
+pub(crate) const MAX_SCHEMA_NESTING: usize = 400;
+/// How deep the text of a schema may be nested. Compiling it applies five subschemas of the standard to each level.
+pub(crate) const MAX_SCHEMA_DEPTH: usize = 64;
+/// Characters of the cause in the refusal of a value.
+pub(crate) const MAX_CAUSE: usize = 500;

@@ -109,6 +109,15 @@ pub(crate) const IN_PROCESS_BUFFER: usize = 64 * KIB;
 pub const HTTP_FILES: usize = 5;
 /// The same for DNS.
 pub const DNS_FILES: usize = 1;
+/// Largest body of a push, with its values in base64. Decoding it must fit into the share of one client.
+pub(crate) const MAX_PUSH: usize = 24 * MIB;
+/// Bytes of keys and values in an answer about a folder.
+pub(crate) const MAX_FOLDER_ANSWER: usize = 48 * MIB;
+/// The changes of a folder are sent from the thread of their request up to this size, and this many drafts to search.
+pub(crate) const INLINE_CHANGE: usize = 64 * KIB;
+pub(crate) const INLINE_DRAFTS: usize = 16;
+/// Values that one entry erases. That many of the longest keys fit into it.
+pub(crate) const ERASED_AT_ONCE: usize = 512;
 /// Bytes of keys and values in the answer of one transaction.
 pub const MAX_TXN_ANSWER: usize = 32 * MIB;
 /// Bytes of complete answers that clients have not read yet, over all clients.
@@ -144,6 +153,8 @@ pub(crate) const HTTP2_STREAM_WINDOW: u32 = 256 * KIB as u32;
 /// The same for all requests of a connection. h2 counts 256 bytes for each small frame that is unread, and ends the
 /// connection at half of this. So it is 128 times [`ETCD_STREAM_WINDOW`]: a window full of the smallest messages fits.
 pub(crate) const HTTP2_CONNECTION_WINDOW: u32 = 16 * MIB as u32;
+/// Largest frame that a client may send. It is the default of HTTP/2.
+pub(crate) const HTTP2_FRAME: usize = 16 * KIB;
 /// How often in [`IDLE_TIMEOUT`] such a connection looks whether its client still reads.
 pub(crate) const HTTP2_IDLE_CHECKS: u32 = 20;
 /// The frames that such a connection collects for one write, and how long the answer to a ping waits for others.
@@ -213,6 +224,16 @@ pub(crate) const ETCD_UPKEEP: Duration = Duration::from_millis(500);
 pub(crate) const ETCD_LEADERLESS: Duration = Duration::from_secs(2);
 /// How often a server without the port looks whether it has still advertised one.
 pub(crate) const ETCD_WITHDRAW: Duration = Duration::from_secs(30);
+/// The TTL in seconds of the lease that a lock or a campaign gets if it names none. etcd's number.
+pub(crate) const ETCD_LOCK_TTL: u64 = 60;
+/// How often a server tries to delete the key of a waiter that has left, and the pause in between. Its lease is the
+/// last resort.
+pub(crate) const ETCD_WITHDRAWALS: u32 = 8;
+pub(crate) const ETCD_WITHDRAWAL_PAUSE: Duration = Duration::from_secs(1);
+/// A longer `grpc-timeout` counts as this one, so that no clock overflows.
+pub(crate) const ETCD_LONGEST_TIMEOUT: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
+/// Bytes of a backup in one message.
+pub(crate) const ETCD_SNAPSHOT_PIECE: usize = 64 * KIB;
 /// Keys in one answer of `GET /v1/etcd/keys`, and in one request of an import.
 pub const ETCD_LISTED_KEYS: usize = 1_000;
 /// How long the source may take for them.

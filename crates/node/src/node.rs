@@ -38,7 +38,7 @@ use crate::http::ui::Ui;
 use crate::identity::{Identity, VERSION};
 use crate::leader::Nodes;
 use crate::limits;
-use crate::raft::{Cluster, Member};
+use crate::raft::{Cluster, Member, Observer};
 use crate::rpc;
 use crate::serve::Protocol;
 use crate::storage::checkpoint::{CheckpointStore, FjallCheckpoint, MemoryCheckpoint};
@@ -121,10 +121,29 @@ pub fn start(world: World, config: Config) -> BoxFuture<'static, Result<Node>> {
 /// # Errors
 /// Those of [`start`].
 pub fn start_with(world: World, config: Config, open_checkpoint: OpenCheckpoint) -> BoxFuture<'static, Result<Node>> {
-    Box::pin(launch(world, config, open_checkpoint))
+    start_observed(world, config, open_checkpoint, Vec::new())
 }
 
-async fn launch(mut world: World, mut config: Config, open_checkpoint: OpenCheckpoint) -> Result<Node> {
+/// Like [`start_with`]. A server tells these observers of each entry that it applies.
+///
+/// # Errors
+/// Those of [`start`].
+#[doc(hidden)]
+pub fn start_observed(
+    world: World,
+    config: Config,
+    open_checkpoint: OpenCheckpoint,
+    observers: Vec<Arc<dyn Observer>>,
+) -> BoxFuture<'static, Result<Node>> {
+    Box::pin(launch(world, config, open_checkpoint, observers))
+}
+
+async fn launch(
+    mut world: World,
+    mut config: Config,
+    open_checkpoint: OpenCheckpoint,
+    observers: Vec<Arc<dyn Observer>>,
+) -> Result<Node> {
     // Reports mistakes in watches before anything is started.
     watches::read(&config.watches)?;
     // With the disk of the machine, even if the node's data is in memory.
@@ -182,7 +201,7 @@ async fn launch(mut world: World, mut config: Config, open_checkpoint: OpenCheck
     gossip.iter().for_each(|gossip| bound.set_gossip_port(gossip.address().port()));
     let nodes = gossip.as_ref().map(|gossip| Nodes { members: gossip.follow(), dismissals: gossip.dismissals() });
     let data = (&*dir, wal, copied);
-    let server = Box::pin(bound.start(&world, &config, &identity, nodes, data, open_checkpoint)).await?;
+    let server = Box::pin(bound.start(&world, &config, &identity, nodes, data, (open_checkpoint, observers))).await?;
     let data = Data::Here(server.store.clone());
     let wan = wan::start(&config, &identity, &server, (in_wan, keyring, gossip.clone())).await?;
     let (server, wan) = (Some(server), Some(wan));

@@ -69,6 +69,9 @@ pub const MAX_SESSION_CHECKS: usize = 64;
 pub const DUE_TOKENS: usize = 256;
 /// Policies, roles or identities of one token or role.
 pub const MAX_ACL_LINKS: usize = 256;
+/// Longest description of a token, policy, role, auth method or binding rule, in bytes. Consul has no limit. Before
+/// cluster version 9 it is [`MAX_NAME`].
+pub(crate) const MAX_DESCRIPTION: usize = 16 * KIB;
 /// Longest text of a policy's rules, in bytes.
 pub const MAX_POLICY: usize = 128 * KIB;
 /// The compiled rules that a server remembers, by the length of their policies.
@@ -111,16 +114,52 @@ pub const MAX_ANSWERS: usize = 262_144;
 /// An incarnation is forgotten after this idle time, in log time (W of R3). An agent stops repeating after half of it.
 pub const REQUEST_MEMORY: Duration = Duration::from_secs(10 * 60);
 
+// --- Folders ---------------------------------------------------------------------------------------------------------
+
+/// Rules of folders. Enough for one for each service and stage.
+pub(crate) const MAX_RULES: usize = 10_000;
+/// Versions of one key.
+pub(crate) const MAX_VERSIONS: u32 = 10_000;
+/// Versions that the change of a rule makes or drops. It is one entry, and the servers apply no other meanwhile.
+pub(crate) const VERSIONS_AT_ONCE: usize = 50_000;
+/// Longest JSON Schema of a rule, in bytes.
+pub const MAX_SCHEMA: usize = MIB;
+/// Longest message of a write, in bytes. The long message of a commit in git fits.
+pub const MAX_MESSAGE: usize = 16 * KIB;
+/// Drafts of all folders, and of one token or address.
+pub(crate) const MAX_DRAFTS: usize = 10_000;
+pub(crate) const DRAFTS_PER_CLIENT: usize = 1_000;
+/// Staged bytes of all pushes, and of those of one token or address. They are outside of the quota.
+pub(crate) const MAX_UPLOADS: u64 = 256 * MIB as u64;
+pub(crate) const UPLOADS_PER_CLIENT: u64 = 64 * MIB as u64;
+/// A staged part of a push is dropped after this time, in log time.
+pub(crate) const UPLOAD_TIMEOUT: Duration = Duration::from_secs(120);
+/// Reports of all hosts, and of one token or address. A whole fleet can share a token.
+pub(crate) const MAX_REPORTS: usize = 100_000;
+pub(crate) const REPORTS_PER_CLIENT: usize = 25_000;
+/// Longest error in a report, in bytes.
+pub const MAX_REPORT_ERROR: usize = 4 * KIB;
+/// A report ends after this time, in log time. `quorate kv sync` repeats its report every minute.
+pub(crate) const REPORT_TTL: Duration = Duration::from_secs(5 * 60);
+/// Longest life of a key that expires: ten years.
+pub(crate) const MAX_EXPIRY: Duration = Duration::from_secs(87_600 * 3600);
+/// While a key waits for its expiry, the leader writes an entry at least this often.
+pub(crate) const EXPIRY_TICK: Duration = Duration::from_secs(30);
+/// Expired keys, and ended reports, that one entry removes.
+pub(crate) const DUE_KEYS: usize = 128;
+
 // --- etcd's key space ------------------------------------------------------------------------------------------------
 
 /// Longest key. etcd has only the limit of a request, but a checkpoint must hold the key.
 pub const MAX_ETCD_KEY: usize = 16 * KIB;
 /// Largest request, and so the largest value. etcd's default.
 pub const MAX_ETCD_REQUEST: usize = 3 * MIB / 2;
-/// Comparisons, or operations of one branch, in a transaction. etcd's default.
+/// Comparisons, or operations of one branch, in a transaction, unless `etcd.max_txn_ops` says otherwise. etcd's default.
 pub const MAX_ETCD_OPERATIONS: usize = 128;
 /// The same for a transaction with all that is nested in it.
 pub const MAX_ETCD_NESTED_OPERATIONS: usize = 4096;
+/// Levels of nested transactions. The code that executes them recurses.
+pub(crate) const MAX_ETCD_DEPTH: usize = 128;
 /// Longest TTL of a lease, in seconds. etcd's number.
 pub const MAX_ETCD_TTL: u64 = 9_000_000_000;
 /// Longest URL of a server.

@@ -13,6 +13,9 @@ pub(crate) const CERTIFICATE_WARNING: Duration = Duration::from_secs(30 * 24 * 6
 /// How often it repeats the warning.
 pub(crate) const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
+/// The stack of each thread. Without optimization, the deepest check of a schema needs more than the default of 2 MiB.
+pub(crate) const THREAD_STACK: usize = 12 * MIB;
+
 // --- The catalog -----------------------------------------------------------------------------------------------------
 
 /// A silent connection is probed after this time, and again after each such time. So it ends if its peer's host has died.

@@ -7,6 +7,8 @@
 
 mod acceptor;
 pub mod ca;
+#[doc(hidden)]
+pub mod constraints;
 mod credential;
 mod curves;
 mod der;

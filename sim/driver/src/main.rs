@@ -9,6 +9,7 @@ mod copy;
 mod coverage;
 mod engines;
 mod fixes;
+mod mutants;
 mod patch;
 mod planted;
 mod real;
@@ -28,6 +29,7 @@ fn main() -> ExitCode {
             coverage::rustc(&std::env::args_os().skip(1).collect::<Vec<_>>())
         }
         Some("coverage") => coverage::main(arguments.split_off(1)),
+        Some("mutants") => mutants::main(arguments.split_off(1)),
         Some("planted") => planted::main(arguments.split_off(1)),
         Some("regressions") => regressions::main(),
         Some("list") => list(),

@@ -46,6 +46,11 @@ impl Sources {
         Ok(())
     }
 
+    /// Gives a file another text.
+    pub fn replace(&mut self, path: &str, text: &str) {
+        self.patched.insert(self.root.join(path), File::new(text));
+    }
+
     /// Adds lines at the end of a file.
     ///
     /// # Errors

@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::process::Output;
 use std::time::Instant;
 
 use crate::copy;
@@ -26,8 +27,7 @@ const SECONDS: u64 = 120;
 pub const NO_BUG: &str = "(none)";
 /// The variable of the environment that `planted/switch.rs` reads: names of bugs, with commas between them.
 pub const SWITCH: &str = "SIM_PLANTED";
-/// How the copy gets the switch. It is a module of the lowest crate, and `crate::planted` in all others.
-const MODULE: &str = "#[path = \"../../../sim/planted/switch.rs\"]\npub mod planted;\n";
+/// The switch is a module of the lowest crate, and `crate::planted` in all others.
 const IMPORT: &str = "pub use quorate_base::planted;\n";
 const CRATES: [&str; 8] = [
     "crates/world",
@@ -206,7 +206,11 @@ pub fn hunt(
     let began = Instant::now();
     let mut run = engines::program(programs, engine);
     run.env(SWITCH, bug).args(["--hunt", &seconds.to_string(), "--from", &from.to_string()]).args(arguments);
-    let output = run.output()?;
+    Ok(outcome(&run.output()?, from, began))
+}
+
+/// Reads what an engine has printed for `--hunt`.
+pub fn outcome(output: &Output, from: u64, began: Instant) -> Outcome {
     let text = String::from_utf8_lossy(&output.stdout);
     let words: Vec<&str> = text.split_whitespace().collect();
     let number = |place: usize| words.get(place).and_then(|word| word.parse().ok()).unwrap_or(0);
@@ -214,13 +218,13 @@ pub fn hunt(
     match words.first() {
         Some(&"found") => {
             let checker = words.get(4).copied().unwrap_or_default().to_owned();
-            Ok(Outcome { found: Some((number(1), checker)), runs: number(2), seconds: time(3) })
+            Outcome { found: Some((number(1), checker)), runs: number(2), seconds: time(3) }
         }
-        Some(&"missed") => Ok(Outcome { found: None, runs: number(1), seconds: time(2) }),
+        Some(&"missed") => Outcome { found: None, runs: number(1), seconds: time(2) },
         // A bug may take the engine's whole process with it: that is found, too.
         _ => {
             let checker = format!("died ({})", output.status);
-            Ok(Outcome { found: Some((from, checker)), runs: 0, seconds: began.elapsed().as_secs_f64() })
+            Outcome { found: Some((from, checker)), runs: 0, seconds: began.elapsed().as_secs_f64() }
         }
     }
 }
@@ -257,9 +261,18 @@ fn plant(bugs: &[Bug]) -> io::Result<Sources> {
         let text = format!("{} known bugs cannot be planted any more:{}", refused.len(), refused.concat());
         return Err(io::Error::other(text));
     }
-    sources.append("crates/base/src/lib.rs", MODULE)?;
-    CRATES.iter().try_for_each(|folder| sources.append(&format!("{folder}/src/lib.rs"), IMPORT))?;
+    add_switch(&mut sources, "switch.rs")?;
     Ok(sources)
+}
+
+/// Makes a file of `sim/planted` the module `planted` of all crates.
+///
+/// # Errors
+/// If a file cannot be read.
+pub fn add_switch(sources: &mut Sources, file: &str) -> io::Result<()> {
+    let module = format!("#[path = \"../../../sim/planted/{file}\"]\npub mod planted;\n");
+    sources.append("crates/base/src/lib.rs", &module)?;
+    CRATES.iter().try_for_each(|folder| sources.append(&format!("{folder}/src/lib.rs"), IMPORT))
 }
 
 impl Bug {

@@ -66,11 +66,7 @@ pub fn main(programs: &Path, bugs: &[&Bug], from: u64, seconds: u64) -> io::Resu
             }
         }
     };
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    std::thread::scope(|scope| {
-        let workers: Vec<_> = (0..cores).map(|_| scope.spawn(work)).collect();
-        workers.into_iter().try_for_each(|worker| worker.join().unwrap_or_else(|_| Err(io::Error::other("a panic"))))
-    })?;
+    on_all_cores(&work)?;
 
     let state = hold();
     let (mut found, mut good) = (0, !state.fails);
@@ -93,8 +89,20 @@ pub fn main(programs: &Path, bugs: &[&Bug], from: u64, seconds: u64) -> io::Resu
     Ok(good)
 }
 
+/// Runs the same work on a thread for each core.
+///
+/// # Errors
+/// The first one of the work.
+pub fn on_all_cores(work: &(dyn Fn() -> io::Result<()> + Sync)) -> io::Result<()> {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    std::thread::scope(|scope| {
+        let workers: Vec<_> = (0..cores).map(|_| scope.spawn(work)).collect();
+        workers.into_iter().try_for_each(|worker| worker.join().unwrap_or_else(|_| Err(io::Error::other("a panic"))))
+    })
+}
+
 /// The bugs that fail a seed alone, each with its checker. `outcome` is that of a run with all of them.
-fn culprits<'a>(
+pub fn culprits<'a>(
     bugs: &[&'a str],
     outcome: Outcome,
     run: &dyn Fn(&[&str]) -> io::Result<Outcome>,

@@ -3,8 +3,6 @@
 use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use indicatif::ProgressBar;
 
@@ -44,7 +42,7 @@ pub async fn run(cx: &mut Context, import: Import) -> anyhow::Result<ExitCode> {
     // Decodes everything first, so that a damaged file writes no key at all.
     let mut rows = Vec::with_capacity(entries.len());
     for entry in entries {
-        let value = STANDARD.decode(entry.value.unwrap_or_default());
+        let value = quorate_api::text::decode_base64(entry.value.unwrap_or_default()).map_err(anyhow::Error::msg);
         let value = value.with_context(|| format!("Cannot base64 decode value for key {}", entry.key))?;
         let key = join(&import.prefix, &entry.key);
         if key.is_empty() {

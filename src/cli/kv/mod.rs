@@ -1,15 +1,27 @@
-//! `quorate kv …`: keys and values, with Consul's output and exit codes.
+//! `quorate kv …`: keys and values, with Consul's output and exit codes; and folders of configuration.
 
+mod changes;
 mod delete;
+mod diff;
+mod directory;
+mod draft;
+mod erase;
 mod export;
 mod get;
 mod import;
+mod log;
+mod push;
 mod put;
+mod rollout;
+mod rule;
+mod sync;
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
+use indicatif::ProgressBar;
 
 use super::context::Context;
 use crate::client::kv;
@@ -22,27 +34,103 @@ pub use crate::client::kv::typed as key;
     quorate kv get web/port\n  \
     quorate kv get -recurse web/\n  \
     quorate kv delete -recurse web/\n  \
-    quorate kv export web/ > web.json && quorate kv import @web.json")]
+    quorate kv export web/ > web.json && quorate kv import @web.json\n  \
+    quorate kv push -message='a new port' ./config web/\n  \
+    quorate kv sync web/ /etc/web systemctl reload web")]
 pub enum Kv {
     /// Deletes a key, or every key with a prefix
     Delete(delete::Delete),
+    /// Compares a folder with its past, a draft, another folder or a directory
+    Diff(diff::Diff),
+    /// Lists, publishes and discards changes that wait for a review
+    #[command(subcommand)]
+    Draft(draft::Drafts),
+    /// Erases a leaked value from all versions, drafts and the history
+    Erase(erase::Erase),
     /// Prints all keys with a prefix as JSON, for `import`
     Export(export::Export),
     /// Prints the value of a key, or many keys
     Get(get::Get),
     /// Writes keys from the output of `export`
     Import(import::Import),
+    /// Lists who has changed the keys with a prefix, when and why
+    Log(log::Log),
+    /// Writes the files of a directory to a folder, as one revision
+    Push(push::Push),
     /// Writes a key, or takes or releases a lock
     Put(put::Put),
+    /// Returns a folder to an earlier revision
+    Rollback(push::Rollback),
+    /// Says which folders keep versions, check values, are secret, or need a review
+    #[command(subcommand)]
+    Rule(rule::Rules),
+    /// Follows a folder as many hosts at once, for benchmarks
+    #[command(hide = true)]
+    SimulateHosts(sync::simulate::Simulate),
+    /// Says which hosts have applied which revision of a folder
+    Status(rollout::Status),
+    /// Keeps a directory equal to a folder, and runs a command after each change
+    Sync(sync::Sync),
 }
 
 pub async fn run(cx: &mut Context, kv: Kv) -> anyhow::Result<ExitCode> {
     match kv {
         Kv::Delete(delete) => delete::run(cx, delete).await,
+        Kv::Diff(diff) => diff::run(cx, diff).await,
+        Kv::Draft(drafts) => draft::run(cx, drafts).await,
+        Kv::Erase(erase) => erase::run(cx, erase).await,
         Kv::Export(export) => export::run(cx, export).await,
         Kv::Get(get) => get::run(cx, get).await,
         Kv::Import(import) => import::run(cx, import).await,
+        Kv::Log(log) => log::run(cx, log).await,
+        Kv::Push(push) => push::push(cx, push).await,
         Kv::Put(put) => put::run(cx, put).await,
+        Kv::Rollback(rollback) => push::rollback(cx, rollback).await,
+        Kv::Rule(rules) => rule::run(cx, rules).await,
+        Kv::SimulateHosts(simulate) => sync::simulate::run(cx, simulate).await,
+        Kv::Status(status) => rollout::status(cx, status).await,
+        Kv::Sync(sync) => Box::pin(sync::run(cx, sync)).await,
+    }
+}
+
+/// The prefix of a folder. It ends with a slash, so that `app` does not cover `apple/`.
+fn folder(typed: &str) -> String {
+    match key(typed) {
+        prefix if prefix.is_empty() || prefix.ends_with('/') => prefix.into(),
+        prefix => format!("{prefix}/"),
+    }
+}
+
+/// Escapes what would steer a terminal or reorder a line, so that one user cannot hide a change from another.
+fn printable(text: &str) -> String {
+    let mut printed = String::with_capacity(text.len());
+    for letter in text.chars() {
+        let invisible = matches!(letter, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}');
+        match invisible || (letter.is_control() && letter != '\t') {
+            true => printed.extend(letter.escape_default()),
+            false => printed.push(letter),
+        }
+    }
+    printed
+}
+
+/// Descriptions of tokens can be equal, so the accessor is part of it.
+fn author(name: &str, accessor: &str) -> String {
+    printable(if accessor.is_empty() { name.into() } else { format!("{name} ({accessor})") }.trim_start())
+}
+
+/// Shows on a terminal that one long request is running.
+async fn busy<T>(cx: &mut Context, doing: &'static str, request: impl Future<Output = T>) -> T {
+    let spinner = if cx.watched { ProgressBar::new_spinner() } else { ProgressBar::hidden() }.with_message(doing);
+    let mut request = Box::pin(request);
+    loop {
+        match cx.world.timeout(Duration::from_millis(200), &mut request).await {
+            Some(outcome) => {
+                spinner.finish_and_clear();
+                return outcome;
+            }
+            None => spinner.tick(),
+        }
     }
 }
 

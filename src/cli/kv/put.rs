@@ -3,13 +3,12 @@
 use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 
+use crate::api::duration::GoDuration;
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
-use crate::client::kv::{PutOptions, When};
+use crate::client::kv::{Annotations, PutOptions, When};
 
 /// Writes a key, or takes or releases a lock
 #[derive(Args)]
@@ -17,6 +16,8 @@ use crate::client::kv::{PutOptions, When};
     quorate kv put web/port 8080\n  \
     quorate kv put web/config @config.json      from a file\n  \
     date | quorate kv put web/started -         from standard input\n  \
+    quorate kv put -message='a new port' web/port 8081\n  \
+    quorate kv put -expire=30m web/banner 'back soon'\n  \
     quorate kv put -cas -modify-index=0 web/port 8080    only if the key does not exist\n  \
     quorate kv put -acquire -session=ID web/leader me\n  \
     quorate kv put -lock=web/leader -fence=97 web/config @config.json    only while the lock has this fence\n\n\
@@ -32,9 +33,15 @@ pub struct Put {
     /// Write only if -modify-index is the key's ModifyIndex
     #[arg(long)]
     cas: bool,
+    /// Delete the key after this time, unless it is written again
+    #[arg(long, value_name = "DURATION")]
+    expire: Option<GoDuration>,
     /// A number to store with the value
     #[arg(long, default_value_t = 0, value_name = "NUMBER")]
     flags: u64,
+    /// Why; `kv log` shows it, if a rule keeps versions of the key
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    message: String,
     /// The index for -cas; 0 writes only a new key
     #[arg(long, default_value_t = 0, value_name = "INDEX")]
     modify_index: u64,
@@ -60,15 +67,21 @@ pub async fn run(cx: &mut Context, put: Put) -> anyhow::Result<ExitCode> {
         bail!("Missing KEY argument");
     }
     let when = condition(&put)?;
+    let positive = |expire: GoDuration| expire.to_std().filter(|expire| !expire.is_zero());
+    let expire = put.expire.map(|expire| positive(expire).context("-expire must be above 0")).transpose()?;
     let mut value = cx.data(put.data.as_deref().unwrap_or("")).await?;
     if put.base64 {
-        value = STANDARD.decode(value.trim_ascii()).context("Cannot base64 decode data")?.into();
+        value = quorate_api::text::decode_base64(value.trim_ascii())
+            .map_err(anyhow::Error::msg)
+            .context("Cannot base64 decode data")?
+            .into();
     }
     let client = put.http.client(cx).await?;
     // With -acquire and -release, the lock is the key itself.
     let under = if put.acquire || put.release { None } else { put.under.named(cx)? };
     let options = PutOptions { flags: put.flags, when, under, datacenter: put.http.datacenter.clone() };
-    let done = client.kv_put(key, value, &options).await?;
+    let (done, _) =
+        client.kv_put_annotated(key, value, &options, &Annotations { message: put.message, expire }).await?;
     match (options.when, done) {
         (When::Acquire(_), true) => writeln!(cx.out, "Success! Lock acquired on: {key}")?,
         (When::Release(..), true) => writeln!(cx.out, "Success! Lock released on: {key}")?,

@@ -21,6 +21,7 @@ use super::probe::{Found, Probe};
 use super::taken;
 use super::work::Work;
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
+use crate::api::phrase;
 use crate::config::CheckRules;
 use crate::limits;
 use crate::state::catalog::{Check, Service, Status};
@@ -311,8 +312,7 @@ impl Local {
         let key = id.to_ascii_lowercase();
         let own = self.checks.get(&key).ok_or_else(|| unknown("check", id))?;
         let Work::Report { within } = own.work else {
-            let text = format!("check {id:?} has no TTL: the agent itself finds out its status");
-            return Err(Refused::Denied(text));
+            return Err(Refused::Denied(phrase::no_ttl(id)));
         };
         let most = match own.definition.output_max_size {
             0 => self.rules.output,
@@ -652,7 +652,7 @@ impl Local {
         if (check.status, &check.output) == (status, &output) {
             return;
         }
-        let turned = check.status != status;
+        let (turned, is_first) = (check.status != status, check.output.is_empty() && own.turns.is_empty());
         (check.status, check.output) = (status, output);
         if turned {
             own.critical = (status == Status::Critical).then_some(now);
@@ -665,8 +665,9 @@ impl Local {
                 self.keep(Item::Check(id.into()));
             }
         }
-        // The output of a check changes often, and does not matter to clients who look for a service.
-        let when = if turned { now } else { now + self.rules.output_interval };
+        // The output of a check changes often, and does not matter to clients who look for a service. But the
+        // first one says why a new service is down.
+        let when = if turned || is_first { now } else { now + self.rules.output_interval };
         self.tell(Item::Check(id.into()), when);
         if let Some(own) = self.checks.get_mut(id).filter(|_| when == now) {
             own.last_change = self.changes;
@@ -736,7 +737,8 @@ impl Refused {
 }
 
 fn unknown(what: &str, id: &str) -> Refused {
-    Refused::Missing(format!("this agent has no {what} with the id {id:?}; a {what}'s name is not its id"))
+    let phrase = if what == "check" { phrase::UNKNOWN_CHECK } else { phrase::UNKNOWN_SERVICE };
+    Refused::Missing(format!("{phrase} {id:?}: this agent has no such {what}; a {what}'s name is not its id"))
 }
 
 /// Takes the checks out of a definition, and gives them their ids, and the id and the token of the service.

@@ -12,6 +12,7 @@ use crate::archive::{self, Purpose, Sizer};
 use crate::error::{Error, Result};
 use crate::import::{self, Decoded};
 use crate::limits;
+use crate::login;
 use crate::store::Backup;
 use crate::world::{File, OpenMode, World};
 
@@ -89,7 +90,14 @@ impl Decoder {
 
     pub async fn finish(self) -> Result<Decoded> {
         let now = self.0.world.clock.wall().0;
-        self.0.finish(move |decoder| decoder.finish(now)).await
+        let finish = move |decoder: import::Decoder| {
+            let mut decoded = decoder.finish(now)?;
+            if let Some(report) = &mut decoded.report {
+                login::check_imported(decoded.archive.state.acl(), report);
+            }
+            Ok(decoded)
+        };
+        self.0.finish(finish).await
     }
 }
 

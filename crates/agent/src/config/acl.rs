@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::rules::Read;
+use super::rules::{Read, time};
 use crate::acl::Access;
 use crate::acl::DownPolicy;
 use crate::acl::{Named, Purpose};
@@ -20,7 +20,7 @@ pub struct Acl {
     pub key_lists: bool,
     /// Whether the agent stores tokens that it gets while it runs.
     pub persist: bool,
-    /// How long a client agent caches the rights of a token.
+    /// How long a client agent caches the rights of a token. With zero, it asks a server each time.
     pub token_ttl: Duration,
     /// The secret of a first token with all rights, which is created with the cluster.
     pub initial_management: Option<Secret>,
@@ -69,7 +69,7 @@ pub(super) fn read(read: &Read) -> Result<Acl> {
         down_policy: read.parsed("acl.down_policy", down)?.unwrap_or(DownPolicy::Extend),
         key_lists: read.flag("acl.enable_key_list_policy", false),
         persist: read.flag("acl.enable_token_persistence", false),
-        token_ttl: read.duration("acl.token_ttl", Duration::from_secs(30))?,
+        token_ttl: read.parsed("acl.token_ttl", time)?.map_or(Duration::from_secs(30), Option::unwrap_or_default),
         initial_management: secret("acl.tokens.initial_management"),
         tokens: PURPOSES.into_iter().filter_map(|(key, purpose)| Some((purpose, secret(key)?))).collect(),
     })

@@ -108,7 +108,7 @@ pub fn read(read: &Read) -> Result<Dns> {
         recursor_strategy: read
             .parsed("dns_config.recursor_strategy", strategy)?
             .unwrap_or(RecursorStrategy::Sequential),
-        recursor_timeout: read.duration("dns_config.recursor_timeout", limits::RECURSOR_TIMEOUT)?,
+        recursor_timeout: read.duration_or_default("dns_config.recursor_timeout", limits::RECURSOR_TIMEOUT)?,
         allow_stale: read.flag("dns_config.allow_stale", true),
         max_stale: read.optional_duration("dns_config.max_stale")?,
         node_ttl: read.optional_duration("dns_config.node_ttl")?.map_or(0, whole_seconds),

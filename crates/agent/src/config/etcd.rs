@@ -26,6 +26,8 @@ pub struct Etcd {
     /// Where clients reach this server, if not at the address that it listens on.
     pub advertise_url: Option<String>,
     pub history_bytes: u64,
+    /// The most comparisons of a transaction, and the most operations in each of its branches.
+    pub max_txn_ops: usize,
 }
 
 /// `None` if the port is off.
@@ -51,6 +53,8 @@ pub(super) fn read(read: &Read, server: bool, warnings: &mut Vec<String>) -> Res
         return Err(read.wrong(TOKENS, "without access control every client may do everything: set acl.enabled"));
     }
     let [default, most] = [limits::ETCD_HISTORY_BYTES, limits::MAX_HISTORY_BYTES].map(u64::cast_signed);
+    // The default is also the least, because locks and other recipes of clients need several operations.
+    let [fewest_ops, most_ops] = [limits::MAX_ETCD_OPERATIONS, limits::MAX_ETCD_NESTED_OPERATIONS].map(|it| it as i64);
     Ok(Some(Etcd {
         port,
         addresses: read.addrs("addresses.etcd")?,
@@ -58,6 +62,7 @@ pub(super) fn read(read: &Read, server: bool, warnings: &mut Vec<String>) -> Res
         certificate_tokens: tokens.into_iter().map(|(name, token)| (name, Secret(token))).collect(),
         advertise_url: read.parsed(URL, url)?,
         history_bytes: read.number("etcd.history_bytes", default, limits::MIN_ETCD_HISTORY_BYTES, most)?.unsigned_abs(),
+        max_txn_ops: read.number("etcd.max_txn_ops", fewest_ops, fewest_ops, most_ops)? as usize,
     }))
 }
 

@@ -285,6 +285,7 @@ static TABLE: &[Key] = &[
     key("etcd.advertise_url", Text, Used),
     key("etcd.certificate_tokens", Labels, Used),
     key("etcd.history_bytes", Number, Used),
+    key("etcd.max_txn_ops", Number, Used),
     key("etcd.tls", Bool, Used),
     key("experiments", Texts, Idle("quorate has none of Consul's experiments")),
     key("gossip_lan", Section, Used),

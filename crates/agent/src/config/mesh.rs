@@ -1,7 +1,8 @@
 //! The settings of the service mesh.
 //!
 //! Earlier releases started with any value of these keys. So one that cannot be honoured is no error. It turns the mesh
-//! off, because a mesh without it could allow more than its operator wants.
+//! off, because a mesh without it could allow more than its operator wants. Only some mistakes in `ca_config` stop
+//! the start: see `check_authority`.
 
 use std::ops::RangeInclusive;
 
@@ -12,9 +13,9 @@ use super::raw::parts;
 use super::rules::Read;
 use crate::api::ca::{Configuration, PROVIDER};
 use crate::api::config_entry::{ConfigEntry, Invalid, SERVICE_INTENTIONS};
-use crate::api::decode::{self, Unknown};
+use crate::api::decode::{self, Unknown, same_name};
 use crate::api::intention::{ALLOW, DENY};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::limits;
 
 #[derive(Debug, Clone)]
@@ -53,24 +54,46 @@ struct Connect {
     enable_mesh_gateway_wan_federation: bool,
 }
 
-pub(super) fn read(read: &Read, warnings: &mut Vec<String>) -> Mesh {
-    checked(read, warnings).unwrap_or_else(|error| {
+pub(super) fn read(read: &Read, server: bool, warnings: &mut Vec<String>) -> Result<Mesh> {
+    let connect = decode::from_value(read.value("connect").cloned().unwrap_or_default(), Unknown::Refused)
+        .map_err(|why| read.wrong("connect", why));
+    if server && let Ok(connect) = &connect {
+        check_authority(connect).map_err(|why| wrong_authority(read, &why))?;
+    }
+    Ok(connect.and_then(|connect| checked(read, connect, warnings)).unwrap_or_else(|error| {
         warnings.push(format!("{error}. Until that is corrected, the service mesh is off on this agent"));
         Mesh { enabled: false, ..Mesh::default() }
-    })
+    }))
 }
 
-fn checked(read: &Read, warnings: &mut Vec<String>) -> Result<Mesh> {
-    let connect: Connect = decode::from_value(read.value("connect").cloned().unwrap_or_default(), Unknown::Refused)
-        .map_err(|why| read.wrong("connect", why))?;
+/// Finds the mistakes with which a server of Consul does not work either. In other fields, Consul takes more than quorate.
+fn check_authority(connect: &Connect) -> Result<(), String> {
+    const AS_IN_CONSUL: [&str; 2] = ["LeafCertTTL", "ClusterID"];
+    if connect.enabled != Some(true) || !["", PROVIDER].contains(&&*connect.ca_provider) {
+        return Ok(());
+    }
+    let mut fields = connect.ca_config.clone();
+    fields.retain(|name, _| AS_IN_CONSUL.iter().any(|strict| same_name(name, strict)));
+    Configuration::of(fields).settings().map(drop)
+}
+
+fn wrong_authority(read: &Read, why: &str) -> Error {
+    read.wrong("connect", format!("ca_config: {}", why.trim_start_matches("Config: ")))
+}
+
+fn checked(read: &Read, connect: Connect, warnings: &mut Vec<String>) -> Result<Mesh> {
     if connect.enable_mesh_gateway_wan_federation {
         warnings.push(format!("{}: there are no gateways, so servers talk to each other", read.place("connect")));
     }
     let enabled = connect.enabled.unwrap_or(true);
     let mut authority = Configuration::of(connect.ca_config);
     authority.provider = if connect.ca_provider.is_empty() { PROVIDER.into() } else { connect.ca_provider };
-    if enabled {
-        authority.settings().map_err(|why| read.wrong("connect", why))?;
+    if enabled && let Err(why) = authority.settings() {
+        return Err(if authority.provider == PROVIDER {
+            wrong_authority(read, &why)
+        } else {
+            read.wrong("connect", why)
+        });
     }
     let allows_by_default = read.parsed("default_intention_policy", |text| match text {
         ALLOW | DENY => Ok(text == ALLOW),

@@ -99,7 +99,7 @@ pub async fn services_in(world: &World, paths: &[PathBuf]) -> Result<Vec<Service
         layer.check()?;
         merged.add(layer);
     }
-    rules::services(&merged, &*world.net)
+    rules::services(&merged, &*world.net, &mut Vec::new())
 }
 
 impl Config {

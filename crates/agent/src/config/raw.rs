@@ -11,6 +11,7 @@ use super::{FlagValue, repeated};
 use crate::api::decode::{self, Unknown};
 use crate::api::definition::{CheckDefinition, WatchDefinition};
 use crate::api::sidecar::Registration;
+use crate::api::weak;
 use crate::error::{Error, Result};
 use crate::hcl::{self, Node};
 
@@ -76,7 +77,8 @@ impl Layer {
         };
         let entries =
             document.entries().ok_or_else(|| wrong("a configuration is an object: { \"key\": value }".into()))?;
-        let (tree, replaced) = repeated::combine(entries, hcl::is_json(text)).map_err(wrong)?;
+        let (mut tree, replaced) = repeated::combine(entries, hcl::is_json(text)).map_err(wrong)?;
+        weak::make_integers(&mut tree);
         let warning =
             |path| format!("{source}: \"{path}\" has several values, and the last one counts: remove the others");
         warnings.extend(replaced.into_iter().map(warning));
@@ -111,7 +113,7 @@ impl Layer {
                 return Err(Error::Operator(format!("{}: {path}: must be {wanted}, not {found}", self.source)));
             }
             let defined = |part: &Map<String, Value>| match key.kind {
-                Kind::Services => Registration::read(Value::Object(part.clone())).map(drop),
+                Kind::Services => Registration::read_from_file(Value::Object(part.clone()), &mut Vec::new()).map(drop),
                 Kind::Checks => definition::<CheckDefinition>(part),
                 Kind::Watches => definition::<WatchDefinition>(part),
                 _ => Ok(()),

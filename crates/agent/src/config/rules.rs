@@ -6,8 +6,6 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use ipnet::IpNet;
 use serde::de::DeserializeOwned;
@@ -22,7 +20,7 @@ use super::meant::{
 use super::merge::{Merged, Setting};
 use super::{acl, address, audit, certificates, dns, listeners, telemetry, wan};
 use crate::api::decode::{self, Unknown};
-use crate::api::definition::ServiceDefinition;
+use crate::api::definition::{ServiceDefinition, check_meta_keys};
 use crate::api::duration::GoDuration;
 use crate::api::sidecar::Registration;
 use crate::error::{Error, Result};
@@ -57,6 +55,10 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
     if read.text("acl.default_policy") == Some("") {
         let place = read.place("acl.default_policy");
         warnings.push(format!("{place}: is empty, so everything is allowed: write \"deny\" or \"allow\""));
+    }
+    // Earlier releases started with it.
+    if let Err(why) = check_meta_keys(&read.labels("node_meta")) {
+        warnings.push(format!("{}: {why}, or Consul refuses it", read.place("node_meta")));
     }
     let client_addr = read.addrs("client_addr")?;
     let ports = ports(&read, &mut warnings)?;
@@ -101,7 +103,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         default_query_time,
         max_query_time,
         discovery_max_stale: read.optional_duration("discovery_max_stale")?,
-        session_ttl_min: read.duration("session_ttl_min", limits::SESSION_TTL_MIN)?,
+        session_ttl_min: read.duration_or_default("session_ttl_min", limits::SESSION_TTL_MIN)?,
         log_level: read.parsed("log_level", log_level)?.unwrap_or(LogLevel::Info),
         log_json: read.flag("log_json", false),
         enable_debug: read.flag("enable_debug", false),
@@ -110,7 +112,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         log_segment_bytes: log_segment_bytes(&read)?,
         history: history(&read)?,
         checkpoints: Checkpoints {
-            interval: read.duration("raft_snapshot_interval", limits::CHECKPOINT_INTERVAL)?,
+            interval: read.duration_or_default("raft_snapshot_interval", limits::CHECKPOINT_INTERVAL)?,
             trailing: read.number("raft_trailing_logs", i64::MAX, 1, i64::MAX)?.unsigned_abs(),
         },
         pretty_json: dev,
@@ -119,10 +121,10 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         join: Join {
             retry_join: read.nodes_to_join("retry_join")?,
             retry_interval: read.duration("retry_interval", RETRY_INTERVAL)?,
-            retry_max: read.number("retry_max", 0, 0, i64::from(u32::MAX))?.unsigned_abs() as u32,
+            retry_max: read.limit("retry_max", 0, i64::from(u32::MAX))?.unsigned_abs() as u32,
             start_join: read.nodes_to_join("start_join")?,
             rejoin_after_leave: read.flag("rejoin_after_leave", false),
-            reconnect: read.duration("reconnect_timeout", limits::RECONNECT)?,
+            reconnect: read.duration_or_default("reconnect_timeout", limits::RECONNECT)?,
             from: networks(&read, "serf_lan_allowed_cidrs")?,
         },
         gossip_lan: super::gossip::read(&read, "gossip_lan", GossipLan::default())?,
@@ -137,8 +139,8 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         skip_leave_on_interrupt: read.flag("skip_leave_on_interrupt", server),
         coordinates: !read.flag("disable_coordinates", false),
         remote_exec: !read.flag("disable_remote_exec", true),
-        services: services(merged, net)?,
-        mesh: super::mesh::read(&read, &mut warnings),
+        services: services(merged, net, &mut warnings)?,
+        mesh: super::mesh::read(&read, server, &mut warnings)?,
         checks: definitions(&read, "checks")?,
         watches: definitions(&read, "watches")?,
         check_rules: check_rules(&read)?,
@@ -167,10 +169,13 @@ fn content_path(text: &str) -> Result<String, String> {
 }
 
 /// The services in all layers.
-pub fn services(merged: &Merged, net: &dyn Network) -> Result<Vec<ServiceDefinition>> {
+pub fn services(merged: &Merged, net: &dyn Network, warnings: &mut Vec<String>) -> Result<Vec<ServiceDefinition>> {
     let read = Read { merged, net };
-    let all = definitions::<Value>(&read, "services")?.into_iter().map(Registration::read);
+    let mut tolerated = Vec::new();
+    let all = definitions::<Value>(&read, "services")?.into_iter();
+    let all = all.map(|service| Registration::read_from_file(service, &mut tolerated));
     let all = all.collect::<Result<Vec<_>, _>>().map_err(|why| read.wrong("services", why))?;
+    warnings.extend(tolerated.iter().map(|why| format!("{}: {why}", read.place("services"))));
     Ok(all.into_iter().flat_map(Registration::definitions).collect())
 }
 
@@ -215,7 +220,7 @@ fn durations(read: &Read) -> Result<()> {
 
 /// An invalid key is an error, as in Consul. The message does not repeat it, because it is a secret.
 fn cluster_key(text: &str) -> Result<Secret, String> {
-    match STANDARD.decode(text) {
+    match quorate_api::text::decode_base64(text) {
         Ok(key) if [16, 24, 32].contains(&key.len()) => Ok(Secret(key)),
         _ => Err("is not a key: a key has 16, 24 or 32 bytes, in base64".into()),
     }
@@ -226,14 +231,15 @@ fn node_name(read: &Read, warnings: &mut Vec<String>) -> Result<String> {
     let name = configured.map_or_else(|| read.net.host_name(), str::to_owned);
     let fine = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     // The name goes into headers.
-    let printable = |c: char| (c.is_ascii_graphic() || c == ' ') && !"\"'".contains(c);
+    let printable = |c: char| !c.is_control() && (c == ' ' || !c.is_whitespace()) && !"\"'".contains(c);
     if !name.is_empty() && name.len() <= MAX_NODE_NAME && name.chars().all(printable) && name.trim() == name {
         if !name.chars().all(fine) {
-            warnings.push(format!("DNS cannot find the node {name:?}: use only letters, digits, '-', '_' and '.'"));
+            warnings
+                .push(format!("DNS cannot find the node {name:?}: use only ASCII letters, digits, '-', '_' and '.'"));
         }
         return Ok(name);
     }
-    let rule = "a node name has 1 to 128 ASCII characters, without quotes";
+    let rule = "a node name has 1 to 128 bytes, without quotes or control characters";
     Err(match configured {
         Some(_) => read.wrong("node_name", format!("\"{name}\": {rule}")),
         None => Error::Operator(format!("the host name \"{name}\" is not a node name; set node_name or -node: {rule}")),
@@ -351,7 +357,7 @@ fn client_limits(read: &Read, server: bool, warnings: &mut Vec<String>) -> Resul
         Ok(bytes.unsigned_abs() as usize)
     };
     const PER_CLIENT: &str = "limits.http_max_conns_per_client";
-    let per_client = read.number(PER_CLIENT, most(limits::HTTP_CONNECTIONS_PER_CLIENT), 0, i64::MAX)?;
+    let per_client = read.limit(PER_CLIENT, most(limits::HTTP_CONNECTIONS_PER_CLIENT), i64::MAX)?;
     if per_client > most(limits::HTTP_CONNECTIONS) {
         let (place, all) = (read.place(PER_CLIENT), limits::HTTP_CONNECTIONS);
         warnings.push(format!("{place}: an agent takes at most {all} HTTP connections from all clients together"));
@@ -367,7 +373,9 @@ fn client_limits(read: &Read, server: bool, warnings: &mut Vec<String>) -> Resul
         http_max_conns_per_client: if per_client == 0 { limits::HTTP_CONNECTIONS } else { per_client as usize },
         kv_max_value_size: size("limits.kv_max_value_size", limits::MAX_VALUE)?,
         txn_max_req_len: size("limits.txn_max_req_len", limits::MAX_BODY)?,
-        https_handshake_timeout: read.duration("limits.https_handshake_timeout", limits::HTTPS_HANDSHAKE)?,
+        https_handshake_timeout: read
+            .parsed("limits.https_handshake_timeout", time)?
+            .map_or(limits::HTTPS_HANDSHAKE, |time| time.unwrap_or(limits::HTTPS_HANDSHAKE_UNLIMITED)),
         requests: request_rates(read)?,
     })
 }
@@ -567,6 +575,12 @@ impl Read<'_> {
         Ok(value)
     }
 
+    /// A limit, where 0 means that there is none. As in Consul, so does a negative number.
+    pub fn limit(&self, key: &str, default: i64, most: i64) -> Result<i64> {
+        let is_negative = self.value(key).and_then(Value::as_i64).is_some_and(i64::is_negative);
+        if is_negative { Ok(0) } else { self.number(key, default, 0, most) }
+    }
+
     pub fn port(&self, key: &str, default: Option<u16>) -> Result<Option<u16>> {
         match self.value(key).and_then(Value::as_i64) {
             None => Ok(default),
@@ -582,6 +596,11 @@ impl Read<'_> {
     pub fn duration(&self, key: &str, default: Duration) -> Result<Duration> {
         let some = |duration: Option<Duration>, text: &str| duration.ok_or_else(|| format!("{text} must be above 0"));
         Ok(self.parsed(key, |text| some(time(text)?, text))?.unwrap_or(default))
+    }
+
+    /// A duration, where zero means the default, as in Consul.
+    pub fn duration_or_default(&self, key: &str, default: Duration) -> Result<Duration> {
+        Ok(self.optional_duration(key)?.unwrap_or(default))
     }
 
     /// A duration, where zero means that there is none.

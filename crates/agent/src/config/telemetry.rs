@@ -120,7 +120,7 @@ pub(super) fn log_targets(read: &Read) -> Result<LogTargets> {
         }
         Ok(AuditLog {
             path,
-            bytes: Some(read.number("log_rotate_bytes", 0, 0, i64::MAX)?.unsigned_abs())
+            bytes: Some(read.limit("log_rotate_bytes", 0, i64::MAX)?.unsigned_abs())
                 .filter(|bytes| *bytes > 0)
                 .unwrap_or(u64::MAX),
             age: read.optional_duration("log_rotate_duration")?.unwrap_or(Duration::from_secs(24 * 3600)),

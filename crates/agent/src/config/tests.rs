@@ -278,13 +278,64 @@ fn a_mesh_setting_that_cannot_be_honoured_turns_the_mesh_off() {
     assert_eq!((config.mesh.enabled, config.mesh.bootstrap.len(), config.warnings.len()), (true, 2, 0));
     for text in [
         r#"connect { ca_provider = "vault" }"#,
-        r#"connect { ca_config { leaf_cert_ttl = "1s" } }"#,
         r#"default_intention_policy = "denied""#,
         r#"config_entries { bootstrap { kind = "service-intentions" name = "*" sources { name = "*" action = "no" } } }"#,
     ] {
         let config = load_files(&[("/a.hcl", text)]).unwrap();
         assert!(!config.mesh.enabled && config.warnings[0].contains("the service mesh is off"), "{text}");
     }
+}
+
+#[test]
+fn values_mean_what_they_mean_in_consul() {
+    let text = r#"{"ports": {"http": 8501.0}, "node_name": "büro", "encrypt": "a2tra2tra2tra2tra2traw==\n",
+        "limits": {"http_max_conns_per_client": -1}, "retry_max": -1, "acl": {"token_ttl": "0s"}, "session_ttl_min": "0s",
+        "connect": {"ca_config": {"private_key_bits": "384"}}, "node_meta": {"a b": "c"},
+        "services": [{"name": "a", "port": 80.0, "weights": {"passing": 5}}, {"name": "b", "weights": {"warning": 2}},
+            {"name": "c", "weights": {"passing": 5, "warning": 0}}]}"#;
+    let config = load_files(&[("/a.json", text)]).unwrap();
+    assert_eq!((config.ports.http, config.node_name.as_str(), config.join.retry_max), (Some(8501), "büro", 0));
+    assert_eq!(config.limits.http_max_conns_per_client, crate::limits::HTTP_CONNECTIONS);
+    assert_eq!((config.acl.token_ttl, config.session_ttl_min), (Duration::ZERO, crate::limits::SESSION_TTL_MIN));
+    assert_eq!(config.mesh.authority.unwrap().settings().unwrap().key_bits, Some(384));
+    let weights = Vec::from_iter(config.services.iter().map(|own| (own.weights.passing, own.weights.warning)));
+    assert_eq!(weights, [(5, 1), (1, 2), (5, 0)]);
+    assert!(config.warnings.iter().any(|warning| warning.contains("the Meta key \"a b\"")), "{:?}", config.warnings);
+}
+
+#[test]
+fn a_ca_config_stops_only_a_server_that_consul_would_not_run_either() {
+    let load = |server: bool, enabled: &str, field: &str| {
+        load_files(&[("/a.hcl", &format!("server = {server} connect {{ {enabled} ca_config {{ {field} }} }}"))])
+    };
+    let is_off = |config: Config| !config.mesh.enabled && config.warnings.concat().contains("the service mesh is off");
+    for field in [r#"private_key_type = "rsa""#, "private_key_bits = 521", "disable_cross_signing = true"] {
+        assert!(is_off(load(true, "enabled = true", field).unwrap()), "{field}");
+    }
+    for field in [r#"leaf_cert_ttl = "soon""#, r#"cluster_id = "one""#] {
+        assert!(message(load(true, "enabled = true", field)).contains("connect: ca_config: "), "{field}");
+        for (server, enabled) in
+            [(false, "enabled = true"), (true, ""), (true, r#"enabled = true ca_provider = "vault""#)]
+        {
+            assert!(is_off(load(server, enabled, field).unwrap()), "{server} {enabled} {field}");
+        }
+    }
+}
+
+#[test]
+fn a_service_file_that_earlier_releases_ran_gets_a_warning() {
+    let load = |rest: &str| load_files(&[("/a.json", &format!(r#"{{"service": {{"name": "a", {rest}}}}}"#))]);
+    for (rest, said) in [
+        (r#""weights": {"passing": 0}"#, r#"service "a": the passing weight 0 counts as 1"#),
+        (r#""connect": {"sidecar_service": {"weights": {"passing": 0}}}"#, "the passing weight 0 counts as 1"),
+        (r#""meta": {"": "x"}"#, r#"service "a": Meta has an empty key"#),
+    ] {
+        let config = load(rest).unwrap();
+        assert!(config.warnings.concat().contains(said), "{:?}", config.warnings);
+        let weights = &config.services.last().unwrap().weights;
+        assert_eq!(weights.passing, 1, "{rest}");
+    }
+    assert!(message(load(r#""meta": {"": "x", "a.b": "x"}"#)).contains(r#"the Meta key "a.b""#));
 }
 
 #[test]
@@ -465,8 +516,12 @@ fn each_bad_input_is_told_with_its_source_key_and_cure() {
         ),
         (r#"{"bind_addr": "{{ `10.0.0.1`"}"#, "/a.json: bind_addr: a template lacks the closing }}"),
         (
-            r#"{"node_name": "é"}"#,
-            "/a.json: node_name: \"é\": a node name has 1 to 128 ASCII characters, without quotes",
+            r#"{"node_name": "it's"}"#,
+            "/a.json: node_name: \"it's\": a node name has 1 to 128 bytes, without quotes or control characters",
+        ),
+        (
+            r#"{"server": true, "connect": {"enabled": true, "ca_config": {"leaf_cert_ttl": "1s"}}}"#,
+            "/a.json: connect: ca_config: LeafCertTTL must be between 1h and 8760h",
         ),
         (r#"{"node_id": "7"}"#, "/a.json: node_id: \"7\" is not a UUID"),
         (r#"{"datacenter": "a.b"}"#, "/a.json: datacenter: \"a.b\": a datacenter has letters, digits, '-' and '_'"),

@@ -50,7 +50,7 @@ use crate::limits;
 use crate::rpc::{self, Pool, StreamKind};
 use crate::store::Store;
 use crate::sync::{Mutex, PoisonError};
-use crate::world::{Instant, Task, World};
+use crate::world::{CallFault, Instant, Task, World};
 
 use generation::Generation;
 use health::{Health, Status};
@@ -65,6 +65,9 @@ pub use relay::{RELAYED, Relay};
 pub use retry::Retry;
 pub use shared_queries::SharedQueries;
 pub use streams::Streams;
+
+/// The kind of call that a forwarded request is for [`crate::world::Entropy::call_fault`].
+const FORWARDED_REQUEST: u8 = u8::MAX;
 
 /// The kind of the [`rpc`] stream that carries requests.
 pub const STREAM: u8 = StreamKind::Http.number();
@@ -337,7 +340,18 @@ impl Inner {
             () = self.superseded(server), if movable => Err(format!("{} was not asked: no connection yet", server.0)),
         };
         let mut link = link.map_err(|why| Lost { why, undone: true })?;
-        match link.try_send_request(request).await {
+        let world = &self.world;
+        let fault = world.entropy.call_fault(FORWARDED_REQUEST);
+        let lost = |undone| Err(Lost { why: format!("{} was lost before it answered", server.0), undone });
+        if fault == Some(CallFault::RequestLost) {
+            return lost(true);
+        }
+        let sent = link.try_send_request(request).await;
+        if let Some(CallFault::ResponseDelayed(delay)) = fault {
+            world.sleep(delay).await;
+        }
+        match sent {
+            Ok(_) if fault == Some(CallFault::ResponseLost) => lost(false),
             Ok(answer) => Ok(answer.map(Body::new)),
             Err(mut error) => {
                 let undone = error.take_message().is_some() || was_not_read(error.error());

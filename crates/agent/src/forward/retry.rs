@@ -89,7 +89,10 @@ impl Rule {
                 }
                 retry &= self.whole && inner.unreachable().is_none();
             }
-            if !again || !retry || inner.world.clock.now().since(self.begun) >= limits::LEADER_WAIT {
+            if !again
+                || !retry
+                || inner.world.clock.now().since(self.begun) >= inner.world.entropy.timeout(limits::LEADER_WAIT)
+            {
                 return unknown.unwrap_or(last);
             }
             inner.world.sleep(limits::FORWARD_RETRY).await;

@@ -1,5 +1,7 @@
 //! Binding rules: which rights the claims of a login get.
 
+use std::collections::BTreeSet;
+
 use crate::acl::templates::{Template, is_identity_name};
 use crate::api::login::Claims;
 use crate::filter::Filter;
@@ -30,19 +32,30 @@ enum Target {
 /// # Errors
 /// What is wrong with it.
 pub fn check(rule: &BindingRule, method: &AuthMethod) -> Result<(), String> {
-    let known = super::variables(method);
-    selector(rule, &known)?;
-    let is_text = |name: &str| !name.starts_with("list.") && known.iter().any(|own| own == name);
+    check_with(rule, &variables(method))
+}
+
+pub(super) fn variables(method: &AuthMethod) -> BTreeSet<String> {
+    super::variables(method).into_iter().collect()
+}
+
+/// `known` are the [`variables`] of the rule's method.
+pub(super) fn check_with(rule: &BindingRule, known: &BTreeSet<String>) -> Result<(), String> {
+    selector(rule, known)?;
+    let is_text = |name: &str| !name.starts_with("list.") && known.contains(name);
     target(rule, &|name| is_text(name).then(|| "claim".into())).map(drop)
 }
 
 /// Refuses a claim that the method lacks, because `!=` would select every login with it. A selector can also name all
 /// claims of a kind, to ask whether a login has one: `"job" in value`.
-fn selector(rule: &BindingRule, known: &[String]) -> Result<Filter<Claims>, String> {
+fn selector(rule: &BindingRule, known: &BTreeSet<String>) -> Result<Filter<Claims>, String> {
     let filter = Filter::parse(&rule.selector).map_err(|error| format!("Selector: {error}"))?;
     let is_known = |path: &String| known.contains(path) || KINDS.contains(&path.as_str());
     match crate::filter::paths(&rule.selector).into_iter().find(|path| !is_known(path)) {
-        Some(path) => Err(format!("Selector: the auth method has no claim {path}; it has {}", known.join(", "))),
+        Some(path) => {
+            let known = Vec::from_iter(known.iter().map(String::as_str)).join(", ");
+            Err(format!("Selector: the auth method has no claim {path}; it has {known}"))
+        }
         None => Ok(filter),
     }
 }
@@ -55,10 +68,9 @@ pub fn bind(acl: &Acl, method: &AuthMethod, claims: &Claims, datacenter: &str) -
     fn add<T: PartialEq>(list: &mut Vec<T>, new: Option<T>) {
         list.extend(new.filter(|new| !list.contains(new)));
     }
-    let known = super::variables(method);
+    let known = variables(method);
     let claim = |name: &str| {
-        let (kind, key) =
-            name.split_once('.').filter(|(kind, _)| *kind != "list" && known.iter().any(|own| own == name))?;
+        let (kind, key) = name.split_once('.').filter(|(kind, _)| *kind != "list" && known.contains(name))?;
         let values = if kind == "value" { &claims.value } else { &claims.serviceaccount };
         Some(values.get(key).map(|value| value.to_ascii_lowercase()).unwrap_or_default())
     };

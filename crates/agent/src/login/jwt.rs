@@ -1,14 +1,16 @@
 //! The auth method `jwt`. The library verifies signatures. Times are checked here, with the world's clock and the
 //! leeways that Consul has.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use jsonwebtoken::{Algorithm, AlgorithmFamily, Validation};
+use jsonwebtoken::{Algorithm, AlgorithmFamily};
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::Remote;
-use super::keys::{Fetched, KeySet, Location};
+use super::issuer::{Issuer, Location};
+use super::keys::KeySet;
 use crate::api::duration::GoDuration;
 use crate::api::login::Claims;
 use crate::world::World;
@@ -52,7 +54,7 @@ pub struct Verifier {
 
 enum Keys {
     Configured(KeySet),
-    Fetched(Fetched),
+    Fetched(Arc<Issuer>),
 }
 
 impl Verifier {
@@ -62,12 +64,12 @@ impl Verifier {
             (false, true, true) => Keys::Configured(KeySet::of_pem(&config.public_keys)?),
             (true, false, true) => {
                 let remote = Remote::new(("JWKSURL", jwks), ("JWKSCACert", &config.jwks_authorities))?;
-                Keys::Fetched(Fetched::new(remote, Location::Jwks(jwks.clone())))
+                Keys::Fetched(Issuer::new(remote, Location::Jwks(jwks.clone())))
             }
             (true, true, false) => {
                 let authorities = ("OIDCDiscoveryCACert", &*config.discovery_authorities);
                 let remote = Remote::new(("OIDCDiscoveryURL", discovery), authorities)?;
-                Keys::Fetched(Fetched::new(remote, Location::Discovery(discovery.clone())))
+                Keys::Fetched(Issuer::new(remote, Location::Discovery(discovery.clone())))
             }
             _ => return Err("set exactly one of JWTValidationPubKeys, JWKSURL and OIDCDiscoveryURL".into()),
         };
@@ -82,9 +84,8 @@ impl Verifier {
             ));
         }
         for mappings in [&config.claim_mappings, &config.list_claim_mappings] {
-            if let Some(name) =
-                mappings.values().find(|name| mappings.values().filter(|other| other == name).count() > 1)
-            {
+            let mut seen = BTreeSet::new();
+            if let Some(name) = mappings.values().find(|name| !seen.insert(*name)) {
                 return Err(format!("two claims are mapped to {name:?}"));
             }
         }
@@ -101,22 +102,19 @@ impl Verifier {
                 header.alg
             ));
         }
-        let mut validation = Validation::new(header.alg);
-        (validation.validate_exp, validation.validate_nbf, validation.validate_aud) = (false, false, false);
-        validation.required_spec_claims.clear();
-        let signed = |set: &KeySet| {
-            let named = set.keys.iter().filter(|(id, _)| id.is_none() || header.kid.is_none() || *id == header.kid);
-            let mut fitting = named.filter(|(_, key)| key.family() == header.alg.family());
-            fitting.find_map(|(_, key)| jsonwebtoken::decode::<Value>(jwt, key, &validation).ok())
+        let claims = match &self.keys {
+            Keys::Configured(keys) => keys.verify(jwt, &header)?,
+            Keys::Fetched(issuer) => {
+                let cached = issuer.keys(world, began).await?;
+                match cached.verify(jwt, &header) {
+                    Ok(claims) => claims,
+                    Err(why) => match issuer.newest_keys(world, began).await? {
+                        newest if Arc::ptr_eq(&newest, &cached) => return Err(why),
+                        newest => newest.verify(jwt, &header)?,
+                    },
+                }
+            }
         };
-        let token = match &self.keys {
-            Keys::Configured(set) => signed(set),
-            Keys::Fetched(keys) => match signed(&*keys.get(world, None).await?) {
-                None => signed(&*keys.get(world, Some(began)).await?),
-                token => token,
-            },
-        };
-        let claims = token.ok_or("no known key successfully validated the token signature")?.claims;
         self.check_times(&claims, world.clock.wall().0 as f64 / 1000.0)?;
         self.check_parties(&claims)?;
         self.mapped(&claims)
@@ -168,6 +166,12 @@ impl Verifier {
         let find = |name: &str| find(name).filter(|value| !value.is_null());
         let text = |name: &str, value: &Value| match value {
             Value::String(text) => Ok(text.clone()),
+            // Some issuers write every number with a fraction.
+            Value::Number(number)
+                if let Some(whole) = number.as_f64().filter(|n| number.is_f64() && n.fract() == 0.0) =>
+            {
+                Ok(whole.to_string())
+            }
             Value::Bool(_) | Value::Number(_) => Ok(value.to_string()),
             _ => Err(format!("the claim {name} is no text, number or truth value")),
         };

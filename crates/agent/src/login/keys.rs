@@ -1,23 +1,26 @@
-//! The public keys of a JWT method: from its configuration, or fetched from their issuer.
-//!
-//! Fetched keys are used for [`limits::JWKS_FRESH`]. A signature that none of them verifies fetches them again, because
-//! the issuer may have a new one. Logins share such a fetch, so nobody can flood the issuer through them.
+//! The public keys of a JWT method, and which of them may verify a signature.
 
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use arc_swap::ArcSwapOption;
-use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
-use jsonwebtoken::{AlgorithmFamily, DecodingKey};
+use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Header, Validation};
 use serde_json::Value;
 
-use super::Remote;
 use crate::limits;
-use crate::world::{Instant, World};
+
+/// Consul's words.
+const NO_KEY: &str = "no known key successfully validated the token signature";
+
+struct Key {
+    id: Option<String>,
+    /// The only algorithm that its issuer allows for it (RFC 8725, 3.1).
+    algorithm: Option<Algorithm>,
+    public: DecodingKey,
+}
 
 #[derive(Default)]
 pub struct KeySet {
-    /// With their ids, if they have any.
-    pub keys: Vec<(Option<String>, DecodingKey)>,
+    keys: Vec<Key>,
+    has_warned: AtomicBool,
 }
 
 impl KeySet {
@@ -29,85 +32,87 @@ impl KeySet {
         }
         let readers = [DecodingKey::from_rsa_pem, DecodingKey::from_ec_pem, DecodingKey::from_ed_pem];
         let key = |(place, text): (usize, &String)| {
-            let key =
-                readers.iter().filter(|_| !text.contains("PRIVATE KEY")).find_map(|read| read(text.as_bytes()).ok());
+            let key = readers
+                .iter()
+                .filter(|_| !text.contains("PRIVATE KEY"))
+                .find_map(|read| read(text.as_bytes()).ok().filter(is_whole));
             let wrong = || format!("JWTValidationPubKeys[{place}] is no public key of RSA, ECDSA or Ed25519 in PEM");
-            Ok((None, key.ok_or_else(wrong)?))
+            Ok(Key { id: None, algorithm: None, public: key.ok_or_else(wrong)? })
         };
-        Ok(KeySet { keys: texts.iter().enumerate().map(key).collect::<Result<_, String>>()? })
+        Ok(KeySet { keys: texts.iter().enumerate().map(key).collect::<Result<_, String>>()?, ..KeySet::default() })
     }
 
-    /// Leaves out the keys that cannot verify a signature. A shared secret is not public, so it is one of them.
-    fn of_jwks(document: &Value) -> Result<KeySet, String> {
-        let key = |jwk: &Value| {
-            let jwk: Jwk = serde_json::from_value(jwk.clone()).ok()?;
-            let key = DecodingKey::from_jwk(&jwk).ok().filter(|key| key.family() != AlgorithmFamily::Hmac)?;
-            (jwk.common.public_key_use != Some(PublicKeyUse::Encryption)).then_some((jwk.common.key_id, key))
-        };
+    /// Leaves out the keys that cannot verify a signature (RFC 7517, 5).
+    pub fn of_jwks(document: &Value) -> Result<KeySet, String> {
         let keys = document["keys"].as_array().ok_or("the key set has no list of keys")?;
-        Ok(KeySet { keys: keys.iter().filter_map(key).take(limits::JWKS_KEYS).collect() })
-    }
-}
-
-/// Where an issuer publishes its keys.
-pub enum Location {
-    Jwks(String),
-    /// The issuer, whose OIDC discovery document names the URL.
-    Discovery(String),
-}
-
-pub struct Fetched {
-    remote: Remote,
-    location: Location,
-    /// With the time of their fetch. Logins that they serve never wait for another fetch.
-    keys: ArcSwapOption<(Instant, Arc<KeySet>)>,
-    /// When the last fetch began, and whether it has succeeded.
-    attempt: tokio::sync::Mutex<Option<(Instant, bool)>>,
-}
-
-impl Fetched {
-    pub fn new(remote: Remote, location: Location) -> Fetched {
-        Fetched { remote, location, keys: Default::default(), attempt: Default::default() }
+        Ok(KeySet { keys: keys.iter().filter_map(Key::of_jwk).collect(), ..KeySet::default() })
     }
 
-    /// The keys. With `since`, they were fetched after that moment.
-    pub async fn get(&self, world: &World, since: Option<Instant>) -> Result<Arc<KeySet>, String> {
-        let asked = world.clock.now();
-        let younger = |age| self.keys.load_full().filter(|kept| asked.since(kept.0) < age).map(|kept| kept.1.clone());
-        if let Some(keys) = younger(limits::JWKS_FRESH).filter(|_| since.is_none()) {
-            return Ok(keys);
+    /// The claims of a JWT that one of the keys has signed. Only the signature is checked.
+    pub fn verify(&self, jwt: &str, header: &Header) -> Result<Value, String> {
+        let (id, algorithm) = (header.kid.as_ref().filter(|id| !id.is_empty()), header.alg);
+        // A signature of RSA is as long as its key, and each character has six bits.
+        let signature_bits = jwt.rsplit('.').next().unwrap_or_default().len() * 6 / 8 * 8;
+        let rsa_bits = (algorithm.family() == AlgorithmFamily::Rsa).then_some(signature_bits);
+        let advised = limits::RSA_BITS_ADVISED;
+        if let Some(bits) = rsa_bits.filter(|bits| *bits < limits::RSA_BITS_MIN) {
+            return Err(format!("{NO_KEY}: it is of a key of {bits} bits, and its issuer needs one of {advised}"));
         }
-        let mut attempt = self.attempt.lock().await;
-        if attempt.is_none_or(|(began, _)| began < since.unwrap_or(asked)) {
-            if let Some((began, _)) = *attempt {
-                world.clock.sleep_until(began + limits::JWKS_PAUSE).await;
-            }
-            let began = world.clock.now();
-            // Counts also if the client leaves.
-            *attempt = Some((began, false));
-            let fetched = self.fetch(world).await.map(|keys| self.keys.store(Some((began, keys.into()).into())));
-            // The client has no token, so it does not learn the URL.
-            let fetched =
-                fetched.inspect_err(|error| tracing::warn!(%error, "cannot fetch the keys of an auth method"));
-            *attempt = Some((began, fetched.is_ok()));
-        }
-        // An issuer that is down for a while must not stop all logins.
-        let keys = younger(limits::JWKS_STALE).filter(|_| attempt.is_some_and(|(_, ok)| ok) || since.is_none());
-        keys.ok_or_else(|| "cannot fetch the keys of the issuer: the server's log says why".into())
-    }
-
-    async fn fetch(&self, world: &World) -> Result<KeySet, String> {
-        let url = match &self.location {
-            Location::Jwks(url) => url.clone(),
-            Location::Discovery(issuer) => {
-                let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
-                let document = self.remote.json(world, &url, None).await?;
-                if document["issuer"] != **issuer {
-                    return Err(format!("OIDCDiscoveryURL must be the issuer, which is {}", document["issuer"]));
+        let named = self.keys.iter().filter(|key| key.id.is_none() || id.is_none() || key.id.as_ref() == id);
+        let (fitting, others): (Vec<&Key>, Vec<&Key>) = named
+            .filter(|key| key.public.family() == algorithm.family())
+            .partition(|key| key.algorithm.is_none_or(|own| own == algorithm));
+        let mut validation = Validation::new(algorithm);
+        (validation.validate_exp, validation.validate_nbf, validation.validate_aud) = (false, false, false);
+        validation.required_spec_claims.clear();
+        let mut tried = fitting.iter().take(limits::JWKS_KEYS);
+        let Some(token) = tried.find_map(|key| jsonwebtoken::decode::<Value>(jwt, &key.public, &validation).ok())
+        else {
+            return Err(match (fitting.len(), others.first().and_then(|key| key.algorithm)) {
+                (0, Some(own)) => format!("{NO_KEY}: it is {algorithm:?}, and the issuer's key is only for {own:?}"),
+                (..=limits::JWKS_KEYS, _) => NO_KEY.into(),
+                (count, _) => {
+                    format!("{NO_KEY}: {count} keys are too many to try, so the JWT must name one as its kid")
                 }
-                document["jwks_uri"].as_str().ok_or("the discovery document has no jwks_uri")?.into()
-            }
+            });
         };
-        KeySet::of_jwks(&self.remote.json(world, &url, None).await?)
+        if let Some(bits) = rsa_bits.filter(|bits| *bits < advised)
+            && !self.has_warned.swap(true, Ordering::Relaxed)
+        {
+            tracing::warn!(bits, "an auth method trusts a weak RSA key: its issuer needs one of {advised} bits");
+        }
+        Ok(token.claims)
+    }
+}
+
+/// jsonwebtoken takes any bytes as a key of Ed25519, and panics in a verification if they are too few.
+fn is_whole(key: &DecodingKey) -> bool {
+    const ED25519_BYTES: usize = 32;
+    key.family() != AlgorithmFamily::Ed || key.try_get_as_bytes().is_ok_and(|bytes| bytes.len() == ED25519_BYTES)
+}
+
+impl Key {
+    /// Reads only what a verification needs, so that no other field costs the key. A shared secret is not public, so it
+    /// is no key.
+    fn of_jwk(jwk: &Value) -> Option<Key> {
+        let text = |name: &str| jwk[name].as_str().unwrap_or_default();
+        // Some issuers pad their numbers, or use the other alphabet of base64.
+        let number = |name: &str| text(name).trim_end_matches('=').replace('+', "-").replace('/', "_");
+        let public = match (text("kty"), text("crv")) {
+            ("RSA", _) => DecodingKey::from_rsa_components(&number("n"), &number("e")),
+            ("EC", "P-256" | "P-384") => DecodingKey::from_ec_components(&number("x"), &number("y")),
+            ("OKP", "Ed25519") => DecodingKey::from_ed_components(&number("x")),
+            _ => return None,
+        };
+        let operations = jwk["key_ops"].as_array().filter(|operations| !operations.is_empty());
+        let is_for_encryption = text("use") == "enc"
+            || ["RSA1_5", "RSA-OAEP", "ECDH-"].iter().any(|name| text("alg").starts_with(name))
+            || operations.is_some_and(|all| !all.iter().any(|one| one == "verify" || one == "sign"));
+        Some(Key {
+            id: Some(text("kid").to_owned()).filter(|id| !id.is_empty()),
+            // A name that is no algorithm, such as `RSA`, restricts nothing.
+            algorithm: text("alg").parse().ok(),
+            public: public.ok().filter(|key| is_whole(key) && !is_for_encryption)?,
+        })
     }
 }

@@ -1,7 +1,7 @@
 //! The auth method `kubernetes`: the API server reviews the token of a service account.
 
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::Remote;
 use crate::api::login::Claims;
@@ -36,6 +36,8 @@ impl Verifier {
         let url = if host.contains("://") { host } else { format!("https://{host}") };
         let mut remote = Remote::new(("Host", &url), ("CACert", &authorities))?;
         remote.headers.push(("Authorization".into(), format!("Bearer {}", reviewer.trim())));
+        // The requests have credentials.
+        remote.redirects = false;
         Ok(Verifier { remote, url: url.trim_end_matches('/').into() })
     }
 
@@ -43,7 +45,7 @@ impl Verifier {
         let review =
             json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token.trim()}});
         let url = format!("{}/apis/authentication.k8s.io/v1/tokenreviews", self.url);
-        let status = &self.remote.json(world, &url, Some(review)).await?["status"];
+        let status = &self.request(world, &url, Some(review)).await?["status"];
         if status["authenticated"] != true {
             return Err(format!(
                 "Kubernetes refuses the token: {}",
@@ -57,11 +59,19 @@ impl Verifier {
             user.and_then(|user| user.split_once(':')).filter(|(namespace, name)| is_name(namespace) && is_name(name));
         let (namespace, name) = user.ok_or("the token is not that of a service account")?;
         let url = format!("{}/api/v1/namespaces/{namespace}/serviceaccounts/{name}", self.url);
-        let account = self.remote.json(world, &url, None).await?;
+        let account = self.request(world, &url, None).await?;
         let name = account["metadata"]["annotations"][SERVICE_NAME].as_str().unwrap_or(name);
         let values = [namespace, name, status["user"]["uid"].as_str().unwrap_or_default()];
         let serviceaccount =
             CLAIMS.into_iter().zip(values).map(|(claim, value)| (claim.into(), value.into())).collect();
         Ok(Claims { serviceaccount, ..Claims::default() })
+    }
+
+    /// The client has no token, so it does not learn the URL.
+    async fn request(&self, world: &World, url: &str, body: Option<Value>) -> Result<Value, String> {
+        self.remote.json(world, url, body).await.map_err(|error| {
+            tracing::warn!(%error, "cannot ask Kubernetes about a login");
+            "cannot ask Kubernetes about the token: the server's log says why".into()
+        })
     }
 }

@@ -4,9 +4,12 @@
 //! rights (`binding.rs`). This module never writes to the state. Start with [`Verifiers::verify`].
 
 pub mod binding;
+mod issuer;
 mod jwt;
 mod keys;
 mod kubernetes;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +20,9 @@ use serde_json::Value;
 use crate::agent::probe::{self, Question};
 use crate::api::decode::{self, Unknown};
 use crate::api::login::Claims;
+use crate::import::Report;
 use crate::limits;
+use crate::state::Acl;
 use crate::state::acl::{AuthMethod, Indexed};
 use crate::sync::{Mutex, PoisonError};
 use crate::tls::{self, Trust};
@@ -47,6 +52,31 @@ impl Verifier {
 /// What is wrong with it.
 pub fn check(method: &AuthMethod) -> Result<(), String> {
     Verifier::new(method, Unknown::Refused).map(drop)
+}
+
+/// Adds the imported methods and rules that would be refused as new ones to a report. They stay, because the tokens of a
+/// method go with it, and because its operator can repair them.
+pub(crate) fn check_imported(acl: &Acl, report: &mut Report) {
+    // The import itself reports other types.
+    let methods =
+        acl.all_auth_methods().map(|row| &row.value).filter(|method| ["jwt", "kubernetes"].contains(&&*method.kind));
+    let mut claims = BTreeMap::new();
+    for method in methods {
+        if let Err(strict) = check(method) {
+            let sentence = match Verifier::new(method, Unknown::Ignored) {
+                Ok(_) => format!("auth methods have a setting without effect: {strict}"),
+                Err(why) => format!("auth methods refuse new logins: {why}"),
+            };
+            report.note(&sentence, Some(&|| method.name.clone()));
+        }
+        claims.insert(method.name.to_ascii_lowercase(), binding::variables(method));
+    }
+    for (id, row) in acl.binding_rules_of(None) {
+        let known = claims.get(&row.value.auth_method.to_ascii_lowercase());
+        if let Some(Err(why)) = known.map(|known| binding::check_with(&row.value, known)) {
+            report.note(&format!("binding rules give no rights: {why}"), Some(&|| id.to_string()));
+        }
+    }
 }
 
 /// The claims that the rules of a method can use, such as `value.name` and `list.groups`.
@@ -100,6 +130,8 @@ impl Verifiers {
 struct Remote {
     tls: tls::Client,
     headers: Vec<(String, String)>,
+    /// Whether it may redirect, on its own host.
+    redirects: bool,
 }
 
 impl Remote {
@@ -113,16 +145,18 @@ impl Remote {
             "" => Trust::Authorities,
             pem => Trust::These(tls::authorities_in(pem).map_err(|why| format!("{}: {why}", authorities.0))?.into()),
         };
-        let headers = [("Accept", "application/json"), ("Content-Type", "application/json"), ("User-Agent", "quorate")];
+        // Kubernetes has its keys only as `application/jwk-set+json`.
+        let headers =
+            [("Accept", "application/json, */*"), ("Content-Type", "application/json"), ("User-Agent", "quorate")];
         let headers = headers.map(|(name, value)| (name.into(), value.into())).into();
-        Ok(Remote { tls: tls::Client { trust, ..tls::Client::default() }, headers })
+        Ok(Remote { tls: tls::Client { trust, ..tls::Client::default() }, headers, redirects: true })
     }
 
     /// Posts the body, if there is one.
     async fn json(&self, world: &World, url: &str, body: Option<Value>) -> Result<Value, String> {
         let (method, body) = body.map_or(("GET", String::new()), |body| ("POST", body.to_string()));
-        // A redirect could lead from HTTPS to HTTP, or take a credential elsewhere.
-        let question = Question { url, method, headers: &self.headers, body: &body, redirects: false, tls: &self.tls };
+        let question =
+            Question { url, method, headers: &self.headers, body: &body, redirects: self.redirects, tls: &self.tls };
         let answer = Box::pin(probe::fetch(world, &question, limits::LOGIN_FETCH, limits::LOGIN_DOCUMENT)).await?;
         serde_json::from_slice(&answer)
             .map_err(|error| format!("the answer of the identity provider is not JSON: {error}"))

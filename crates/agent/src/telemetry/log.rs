@@ -13,7 +13,7 @@ use serde_json::{Map, Value};
 use time::OffsetDateTime;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Metadata, Subscriber};
-use tracing_subscriber::filter::Targets;
+use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter};
 use tracing_subscriber::layer::SubscriberExt;
@@ -86,7 +86,10 @@ pub fn level_named(name: &str) -> std::result::Result<Level, String> {
 pub(super) fn targets(level: Level) -> Targets {
     let libraries = if level == Level::TRACE { Level::TRACE } else { Level::WARN.min(level) };
     // h2 logs each line that it sends to a monitor.
-    Targets::new().with_default(libraries).with_target("h2", Level::WARN.min(level)).with_target(OWN, level)
+    let targets = Targets::new().with_default(libraries).with_target("h2", Level::WARN.min(level));
+    // openraft prints its own types, and takes a stop for an error. Our lines say what an operator must know.
+    let raft = if level == Level::TRACE { LevelFilter::TRACE } else { LevelFilter::OFF };
+    targets.with_target("openraft", raft).with_target(OWN, level)
 }
 
 /// Formats log lines.
@@ -303,12 +306,12 @@ pub(super) mod tests {
     fn the_level_can_change_and_libraries_stay_quiet() {
         let lines = written(Level::INFO, false, |logs| {
             tracing::debug!(target: "quorate::agent", "one");
-            tracing::info!(target: "openraft::core", "two");
+            tracing::error!(target: "openraft::core", "two");
             logs.set_level(Level::DEBUG);
             tracing::debug!(target: "quorate::agent", "three");
-            tracing::info!(target: "openraft::core", "four");
+            tracing::info!(target: "foca::core", "four");
             logs.set_level(Level::ERROR);
-            tracing::warn!(target: "openraft::core", "five");
+            tracing::warn!(target: "foca::core", "five");
         });
         assert_eq!(lines, "2006-01-02T15:04:05.007Z [DEBUG] agent: three\n");
     }
@@ -319,13 +322,13 @@ pub(super) mod tests {
         let lines = written_at(Level::INFO, false, clock.clone(), |_| {
             for second in [0, 1, 9, 10, 11, 25] {
                 clock.0.store(Duration::from_secs(second).as_nanos() as u64, Ordering::Relaxed);
-                tracing::warn!(target: "openraft::core", second, "no answer");
+                tracing::warn!(target: "foca::core", second, "no answer");
                 tracing::warn!(target: "quorate::raft", second, "ours");
             }
         });
         let lines: Vec<&str> =
             lines.lines().filter_map(|line| line.split_once("[WARN]  agent.")).map(|(_, line)| line).collect();
-        let library: Vec<&str> = lines.iter().filter_map(|line| line.strip_prefix("openraft.core: ")).collect();
+        let library: Vec<&str> = lines.iter().filter_map(|line| line.strip_prefix("foca.core: ")).collect();
         assert_eq!(
             library,
             ["no answer: second=0", "no answer: second=10 left_out=2", "no answer: second=25 left_out=1"]

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+use uuid::Uuid;
 
 use super::decode::{self, Unknown, same_name};
 use super::duration::GoDuration;
@@ -126,6 +127,8 @@ pub struct Settings {
     pub private_key: Option<Secret>,
     /// The operator's own certificate for that key, in PEM.
     pub root_cert: Option<String>,
+    /// The trust domain of a new cluster.
+    pub cluster_id: Option<Uuid>,
 }
 
 #[derive(Default, Deserialize)]
@@ -139,6 +142,8 @@ struct Written {
     private_key_bits: u16,
     private_key: String,
     root_cert: String,
+    #[serde(rename = "ClusterID")]
+    cluster_id: String,
     // The root signs by itself, and as fast as it is asked. These four have nothing to set.
     #[serde(rename = "IntermediateCertTTL")]
     _intermediate_cert_ttl: GoDuration,
@@ -175,7 +180,7 @@ impl Configuration {
         if self.provider != PROVIDER {
             return Err(format!("unknown CA provider {:?}: quorate has only {PROVIDER:?}", self.provider));
         }
-        let written: Written = decode::from_value(Value::Object(self.config.clone()), Unknown::Refused)
+        let written: Written = decode::from_value_weakly(Value::Object(self.config.clone()), Unknown::Refused)
             .map_err(|error| format!("Config: {error}"))?;
         let life = |written: GoDuration, default| if written.0 == 0 { Some(default) } else { written.to_std() };
         let leaf_life = life(written.leaf_cert_ttl, LEAF_LIFE).filter(|life| LEAF_LIVES.contains(life));
@@ -191,13 +196,22 @@ impl Configuration {
         };
         let given = |text: String| Some(text).filter(|text| !text.is_empty());
         let (private_key, root_cert) = (given(written.private_key).map(Secret), given(written.root_cert));
-        Ok(Settings { leaf_life, root_life, key_bits, private_key, root_cert })
+        let cluster_id = given(written.cluster_id).map(|id| Uuid::try_parse(&id)).transpose();
+        let cluster_id = cluster_id.map_err(|_| "ClusterID must be a UUID")?;
+        Ok(Settings { leaf_life, root_life, key_bits, private_key, root_cert, cluster_id })
     }
 }
 
 impl Default for Settings {
     fn default() -> Self {
-        Settings { leaf_life: LEAF_LIFE, root_life: ROOT_LIFE, key_bits: None, private_key: None, root_cert: None }
+        Settings {
+            leaf_life: LEAF_LIFE,
+            root_life: ROOT_LIFE,
+            key_bits: None,
+            private_key: None,
+            root_cert: None,
+            cluster_id: None,
+        }
     }
 }
 
@@ -212,13 +226,15 @@ mod tests {
     #[test]
     fn settings_are_read_in_both_spellings_and_have_bounds() {
         assert_eq!(Configuration::defaults().settings(), Ok(Settings::default()));
-        let read = settings(json!({"leaf_cert_ttl": "2h", "PrivateKeyBits": 384, "csr_max_per_second": 50.0})).unwrap();
+        let read =
+            settings(json!({"leaf_cert_ttl": "2h", "PrivateKeyBits": "384", "csr_max_per_second": 50.0})).unwrap();
         assert_eq!((read.leaf_life.as_secs(), read.key_bits), (7200, Some(384)));
         for (config, said) in [
             (json!({"LeafCertTTL": "59m"}), "LeafCertTTL must"),
             (json!({"LeafCertTTL": "-2h"}), "LeafCertTTL must"),
             (json!({"RootCertTTL": "100h"}), "RootCertTTL must"),
             (json!({"PrivateKeyType": "rsa", "PrivateKeyBits": 2048}), "PrivateKeyType"),
+            (json!({"cluster_id": "one"}), "ClusterID must"),
             (json!({"LeafTTL": "2h"}), "unknown field"),
         ] {
             assert!(settings(config.clone()).unwrap_err().contains(said), "{config}");

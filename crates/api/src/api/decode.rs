@@ -1,6 +1,6 @@
 //! Reads JSON bodies as Consul does, into any type that derives `Deserialize`.
 //!
-//! [`read`] differs from `serde_json` in these rules:
+//! [`from_value`] differs from `serde_json` in these rules:
 //!
 //! - Names of fields match in upper and lower case, with and without underscores: `CheckID`, `checkid` and `check_id`
 //!   are the same ([`same_name`]). If a field comes twice, the last one counts.
@@ -19,7 +19,8 @@
 //! - A field that clients send and quorate does not use is a [`serde::de::IgnoredAny`].
 //! - `#[serde(flatten)]` does not work, because serde then compares the names itself.
 //!
-//! [`from_value`] reads data from other sources, such as a section of a configuration file.
+//! [`from_value_weakly`] and [`read`] also convert values of another type ([`weak`]). Consul does not do that for the
+//! bodies of requests.
 
 use std::fmt;
 
@@ -30,6 +31,7 @@ use serde::de::{
 use serde::forward_to_deserialize_any;
 use serde_json::{Map, Value};
 
+use super::weak;
 use crate::error::nearest_of;
 use crate::limits::{JSON_OBJECT_BYTES, JSON_VALUE_BYTES};
 
@@ -44,12 +46,12 @@ pub enum Unknown {
 
 type Result<T, E = DecodeError> = std::result::Result<T, E>;
 
-/// Reads a body.
+/// Reads a stored document, such as the `Config` of an auth method, by [`from_value_weakly`].
 ///
 /// # Errors
 /// If the body is not JSON, is nested too deeply, or does not fit the type.
 pub fn read<T: DeserializeOwned>(body: &[u8], unknown: Unknown) -> Result<T> {
-    from_value(document(body)?, unknown)
+    from_value_weakly(document(body)?, unknown)
 }
 
 /// The first JSON document of a body.
@@ -87,7 +89,15 @@ pub fn measure(body: &[u8]) -> (usize, usize) {
 /// # Errors
 /// If the value does not fit the type.
 pub fn from_value<T: DeserializeOwned>(value: Value, unknown: Unknown) -> Result<T> {
-    T::deserialize(Reader { value, unknown })
+    T::deserialize(Reader { value, mode: Mode { unknown, is_weak: false } })
+}
+
+/// The same, but takes a text for a list, and numbers and booleans in quotes.
+///
+/// # Errors
+/// If the value cannot be converted to the type.
+pub fn from_value_weakly<T: DeserializeOwned>(value: Value, unknown: Unknown) -> Result<T> {
+    T::deserialize(Reader { value, mode: Mode { unknown, is_weak: true } })
 }
 
 /// A mistake in a body, and its place.
@@ -205,19 +215,32 @@ pub fn says_nothing(value: &Value) -> bool {
     }
 }
 
+#[derive(Clone, Copy)]
+struct Mode {
+    unknown: Unknown,
+    is_weak: bool,
+}
+
+impl Mode {
+    fn convert(self, value: Value, convert: fn(Value) -> Value) -> Value {
+        if self.is_weak { convert(value) } else { value }
+    }
+}
+
 struct Reader {
     value: Value,
-    unknown: Unknown,
+    mode: Mode,
 }
 
 /// Each type of integers, with its name in errors.
 macro_rules! whole_numbers {
     ($($method:ident $type:ty, $visit:ident, $as:ident, $kind:literal;)*) => {
         $(fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-            let number = if self.value.is_null() { Some(0) } else { self.value.$as() };
+            let value = self.mode.convert(self.value, weak::number);
+            let number = if value.is_null() { Some(0) } else { value.$as() };
             match number.and_then(|number| <$type>::try_from(number).ok()) {
                 Some(number) => visitor.$visit(number),
-                None => Err(DecodeError::kind($kind, &self.value)),
+                None => Err(DecodeError::kind($kind, &value)),
             }
         })*
     };
@@ -237,8 +260,8 @@ impl<'de> Deserializer<'de> for Reader {
                 (None, None) => visitor.visit_f64(number.as_f64().unwrap_or_default()),
             },
             Value::String(text) => visitor.visit_string(text),
-            Value::Array(list) => visitor.visit_seq(Elements::new(list, self.unknown)),
-            Value::Object(fields) => visitor.visit_map(Fields::new(fields.into_iter().collect(), self.unknown)),
+            Value::Array(list) => visitor.visit_seq(Elements::new(list, self.mode)),
+            Value::Object(fields) => visitor.visit_map(Fields::new(fields.into_iter().collect(), self.mode)),
         }
     }
 
@@ -251,7 +274,7 @@ impl<'de> Deserializer<'de> for Reader {
     }
 
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        match self.value {
+        match self.mode.convert(self.value, weak::boolean) {
             Value::Null => visitor.visit_bool(false),
             Value::Bool(flag) => visitor.visit_bool(flag),
             other => Err(DecodeError::kind("true or false", &other)),
@@ -259,7 +282,7 @@ impl<'de> Deserializer<'de> for Reader {
     }
 
     fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        match self.value {
+        match self.mode.convert(self.value, weak::text) {
             Value::Null => visitor.visit_string(String::new()),
             Value::String(text) => visitor.visit_string(text),
             other => Err(DecodeError::kind("a text", &other)),
@@ -291,22 +314,22 @@ impl<'de> Deserializer<'de> for Reader {
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        match self.value {
-            Value::Null => visitor.visit_seq(Elements::new(Vec::new(), self.unknown)),
-            Value::Array(list) => visitor.visit_seq(Elements::new(list, self.unknown)),
+        match self.mode.convert(self.value, weak::list) {
+            Value::Null => visitor.visit_seq(Elements::new(Vec::new(), self.mode)),
+            Value::Array(list) => visitor.visit_seq(Elements::new(list, self.mode)),
             other => Err(DecodeError::kind("a list", &other)),
         }
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         // HCL that was converted to JSON has each block in a list.
-        let entries = match self.value {
+        let entries = match self.mode.convert(self.value, weak::map) {
             Value::Array(blocks) if !blocks.is_empty() && blocks.iter().all(Value::is_object) => {
                 blocks.into_iter().filter_map(|block| object(block).ok()).flatten().collect()
             }
             value => object(value)?.into_iter().collect(),
         };
-        visitor.visit_map(Fields::new(entries, self.unknown))
+        visitor.visit_map(Fields::new(entries, self.mode))
     }
 
     fn deserialize_struct<V: Visitor<'de>>(
@@ -328,14 +351,14 @@ impl<'de> Deserializer<'de> for Reader {
                         return Err(DecodeError::custom("belongs to Consul Enterprise").within(&name));
                     }
                 }
-                None if self.unknown == Unknown::Ignored => {}
+                None if self.mode.unknown == Unknown::Ignored => {}
                 None => {
                     let meant = nearest_of(&name, known.iter().copied());
                     return Err(Wrong::Field(name, meant).into());
                 }
             }
         }
-        visitor.visit_map(Fields::new(entries, self.unknown))
+        visitor.visit_map(Fields::new(entries, self.mode))
     }
 
     forward_to_deserialize_any! {
@@ -356,12 +379,12 @@ struct Fields<N> {
     entries: std::vec::IntoIter<(N, Value)>,
     /// The field whose name was read last.
     current: Option<(N, Value)>,
-    unknown: Unknown,
+    mode: Mode,
 }
 
 impl<N> Fields<N> {
-    fn new(entries: Vec<(N, Value)>, unknown: Unknown) -> Self {
-        Fields { entries: entries.into_iter(), current: None, unknown }
+    fn new(entries: Vec<(N, Value)>, mode: Mode) -> Self {
+        Fields { entries: entries.into_iter(), current: None, mode }
     }
 }
 
@@ -376,19 +399,19 @@ impl<'de, N: AsRef<str>> MapAccess<'de> for Fields<N> {
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value> {
         let (name, value) = self.current.take().ok_or_else(|| DecodeError::custom("a value without a name"))?;
-        let reader = Reader { value, unknown: self.unknown };
+        let reader = Reader { value, mode: self.mode };
         seed.deserialize(reader).map_err(|error| error.within(name.as_ref()))
     }
 }
 
 struct Elements {
     list: std::iter::Enumerate<std::vec::IntoIter<Value>>,
-    unknown: Unknown,
+    mode: Mode,
 }
 
 impl Elements {
-    fn new(list: Vec<Value>, unknown: Unknown) -> Self {
-        Elements { list: list.into_iter().enumerate(), unknown }
+    fn new(list: Vec<Value>, mode: Mode) -> Self {
+        Elements { list: list.into_iter().enumerate(), mode }
     }
 }
 
@@ -397,7 +420,7 @@ impl<'de> SeqAccess<'de> for Elements {
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {
         let Some((place, value)) = self.list.next() else { return Ok(None) };
-        let reader = Reader { value, unknown: self.unknown };
+        let reader = Reader { value, mode: self.mode };
         seed.deserialize(reader).map(Some).map_err(|error| error.within(&format!("[{place}]")))
     }
 }
@@ -437,7 +460,9 @@ mod tests {
     }
 
     fn refused(body: &str) -> Result<Check, String> {
-        read(body.as_bytes(), Unknown::Refused).map_err(|error| error.to_string())
+        document(body.as_bytes())
+            .and_then(|value| from_value(value, Unknown::Refused))
+            .map_err(|error| error.to_string())
     }
 
     fn said(body: &str) -> String {
@@ -453,6 +478,16 @@ mod tests {
         assert_eq!(refused(r#"{"Tls_Skip_Verify": true}"#).map(|check| check.tls_skip_verify), Ok(true));
         assert_eq!(refused(r#"{"args": ["true"]}"#).map(|check| check.args.len()), Ok(1));
         assert_eq!(said(r#"{"Args": [], "ScriptArgs": []}"#), "ScriptArgs is there twice, under two names");
+    }
+
+    #[test]
+    fn only_the_weak_reading_converts_values() {
+        let exact = r#"{"Name": "7", "TLSSkipVerify": true, "Args": ["a"], "Inner": [{"Port": 80, "Failures": 2}]}"#;
+        let weak = r#"{"Name": 7, "TLSSkipVerify": "true", "Args": "a", "Inner": {"Port": "80", "Failures": 2.0}, "Header": []}"#;
+        assert_eq!(read::<Check>(weak.as_bytes(), Unknown::Refused).unwrap(), refused(exact).unwrap());
+        assert_eq!(said(weak), "Name must be a text, found 7");
+        let wrong = read::<Check>(br#"{"Port": "http"}"#, Unknown::Refused).unwrap_err();
+        assert_eq!(wrong.to_string(), r#"Port must be a whole number from 0 to 65535, found "http""#);
     }
 
     #[test]

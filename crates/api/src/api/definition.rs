@@ -52,6 +52,19 @@ impl ServiceDefinition {
     }
 }
 
+/// Checks the keys of metadata that a user is about to write. Stored metadata may fail this.
+///
+/// # Errors
+/// The first invalid key, and the rule.
+pub fn check_meta_keys(meta: &BTreeMap<String, String>) -> Result<(), String> {
+    let is_valid =
+        |key: &str| !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    match meta.keys().find(|key| !is_valid(key)) {
+        Some(key) => Err(format!("the Meta key {key:?} must consist of letters, digits, '-' and '_'")),
+        None => Ok(()),
+    }
+}
+
 /// The form that the catalog needs.
 impl From<&ServiceDefinition> for NewService {
     fn from(definition: &ServiceDefinition) -> NewService {

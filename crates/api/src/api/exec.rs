@@ -91,7 +91,7 @@ impl Job {
     /// If it is not base64.
     pub fn script(&self) -> Result<Option<Vec<u8>>, String> {
         let script = self.script.as_ref().filter(|script| !script.is_empty());
-        let script = script.map(|script| STANDARD.decode(script)).transpose();
+        let script = script.map(crate::text::decode_base64).transpose();
         script.map_err(|error| format!("the script of the job is no base64: {error}"))
     }
 }

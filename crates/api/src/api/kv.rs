@@ -38,7 +38,7 @@ pub(super) mod value {
 
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
         let text = Option::<String>::deserialize(deserializer)?;
-        let decoded = STANDARD.decode(text.unwrap_or_default());
+        let decoded = crate::text::decode_base64(text.unwrap_or_default());
         decoded.map_err(|error| serde::de::Error::custom(format!("is not base64: {error}")))
     }
 }

@@ -1,4 +1,4 @@
-//! The JSON bodies of the HTTP API, its durations, and a few texts that clients compare.
+//! The JSON bodies of the HTTP API, its durations, and the texts that clients compare ([`phrase`]).
 //!
 //! Server and clients use the same definitions. Nothing here uses the network or the state.
 //!
@@ -20,6 +20,7 @@ pub mod duration;
 pub mod etcd;
 pub mod event;
 pub mod exec;
+pub mod folder;
 pub mod host;
 pub mod intention;
 pub mod json;
@@ -28,6 +29,7 @@ pub mod lock;
 pub mod login;
 pub mod metrics;
 pub mod operator;
+pub mod phrase;
 pub mod query;
 pub mod register;
 pub mod session;
@@ -35,7 +37,8 @@ pub mod sidecar;
 pub mod summary;
 pub mod time;
 pub mod txn;
+pub mod weak;
 
-/// Consul's clients try again if the text of a 500 is this one. It means that there is no leader, or that it cannot be
+/// Consul's clients try again if the text of a 500 has these words. It means that there is no leader, or that it cannot be
 /// reached.
 pub const NO_LEADER: &str = "No cluster leader";

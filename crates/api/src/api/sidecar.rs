@@ -10,7 +10,8 @@ use serde_json::{Map, Value};
 use super::catalog::Proxy;
 use super::config_entry::schema;
 use super::decode::{self, Unknown, same_name};
-use super::definition::{CheckDefinition, ServiceDefinition};
+use super::definition::{CheckDefinition, ServiceDefinition, check_meta_keys};
+use super::weak;
 use crate::limits::SIDECAR_CHECK_INTERVAL;
 
 /// The kind of a service that gets the traffic of another one.
@@ -51,13 +52,42 @@ impl Registration {
     ///
     /// # Errors
     /// What is wrong with it, or with its sidecar.
-    pub fn read(mut value: Value) -> Result<Registration, String> {
+    pub fn read(value: Value) -> Result<Registration, String> {
+        Registration::read_with(value, None)
+    }
+
+    fn read_with(mut value: Value, mut warnings: Option<&mut Vec<String>>) -> Result<Registration, String> {
         let sidecar =
             field(&mut value, "Connect").and_then(|connect| field(connect, "SidecarService")).map(Value::take);
-        let service = definition(value)?;
-        let sidecar = sidecar.filter(|sidecar| !sidecar.is_null()).map(|sidecar| sidecar_of(&service, sidecar));
+        let service = definition(value, warnings.as_deref_mut())?;
+        let sidecar =
+            sidecar.filter(|sidecar| !sidecar.is_null()).map(|sidecar| sidecar_of(&service, sidecar, warnings));
         let sidecar = sidecar.transpose().map_err(|why| format!("Connect.SidecarService: {why}"))?;
         Ok(Registration { service, sidecar })
+    }
+
+    /// The same for a file. There a missing warning weight is 1, and in a request it is 0, as in Consul. A passing
+    /// weight of 0 and an empty key of `Meta` only add to `warnings`, because earlier releases started with them.
+    ///
+    /// # Errors
+    /// Those of [`Registration::read`].
+    pub fn read_from_file(mut value: Value, warnings: &mut Vec<String>) -> Result<Registration, String> {
+        fn add_warning_weight(service: &mut Value) {
+            if let Some(Value::Object(weights)) = field(service, "Weights") {
+                weights.retain(|_, weight| !weight.is_null());
+                if !weights.keys().any(|name| same_name(name, "Warning")) {
+                    weights.insert("Warning".into(), 1.into());
+                }
+            }
+        }
+        add_warning_weight(&mut value);
+        if let Some(sidecar) = field(&mut value, "Connect").and_then(|connect| field(connect, "SidecarService")) {
+            add_warning_weight(sidecar);
+        }
+        let mut own = Vec::new();
+        let read = Registration::read_with(value, Some(&mut own))?;
+        warnings.extend(own.iter().map(|why| format!("service {:?}: {why}", read.service.own_id())));
+        Ok(read)
     }
 
     /// The service, and then its sidecar.
@@ -77,15 +107,39 @@ fn field<'a>(object: &'a mut Value, name: &str) -> Option<&'a mut Value> {
     Some(value)
 }
 
-fn definition(mut value: Value) -> Result<ServiceDefinition, String> {
+/// Without `warnings`, each of them is an error.
+fn definition(mut value: Value, mut warnings: Option<&mut Vec<String>>) -> Result<ServiceDefinition, String> {
     if let Some(upstreams) = field(&mut value, "Proxy").and_then(|proxy| field(proxy, "Upstreams")) {
         *upstreams = schema::elements(upstreams.take()).into();
     }
-    decode::from_value(value, Unknown::Refused).map_err(|error| error.to_string())
+    let passing = field(&mut value, "Weights").and_then(|weights| field(weights, "Passing"));
+    let names_passing = passing.is_some_and(|weight| !weight.is_null());
+    let mut own: ServiceDefinition = decode::from_value(value, Unknown::Refused).map_err(|error| error.to_string())?;
+    let mut meta = own.meta.clone();
+    if let Some(warnings) = &mut warnings
+        && meta.remove("").is_some()
+    {
+        warnings.push("Meta has an empty key, which Consul refuses: name it or remove it".into());
+    }
+    check_meta_keys(&meta)?;
+    // Programs in Go send two zeros if there are no weights.
+    if own.weights.passing == 0 && own.weights.warning > 0 {
+        if names_passing {
+            const CURE: &str = "to take the service out of use, start its maintenance";
+            let warnings = warnings.ok_or_else(|| format!("Weights.Passing must be above 0: {CURE}"))?;
+            warnings.push(format!("the passing weight 0 counts as 1: {CURE}"));
+        }
+        own.weights.passing = 1;
+    }
+    Ok(own)
 }
 
-fn sidecar_of(service: &ServiceDefinition, written: Value) -> Result<ServiceDefinition, String> {
-    let mut own = definition(written)?;
+fn sidecar_of(
+    service: &ServiceDefinition,
+    written: Value,
+    warnings: Option<&mut Vec<String>>,
+) -> Result<ServiceDefinition, String> {
+    let mut own = definition(written, warnings)?;
     if !service.kind.is_empty() || service.connect.native {
         return Err("a proxy or a native service has no sidecar".into());
     }
@@ -124,11 +178,9 @@ fn sidecar_of(service: &ServiceDefinition, written: Value) -> Result<ServiceDefi
     Ok(own)
 }
 
-/// A whole number in the `Config` of a proxy. Consul stores 1000 there as 1000.0.
+/// A whole number in the `Config` of a proxy. Consul stores 1000 there as 1000.0, and templates write "1000".
 pub fn whole(value: &Value) -> Option<u64> {
-    value
-        .as_u64()
-        .or_else(|| value.as_f64().filter(|number| *number >= 0.0 && number.fract() == 0.0).map(|number| number as u64))
+    weak::number(value.clone()).as_u64().filter(|_| *value != "")
 }
 
 /// An address for `connect`, also of IPv6.

@@ -155,7 +155,9 @@ mod tests {
     use super::*;
 
     fn read(body: &str) -> Result<Vec<Operation>, String> {
-        decode::read(body.as_bytes(), Unknown::Refused).map_err(|error| error.to_string())
+        decode::document(body.as_bytes())
+            .and_then(|body| decode::from_value(body, Unknown::Refused))
+            .map_err(|error| error.to_string())
     }
 
     #[test]

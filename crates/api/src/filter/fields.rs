@@ -8,17 +8,23 @@ use crate::api::agent::{AgentService, Member};
 use crate::api::catalog::{
     CatalogService, Check, Connect, Node, Proxy, Service, ServiceAddress, ServiceEntry, Weights,
 };
+use crate::api::folder::Host;
 use crate::api::intention::Intention;
 use crate::api::login::Claims;
 
+/// A name after the semicolon is a text that is always empty.
 macro_rules! fields {
-    ($type:ty: $($name:ident $field:ident)*) => {
+    ($type:ty: $($name:ident $field:ident)* $(; $empty:ident)?) => {
         impl Selected for $type {
             fn test(path: &[Word], question: &Match) -> Result<Test<Self>, Mistake> {
                 match path.split_first() {
                     $(Some((name, rest)) if name.text == stringify!($name) => {
                         inside(|row: &Self| &row.$field, rest, question)
                     })*
+                    $(Some((name, rest)) if name.text == stringify!($empty) => {
+                        let holds = String::test(rest, question)?(&String::new());
+                        Ok(Box::new(move |_| holds))
+                    })?
                     other => Err(question.no_field(other.map(|(name, _)| name), &[$(stringify!($name)),*])),
                 }
             }
@@ -26,19 +32,23 @@ macro_rules! fields {
     };
 }
 
-fields!(Node: ID id Node node Address address Datacenter datacenter TaggedAddresses tagged_addresses Meta meta);
+fields!(Node: ID id Node node Address address Datacenter datacenter TaggedAddresses tagged_addresses Meta meta; PeerName);
 
 fields!(Service:
     Kind kind ID id Service service Tags tags Address address TaggedAddresses tagged_addresses Meta meta Port port
-    Weights weights EnableTagOverride enable_tag_override SocketPath socket_path Proxy proxy Connect connect
+    Weights weights EnableTagOverride enable_tag_override SocketPath socket_path Proxy proxy Connect connect;
+    PeerName
 );
 
 fields!(AgentService:
     Kind kind ID id Service service Tags tags Address address TaggedAddresses tagged_addresses Meta meta Port port
-    Weights weights EnableTagOverride enable_tag_override SocketPath socket_path Proxy proxy Connect connect
+    Weights weights EnableTagOverride enable_tag_override SocketPath socket_path Proxy proxy Connect connect;
+    PeerName
 );
 
 fields!(ServiceAddress: Address address Port port);
+
+fields!(Host: Host host Meta meta);
 
 fields!(Weights: Passing passing Warning warning);
 
@@ -53,7 +63,7 @@ fields!(Connect: Native native);
 fields!(Check:
     Node node CheckID check_id Name name Status status Notes notes Output output ServiceID service_id
     ServiceName service_name ServiceTags service_tags Type kind
-    Interval interval Timeout timeout ExposedPort exposed_port
+    Interval interval Timeout timeout ExposedPort exposed_port; PeerName
 );
 
 fields!(ServiceEntry: Node node Service service Checks checks);
@@ -63,7 +73,7 @@ fields!(CatalogService:
     ServiceKind service_kind ServiceID service_id ServiceName service_name ServiceTags service_tags
     ServiceAddress service_address ServiceTaggedAddresses service_tagged_addresses ServiceWeights service_weights
     ServiceMeta service_meta ServicePort service_port ServiceEnableTagOverride service_enable_tag_override
-    ServiceSocketPath service_socket_path ServiceProxy service_proxy ServiceConnect service_connect
+    ServiceSocketPath service_socket_path ServiceProxy service_proxy ServiceConnect service_connect; PeerName
 );
 
 fields!(Member: Name name Addr addr Port port Tags tags Status status);

@@ -8,7 +8,7 @@ use winnow::combinator::{alt, cut_err, delimited, eof, fail, not, opt, peek, pre
 use winnow::error::{ContextError, ErrMode};
 use winnow::prelude::*;
 use winnow::stream::{LocatingSlice, Stateful};
-use winnow::token::{none_of, one_of, take_till, take_while};
+use winnow::token::{none_of, one_of, rest, take, take_till, take_while};
 
 use super::mistake::Mistake;
 use crate::limits;
@@ -185,6 +185,7 @@ fn quoted(input: &mut Input<'_>) -> Parsed<Word> {
         't'.value('\t'),
         preceded('u', take_while(4, |c: char| c.is_ascii_hexdigit()))
             .verify_map(|digits| char::from_u32(u32::from_str_radix(digits, 16).ok()?)),
+        peek(rest).verify_map(crate::text::rare_escape).flat_map(|(c, length)| take(length).value(c)),
     ));
     let escape = cut_err(escape).context("\\\\ for a backslash, or `…` around the value");
     let plain = take_till(1.., ['"', '\\']);

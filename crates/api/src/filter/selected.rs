@@ -6,8 +6,11 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use serde_json::Value;
+
 use super::grammar::{Expression, Match, Relation, Word};
 use super::mistake::Mistake;
+use crate::api::weak::parse_bool;
 use crate::error::nearest_of;
 
 pub type Test<T> = Box<dyn Fn(&T) -> bool + Send + Sync>;
@@ -117,7 +120,7 @@ fn equal<T: PartialEq + Send + Sync + 'static>(
 
 impl Selected for bool {
     fn test(path: &[Word], question: &Match) -> Result<Test<Self>, Mistake> {
-        equal(path, question, "true or false", |text| text.parse().ok())
+        equal(path, question, "true or false", parse_bool)
     }
 }
 
@@ -168,6 +171,41 @@ impl<T: Selected> Selected for BTreeMap<String, T> {
         let (key, test) = (key.text.clone(), T::test(rest, question)?);
         // A missing value differs from every value.
         Ok(Box::new(move |map| map.get(&key).map_or(negated, &test)))
+    }
+}
+
+/// For rows without a type of their own. A missing field counts as empty, false or 0, because config entries omit those.
+impl Selected for Value {
+    fn test(path: &[Word], question: &Match) -> Result<Test<Self>, Mistake> {
+        let (negated, relation, wanted) = (question.negated, question.relation, question.value.text.clone());
+        let text: Test<String> = match relation {
+            Relation::Empty => Box::new(String::is_empty),
+            _ => String::test(&[], &Match { negated: false, ..question.clone() })?,
+        };
+        let holds = move |value: &Value| match (value, relation) {
+            (Value::String(own), _) => text(own),
+            (Value::Null, Relation::Equal) => wanted.is_empty() || parse_bool(&wanted) == Some(false),
+            (Value::Null, _) => text(&String::new()),
+            (Value::Bool(own), Relation::Equal) => parse_bool(&wanted) == Some(*own),
+            (Value::Number(own), Relation::Equal) => wanted.parse().ok() == own.as_f64(),
+            (Value::Array(list), Relation::Empty) => list.is_empty(),
+            (Value::Array(list), Relation::Contains) => list.iter().any(|own| *own == wanted),
+            (Value::Object(map), Relation::Empty) => map.is_empty(),
+            (Value::Object(map), Relation::Contains) => map.contains_key(&wanted),
+            _ => false,
+        };
+        let path = Vec::from_iter(path.iter().map(|name| name.text.clone()));
+        Ok(Box::new(move |row| {
+            let mut found = vec![row];
+            for name in &path {
+                let owners = found.into_iter().flat_map(|value| match value {
+                    Value::Array(list) => list.as_slice(),
+                    one => std::slice::from_ref(one),
+                });
+                found = owners.map(|owner| &owner[name]).collect();
+            }
+            found.into_iter().any(|value| holds(value) != negated)
+        }))
     }
 }
 

@@ -95,6 +95,24 @@ fn said(text: &str) -> String {
 }
 
 #[test]
+fn rows_without_a_type_lack_what_is_empty() {
+    let rows = json!([
+        {"Name": "a", "Protocol": "http", "Max": 7, "On": true, "Meta": {"k": "v"}, "Splits": [{"Service": "x"}, {}]},
+        {"Name": "b", "Methods": ["GET"]}
+    ]);
+    for (text, names) in [
+        ("Protocol == http and Protocol matches `^h` and Max == 7 and On == True", "a"),
+        ("Protocol == `` and Max == 0 and On == false and Meta is empty", "b"),
+        ("k in Meta and Meta.k == v and Splits.Service == x", "a"),
+        ("GET in Methods and Meta.k != v", "b"),
+        ("Splits is not empty or Methods is not empty", "a b"),
+        ("Max == seven", "none"),
+    ] {
+        assert_eq!(wanted(text, rows.clone(), |row: &Value| row["Name"].as_str().unwrap().into()), names, "{text}");
+    }
+}
+
+#[test]
 fn a_filter_has_bounds() {
     let deep = |open: &str, close: &str, times| format!("{}Name == a{}", open.repeat(times), close.repeat(times));
     for (open, close) in [("(", ")"), ("not ", ""), ("not(", ")")] {

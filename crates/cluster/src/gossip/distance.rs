@@ -36,18 +36,20 @@ pub(super) struct Place {
     vivaldi: Vivaldi,
     /// The number of measurements.
     learned: u64,
+    /// Whether this is a server that knows no other node. Then it has nothing to measure, and stays at the origin.
+    is_alone: bool,
     /// The number of the question that waits for an answer.
     open: Option<(u64, oneshot::Sender<(Instant, Coordinate)>)>,
 }
 
 impl Place {
     pub(super) fn new(seed: u64) -> Place {
-        Place { vivaldi: Vivaldi::new(seed), learned: 0, open: None }
+        Place { vivaldi: Vivaldi::new(seed), learned: 0, is_alone: false, open: None }
     }
 
-    /// The coordinate. `None` before the first measurement.
+    /// The coordinate. `None` before the first measurement, unless the server is alone.
     pub(super) fn known(&self) -> Option<Coordinate> {
-        (self.learned > 0).then(|| self.vivaldi.own())
+        (self.learned > 0 || self.is_alone).then(|| self.vivaldi.own())
     }
 }
 
@@ -60,6 +62,7 @@ pub(super) async fn measure(inner: Arc<Inner>) {
         let jitter = Duration::from_nanos(inner.world.entropy.below(pause.as_nanos() as u64 / 4));
         inner.world.sleep(pause - jitter).await;
         let (own, members) = (inner.id(), inner.members.borrow().clone());
+        inner.place().is_alone = inner.server && members.iter().all(|one| one.id == own);
         let others: Vec<SocketAddr> =
             members.iter().filter(|one| one.life == Life::Alive && one.id != own).map(|one| one.address).collect();
         let Some(other) = others.get(inner.world.entropy.below(others.len() as u64) as usize) else { continue };

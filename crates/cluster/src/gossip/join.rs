@@ -133,13 +133,12 @@ async fn search(inner: &Inner, known: &[SocketAddr]) {
     }
 }
 
-/// Whether no other datacenter is known, or all servers of one have failed.
+/// Whether no other datacenter is known, or no server of one is alive. Servers that have left count, too: an operator
+/// makes lost servers leave before the datacenter is rebuilt.
 fn lacks_datacenter(members: &[Member], own: &str) -> bool {
-    let datacenters = |life| -> BTreeSet<&str> {
-        members.iter().filter(|one| one.life == life && one.datacenter != own).map(|one| &*one.datacenter).collect()
-    };
-    let alive = datacenters(Life::Alive);
-    alive.is_empty() || !datacenters(Life::Failed).is_subset(&alive)
+    let others = || members.iter().filter(|one| one.datacenter != own);
+    let alive: BTreeSet<&str> = others().filter(|one| one.life == Life::Alive).map(|one| &*one.datacenter).collect();
+    alive.is_empty() || others().any(|one| !alive.contains(&*one.datacenter))
 }
 
 impl Inner {
@@ -288,7 +287,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_live_datacenter_does_not_end_the_search_for_a_failed_one() {
+    fn a_live_datacenter_does_not_end_the_search_for_a_lost_one() {
         let member = |(datacenter, life): &(&str, Life)| Member {
             id: uuid::Uuid::nil(),
             name: String::new(),
@@ -301,6 +300,7 @@ mod tests {
         let lacks = |members: &[(&str, Life)]| lacks_datacenter(&Vec::from_iter(members.iter().map(member)), "own");
         assert!(lacks(&[("own", Life::Alive)]));
         assert!(lacks(&[("b", Life::Alive), ("c", Life::Failed)]));
-        assert!(!lacks(&[("b", Life::Alive), ("b", Life::Failed), ("c", Life::Left), ("own", Life::Failed)]));
+        assert!(lacks(&[("b", Life::Alive), ("c", Life::Left)]));
+        assert!(!lacks(&[("b", Life::Alive), ("b", Life::Failed), ("b", Life::Left), ("own", Life::Failed)]));
     }
 }

@@ -40,7 +40,7 @@ fn due(state: &State, now: u64) -> Option<Due> {
 }
 
 /// Does what is due. After an error, the next attempt tries again.
-pub(super) async fn keep_root(raft: &Raft, term: u64) -> Result<()> {
+pub(super) async fn keep_root(raft: &Raft, term: u64, trust_domain: Option<Uuid>) -> Result<()> {
     let world = &raft.world_with_cluster_time();
     if due(&raft.view().state, now(world)).is_none() {
         return Ok(());
@@ -53,9 +53,9 @@ pub(super) async fn keep_root(raft: &Raft, term: u64) -> Result<()> {
     let (authority, now) = (view.state.authority(), now(world));
     let command = match due(&view.state, now) {
         None => return Ok(()),
-        Some(Due::RootWithoutKey) => Command::KeepRoot(first_root(world, authority)?.0.into()),
+        Some(Due::RootWithoutKey) => Command::KeepRoot(first_root(world, authority, trust_domain)?.0.into()),
         Some(Due::FirstRoot) => {
-            let (root, key) = first_root(world, authority)?;
+            let (root, key) = first_root(world, authority, trust_domain)?;
             Command::InstallRoot { root: root.into(), key }
         }
         Some(Due::Rotation) => {
@@ -126,6 +126,10 @@ fn no_signer() -> Error {
 /// [`Error::Request`] if the configuration is invalid. As [`signer`].
 pub fn configure(world: &World, authority: &Authority, wanted: &Configuration) -> Result<Command> {
     let (settings, (root, _)) = (wanted.settings().map_err(Error::Request)?, signer(authority)?);
+    if settings.cluster_id.is_some_and(|id| id != root.trust_domain) {
+        let own = root.trust_domain;
+        return Err(Error::Request(format!("the trust domain cannot change: remove ClusterID, or set it to {own}")));
+    }
     let (certificate, bits) = (issue::parse(&root.certificate)?, Description::of(&root.certificate)?.key_bits);
     let is_other = |text: &String| issue::parse(text).map_or(true, |own| own != certificate);
     let key = match settings.private_key.as_ref().map(|key| RootKey::from_pem(&key.0)).transpose()? {
@@ -178,9 +182,10 @@ fn rotation(world: &World, authority: &Authority, key: &RootKey, settings: &Sett
 }
 
 /// Creates a root with its private key. It keeps the trust domain of a root that has no key.
-pub(crate) fn first_root(world: &World, authority: &Authority) -> Result<(Root, Secret)> {
+pub(crate) fn first_root(world: &World, authority: &Authority, wanted: Option<Uuid>) -> Result<(Root, Secret)> {
     let key = RootKey::generate(world, 256);
-    let trust_domain = authority.root().map_or_else(|| world.entropy.uuid(), |row| row.root.trust_domain);
+    let trust_domain =
+        authority.root().map(|row| row.root.trust_domain).or(wanted).unwrap_or_else(|| world.entropy.uuid());
     Ok((make_root(world, trust_domain, &key, &Settings::default())?, Secret(key.pem()?)))
 }
 
@@ -192,10 +197,13 @@ fn make_root(world: &World, trust_domain: Uuid, key: &RootKey, settings: &Settin
         Some(own) => format!("{}\n", own.trim()),
         None => key.self_signed(world, &format!("{trust_domain}.consul"), settings.root_life)?,
     };
-    Signer::new(&certificate, key.clone())?;
+    let signer = Signer::new(&certificate, key.clone())?;
     let Description { fingerprint, key_id, serial, not_before, not_after, .. } = Description::of(&certificate)?;
     if !(not_before..not_after).contains(&now(world)) {
         return Err(Error::Request("RootCert has expired, or is not valid yet".into()));
+    }
+    if settings.root_cert.is_some() {
+        signer.check(world, &format!("{trust_domain}.consul"))?;
     }
     let name = "Consul CA Primary Cert".into();
     Ok(Root { id: fingerprint, name, serial, signing_key_id: key_id, trust_domain, not_before, not_after, certificate })
@@ -230,7 +238,7 @@ mod tests {
 
     #[test]
     fn a_root_is_replaced_once_and_stays_until_its_certificates_have_expired() {
-        let (mut state, first) = (State::default(), first_root(&world(1), &Authority::default()).unwrap());
+        let (mut state, first) = (State::default(), first_root(&world(1), &Authority::default(), None).unwrap());
         let apply = |state: &mut State, command| {
             state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new()).reply
         };
@@ -258,7 +266,8 @@ mod tests {
 
     #[test]
     fn a_root_follows_from_randomness_and_time_alone_and_holds_for_ten_years() {
-        let [root, again, other] = [7, 7, 8].map(|seed| first_root(&world(seed), &Authority::default()).unwrap().0);
+        let [root, again, other] =
+            [7, 7, 8].map(|seed| first_root(&world(seed), &Authority::default(), None).unwrap().0);
         assert_eq!(
             (&root.signing_key_id, root.trust_domain, root.serial),
             (&again.signing_key_id, again.trust_domain, again.serial)

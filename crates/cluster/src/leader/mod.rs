@@ -23,6 +23,7 @@ pub mod versions;
 use std::sync::{Arc, OnceLock};
 
 use tokio::sync::{Notify, watch};
+use uuid::Uuid;
 
 use crate::error::Result;
 use crate::gossip::{Dismissals, Members};
@@ -99,6 +100,8 @@ struct Inner {
     world: World,
     identity: Identity,
     settings: Settings,
+    /// For the first root. Without one it is random.
+    trust_domain: Option<Uuid>,
     /// The members, if the node gossips.
     members: Option<watch::Receiver<Members>>,
     dismissals: Option<Dismissals>,
@@ -122,12 +125,26 @@ impl Leader {
         raft: Raft,
         news: &News,
     ) -> Leader {
+        Leader::start_in_trust_domain(world, identity, settings, nodes, raft, news, None)
+    }
+
+    /// The same, with the trust domain for the service mesh of a new cluster.
+    pub fn start_in_trust_domain(
+        world: &World,
+        identity: Identity,
+        settings: Settings,
+        nodes: Option<Nodes>,
+        raft: Raft,
+        news: &News,
+        trust_domain: Option<Uuid>,
+    ) -> Leader {
         let (lessor, tasks) = (news.lessor.clone(), OnceLock::new());
         let (members, dismissals) = nodes.map(|nodes| (nodes.members, nodes.dismissals)).unzip();
         let inner = Arc::new(Inner {
             world: world.clone(),
             identity,
             settings,
+            trust_domain,
             members,
             dismissals,
             reported: autopilot::Reported::default(),
@@ -197,7 +214,7 @@ async fn reconcile(inner: &Inner, term: u64, contact: &Contact) {
         if let Err(error) = keep_settings(inner, term).await {
             tracing::debug!(%error, "cannot write the settings of the cluster; trying again");
         }
-        if let Err(error) = authority::keep_root(raft, term).await {
+        if let Err(error) = authority::keep_root(raft, term, inner.trust_domain).await {
             tracing::debug!(%error, "cannot write the root certificate; trying again");
         }
         tokio::select! {

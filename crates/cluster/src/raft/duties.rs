@@ -55,7 +55,7 @@ impl Raft {
             };
             // A leader that is busy, or has missed its majority for a moment, may answer the next time.
             let is_final = failed.refused && !matches!(failed.error, Error::Retry(_) | Error::Busy(_));
-            if is_final || self.inner.world.clock.now().since(start) >= limits::LEADER_WAIT {
+            if is_final || self.inner.world.clock.now().since(start) >= self.leader_wait() {
                 return Err(failed.harmless());
             }
             self.inner.world.sleep(limits::FORWARD_RETRY).await;
@@ -117,7 +117,7 @@ impl Raft {
         write.await.map_err(|fatal| stopped(&inner.wal, &fatal))?;
         match answer.await {
             Ok(Ok(written)) => Ok(written.data),
-            Ok(Err(error)) => Err(unknown(&error.to_string())),
+            Ok(Err(_)) => Err(unknown("the leader has changed")),
             Err(_) => Err(Error::Unknown("this server has stopped".into())),
         }
     }

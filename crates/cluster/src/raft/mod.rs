@@ -64,6 +64,7 @@ use uuid::Uuid;
 use crate::codec;
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::state::folder::Stamp;
 use crate::state::{BASE_VERSION, Command, Entry, Origin, Response};
 use crate::storage::{CURE, CheckpointStore, Wal};
 use crate::world::{Instant, Task, World};
@@ -295,7 +296,7 @@ impl Raft {
             Some(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Err(no_leader()),
             // The entry may have reached other servers, so a later leader decides about it.
             Some(Err(RaftError::APIError(_))) => Err(unknown("the leader has changed")),
-            Some(Err(error)) => Err(unknown(&error.to_string())),
+            Some(Err(RaftError::Fatal(fatal))) => Err(unknown(cause(&fatal))),
             None => Err(unknown("no majority of the servers answered in time")),
         }
     }
@@ -308,7 +309,7 @@ impl Raft {
         let start = self.inner.world.clock.now();
         loop {
             let read = self.inner.reads.linearizable().await;
-            if read.is_ok() || self.inner.world.clock.now().since(start) >= limits::LEADER_WAIT {
+            if read.is_ok() || self.inner.world.clock.now().since(start) >= self.leader_wait() {
                 return read;
             }
             self.inner.world.sleep(limits::FORWARD_RETRY).await;
@@ -414,7 +415,12 @@ impl Raft {
                 }
             }
         };
-        self.inner.world.timeout(limits::LEADER_WAIT, ready).await.unwrap_or_else(|| Err(no_leader()))
+        self.inner.world.timeout(self.leader_wait(), ready).await.unwrap_or_else(|| Err(no_leader()))
+    }
+
+    /// How long a request waits for a leader.
+    fn leader_wait(&self) -> Duration {
+        self.inner.world.entropy.timeout(limits::LEADER_WAIT)
     }
 
     /// Waits until this server has to stop, and returns the reason.
@@ -463,6 +469,10 @@ impl Inner {
     /// Stamps and encodes an entry, once for the log and every follower.
     fn seal(&self, clock: LogClock, origin: Origin, command: Command) -> Result<Proposal> {
         let Origin { request, rights } = origin;
+        let command = match self.published.view().state.needs_time(&command) {
+            true => command.annotated(Stamp { time: self.world.clock.wall().0, ..Stamp::default() }, None)?,
+            false => command,
+        };
         let entry = Entry { time: clock.at(self.world.clock.now()), request, command, rights };
         let sealed = codec::seal(&entry).map_err(|e| Error::TooLarge(e.to_string()))?;
         upgrade::require(&self.published.view().state, entry.command.first_version().max(codec::version(&sealed)))?;
@@ -548,11 +558,19 @@ async fn first_leader(raft: &OpenRaft, options: &Options, wal: &Wal) -> Result<(
 
 /// Clients look for these words of Consul.
 fn no_leader() -> Error {
-    Error::Retry("No cluster leader".into())
+    Error::Retry(crate::api::phrase::NO_LEADER.into())
 }
 
 fn unknown(why: &str) -> Error {
     Error::Unknown(format!("the write may or may not have been applied: {why}"))
+}
+
+/// Why raft has stopped, in words for clients.
+fn cause(fatal: &Fatal<types::TypeConfig>) -> &'static str {
+    match fatal {
+        Fatal::Stopped => "the server is stopping",
+        Fatal::StorageError(_) | Fatal::Panicked => "the server has failed, and its log says why",
+    }
 }
 
 /// The log knows the reason better than openraft.

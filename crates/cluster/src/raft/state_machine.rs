@@ -56,7 +56,10 @@ impl StateMachine {
         let response = match payload {
             EntryPayload::Normal(proposal) => {
                 let entry: Entry = codec::open(&proposal.0).map_err(|e| self.unreadable.note(&log_id, e))?;
-                self.view.state.apply(log_id.committed_leader_id().term, &entry, touched)
+                let (term, state) = (log_id.committed_leader_id().term, &mut self.view.state);
+                let response = state.apply(term, &entry, touched);
+                self.published.observers().iter().for_each(|own| own.applied(term, &entry, &response, state));
+                response
             }
             EntryPayload::Blank => self.unchanged(),
             EntryPayload::Membership(membership) => {

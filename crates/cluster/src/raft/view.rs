@@ -9,7 +9,7 @@ use arc_swap::ArcSwap;
 use tokio::sync::watch;
 
 use super::types::{LogId, StoredMembership};
-use crate::state::{State, Touched};
+use crate::state::{Entry, Response, State, Touched};
 
 /// The state after an entry. A view never changes.
 #[derive(Clone, Default)]
@@ -57,6 +57,9 @@ pub trait Observer: Send + Sync {
     /// `touched` contains the rows that have changed since the last view, in order. `None` means that anything can have
     /// changed, because a snapshot was installed or a backup was restored.
     fn published(&self, view: &Arc<View>, touched: Option<&[Touched]>);
+
+    /// A committed entry of this term was applied, and has given this response and this state. Nobody has seen them yet.
+    fn applied(&self, _term: u64, _entry: &Entry, _response: &Response, _state: &State) {}
 }
 
 pub(super) struct Published {
@@ -70,6 +73,10 @@ impl Published {
     pub(super) fn new(view: View, observers: Vec<Arc<dyn Observer>>) -> Self {
         let (applied, _) = watch::channel(next(&view));
         Published { view: ArcSwap::from_pointee(view), applied, observers }
+    }
+
+    pub(super) fn observers(&self) -> &[Arc<dyn Observer>] {
+        &self.observers
     }
 
     pub(super) fn view(&self) -> Arc<View> {

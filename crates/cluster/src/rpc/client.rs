@@ -19,7 +19,7 @@ use super::stream::{Receiver, Sender, pair};
 use super::{Identity, hold};
 use crate::error::Error;
 use crate::limits;
-use crate::world::{BoxStream, Instant, World};
+use crate::world::{BoxStream, CallFault, Instant, World};
 
 /// The client of one peer. It connects when it is first used, and again after a lost connection. When it is dropped,
 /// its connection closes after the running calls.
@@ -70,6 +70,10 @@ impl Client {
 
     async fn ask(&self, kind: u8, body: Bytes, sent: &mut bool) -> Result<Bytes, RpcError> {
         let not_sent = |lost: Lost| self.dialer.not_sent(lost.to_string());
+        let fault = self.dialer.world.entropy.call_fault(kind);
+        if fault == Some(CallFault::RequestLost) {
+            return Err(not_sent(Lost::Closed));
+        }
         let _slot = self.slots.acquire().await.map_err(|_| not_sent(Lost::Left))?;
         let calls = self.connection().await?;
         let (id, answer) = calls.begin().map_err(not_sent)?;
@@ -80,9 +84,13 @@ impl Client {
         // queue, but nobody can know.
         waiting.sent = true;
         *sent = true;
-        match answer.await {
-            Ok(answer) => answer.map_err(RpcError::Answered),
-            Err(_) => Err(RpcError::Unknown { peer: self.dialer.peer, reason: calls.why().to_string() }),
+        let answer = answer.await.ok().filter(|_| fault != Some(CallFault::ResponseLost));
+        if let Some(CallFault::ResponseDelayed(delay)) = fault {
+            self.dialer.world.sleep(delay).await;
+        }
+        match answer {
+            Some(answer) => answer.map_err(RpcError::Answered),
+            None => Err(RpcError::Unknown { peer: self.dialer.peer, reason: calls.why().to_string() }),
         }
     }
 

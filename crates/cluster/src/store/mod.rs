@@ -36,7 +36,7 @@ use crate::world::World;
 
 pub use crate::leader::Condition;
 pub use crate::raft::Server;
-pub use authorized::{AccessError, AuthorizedStore, AuthorizedStream, Caller, Confirm};
+pub use authorized::{AccessError, AuthorizedStore, AuthorizedStream, Caller, Confirm, WriteOptions};
 pub use query::{Answer, Consistency, Found, ReadOptions};
 pub use restore::Backup;
 pub use sessions::Alive;
@@ -259,7 +259,9 @@ impl Store {
     }
 }
 
+const RIGHTS_CHANGED: &str = "Nothing was done: the rights have changed since they were looked at; repeat the request";
+
 /// The client's rights have changed since they were checked.
 fn rights_changed() -> Error {
-    Error::Retry("Nothing was done: the rights have changed since they were looked at; repeat the request".into())
+    Error::Retry(RIGHTS_CHANGED.into())
 }

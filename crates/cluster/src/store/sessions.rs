@@ -5,6 +5,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use super::{Store, rights_changed};
+use crate::api::phrase::INVALID_SESSION_TTL;
 use crate::api::session::NewSession;
 use crate::error::{Error, Result};
 use crate::leader::{self, Left, Question, Renewed, leases};
@@ -72,7 +73,7 @@ impl Store {
         let (least, most) = (self.inner.settings.session_ttl_min, limits::MAX_SESSION_TTL);
         if ttl < least || ttl > most {
             return Err(Error::Request(format!(
-                "Invalid Session TTL '{}', must be between [{least:?}={most:?}]",
+                "{INVALID_SESSION_TTL} '{}', must be between [{least:?}={most:?}]",
                 new.ttl
             )));
         }

@@ -232,6 +232,17 @@ impl Inner {
         }
     }
 
+    /// Checks by brute force that every wait for one of these rows was woken.
+    fn assert_woken(&self, touched: &[Touched]) {
+        for change in touched {
+            let Some(Waiting { keys, prefixes, .. }) = self.subjects.get(&change.subject) else { continue };
+            let exact = keys.iter().filter(|(key, _)| **key == change.key);
+            let above = prefixes.iter().filter(|(prefix, _)| change.key.as_bytes().starts_with(prefix.as_bytes()));
+            let mut waiters = exact.chain(above).flat_map(|(_, waits)| waits.values());
+            assert!(waiters.all(|waiter| waiter.first.load(Relaxed) > 0), "R8: a wait sleeps through {change:?}");
+        }
+    }
+
     /// Anything can have changed.
     fn wake_all(&self) {
         for (subject, waiting) in &self.subjects {
@@ -264,6 +275,9 @@ impl Observer for WatchIndex {
                 inner.recent = Recent { changes: VecDeque::new(), since: view.state.revision(), ..inner.recent };
                 inner.wake_all();
             }
+        }
+        if cfg!(debug_assertions) {
+            inner.assert_woken(touched.unwrap_or_default());
         }
         (inner.told, inner.told_etcd) = (view.state.revision(), view.state.etcd().revision());
     }

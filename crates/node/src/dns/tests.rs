@@ -264,6 +264,19 @@ macro_rules! scripts {
 
 scripts! { nodes services health sizes zones outside settings_in_force prepared_queries }
 
+#[test]
+fn the_limit_of_records_does_not_count_aliases() {
+    let (mut runner, name) = (Runner::new(), |number| format!("n{number}.node.consul"));
+    runner.settings = settings("dns_config { udp_answer_limit = 1 }").unwrap();
+    for (number, address) in [name(1), name(2), "10.0.0.1".into()].into_iter().enumerate() {
+        let node = Node { name: format!("n{number}"), address, ..Node::default() };
+        runner.apply(Command::Register(Registration { node, ..Registration::default() }.into())).unwrap();
+    }
+    let script = format!("ask {}\n---\n", name(0));
+    let output = goldenscript::generate(&mut runner, &script).unwrap();
+    assert!(output.matches("CNAME").count() == 2 && output.contains("A 10.0.0.1"), "{output}");
+}
+
 /// A service with one instance on each of several nodes.
 fn many(count: usize) -> Runner {
     let mut runner = Runner::new();

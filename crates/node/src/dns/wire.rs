@@ -73,7 +73,9 @@ struct Part {
 /// Encodes as much of an answer as the client accepts.
 pub fn encode(question: &Question, answer: &Answer, settings: &Settings) -> Vec<u8> {
     let all = answer.found.len();
-    let found = all.min(question.limit(settings).unwrap_or(all));
+    // Aliases only lead to the answer, so they do not count.
+    let aliases = answer.found.iter().filter(|found| matches!(found.record.data(), ZoneRecordData::Cname(_))).count();
+    let found = all.min(question.limit(settings).map_or(all, |limit| limit + aliases));
     let pointers = !settings.dns.disable_compression;
     // A small answer that must be cut is cut to its size without compression, because some name servers on the way do
     // not compress.
@@ -90,7 +92,7 @@ pub fn encode(question: &Question, answer: &Answer, settings: &Settings) -> Vec<
     if pointers && !part.pointers {
         bytes = write(question, answer, settings, Part { pointers, ..part });
     }
-    if part.found < all && (settings.dns.enable_truncate || part.found == 0) {
+    if part.found < all && (settings.dns.enable_truncate || part.found <= aliases) {
         HeaderSection::for_message_slice_mut(&mut bytes).header_mut().set_tc(true);
     }
     bytes

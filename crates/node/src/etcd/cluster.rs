@@ -1,36 +1,15 @@
-//! The calls about the cluster and its clients: members, status, alarms, and logging in.
+//! The services Cluster and Auth: the members, and logging in.
 //!
-//! As with `/v1/status`, everybody may ask for the members and the status. Clients do so before they log in.
-
-use http::StatusCode;
-use serde_json::{Value, json};
+//! As with `/v1/status`, everybody may ask for the members. Clients do so before they log in.
 
 use super::messages::{
-    AlarmMember, AlarmRequest, AlarmResponse, AuthenticateRequest, AuthenticateResponse, Empty, HeaderOnly, Member,
-    MemberListRequest, MemberListResponse, StatusResponse,
+    AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, Empty, Member, MemberListRequest, MemberListResponse,
 };
-use super::status::{self, Code, Status};
-use super::{Call, Service, short_id};
+use super::status::{self, Status};
+use super::{Call, short_id};
 use crate::secret::Secret;
-use crate::state::State;
+use crate::state::Subject;
 use crate::store::{AccessError, Caller, ReadOptions, Server};
-
-/// From this version on, kube-apiserver trusts reports of progress, and serves lists from its cache.
-const VERSION: &str = "3.5.13";
-const ALARM_NO_SPACE: i32 = 1;
-
-pub(super) fn version() -> Value {
-    json!({"etcdserver": VERSION, "etcdcluster": "3.5.0"})
-}
-
-/// A server is healthy if it can read. With `is_local`, it needs no leader for that.
-pub(super) async fn health(service: &Service, is_local: bool) -> (StatusCode, Value) {
-    let store = service.store();
-    match is_local || (store.knows_leader() && store.glance(&ReadOptions::default(), |_| ()).await.is_ok()) {
-        true => (StatusCode::OK, json!({"health": "true"})),
-        false => (StatusCode::SERVICE_UNAVAILABLE, json!({"health": "false", "reason": "RAFT NO LEADER"})),
-    }
-}
 
 /// A server without the port has no URL for clients.
 pub(super) async fn members(call: &Call, request: MemberListRequest) -> Result<MemberListResponse, Status> {
@@ -49,40 +28,11 @@ pub(super) async fn members(call: &Call, request: MemberListRequest) -> Result<M
     Ok(MemberListResponse { header: call.service.current_header(), members })
 }
 
-pub(super) async fn status(call: &Call, _: Empty) -> Result<StatusResponse, Status> {
-    let store = call.service.store();
-    let (servers, (raft_term, applied)) = (store.servers(true).await?, store.applied());
-    let leader = servers.iter().find(|server| server.leader && store.knows_leader()).map(|server| short_id(server.id));
-    let size = store.here(|state| state.etcd().bytes()).cast_signed();
-    Ok(StatusResponse {
-        header: call.service.current_header(),
-        version: VERSION.into(),
-        db_size: size,
-        db_size_in_use: size,
-        leader: leader.unwrap_or(0),
-        raft_index: applied,
-        raft_term,
-        raft_applied_index: applied,
-        errors: leader.is_none().then(|| status::NO_LEADER.message.into()).into_iter().collect(),
-        is_learner: servers.iter().any(|server| server.id == store.identity().id && !server.voter),
-    })
-}
-
-/// The only alarm is that of the storage quota, and it ends by itself.
-pub(super) async fn alarms(call: &Call, request: AlarmRequest) -> Result<AlarmResponse, Status> {
-    if request.action != 0 {
-        let why = "an alarm follows the storage quota: delete keys, or use quorate operator cluster set -quota-bytes";
-        return Err(Status::new(Code::Unimplemented, why));
-    }
-    let store = call.service.store();
-    let is_full = store.here(|state: &State| state.storage_quota().is_some_and(|quota| state.stored_bytes() >= quota));
-    let alarm = is_full.then(|| AlarmMember { member_id: short_id(store.identity().id), alarm: ALARM_NO_SPACE });
-    Ok(AlarmResponse { header: call.service.current_header(), alarms: alarm.into_iter().collect() })
-}
-
-/// A checkpoint gives its room back by itself.
-pub(super) async fn defragment(call: &Call, _: Empty) -> Result<HeaderOnly, Status> {
-    Ok(HeaderOnly { header: call.service.current_header() })
+/// Whether a client must log in.
+pub(super) async fn auth_status(call: &Call, _: Empty) -> Result<AuthStatusResponse, Status> {
+    let enabled = call.service.keys.authorized().access().is_on();
+    let auth_revision = call.service.store().here(|state| state.index_of(Subject::Acl));
+    Ok(AuthStatusResponse { header: call.service.current_header(), enabled, auth_revision })
 }
 
 /// The password is the secret of a token, and the name does not matter. The secret is also what the client sends from

@@ -78,6 +78,19 @@ pub(super) fn read<T: Json>(object: &Value, name: &str, names: &[&str]) -> Resul
     }
 }
 
+/// Protobuf's JSON allows `5`, `5.0` and `5e0`, each also in quotes.
+fn whole_number<T: TryFrom<i128>>(value: &Value) -> Option<T> {
+    /// From here on, a float may have been rounded to another whole number.
+    const INEXACT: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
+    let text = match value {
+        Value::String(text) => text,
+        Value::Number(number) => &number.to_string(),
+        _ => return None,
+    };
+    let float = || text.parse::<f64>().ok().filter(|float| float.fract() == 0.0 && float.abs() < INEXACT);
+    text.parse::<i128>().ok().or_else(|| float().map(|float| float as i128))?.try_into().ok()
+}
+
 macro_rules! numbers {
     ($($number:ty)*) => {$(
         impl Json for $number {
@@ -86,18 +99,23 @@ macro_rules! numbers {
             }
 
             fn from_json(value: &Value, _: &[&str]) -> Result<Self, String> {
-                let number = match value {
-                    Value::String(text) => text.parse().ok(),
-                    Value::Number(number) => number.to_string().parse().ok(),
-                    _ => None,
-                };
-                number.ok_or_else(|| "expected a whole number of 64 bits".into())
+                whole_number(value).ok_or_else(|| "expected a whole number of 64 bits".into())
             }
         }
     )*};
 }
 
 numbers!(i64 u64);
+
+impl Json for u32 {
+    fn write_json(&self, sink: &mut dyn Sink, _: &[&str]) {
+        sink.text(&self.to_string());
+    }
+
+    fn from_json(value: &Value, _: &[&str]) -> Result<Self, String> {
+        whole_number(value).ok_or_else(|| "expected a whole number of 32 bits".into())
+    }
+}
 
 /// Only enums have this type.
 impl Json for i32 {
@@ -110,7 +128,7 @@ impl Json for i32 {
 
     fn from_json(value: &Value, names: &[&str]) -> Result<Self, String> {
         let named = (0..).zip(names).find(|(_, name)| value == **name).map(|(number, _)| number);
-        let number = named.or_else(|| value.as_i64()?.try_into().ok());
+        let number = named.or_else(|| whole_number(value));
         number.ok_or_else(|| format!("expected one of {}", names.join(", ")))
     }
 }
@@ -145,7 +163,10 @@ impl Json for Bytes {
     fn from_json(value: &Value, _: &[&str]) -> Result<Self, String> {
         // The alphabet for URLs is allowed, too.
         let text = value.as_str().ok_or("expected a text in base64")?.replace('-', "+").replace('_', "/");
-        BASE64.decode(text).map(Bytes::from).map_err(|_| "expected base64".into())
+        BASE64
+            .decode(quorate_api::text::without_line_breaks(text.as_bytes()))
+            .map(Bytes::from)
+            .map_err(|_| "expected base64".into())
     }
 }
 
@@ -186,5 +207,22 @@ impl<T: Json> Json for Vec<T> {
         let items = value.as_array().filter(|items| items.len() <= MAX_ETCD_NESTED_OPERATIONS);
         let items = items.ok_or_else(|| format!("expected a list of at most {MAX_ETCD_NESTED_OPERATIONS}"))?;
         items.iter().map(|item| T::from_json(item, names)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_whole_number_can_be_written_as_a_float_unless_that_has_rounded_it() {
+        let read = |text: &str| i64::from_json(&serde_json::from_str(text).unwrap(), &[]).ok();
+        for text in ["10", "10.0", "1e1", "100e-1", r#""10""#, r#""1e1""#] {
+            assert_eq!(read(text), Some(10), "{text}");
+        }
+        assert_eq!([read("9223372036854775807"), read("-5.0")], [Some(i64::MAX), Some(-5)]);
+        for text in ["1.5", "9007199254740993.0", "9223372036854775808", r#""inf""#, r#""NaN""#, "true"] {
+            assert_eq!(read(text), None, "{text}");
+        }
     }
 }

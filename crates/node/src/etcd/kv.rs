@@ -51,7 +51,7 @@ async fn one(
 
 pub(super) async fn txn(call: &Call, request: TxnRequest) -> Result<Answer<TxnResponse>, Status> {
     let mut txn = Txn::default();
-    add_block(&mut txn, &request)?;
+    add_block(&mut txn, &request, call.service.keys.max_operations())?;
     let consistency = consistency(&request);
     let is_keys_only = |own: &RequestOp| own.request_range.as_ref().is_some_and(|range| range.keys_only);
     let has_values = !request.success.iter().chain(&request.failure).all(is_keys_only);
@@ -94,22 +94,22 @@ fn consistency(request: &TxnRequest) -> Consistency {
 }
 
 /// Adds a transaction with those nested in it, and returns its number. The decoders have limited the depth.
-fn add_block(txn: &mut Txn, request: &TxnRequest) -> Result<u32, Status> {
+fn add_block(txn: &mut Txn, request: &TxnRequest, max_operations: usize) -> Result<u32, Status> {
     let (number, TxnRequest { compare, success, failure }) = (txn.0.len(), request);
     let longest = compare.len().max(success.len()).max(failure.len());
-    if longest > limits::MAX_ETCD_OPERATIONS || number > limits::MAX_ETCD_NESTED_OPERATIONS {
+    if longest > max_operations || number > limits::MAX_ETCD_NESTED_OPERATIONS {
         return Err(status::TOO_MANY_OPERATIONS);
     }
     txn.0.push(Block::default());
     let mut branch = |requests: &[RequestOp]| -> Result<Vec<Op>, Status> {
-        requests.iter().map(|request| operation(txn, request)).collect()
+        requests.iter().map(|request| operation(txn, request, max_operations)).collect()
     };
     let (success, failure) = (branch(success)?, branch(failure)?);
     txn.0[number] = Block { compare: compare.iter().map(comparison).collect::<Result<_, _>>()?, success, failure };
     Ok(number as u32)
 }
 
-fn operation(txn: &mut Txn, request: &RequestOp) -> Result<Op, Status> {
+fn operation(txn: &mut Txn, request: &RequestOp, max_operations: usize) -> Result<Op, Status> {
     let RequestOp { request_range, request_put, request_delete_range, request_txn } = request;
     match (request_range, request_put, request_delete_range, request_txn) {
         (Some(range), None, None, None) => query(range).map(Op::Range),
@@ -128,7 +128,7 @@ fn operation(txn: &mut Txn, request: &RequestOp) -> Result<Op, Status> {
         (None, None, Some(delete), None) => {
             Ok(Op::Delete { range: KeyRange::new(&delete.key, &delete.range_end), returns_old: delete.prev_kv })
         }
-        (None, None, None, Some(nested)) => add_block(txn, nested).map(Op::Txn),
+        (None, None, None, Some(nested)) => add_block(txn, nested, max_operations).map(Op::Txn),
         // etcd's answer to an operation without a request.
         (None, None, None, None) => Err(status::KEY_NOT_FOUND),
         _ => Err(Status::new(Code::InvalidArgument, "an operation of a transaction has only one request")),

@@ -220,6 +220,7 @@ messages! {
         8 errors: Vec<String> = (string, repeated),
         9 db_size_in_use as "dbSizeInUse": i64 = (int64),
         10 is_learner as "isLearner": bool = (bool),
+        12 db_size_quota as "dbSizeQuota": i64 = (int64),
     }
     AlarmRequest {
         1 action: i32 = (int32) [GET ACTIVATE DEACTIVATE],
@@ -232,6 +233,28 @@ messages! {
         1 header: Option<ResponseHeader> = (message, optional),
         2 alarms: Vec<AlarmMember> = (message, repeated),
     }
+    HashRequest {
+        1 revision: i64 = (int64),
+    }
+    HashResponse {
+        1 header: Option<ResponseHeader> = (message, optional),
+        2 hash: u32 = (uint32),
+        3 compact_revision: i64 = (int64),
+        4 hash_revision: i64 = (int64),
+    }
+    SnapshotResponse {
+        1 header: Option<ResponseHeader> = (message, optional),
+        2 remaining_bytes: u64 = (uint64),
+        3 blob: Bytes = (bytes = "bytes"),
+    }
+    MoveLeaderRequest {
+        1 target_id as "targetID": u64 = (uint64),
+    }
+    AuthStatusResponse {
+        1 header: Option<ResponseHeader> = (message, optional),
+        2 enabled: bool = (bool),
+        3 auth_revision as "authRevision": u64 = (uint64),
+    }
     AuthenticateRequest {
         1 name: String = (string),
         2 password: String = (string),
@@ -239,5 +262,53 @@ messages! {
     AuthenticateResponse {
         1 header: Option<ResponseHeader> = (message, optional),
         2 token: String = (string),
+    }
+
+    LockRequest {
+        1 name: Bytes = (bytes = "bytes"),
+        2 lease: i64 = (int64),
+    }
+    LockResponse {
+        1 header: Option<ResponseHeader> = (message, optional),
+        2 key: Bytes = (bytes = "bytes"),
+    }
+    UnlockRequest {
+        1 key: Bytes = (bytes = "bytes"),
+    }
+    CampaignRequest {
+        1 name: Bytes = (bytes = "bytes"),
+        2 lease: i64 = (int64),
+        3 value: Bytes = (bytes = "bytes"),
+    }
+    CampaignResponse {
+        1 header: Option<ResponseHeader> = (message, optional),
+        2 leader: Option<LeaderKey> = (message, optional),
+    }
+    LeaderKey {
+        1 name: Bytes = (bytes = "bytes"),
+        2 key: Bytes = (bytes = "bytes"),
+        3 rev: i64 = (int64),
+        4 lease: i64 = (int64),
+    }
+    LeaderRequest {
+        1 name: Bytes = (bytes = "bytes"),
+    }
+    LeaderResponse {
+        1 header: Option<ResponseHeader> = (message, optional),
+        2 kv: Option<KeyValue> = (message, optional),
+    }
+    ProclaimRequest {
+        1 leader: Option<LeaderKey> = (message, optional),
+        2 value: Bytes = (bytes = "bytes"),
+    }
+    ResignRequest {
+        1 leader: Option<LeaderKey> = (message, optional),
+    }
+
+    HealthCheckRequest {
+        1 service: String = (string),
+    }
+    HealthCheckResponse {
+        1 status: i32 = (int32) [UNKNOWN SERVING NOT_SERVING SERVICE_UNKNOWN],
     }
 }

@@ -3,13 +3,17 @@
 //! It holds none of the cluster's data, and decides about no right: [`EtcdStore`] does.
 //!
 //! Start with the table of calls in `router.rs`. `requests.rs` and `transport.rs` have what differs between gRPC and JSON.
-//! `kv.rs`, `watch.rs`, `lease.rs` and `cluster.rs` have the handlers.
+//! The handlers are in one file for each service, such as `kv.rs`.
 
 pub mod client;
 mod cluster;
+mod election;
+mod health;
 mod json;
 mod kv;
 mod lease;
+mod lock;
+mod maintenance;
 pub mod messages;
 mod metrics;
 mod requests;
@@ -32,18 +36,19 @@ use self::messages::ResponseHeader;
 use self::metrics::Counters;
 use self::router::Router;
 use self::status::Status;
-use crate::acl::{Access, Authorizer, Resource};
+use crate::acl::{Access, Authorizer, Resource, Right};
 use crate::budget::Account;
 use crate::config::{Config, Etcd};
 use crate::context::{Backend, Context};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::secret::Secret;
+use crate::serve::backups::Permits;
 use crate::serve::{self, Acceptor, Capacity, Port, Ports, Protocol, Reload, Tls};
 use crate::store::etcd::EtcdStore;
 use crate::store::{Caller, Confirm, Store};
 use crate::tls;
-use crate::world::World;
+use crate::world::{Instant, World};
 
 /// The protocol in messages.
 const NAME: &str = "etcd's API";
@@ -66,6 +71,8 @@ struct Service {
     /// Why streams must end, if they must.
     health: channel::Sender<Health>,
     counters: Counters,
+    /// For the downloads of backups.
+    downloads: Permits,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,6 +90,8 @@ struct Call {
     account: Account,
     /// The metadata `hasleader`: the client would rather ask another server than wait for a leader.
     requires_leader: bool,
+    /// From the metadata `grpc-timeout`.
+    deadline: Option<Instant>,
 }
 
 /// Listens on `ports.etcd`, if it is on. `None` on a client agent.
@@ -97,14 +106,16 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<B
     for addr in config.etcd_addrs() {
         listeners.push(serve::listen(world, addr, NAME).await?);
     }
+    let max_operations = config.etcd.as_ref().map_or(limits::MAX_ETCD_OPERATIONS, |etcd| etcd.max_txn_ops);
     let service = Arc::new(Service {
         world: world.clone(),
-        keys: EtcdStore::new(store.clone()),
+        keys: EtcdStore::new(store.clone()).with_max_operations(max_operations),
         context: context.clone(),
         certificate_tokens: ArcSwap::from_pointee(certificate_tokens(config)),
         allowed_hosts: config.allowed_hosts.clone(),
         health: channel::Sender::new(Health::Serving),
         counters: Counters::default(),
+        downloads: Permits::new(limits::SNAPSHOT_DOWNLOADS),
     });
     let addrs = Vec::from_iter(listeners.iter().map(|(addr, _)| *addr));
     let files = if config.etcd.is_some() { limits::ETCD_FILES } else { 0 };
@@ -194,6 +205,39 @@ impl Call {
         let may = |authorizer: &Authorizer| authorizer.rights().demand_any(Resource::EtcdKey, Access::Read);
         let caller = self.caller.clone().confirming(Confirm::IfPossible);
         Ok(self.service.keys.authorized().authorize(&caller, &may).await.map(drop)?)
+    }
+
+    /// Checks rights that are about no key.
+    async fn authorize(&self, needs: &'static [Right], confirm: Confirm) -> Result<(), Status> {
+        let caller = self.caller.clone().needing(needs).confirming(confirm);
+        Ok(Box::pin(self.service.keys.authorized().authorize(&caller, &|_| Ok(()))).await.map(drop)?)
+    }
+
+    /// Waits until a stream or a wait for a lock must end: the server stops, or it has no leader and the client requires
+    /// one.
+    fn interrupted(&self) -> impl Future<Output = Status> + use<> {
+        let (mut health, requires_leader) = (self.service.health.subscribe(), self.requires_leader);
+        let ends =
+            move |health: &Health| *health == Health::Stopping || (*health == Health::Leaderless && requires_leader);
+        async move {
+            match health.wait_for(ends).await.as_deref() {
+                Ok(Health::Leaderless) => status::NO_LEADER,
+                _ => status::STOPPED,
+            }
+        }
+    }
+
+    /// Waits until the deadline, if the call has one.
+    fn expired(&self) -> impl Future<Output = Status> + use<> {
+        let world = &self.service.world;
+        let sleep = self.deadline.map(|deadline| world.sleep(deadline.since(world.clock.now())));
+        async move {
+            match sleep {
+                Some(sleep) => sleep.await,
+                None => std::future::pending().await,
+            }
+            status::DEADLINE_EXCEEDED
+        }
     }
 }
 

@@ -1,8 +1,12 @@
 //! Reads the messages of a call, as gRPC or as JSON. A large one is read only if its client has the room and some right,
-//! and decoded only after its parts are counted.
+//! and decoded only after its parts are counted. The same holds for one that is large when it is unpacked.
+
+use std::io::Read;
+use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
-use bytes::{Buf, BytesMut};
+use bytes::{Buf, BufMut, BytesMut};
+use flate2::bufread::GzDecoder;
 use http::HeaderMap;
 use http_body_util::BodyExt;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
@@ -24,6 +28,8 @@ pub(super) type DecodedSize = fn(&[u8]) -> Result<usize, Status>;
 pub(super) struct Requests {
     pub format: Format,
     decoded_size: DecodedSize,
+    /// Whether the client compresses with gzip. Each message says if it is compressed.
+    is_gzip: bool,
     /// `None` after its end.
     body: Option<Body>,
     buffer: BytesMut,
@@ -33,8 +39,11 @@ pub(super) struct Requests {
     decoded: Permit,
 }
 
-const TOO_LATE: Status =
-    Status { code: Code::DeadlineExceeded, message: std::borrow::Cow::Borrowed("the request has not arrived in time") };
+const TOO_LATE: Status = Status::fixed(Code::DeadlineExceeded, "the request has not arrived in time");
+const NOT_GZIP: Status = Status::fixed(
+    Code::Unimplemented,
+    "the request is compressed, but its grpc-encoding is not gzip: use that, or none",
+);
 
 fn malformed(why: impl std::fmt::Display) -> Status {
     // The path of a nested field can be long, and the cause comes last.
@@ -44,9 +53,10 @@ fn malformed(why: impl std::fmt::Display) -> Status {
 }
 
 impl Requests {
-    pub fn new(format: Format, decoded_size: DecodedSize, body: Body) -> Requests {
+    pub fn new(format: Format, decoded_size: DecodedSize, headers: &HeaderMap, body: Body) -> Requests {
+        let is_gzip = headers.get("grpc-encoding").is_some_and(|encoding| encoding == "gzip");
         let (buffer, arriving, decoded) = Default::default();
-        Requests { format, decoded_size, body: Some(body), buffer, arriving, decoded }
+        Requests { format, decoded_size, is_gzip, body: Some(body), buffer, arriving, decoded }
     }
 
     /// The only message of a call. It is charged until this is dropped.
@@ -74,14 +84,17 @@ impl Requests {
         let length = loop {
             if let Some(&[is_compressed, a, b, c, d]) = self.buffer.first_chunk() {
                 let length = u32::from_be_bytes([a, b, c, d]) as usize;
-                if is_compressed != 0 {
-                    return Err(Status::new(Code::Unimplemented, "compressed requests are not supported"));
+                let is_compressed = is_compressed != 0;
+                if is_compressed && !self.is_gzip {
+                    return Err(NOT_GZIP);
                 } else if length > limits::MAX_ETCD_REQUEST {
                     return Err(status::TOO_LARGE);
                 }
-                self.admit(call, PREFIX + length).await?;
+                // A message gets only one permit, and how much it unpacks to is at its end.
+                let is_open_ended = is_compressed && PREFIX + length > limits::SMALL_REQUEST;
+                self.admit(call, PREFIX + length + if is_open_ended { limits::MAX_ETCD_REQUEST } else { 0 }).await?;
                 if self.buffer.len() >= PREFIX + length {
-                    break length;
+                    break if is_compressed { Box::pin(self.unpack(call, length)).await? } else { length };
                 }
             }
             if !self.receive(call).await? {
@@ -97,6 +110,21 @@ impl Requests {
             self.buffer = BytesMut::from(&self.buffer[..]);
         }
         M::decode(message).map(Some).map_err(malformed)
+    }
+
+    /// Replaces the first message of the buffer by what it unpacks to, and returns that length.
+    async fn unpack(&mut self, call: &Call, packed: usize) -> Result<usize, Status> {
+        let length = unpacked_length(&self.buffer[PREFIX..PREFIX + packed])?;
+        self.admit(call, PREFIX + length).await?;
+        let (message, rest) = self.buffer[PREFIX..].split_at(packed);
+        let mut buffer = BytesMut::with_capacity(PREFIX + length + rest.len());
+        buffer.put_u8(0);
+        buffer.put_u32(length as u32);
+        buffer.put_bytes(0, length);
+        gunzip(message, &mut buffer[PREFIX..])?;
+        buffer.put_slice(rest);
+        self.buffer = buffer;
+        Ok(length)
     }
 
     /// The gateway reads the whole body first.
@@ -167,6 +195,41 @@ impl Requests {
     }
 }
 
+/// What the last bytes of gzip claim. [`gunzip`] checks it.
+fn unpacked_length(packed: &[u8]) -> Result<usize, Status> {
+    let length = u32::from_le_bytes(*packed.last_chunk().ok_or_else(|| malformed("it is no gzip"))?) as usize;
+    if length > limits::MAX_ETCD_REQUEST { Err(status::TOO_LARGE) } else { Ok(length) }
+}
+
+/// Fills `plain`, and unpacks no more than that.
+fn gunzip(packed: &[u8], plain: &mut [u8]) -> Result<(), Status> {
+    let mut decoder = GzDecoder::new(packed);
+    match decoder.read_exact(plain).and_then(|()| decoder.read(&mut [0])) {
+        Ok(0) if decoder.get_ref().is_empty() => Ok(()),
+        Ok(_) => Err(malformed("its gzip has more than the length that it names")),
+        Err(error) => Err(malformed(format_args!("its gzip is damaged: {error}"))),
+    }
+}
+
+/// The metadata `grpc-timeout`: a number of up to eight digits, and a letter for its unit.
+pub(super) fn timeout(headers: &HeaderMap) -> Result<Option<Duration>, Status> {
+    let parse = |text: &[u8]| {
+        let (unit, digits) = text.split_last().filter(|(_, digits)| digits.len() <= 8)?;
+        let unit = match unit {
+            b'H' => Duration::from_secs(60 * 60),
+            b'M' => Duration::from_secs(60),
+            b'S' => Duration::from_secs(1),
+            b'm' => Duration::from_millis(1),
+            b'u' => Duration::from_micros(1),
+            b'n' => Duration::from_nanos(1),
+            _ => return None,
+        };
+        Some((unit * str::from_utf8(digits).ok()?.parse::<u32>().ok()?).min(limits::ETCD_LONGEST_TIMEOUT))
+    };
+    let wrong = || malformed("grpc-timeout is not like 5S or 250m");
+    headers.get("grpc-timeout").map(|text| parse(text.as_bytes()).ok_or_else(wrong)).transpose()
+}
+
 /// For a message without lists.
 pub(super) const FLAT: DecodedSize = |_| Ok(0);
 
@@ -209,6 +272,44 @@ mod tests {
 
     use super::*;
     use crate::etcd::messages::{Compare, PutRequest, RequestOp, TxnRequest};
+
+    #[test]
+    fn gzip_is_unpacked_only_to_the_length_that_it_names() {
+        let gzip = |length: usize| {
+            let mut packed = Vec::new();
+            flate2::read::GzEncoder::new(&vec![7; length][..], flate2::Compression::fast())
+                .read_to_end(&mut packed)
+                .unwrap();
+            packed
+        };
+        let unpack = |packed: &[u8]| {
+            let mut plain = vec![0; unpacked_length(packed)?];
+            gunzip(packed, &mut plain).map(|()| plain)
+        };
+        for length in [0, 100, limits::MAX_ETCD_REQUEST] {
+            assert!(unpack(&gzip(length)) == Ok(vec![7; length]), "{length}");
+        }
+        assert_eq!(unpack(&gzip(limits::MAX_ETCD_REQUEST + 1)), Err(status::TOO_LARGE));
+        let whole = gzip(100);
+        let claiming = |length: u32| [&whole[..whole.len() - 4], &length.to_le_bytes()].concat();
+        for wrong in [claiming(0), claiming(99), claiming(101), whole.repeat(2), whole[1..].to_vec(), Vec::new()] {
+            assert_eq!(unpack(&wrong).map_err(|status| status.code), Err(Code::InvalidArgument));
+        }
+    }
+
+    #[test]
+    fn a_timeout_has_a_number_and_a_unit() {
+        let read =
+            |text: &str| timeout(&HeaderMap::from_iter([("grpc-timeout".parse().unwrap(), text.parse().unwrap())]));
+        for text in ["1H", "60M", "3600S", "3600000m"] {
+            assert_eq!(read(text), Ok(Some(Duration::from_secs(3600))), "{text}");
+        }
+        assert_eq!([read("2u"), read("2000n")], [(); 2].map(|()| Ok(Some(Duration::from_micros(2)))));
+        assert_eq!(read("99999999H"), Ok(Some(limits::ETCD_LONGEST_TIMEOUT)));
+        for text in ["", "S", "5", "5s", "-5S", "1.5S", "123456789n"] {
+            assert!(read(text).is_err(), "{text}");
+        }
+    }
 
     #[test]
     fn the_parts_of_a_transaction_are_counted_at_every_depth_and_its_values_are_not() {

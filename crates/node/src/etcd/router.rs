@@ -7,20 +7,23 @@ use futures_util::future::BoxFuture;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use http::request::Parts;
 use http::{Method, Request, Response, StatusCode, Uri};
+use serde_json::json;
 
 use super::requests::{self, DecodedSize, Requests};
 use super::status::{self, Code, Status};
 use super::transport::{Format, GRPC};
-use super::{Call, Service, cluster, kv, lease, watch};
-use crate::acl::Purpose;
+use super::{Call, Service, cluster, election, health, kv, lease, lock, maintenance, metrics, watch};
+use crate::acl::{Access, Purpose, Right};
+use crate::api::metrics::PROMETHEUS;
 use crate::budget::Resource;
 use crate::limits;
 use crate::secret::Secret;
 use crate::serve::body::holding;
 use crate::serve::{Answers, Client, browser};
+use crate::store::Confirm;
 
 pub(super) struct Route {
-    /// The path of gRPC, after `/etcdserverpb.`.
+    /// The path of gRPC, after its [package](Route::package).
     pub name: &'static str,
     /// The paths of the gateway, after `/v3/`.
     gateway: &'static [&'static str],
@@ -28,10 +31,23 @@ pub(super) struct Route {
     handler: Handler,
 }
 
+impl Route {
+    fn package(&self) -> &'static str {
+        match self.name.split_once('/') {
+            Some(("Lock", _)) => "v3lockpb",
+            Some(("Election", _)) => "v3electionpb",
+            Some(("Health", _)) => "grpc.health.v1",
+            _ => "etcdserverpb",
+        }
+    }
+}
+
 type Answering<'a> = BoxFuture<'a, Result<Response<Body>, Status>>;
 
 enum Handler {
+    /// For one request.
     Unary(fn(&Call, Requests) -> Answering<'_>),
+    /// For any number of them.
     Stream(fn(&Call, Requests) -> Response<Body>),
 }
 
@@ -54,7 +70,24 @@ macro_rules! unary {
     };
 }
 
-pub(super) static ROUTES: [Route; 16] = [
+/// A call with one request and many responses.
+macro_rules! streamed {
+    ($name:literal, $gateway:expr, $handler:path) => {
+        Route {
+            name: $name,
+            gateway: &$gateway,
+            decoded_size: requests::FLAT,
+            handler: Handler::Unary(|call, mut requests| {
+                Box::pin(async move {
+                    let messages = $handler(call, requests.one(call).await?).await?;
+                    Ok(requests.format.stream(call, messages))
+                })
+            }),
+        }
+    };
+}
+
+pub(super) static ROUTES: [Route; 30] = [
     unary!("KV/Range", ["kv/range"], kv::range),
     unary!("KV/Put", ["kv/put"], kv::put),
     unary!("KV/Txn", ["kv/txn"], kv::txn, requests::TXN),
@@ -77,27 +110,36 @@ pub(super) static ROUTES: [Route; 16] = [
     unary!("Lease/LeaseTimeToLive", ["lease/timetolive", "kv/lease/timetolive"], lease::time_to_live),
     unary!("Lease/LeaseLeases", ["lease/leases", "kv/lease/leases"], lease::leases),
     unary!("Cluster/MemberList", ["cluster/member/list"], cluster::members),
-    unary!("Maintenance/Status", ["maintenance/status"], cluster::status),
-    unary!("Maintenance/Alarm", ["maintenance/alarm"], cluster::alarms),
-    unary!("Maintenance/Defragment", ["maintenance/defragment"], cluster::defragment),
+    unary!("Maintenance/Status", ["maintenance/status"], maintenance::status),
+    unary!("Maintenance/Alarm", ["maintenance/alarm"], maintenance::alarms),
+    unary!("Maintenance/Defragment", ["maintenance/defragment"], maintenance::defragment),
+    unary!("Maintenance/MoveLeader", ["maintenance/transfer-leadership"], maintenance::move_leader),
+    unary!("Maintenance/Hash", ["maintenance/hash"], maintenance::hash),
+    unary!("Maintenance/HashKV", ["maintenance/hashkv"], maintenance::hash),
+    streamed!("Maintenance/Snapshot", ["maintenance/snapshot"], maintenance::snapshot),
     unary!("Auth/Authenticate", ["auth/authenticate"], cluster::authenticate),
+    unary!("Auth/AuthStatus", ["auth/status"], cluster::auth_status),
+    unary!("Lock/Lock", ["lock/lock"], lock::lock),
+    unary!("Lock/Unlock", ["lock/unlock"], lock::unlock),
+    unary!("Election/Campaign", ["election/campaign"], election::campaign),
+    unary!("Election/Proclaim", ["election/proclaim"], election::proclaim),
+    unary!("Election/Leader", ["election/leader"], election::leader),
+    streamed!("Election/Observe", ["election/observe"], election::observe),
+    unary!("Election/Resign", ["election/resign"], election::resign),
+    unary!("Health/Check", [], health::check),
+    streamed!("Health/Watch", [], health::watch),
 ];
 
 /// What to use in place of the calls that are missing, by a part of their paths in lower case.
-const INSTEAD: [(&[&str], &str); 8] = [
-    (&["snapshot"], "use quorate snapshot save"),
-    (&["moveleader", "transfer-leadership"], "use quorate operator raft transfer-leader"),
-    (&["member"], "use quorate join, and quorate operator raft remove-peer"),
-    (&["auth"], "use quorate acl, with the rules etcd_key and etcd_key_prefix"),
-    (&["hash"], "the servers compare their data every second: see the digest in quorate info"),
-    (&["lock", "election"], "use the recipes of etcd's client, or quorate lock"),
-    (&["/metrics"], "use /v1/agent/metrics of the HTTP port"),
-    (&["/v2/"], "use the v3 API"),
+const INSTEAD: [(&str, &str); 3] = [
+    ("member", "use quorate join, and quorate operator raft remove-peer"),
+    ("auth", "use quorate acl, with the rules etcd_key and etcd_key_prefix"),
+    ("/v2/", "use the v3 API"),
 ];
 
 fn unimplemented(path: &str) -> Status {
     let lower = path.to_ascii_lowercase();
-    let instead = INSTEAD.iter().find(|(parts, _)| parts.iter().any(|part| lower.contains(part)));
+    let instead = INSTEAD.iter().find(|(part, _)| lower.contains(part));
     let instead = instead.map_or("docs/etcd.md lists its calls", |(_, instead)| instead);
     Status::new(Code::Unimplemented, format!("quorate does not have {path:.100}: {instead}"))
 }
@@ -106,7 +148,8 @@ fn unimplemented(path: &str) -> Status {
 fn find(format: Format, path: &str) -> Option<usize> {
     match format {
         Format::Grpc => {
-            path.strip_prefix("/etcdserverpb.").and_then(|name| ROUTES.iter().position(|it| it.name == name))
+            let (package, name) = path.strip_prefix('/')?.rsplit_once('.')?;
+            ROUTES.iter().position(|route| route.name == name && route.package() == package)
         }
         Format::Json => {
             let rest = ["/v3/", "/v3beta/", "/v3alpha/"].iter().find_map(|prefix| path.strip_prefix(prefix))?;
@@ -126,9 +169,15 @@ impl Answers for Router {
     const STREAMS: u32 = limits::ETCD_STREAMS;
     const STREAM_WINDOW: u32 = limits::ETCD_STREAM_WINDOW;
     const PLAIN_HTTP2: bool = true;
+    // Browsers speak HTTP/2 only with TLS, where they check the name of the host themselves.
+    const IGNORES_AUTHORITY: bool = true;
 
     fn is_silent(uri: &Uri) -> bool {
-        uri.path().ends_with("/watch")
+        ["/watch", "/election/observe"].iter().any(|end| uri.path().ends_with(end))
+    }
+
+    fn may_wait(uri: &Uri) -> bool {
+        ["/lock/lock", "/election/campaign"].iter().any(|end| uri.path().ends_with(end))
     }
 
     fn for_certificate(self: Arc<Self>, common_name: String) -> Arc<Self> {
@@ -144,14 +193,25 @@ impl Answers for Router {
         let is_grpc = head.headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(GRPC.as_bytes()));
         let format = if is_grpc { Format::Grpc } else { Format::Json };
         let Some(place) = find(format, head.uri.path()).filter(|_| head.method == Method::POST) else {
-            return Box::pin(other(service, format, &head)).await;
+            return Box::pin(self.other(format, &head, client)).await;
         };
-        let call = self.call(&head, client);
+        let call = match requests::timeout(&head.headers) {
+            Ok(timeout) => Call {
+                deadline: timeout.map(|timeout| service.world.clock.now() + timeout),
+                ..self.call(&head, client)
+            },
+            Err(status) => return format.refuse(&status),
+        };
         // The record of a stream is written when it begins.
         let audited = service.context.audit(&call.caller, head.method.as_str(), || head.uri.path().into());
+        let requests = Requests::new(format, ROUTES[place].decoded_size, &head.headers, body);
         // A watch would keep the buffer that they are in.
         drop(head);
-        let answer = serve(&call, &ROUTES[place], Requests::new(format, ROUTES[place].decoded_size, body)).await;
+        let answer = tokio::select! {
+            biased;
+            answer = serve(&call, &ROUTES[place], requests) => answer,
+            status = call.expired() => Err(status),
+        };
         service.counters.count(place, answer.is_ok());
         if let Some(audited) = audited {
             audited.end(answer.as_ref().map_or_else(Status::http, |_| StatusCode::OK).as_u16());
@@ -177,7 +237,23 @@ impl Router {
         let requires_leader = requires_leader.is_some_and(|value| value == "true");
         let caller = service.context.caller(token, Some(client.address));
         let account = client.connection.account(service.context.client(&caller));
-        Call { caller, account, service, requires_leader }
+        Call { caller, account, service, requires_leader, deadline: None }
+    }
+
+    /// Answers what is no call.
+    async fn other(&self, format: Format, head: &Parts, client: Client) -> Response<Body> {
+        let (status, document) = match (head.uri.path(), health::needs_leader(&head.uri)) {
+            (_, Some(needs_leader)) => health::probe(&self.service, needs_leader).await,
+            ("/version", _) => (
+                StatusCode::OK,
+                json!({"etcdserver": maintenance::VERSION, "etcdcluster": maintenance::CLUSTER_VERSION}),
+            ),
+            ("/metrics", _) => return metrics_page(&self.call(head, client), head).await,
+            (path, _) if find(format, path).is_some() => (StatusCode::METHOD_NOT_ALLOWED, json!({"error": "use POST"})),
+            (path, _) => return format.refuse(&unimplemented(path)),
+        };
+        let response = Response::builder().status(status).header(CONTENT_TYPE, "application/json");
+        response.body(document.to_string().into()).unwrap_or_default()
     }
 }
 
@@ -198,17 +274,21 @@ async fn serve(call: &Call, route: &Route, requests: Requests) -> Result<Respons
     Ok(holding(response, open).map(Body::new))
 }
 
-/// Answers what is no call.
-async fn other(service: &Service, format: Format, head: &Parts) -> Response<Body> {
-    let (status, document) = match head.uri.path() {
-        "/version" => (StatusCode::OK, cluster::version()),
-        "/health" | "/readyz" => cluster::health(service, head.uri.query() == Some("serializable=true")).await,
-        "/livez" => cluster::health(service, true).await,
-        path if find(format, path).is_some() => {
-            (StatusCode::METHOD_NOT_ALLOWED, serde_json::json!({"error": "use POST"}))
+/// It needs the same right as `/v1/agent/metrics`, and no leader.
+async fn metrics_page(call: &Call, head: &Parts) -> Response<Body> {
+    let audited = call.service.context.audit(&call.caller, head.method.as_str(), || head.uri.path().into());
+    let response = match call.authorize(&[Right::Agent(Access::Read)], Confirm::IfPossible).await {
+        Ok(()) => {
+            let page = metrics::page(call.service.clone());
+            Response::builder().header(CONTENT_TYPE, PROMETHEUS).body(page.into()).unwrap_or_default()
         }
-        path => return format.refuse(&unimplemented(path)),
+        Err(Status { message, .. }) => {
+            let why = format!("{message}: the metrics need a token that may read this agent");
+            Format::Json.refuse(&Status::new(Code::PermissionDenied, why))
+        }
     };
-    let response = Response::builder().status(status).header(CONTENT_TYPE, "application/json");
-    response.body(document.to_string().into()).unwrap_or_default()
+    if let Some(audited) = audited {
+        audited.end(response.status().as_u16());
+    }
+    response
 }

@@ -14,6 +14,7 @@ use crate::store::etcd::EtcdError;
 /// The codes of gRPC that are used here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Code {
+    Unknown = 2,
     InvalidArgument = 3,
     DeadlineExceeded = 4,
     NotFound = 5,
@@ -35,7 +36,7 @@ pub(super) struct Status {
 
 macro_rules! known {
     ($($name:ident $code:ident $text:literal,)*) => {
-        $(pub(super) const $name: Status = Status { code: Code::$code, message: Cow::Borrowed(concat!("etcdserver: ", $text)) };)*
+        $(pub(super) const $name: Status = Status::fixed(Code::$code, concat!("etcdserver: ", $text));)*
     };
 }
 
@@ -56,6 +57,7 @@ known! {
     TOO_MANY_REQUESTS ResourceExhausted "too many requests",
     LEASE_EXISTS FailedPrecondition "lease already exists",
     NO_AUTHENTICATION FailedPrecondition "authentication is not enabled",
+    BAD_TRANSFEREE FailedPrecondition "bad leader transferee",
     COMPACTED OutOfRange "mvcc: required revision has been compacted",
     FUTURE_REVISION OutOfRange "mvcc: required revision is a future revision",
     TTL_TOO_LARGE OutOfRange "too large lease TTL",
@@ -65,7 +67,18 @@ known! {
     INVALID_TOKEN Unauthenticated "invalid auth token",
 }
 
+// These have no prefix in etcd.
+pub(super) const DEADLINE_EXCEEDED: Status = Status::fixed(Code::DeadlineExceeded, "context deadline exceeded");
+pub(super) const SESSION_EXPIRED: Status = Status::fixed(Code::Unknown, "mutex: session is expired");
+pub(super) const NOT_ELECTED: Status = Status::fixed(Code::Unknown, "election: not leader");
+pub(super) const NOBODY_ELECTED: Status = Status::fixed(Code::Unknown, "election: no leader");
+pub(super) const NO_LEADER_KEY: Status = Status::fixed(Code::Unknown, "\"leader\" field must be provided");
+
 impl Status {
+    pub const fn fixed(code: Code, message: &'static str) -> Status {
+        Status { code, message: Cow::Borrowed(message) }
+    }
+
     pub fn new(code: Code, message: impl Into<Cow<'static, str>>) -> Status {
         Status { code, message: message.into() }
     }
@@ -79,7 +92,7 @@ impl Status {
             Code::PermissionDenied => StatusCode::FORBIDDEN,
             Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
             Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
-            Code::Internal => StatusCode::INTERNAL_SERVER_ERROR,
+            Code::Unknown | Code::Internal => StatusCode::INTERNAL_SERVER_ERROR,
             Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
             Code::Unauthenticated => StatusCode::UNAUTHORIZED,
         }

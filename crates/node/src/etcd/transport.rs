@@ -17,8 +17,8 @@ use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde_json::json;
 
 use super::json::Json;
-use super::status::{self, Code, Status};
-use super::{Call, Health, Service};
+use super::status::{Code, Status};
+use super::{Call, Service};
 use crate::budget::{Permit, Resource};
 use crate::error::Error;
 use crate::limits;
@@ -80,9 +80,8 @@ impl Format {
         }))
     }
 
-    /// The answer of a call with many messages. It ends with the first error, when the server stops, or without a
-    /// leader if the client requires one. A message is made only when the client has room for it, however long that
-    /// takes.
+    /// The answer of a call with many messages. It ends with the first error, at the deadline, or if it is
+    /// [interrupted](Call::interrupted). A message is made only when the client has room for it, however long that takes.
     pub fn stream<M: Message>(self, call: &Call, messages: BoxStream<'static, Result<M, Status>>) -> Response<Body> {
         let encoded = stream::unfold(
             (call.service.clone(), call.account.clone(), messages),
@@ -97,7 +96,15 @@ impl Format {
                 Some((bytes.await, (service, account, messages)))
             },
         );
-        let open = Some(encoded.boxed().take_until(Box::pin(interrupted(call))));
+        let (interrupted, expired) = (call.interrupted(), call.expired());
+        let end = async move {
+            tokio::select! {
+                biased;
+                status = interrupted => status,
+                status = expired => status,
+            }
+        };
+        let open = Some(encoded.boxed().take_until(Box::pin(end)));
         let frames = stream::unfold(open, move |open| async move {
             let mut encoded = open?;
             let end = match encoded.next().await {
@@ -118,7 +125,10 @@ impl Format {
     pub fn refuse(self, status: &Status) -> Response<Body> {
         let mut response = self.respond(Body::empty());
         match self {
-            Format::Grpc => response.headers_mut().extend(trailers(Some(status))),
+            Format::Grpc => {
+                response.headers_mut().extend(trailers(Some(status)));
+                response.headers_mut().insert("grpc-accept-encoding", HeaderValue::from_static("gzip"));
+            }
             Format::Json => {
                 let document = json!({"error": status.message, "code": status.code as u8, "message": status.message});
                 (*response.status_mut(), *response.body_mut()) = (status.http(), document.to_string().into());
@@ -188,18 +198,6 @@ impl Format {
 
 fn body(frames: impl Stream<Item = Frame<Bytes>> + Send + 'static) -> Body {
     Body::new(StreamBody::new(frames.map(Ok::<_, Infallible>)))
-}
-
-/// Waits until the streams of a call must end.
-fn interrupted(call: &Call) -> impl Future<Output = Status> + use<> {
-    let (mut health, requires_leader) = (call.service.health.subscribe(), call.requires_leader);
-    let ends = move |health: &Health| *health == Health::Stopping || (*health == Health::Leaderless && requires_leader);
-    async move {
-        match health.wait_for(ends).await.as_deref() {
-            Ok(Health::Leaderless) => status::NO_LEADER,
-            _ => status::STOPPED,
-        }
-    }
 }
 
 /// `None` is success.

@@ -34,6 +34,7 @@ async fn monitor(service: &Service) {
         service.keys.evict();
         if service.store().knows_leader() {
             heard = clock.now();
+            service.counters.note_term(service.store().applied().0);
         }
         let now = if clock.now().since(heard) < limits::ETCD_LEADERLESS { Health::Serving } else { Health::Leaderless };
         service.health.send_if_modified(|health| *health != Health::Stopping && std::mem::replace(health, now) != now);

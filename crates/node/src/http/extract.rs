@@ -106,6 +106,19 @@ pub fn request_id(headers: &HeaderMap, newest: u64) -> Result<Option<RequestId>,
     })
 }
 
+/// Why the client writes. Empty if it does not say.
+pub fn message(headers: &HeaderMap) -> Result<String, Failure> {
+    const MESSAGE: HeaderName = HeaderName::from_static(crate::api::folder::MESSAGE_HEADER);
+    let Some(value) = headers.get(MESSAGE) else { return Ok(String::new()) };
+    let text = percent_encoding::percent_decode(value.as_bytes()).decode_utf8().ok();
+    text.filter(|text| text.len() <= limits::MAX_MESSAGE).map(Cow::into_owned).ok_or_else(|| {
+        let most = limits::MAX_MESSAGE;
+        Failure::bad_request(format!(
+            "Invalid X-Quorate-Message: expected percent-encoded UTF-8 of at most {most} bytes"
+        ))
+    })
+}
+
 fn parse_request_id(text: &str, newest: u64) -> Option<RequestId> {
     let mut parts = text.split('/');
     let incarnation = uuid::Uuid::try_parse(parts.next()?).ok()?;
@@ -222,6 +235,14 @@ impl Query {
         let Some(text) = self.filled(name) else { return Ok(None) };
         let wrong = || Failure::bad_request(format!("Invalid {name} {text:?}: expected an index"));
         number(&text).map(Some).ok_or_else(wrong)
+    }
+
+    /// A duration above zero.
+    pub fn life(&self, name: &str) -> Result<Option<Duration>, Failure> {
+        let Some(text) = self.text(name) else { return Ok(None) };
+        let wrong =
+            || Failure::bad_request(format!("Invalid {name} {text:?}: expected a duration above zero, such as 30s"));
+        positive(&text).ok().flatten().map(Some).ok_or_else(wrong)
     }
 
     /// Refuses parameters that cannot be used together.

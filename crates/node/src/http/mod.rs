@@ -102,6 +102,8 @@ pub(crate) struct Edge {
     config: Settings,
     /// See [`Settings::domain`].
     domain: ArcSwap<String>,
+    /// See [`Settings::log_level`].
+    log_level: ArcSwap<&'static str>,
     /// That of the port, whose shutdown so waits for the requests that other agents have sent here.
     stopping: watch::Receiver<bool>,
     /// Only a server has one.
@@ -207,9 +209,8 @@ impl Call {
 
     /// Refuses a request that needs the service mesh, if it is off.
     fn require_mesh(&self) -> Result<(), Failure> {
-        let text =
-            "Connect must be enabled in order to use this endpoint: see connect.enabled, and the agent's warnings";
-        if self.edge.config.mesh.enabled { Ok(()) } else { Err(Failure::internal(text)) }
+        let text = || format!("{}: see connect.enabled, and the agent's warnings", crate::api::phrase::MESH_DISABLED);
+        if self.edge.config.mesh.enabled { Ok(()) } else { Err(Failure::internal(text())) }
     }
 
     /// Whether the client has asked an agent of another datacenter.

@@ -30,6 +30,7 @@ use super::server::reply::{self, Response};
 use super::ui;
 use super::{Call, Edge, Incoming, Source, extract};
 use crate::api::intention;
+use crate::api::phrase::INVALID_PATH;
 use crate::forward::{AGENT, ITSELF, ORIGIN, RELAYED};
 use crate::serve::{Answers, Client, browser};
 
@@ -144,6 +145,9 @@ impl Fallback {
     async fn serve(self, head: Parts) -> Response {
         let page = match &self.edge.config.ui {
             Some(ui) => ui::handler::get(ui, &head).await,
+            None if head.uri.path().split('/').nth(1) == Some("ui") => {
+                Some(reply::text(StatusCode::NOT_FOUND, ui::handler::OFF))
+            }
             None => None,
         };
         match page {
@@ -340,9 +344,9 @@ fn hint(path: &str) -> String {
     let alike = |route: &&Route| route.path.bytes().zip(path.bytes()).take_while(|(a, b)| a == b).count();
     match routes::all().rev().max_by_key(alike).filter(|route| alike(route) > "/v1/".len()) {
         Some(route) => {
-            format!("No endpoint at this path; the closest is {}", route.shown())
+            format!("{INVALID_PATH}: the closest endpoint is {}", route.shown())
         }
-        None => "No endpoint at this path; the HTTP API is under /v1/".into(),
+        None => format!("{INVALID_PATH}: the HTTP API is under /v1/"),
     }
 }
 
@@ -383,10 +387,10 @@ mod tests {
             ("/v1/status/peer", "/v1/status/peers"),
             ("/v1/agent/", "/v1/agent/self"),
         ] {
-            assert_eq!(hint(path), format!("No endpoint at this path; the closest is {closest}"), "{path}");
+            assert_eq!(hint(path), format!("Invalid URL path: the closest endpoint is {closest}"), "{path}");
         }
         for path in ["", "*", "/v1/", "/v1/zzz", "/favicon.ico", "//"] {
-            assert_eq!(hint(path), "No endpoint at this path; the HTTP API is under /v1/", "{path}");
+            assert_eq!(hint(path), "Invalid URL path: the HTTP API is under /v1/", "{path}");
         }
     }
 }

@@ -20,6 +20,7 @@ pub(super) use row::{Answering, Handler, NodeHandler, Owner, ServerHandler};
 /// The rows of each family. If several paths are equally close to an unknown one, the hint names the first.
 static FAMILIES: &[&[Route]] = &[
     v1::kv::ROUTES,
+    v1::folder::ROUTES,
     v1::lock::ROUTES,
     v1::stream::ROUTES,
     v1::session::ROUTES,

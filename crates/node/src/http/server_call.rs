@@ -13,7 +13,7 @@ use crate::acl::Authorizer;
 use crate::api::json;
 use crate::limits;
 use crate::state::{Command, Reply, RequestId, State, Subject};
-use crate::store::{Answer, AuthorizedStore, Consistency, Found, ReadOptions, Scope};
+use crate::store::{Answer, AuthorizedStore, Consistency, Found, ReadOptions, Scope, WriteOptions};
 
 /// A [`Call`] on a server. The methods here call the store as the client of the request.
 pub(crate) struct ServerCall {
@@ -75,13 +75,24 @@ impl ServerCall {
 
     /// See [`AuthorizedStore::write`].
     pub(super) async fn write(&self, command: Command) -> Result<Reply, Failure> {
-        let request = self.request_id()?;
-        Ok(self.store.write(&self.caller, request, command).await?)
+        Ok(self.store.write_with(&self.caller, self.request_id()?, command, &self.write_options()?).await?)
+    }
+
+    /// The message of a write, and the life of its key.
+    pub(super) fn write_options(&self) -> Result<WriteOptions, Failure> {
+        let expire = if self.route.declares("expire") { self.query.life("expire")? } else { None };
+        Ok(WriteOptions { message: extract::message(&self.head.headers)?, expire })
     }
 
     /// The id with which the client can repeat a write (R3).
     pub(super) fn request_id(&self) -> Result<Option<RequestId>, Failure> {
         extract::request_id(&self.head.headers, self.store.unchecked().entries())
+    }
+
+    /// The id for a row that the request creates. A repeated request gets the same one, also at another server (R3).
+    pub(super) fn new_id(&self) -> Result<uuid::Uuid, Failure> {
+        let derived = |id: RequestId| uuid::Uuid::from_u128(id.incarnation.as_u128() ^ u128::from(id.sequence));
+        Ok(self.request_id()?.map_or_else(|| self.edge.world.entropy.uuid(), derived))
     }
 
     /// Answers a read of anything but keys. Its index is that of its whole subject.
@@ -191,11 +202,19 @@ impl ServerCall {
         {
             options.max_stale = self.edge.config.discovery_max_stale;
         }
+        // A change of a node is no change of its checks, but it can add them to a list that selects by nodes.
+        let by_nodes = subject == Subject::Check && self.route.declares("node-meta") && self.query.has("node-meta");
         let found = |state: &State, authorizer: &Authorizer| {
             let seen = Seen { state: state.clone(), authorizer: authorizer.clone() };
-            Ok(Found { value: Some(Arc::new(seen)), index: state.index_of(subject) })
+            let index = state.index_of(subject).max(if by_nodes { state.index_of(Subject::Node) } else { 0 });
+            Ok(Found { value: Some(Arc::new(seen)), index })
         };
-        let answer = self.read(&options, scope, found).await?;
+        let answer = if by_nodes && options.index > 0 {
+            let scopes = [scope, Scope::Prefix(Subject::Node, "".into())];
+            futures_util::future::select_all(scopes.map(|scope| Box::pin(self.read(&options, scope, found)))).await.0?
+        } else {
+            self.read(&options, scope, found).await?
+        };
         let headers = if discovery { reply::discovered(&answer) } else { reply::indexed(&answer) };
         Ok((answer.value.ok_or_else(|| Failure::internal("bug: a state is always there"))?, headers))
     }

@@ -11,6 +11,7 @@ use super::Rates;
 use super::ui::Ui;
 use crate::acl::Access;
 use crate::config::{Config, Mesh, Sockets, Telemetry};
+use crate::telemetry::log;
 use crate::tls;
 
 #[cfg_attr(test, derive(Default))]
@@ -51,6 +52,8 @@ pub(crate) struct Settings {
     pub ui: Option<Ui>,
     /// The DNS domain. A reload changes it.
     pub domain: String,
+    /// `GET /v1/agent/self` shows it, as the logger names it. A reload changes it.
+    pub log_level: &'static str,
     /// The DNS port, if this node answers DNS.
     pub dns_port: Option<u16>,
     /// Whether `/v1/coordinate` is on (`disable_coordinates`).
@@ -62,6 +65,8 @@ pub(crate) struct Settings {
     /// `GET /v1/agent/self` shows this and the next.
     pub dns_addrs: Vec<SocketAddr>,
     pub enable_debug: bool,
+    /// Whether this server founds a cluster alone.
+    pub bootstrap: bool,
     pub mesh: Mesh,
     /// `translate_wan_addrs`
     pub translate: bool,
@@ -108,6 +113,7 @@ impl Settings {
             cached: config.http.cached,
             ui: None,
             domain: config.dns.domain.clone(),
+            log_level: log::level(config.log_level).as_str(),
             dns_port: config.ports.dns,
             coordinates: config.coordinates,
             sockets: config.sockets.clone(),
@@ -115,6 +121,7 @@ impl Settings {
             telemetry: config.telemetry.clone(),
             dns_addrs: Vec::new(),
             enable_debug: config.enable_debug,
+            bootstrap: config.bootstrap,
             mesh: config.mesh.clone(),
             translate: config.wan.translate,
             primary: config.other_primary.clone(),

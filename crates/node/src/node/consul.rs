@@ -7,8 +7,6 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
@@ -170,8 +168,8 @@ impl Source<'_> {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         for (path, mut file) in self.folder("services").await? {
             let (name, service) = (text(&file["Service"]["Service"]), file["Service"].take());
-            let service: ServiceDefinition =
-                decode::from_value(service, Unknown::Ignored).map_err(|why| damaged(&path, why))?;
+            let service: ServiceDefinition = decode::from_value(with_one_port(service, &name), Unknown::Ignored)
+                .map_err(|why| damaged(&path, why))?;
             kept.push(Kept::Service(ServiceDefinition { name, token: text(&file["Token"]), ..service }.into()));
         }
         let mut reports = BTreeMap::new();
@@ -225,7 +223,7 @@ impl Source<'_> {
     /// The key in use comes first.
     async fn keys(&self) -> Result<Vec<Vec<u8>>> {
         let path = self.dir.join("serf/local.keyring");
-        let key = |key: &Value| STANDARD.decode(key.as_str()?).ok();
+        let key = |key: &Value| quorate_api::text::decode_base64(key.as_str()?).ok();
         let keys: Option<Vec<_>> = self.json(&path).await?.as_array().into_iter().flatten().map(key).collect();
         keys.ok_or_else(|| damaged(&path, "a key is not base64"))
     }
@@ -245,6 +243,14 @@ impl Source<'_> {
         alive.retain(|name: &&str, _| is_wanted(name));
         Ok(alive.values().take(limits::CONSUL_MEMBERS).map(|address| format!("{address}\n")).collect())
     }
+}
+
+fn with_one_port(mut service: Value, name: &str) -> Value {
+    if let Some(port) = crate::import::default_port(&service).filter(|_| decode::says_nothing(&service["Port"])) {
+        tracing::warn!(service = name, port, "a service keeps only the default one of its named ports");
+        service["Port"] = port.into();
+    }
+    service
 }
 
 fn damaged(path: &Path, why: impl std::fmt::Display) -> Error {

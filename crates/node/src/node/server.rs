@@ -15,7 +15,7 @@ use crate::gossip::Members;
 use crate::identity::Identity;
 use crate::leader::{self, Leader, News, Nodes};
 use crate::limits;
-use crate::raft::{Checkpoints, Cluster, Discovery, Member, Options, Raft};
+use crate::raft::{Checkpoints, Cluster, Discovery, Member, Observer, Options, Raft};
 use crate::rpc;
 use crate::state::AutopilotConfig;
 use crate::state::acl::Change;
@@ -95,7 +95,7 @@ impl Bound {
         identity: &Identity,
         nodes: Option<Nodes>,
         (dir, wal, copied): (&Path, Wal, Option<PathBuf>),
-        open_checkpoint: OpenCheckpoint,
+        (open_checkpoint, mut observers): (OpenCheckpoint, Vec<Arc<dyn Observer>>),
     ) -> Result<Server> {
         let checkpoint: Arc<dyn CheckpointStore> = open_checkpoint(world.clone(), data::checkpoint(dir)).await?;
         let watch = Arc::new(WatchIndex::remembering(world.entropy.portion(limits::WATCH_RECENT)));
@@ -111,7 +111,8 @@ impl Bound {
             discovery: discovery(config, nodes.as_ref().map(|nodes| nodes.members.clone())),
             copied: copied.clone(),
         };
-        let raft = Raft::start(world, options, wal, checkpoint.clone(), vec![watch.clone(), news.clone()]).await?;
+        observers.extend([watch.clone() as Arc<dyn Observer>, news.clone()]);
+        let raft = Raft::start(world, options, wal, checkpoint.clone(), observers).await?;
         raft.share_settings(super::settings::shared(config));
         self.service.raft.open(raft.clone());
         if copied.is_some() {
@@ -123,7 +124,16 @@ impl Bound {
             max_query_time: config.max_query_time,
             session_ttl_min: config.session_ttl_min,
         };
-        let leader = Leader::start(world, identity.clone(), leading(config, world), nodes, raft.clone(), &news);
+        let domain = config.mesh.authority.as_ref().and_then(|authority| authority.settings().ok()?.cluster_id);
+        let leader = Leader::start_in_trust_domain(
+            world,
+            identity.clone(),
+            leading(config, world),
+            nodes,
+            raft.clone(),
+            &news,
+            domain,
+        );
         let store = Store::new(world, identity.clone(), settings, (raft.clone(), leader.clone()), watch);
         let _quota = Stopping(world.spawn(warn_about_quota(store.clone())));
         Ok(Server { raft, leader, store, _quota, checkpoint, service: self.service, rpc: self.rpc })

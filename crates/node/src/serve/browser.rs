@@ -21,7 +21,7 @@ pub fn refused(method: &Method, headers: &HeaderMap, loopback: bool, allowed: &[
     let origin = text(ORIGIN)?;
     let foreign =
         origin.split_once("://").is_none_or(|(_, from)| !from.eq_ignore_ascii_case(host) && !is_listed(from, allowed));
-    (foreign && !method.is_safe()).then(|| format!("A web page of {origin} must not change anything here"))
+    (foreign && !method.is_safe()).then(|| format!("A web page of {origin} must not change anything here: if it is yours, add its name to http_config.allowed_hosts"))
 }
 
 /// A host without its port.

@@ -35,6 +35,8 @@ pub(crate) trait Answers: Send + Sync + 'static {
     const STREAM_WINDOW: u32 = limits::HTTP2_STREAM_WINDOW;
     /// Whether clients may speak HTTP/2 without TLS.
     const PLAIN_HTTP2: bool = false;
+    /// Whether the `:authority` of HTTP/2 may be anything. Such a request has no host.
+    const IGNORES_AUTHORITY: bool = false;
 
     /// Whether the answer to a request is a stream that can be silent for any time. It must close its connection.
     fn is_silent(_uri: &http::Uri) -> bool {

@@ -26,6 +26,7 @@ use hyper_util::rt::TokioIo;
 use tokio::sync::watch;
 use tokio::task::coop::{has_budget_remaining, unconstrained};
 
+use super::authority::AnyAuthority;
 use super::body::holding;
 use super::cork::Cork;
 use super::{Answers, Client};
@@ -146,7 +147,7 @@ async fn run_connection<R: Answers>(
         open.store(true, Relaxed);
         async move {
             let is_head = request.method() == http::Method::HEAD;
-            let answer = router.answer(as_http1(request), client).await;
+            let answer = router.answer(as_http1(request, R::IGNORES_AUTHORITY), client).await;
             // hyper leaves it out only in HTTP/1.
             let answer = holding(if is_head { answer.map(|_| Body::empty()) } else { answer }, open);
             let unsent =
@@ -162,7 +163,9 @@ async fn run_connection<R: Answers>(
         .initial_connection_window_size(limits::HTTP2_CONNECTION_WINDOW)
         // A client that gives up its calls while the server stalls must keep its connection.
         .max_pending_accept_reset_streams(R::STREAMS as usize)
+        .max_frame_size(limits::HTTP2_FRAME as u32)
         .max_header_list_size(limits::MAX_HEAD as u32);
+    let stream = tokio::io::join(AnyAuthority::new(stream.clone(), R::IGNORES_AUTHORITY), stream);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
     let idle = async {
         // The checks in a row that have found no request, and those that have found an answer standing still.
@@ -187,10 +190,15 @@ async fn run_connection<R: Answers>(
 }
 
 /// Moves the host from the target into its header, where all other code looks for it.
-fn as_http1(request: Request<Incoming>) -> Request<Body> {
+fn as_http1(request: Request<Incoming>, ignores_authority: bool) -> Request<Body> {
     let (mut head, body) = request.into_parts();
-    let host = head.uri.authority().and_then(|host| HeaderValue::from_str(host.as_str()).ok());
-    head.headers.extend(host.map(|host| (HOST, host)));
+    if ignores_authority {
+        // A proxy can repeat the authority in it.
+        head.headers.remove(HOST);
+    } else {
+        let host = head.uri.authority().and_then(|host| HeaderValue::from_str(host.as_str()).ok());
+        head.headers.extend(host.map(|host| (HOST, host)));
+    }
     head.uri = head.uri.path_and_query().cloned().map(Uri::from).unwrap_or_default();
     head.version = http::Version::HTTP_11;
     Request::from_parts(head, Body::new(body))
@@ -221,6 +229,39 @@ mod tests {
             assert!(request.uri() != "/panic", "in a handler");
             Response::new(Bytes::from(vec![7; LARGE]).into())
         }
+    }
+
+    /// Returns the headers of the request.
+    struct Echo;
+
+    impl Answers for Echo {
+        const IGNORES_AUTHORITY: bool = true;
+
+        async fn answer(&self, request: Request<Body>, _: Client) -> Response {
+            let mut response = Response::default();
+            *response.headers_mut() = request.into_parts().0.headers;
+            response
+        }
+    }
+
+    /// The client's table of headers overflows many times, and earlier than the server's.
+    #[test]
+    fn other_headers_stay_the_same_beside_a_replaced_authority() {
+        let run = block_on(async |world| {
+            let ((near, far), (_stop, stopping)) = (tokio::io::duplex(100), watch::channel(false));
+            world.spawn(serve(world.clone(), Arc::new(Echo), stopping, client(&world), Box::new(far)));
+            let (mut sender, connection) = h2::client::handshake(near).await.unwrap();
+            world.spawn(connection);
+            for number in 0..300 {
+                let (often, once) = (format!("{:050}", number % 7), format!("{number:0200}"));
+                let request = Request::get(format!("http://{}/", "a".repeat(200))).header("often", &often);
+                let request = request.header(HOST, "etcd.example").header("once", &once);
+                let (answer, _) = sender.send_request(request.body(()).unwrap(), true).unwrap();
+                let headers = answer.await.unwrap().into_parts().0.headers;
+                assert!(headers["often"] == often && headers["once"] == once && !headers.contains_key(HOST));
+            }
+        });
+        run.unwrap();
     }
 
     #[test]

@@ -3,6 +3,8 @@
 //! It knows no protocol. Start with [`Protocol`], and then `port.rs`, which accepts connections. `connection.rs` speaks
 //! HTTP on them.
 
+mod authority;
+pub(crate) mod backups;
 pub(crate) mod body;
 pub(crate) mod browser;
 mod connection;

@@ -11,9 +11,10 @@ use crate::api::catalog::Mesh;
 use crate::api::config_entry;
 pub use crate::api::sidecar::PROXY;
 use crate::state::catalog::{Catalog, Check, Node, Service};
+use crate::state::folder::{Commit, Edit, FolderChange};
 use crate::state::session::SERF_HEALTH;
 use crate::state::txn::{CatalogVerb, Failure, KvVerb, Operation};
-use crate::state::{Command, Registration, State};
+use crate::state::{Command, Key, Registration, State};
 
 /// The resource whose rules apply to config entries of a kind. Everybody may read those of the whole mesh.
 pub fn guarding(kind: &str) -> Resource {
@@ -74,8 +75,10 @@ pub fn permit(state: &State, rights: &Rights, command: &Command) -> Result<(), D
         }
         Command::Config(change) => rights.demand(guarding(change.target().0), change.target().1, Write),
         Command::Etcd(change) => super::etcd::permit(state.etcd(), rights, change),
-        // A backup contains tokens. Only the leader proposes the others.
+        Command::Folder(change) => on_folder(state, rights, change),
+        // A backup contains tokens. Only servers propose the others.
         Command::Acl(_)
+        | Command::Annotated(_)
         | Command::Places(_)
         | Command::Replica { .. }
         | Command::Restore { .. }
@@ -141,6 +144,47 @@ fn on_key(rights: &Rights, key: &[u8], verb: &KvVerb) -> Result<(), Denied> {
         | KvVerb::DeleteCas(_)
         // As in Consul.
         | KvVerb::CheckNotExists => rights.demand(Resource::Key, key, Write),
+    }
+}
+
+fn on_folder(state: &State, rights: &Rights, change: &FolderChange) -> Result<(), Denied> {
+    let on_edit = |edit: &Edit| rights.demand(Resource::Key, edit.key.as_bytes(), Write);
+    // A draft belongs to those who may write all its keys.
+    let on_draft = |prefix: &Key, name: &str| {
+        let mut edits = state.draft(prefix, name).into_iter().flat_map(|draft| state.edits_of(draft)).peekable();
+        match edits.peek() {
+            Some(_) => edits.try_for_each(on_edit),
+            None => rights.demand(Resource::Key, prefix.as_bytes(), Write),
+        }
+    };
+    match change {
+        FolderChange::SetRule { prefix, .. } | FolderChange::Erase { prefix, recurse: true, .. } => {
+            rights.demand(Resource::Operator, "", Write)?;
+            rights.demand_all(Resource::Key, prefix.as_bytes(), Write)
+        }
+        FolderChange::Erase { prefix, .. } => {
+            rights.demand(Resource::Operator, "", Write)?;
+            rights.demand(Resource::Key, prefix.as_bytes(), Write)
+        }
+        FolderChange::Stage { edits, .. } => edits.iter().try_for_each(on_edit),
+        FolderChange::Commit(Commit { prefix, edits, draft, .. }) => {
+            if edits.is_empty() {
+                rights.demand(Resource::Key, prefix.as_bytes(), Write)?;
+            }
+            edits.iter().try_for_each(on_edit)?;
+            // A filter can select every host, and so would replace the review.
+            let (rules, folder) = (state.rules(), prefix.as_bytes());
+            let mut rules = rules.of(folder).into_iter().chain(rules.under(folder));
+            if draft.as_ref().is_some_and(|new| !new.canary.is_empty()) && rules.any(|(_, rule)| rule.review) {
+                rights.demand(Resource::Operator, "", Write)?;
+            }
+            let replaced = draft.as_ref().filter(|new| state.draft(prefix, &new.name).is_some());
+            replaced.map_or(Ok(()), |new| on_draft(prefix, &new.name))
+        }
+        FolderChange::Publish { prefix, name, .. } | FolderChange::Discard { prefix, name } => on_draft(prefix, name),
+        FolderChange::Report { prefix, .. } => rights.demand(Resource::Key, prefix.as_bytes(), Read),
+        // Only the server that has staged the parts proposes this.
+        FolderChange::Abandon { .. } => rights.demand(Resource::Acl, "", Write),
     }
 }
 

@@ -70,7 +70,7 @@ pub struct UnknownToken;
 
 impl fmt::Display for UnknownToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("ACL not found")
+        f.write_str(crate::api::phrase::ACL_NOT_FOUND)
     }
 }
 

@@ -187,6 +187,11 @@ impl Rights {
         self.0.rules.least_below(resource, beginning.as_ref(), self.otherwise(resource)) >= wanted
     }
 
+    /// Whether this access is allowed for at least one possible name with a prefix.
+    pub fn allows_some(&self, resource: Resource, beginning: impl AsRef<[u8]>, wanted: Access) -> bool {
+        self.0.rules.below(resource, beginning.as_ref(), self.otherwise(resource)).any(|access| access >= wanted)
+    }
+
     /// Checks the right to read all config entries.
     ///
     /// # Errors
@@ -270,7 +275,7 @@ impl Denied {
 
 impl fmt::Display for Denied {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Permission denied: ")?;
+        write!(f, "{}: ", crate::api::phrase::PERMISSION_DENIED)?;
         match &self.bearer {
             down if *down == Bearer::PRIMARY_DOWN => write!(
                 f,

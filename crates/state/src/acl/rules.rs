@@ -113,13 +113,24 @@ impl Rules {
 
     /// The lowest access to any possible name with a prefix. `otherwise` counts where no rule matches.
     pub fn least_below(&self, resource: Resource, beginning: &[u8], otherwise: Access) -> Access {
-        let Some(section) = self.0.get(&resource) else { return otherwise };
-        let below = |rules: &BTreeMap<Vec<u8>, Access>| {
+        self.below(resource, beginning, otherwise).min().unwrap_or(otherwise)
+    }
+
+    /// The access of each rule that applies to a possible name with a prefix.
+    pub(super) fn below(
+        &self,
+        resource: Resource,
+        beginning: &[u8],
+        otherwise: Access,
+    ) -> impl Iterator<Item = Access> {
+        let section = self.0.get(&resource);
+        let own = section.and_then(|section| section.longest(beginning)).map_or(otherwise, |(_, access)| access);
+        let tables = section.into_iter().flat_map(|section| [&section.names, &section.beginnings]);
+        let inner = tables.flat_map(move |rules| {
             let from = rules.range::<[u8], _>((Included(beginning), Unbounded));
-            from.take_while(|(name, _)| name.starts_with(beginning)).map(|(_, access)| *access).min()
-        };
-        let own = section.longest(beginning).map_or(otherwise, |(_, access)| access);
-        [below(&section.names), below(&section.beginnings)].into_iter().flatten().fold(own, Access::min)
+            from.take_while(move |(name, _)| name.starts_with(beginning)).map(|(_, access)| *access)
+        });
+        [own].into_iter().chain(inner)
     }
 
     /// The names at which the access can change: where a rule begins to apply, and where it no longer does.

@@ -10,6 +10,7 @@
 //!
 //! Start with [`Rules::of_stored`].
 
+use quorate_api::text::portable;
 use serde_json::{Map, Value};
 
 use super::policy::{Policy, level};
@@ -22,7 +23,11 @@ const CURE: &str = "write keywords and levels in lower case, each key once in a 
 impl Rules {
     /// The rules that a stored policy has.
     pub fn of_stored(text: &str) -> Rules {
-        let Ok((document, swallowed)) = hcl::lenient(text) else { return Rules::default() };
+        let Ok((document, swallowed)) = hcl::lenient(text) else {
+            // Only an import can have stored it.
+            let rewritten = hcl::lenient(&portable(text));
+            return rewritten.map(|(document, _)| Policy::read(&document).rules.denials()).unwrap_or_default();
+        };
         // Earlier releases had nothing to apply the rules about the mesh and etcd to.
         let with_mesh = |mut rules: Rules| {
             rules.join(&Policy::read(&document).rules.split_mesh().1);
@@ -33,6 +38,12 @@ impl Rules {
             rules.join(&Policy::read(&part).rules.denials());
         }
         rules
+    }
+
+    /// The text to store for a new policy. It differs only if the policy has trailing commas in JSON or rare escapes,
+    /// which Consul reads and earlier releases do not.
+    pub fn storable(text: String) -> String {
+        if hcl::lenient(&text).is_ok() { text } else { portable(&text) }
     }
 
     /// Checks that a policy will have all its rules, and no others, when it is stored.

@@ -112,6 +112,20 @@ fn a_stored_policy_gains_its_skipped_denials_and_no_grant() {
 }
 
 #[test]
+fn trailing_commas_and_escapes_are_rewritten_and_cost_a_stored_policy_no_denial() {
+    for text in [
+        r#"{"key": {"web": {"policy": "deny",}, "db": {"policy": "read"},},}"#,
+        r#"key "\x77eb" { policy = "deny" } key "d\142" { policy = "read" }"#,
+    ] {
+        let levels = |text: &str| ["web", "db"].map(|key| Rules::of_stored(text).about(Resource::Key, key.as_bytes()));
+        assert_eq!(levels(text), [Some(Access::Deny), None], "{text}");
+        let rewritten = Rules::storable(text.into());
+        assert_eq!(Rules::check_storable(&rewritten), Ok(()));
+        assert_eq!(levels(&rewritten), [Some(Access::Deny), Some(Access::Read)], "{rewritten}");
+    }
+}
+
+#[test]
 fn open_by_default_is_not_open_for_those_who_make_tokens() {
     let open = Rights::new(Bearer::Anonymous, Rules::default(), Access::Write);
     assert!(open.allows(Resource::Key, "a", Access::Write) && open.allows(Resource::Operator, "", Access::Write));

@@ -139,6 +139,21 @@ fn an_archive_that_is_cut_anywhere_is_refused() {
 }
 
 #[test]
+fn only_the_whole_trailer_of_etcdctl_may_follow_an_archive() {
+    let mut whole = packed(&state(5, 10));
+    let end = whole.len();
+    whole.extend_from_slice(padding(end as u64));
+    whole.extend(Sha256::digest(&whole));
+    for split in [0, end - 1, end, end + 1, whole.len() - 1] {
+        assert_eq!(read(&mut whole[..split].chain(&whole[split..])).unwrap().meta.index, 42);
+    }
+    let unpadded = [&whole[..end], &vec![1; whole.len() - end]].concat();
+    for wrong in [&whole[..whole.len() - 1], &[&whole[..], &[0]].concat(), &unpadded] {
+        assert!(refusal(wrong).contains("something follows its end"));
+    }
+}
+
+#[test]
 fn a_flipped_bit_is_refused_or_means_nothing() {
     let state = state(5, 10);
     let whole = packed(&state);

@@ -20,6 +20,9 @@ use crate::limits;
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// Stands for the entry before a file of 8 GiB or more, in which Go writes its size.
 const PAX: &str = "a PAX header";
+/// The size of the checksum in a trailer.
+const TRAILER_SUM: u64 = 32;
+const TRAILING: &str = "something follows its end";
 
 /// Reads a backup, and loads its state to check it.
 ///
@@ -59,8 +62,10 @@ pub(crate) enum Unpacked {
 
 pub(crate) struct Unpacker {
     gzip: GzDecoder<Vec<u8>>,
-    /// The bytes of the file so far.
+    /// The bytes that gzip has taken.
     taken: u64,
+    /// The bytes after its end. See [`Unpacker::skip_trailer`].
+    trailer: u64,
     tar: Tar,
 }
 
@@ -75,7 +80,7 @@ impl Unpacker {
             content: Content::new(purpose),
             sums: BTreeMap::new(),
         };
-        Unpacker { gzip: GzDecoder::new(Vec::new()), taken: 0, tar }
+        Unpacker { gzip: GzDecoder::new(Vec::new()), taken: 0, trailer: 0, tar }
     }
 
     /// Takes bytes until they have unpacked to about [`limits::ARCHIVE_STEP`]. Returns how many.
@@ -86,9 +91,10 @@ impl Unpacker {
         let (mut rest, mut unpacked) = (input, 0);
         while !rest.is_empty() && unpacked < limits::ARCHIVE_STEP {
             // One write unpacks at most the 32 KiB of the decoder's buffer.
-            let taken = self.gzip.write(rest).map_err(broken)?;
+            let taken = if self.trailer == 0 { self.gzip.write(rest).map_err(broken)? } else { 0 };
             if taken == 0 {
-                return Err(refused("something follows its end"));
+                self.skip_trailer(mem::take(&mut rest))?;
+                break;
             }
             (rest, self.taken) = (&rest[taken..], self.taken + taken as u64);
             unpacked += self.pass_on(foreign)?;
@@ -102,6 +108,9 @@ impl Unpacker {
         if self.taken == 0 {
             return Err(refused("it is empty"));
         }
+        if self.trailer != 0 && self.trailer != padding(self.taken).len() as u64 + TRAILER_SUM {
+            return Err(refused(TRAILING));
+        }
         let ended = self.gzip.try_finish();
         self.pass_on(foreign)?;
         match (&self.tar.position, ended) {
@@ -109,6 +118,15 @@ impl Unpacker {
             (Position::End(_) | Position::Header, Ok(())) if self.tar.pending.is_empty() => self.tar.finish(),
             _ => Err(broken("it ends early")),
         }
+    }
+
+    /// A backup from etcd's API ends as etcdctl demands: zeros up to a whole block, and a SHA-256. That sum covers
+    /// nothing that the others do not.
+    fn skip_trailer(&mut self, bytes: &[u8]) -> Result<()> {
+        let zeros = padding(self.taken).len() as u64;
+        let is_padded = bytes.iter().take(zeros.saturating_sub(self.trailer) as usize).all(|byte| *byte == 0);
+        self.trailer += bytes.len() as u64;
+        if is_padded && self.trailer <= zeros + TRAILER_SUM { Ok(()) } else { Err(refused(TRAILING)) }
     }
 
     /// Gives the tar what gzip has unpacked, and returns its size.

@@ -56,7 +56,7 @@ fn check_node(name: &str, address: &str, skip_node: bool) -> Result<(), String> 
 }
 
 fn check_datacenter(named: &str, own: &str) -> Result<(), String> {
-    if named.is_empty() || named == own { Ok(()) } else { Err("No path to datacenter".into()) }
+    if named.is_empty() || named == own { Ok(()) } else { Err(crate::api::phrase::NO_PATH.into()) }
 }
 
 fn check_address(address: &str) -> Result<(), String> {
@@ -95,7 +95,7 @@ pub fn service(mut new: NewService) -> Result<Service, String> {
         tagged_addresses: new.tagged_addresses.into_iter().map(|(tag, at)| (tag, address(at))).collect(),
         meta: new.meta,
         port: new.port,
-        weights: Weights { passing: weights.passing, warning: weights.warning },
+        weights: Weights { passing: weights.passing.max(1), warning: weights.warning },
         enable_tag_override: new.enable_tag_override,
         kind: new.kind,
         mesh: if mesh == api::Mesh::default() { String::new() } else { written(&mesh) },

@@ -9,12 +9,14 @@ use std::time::Duration;
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
+use super::fields::{self, Fields};
 use super::record::{Deferred, Record};
 use super::report::Report;
 use crate::acl::{self, Rules};
 use crate::api::acl as api;
 use crate::api::decode::Unknown;
 use crate::api::login::{self, Extended};
+use crate::limits::{MAX_DESCRIPTION, MAX_NAME};
 use crate::secret::Secret;
 use crate::state::acl::{
     AuthMethod, Change, Extension, Grants, MANAGEMENT, NodeIdentity, Policy, READ_ONLY, Role, ServiceIdentity, Token,
@@ -44,26 +46,37 @@ type Step<'a> = fn(&mut Import<'a>, &Record) -> Result<(), String>;
 
 impl Records {
     pub fn import<'a>(self, builder: &'a mut Builder, report: &'a mut Report, now: u64) -> Result<(), String> {
-        if self.tokens.is_empty() && self.policies.is_empty() {
+        if [&self.policies, &self.roles, &self.auth_methods, &self.binding_rules, &self.tokens]
+            .iter()
+            .all(|own| own.is_empty())
+        {
             return Ok(());
         }
         let mut import = Import { builder, report, refused: BTreeSet::new(), now };
         if let Change::Found { policies, .. } = acl::founded(None, now) {
             import.change(Change::Found { policies, tokens: Vec::new() })?;
         }
-        let steps: [(&'static str, &Deferred, Step<'a>); 5] = [
-            ("policies", &self.policies, Import::policy),
-            ("roles", &self.roles, Import::role),
-            ("auth methods", &self.auth_methods, Import::auth_method),
-            ("binding rules", &self.binding_rules, Import::binding_rule),
-            ("tokens", &self.tokens, Import::token),
+        let steps: [(&'static str, &Deferred, Fields, Step<'a>); 5] = [
+            ("policies", &self.policies, fields::POLICY, Import::policy),
+            ("roles", &self.roles, fields::ROLE, Import::role),
+            ("auth methods", &self.auth_methods, fields::AUTH_METHOD, Import::auth_method),
+            ("binding rules", &self.binding_rules, fields::BINDING_RULE, Import::binding_rule),
+            ("tokens", &self.tokens, fields::TOKEN, Import::token),
         ];
-        for (what, records, step) in steps {
+        for (what, records, fields, step) in steps {
             for record in records.iter() {
-                let record = record?;
+                let mut record = record?;
+                let is_cut = record.cut("Description", MAX_DESCRIPTION);
+                if record.text("Description").len() > MAX_NAME {
+                    import.builder.allow_long_descriptions();
+                }
                 let outcome = step(&mut import, &record);
                 import.refused.extend(outcome.is_err().then(|| record.text("ID")));
-                import.report.count(what, &|| record.label(), outcome);
+                if is_cut && outcome.is_ok() {
+                    let sentence = format!("{what} have their description cut to {MAX_DESCRIPTION} bytes");
+                    import.report.note(&sentence, Some(&|| record.label()));
+                }
+                import.report.record(what, (&record, &fields), &|| record.label(), outcome);
             }
         }
         if self.bootstrapped || import.builder.state().acl().all_tokens().nth(1).is_some() {
@@ -82,7 +95,7 @@ impl Import<'_> {
         let api::Policy { id, name, description, rules, datacenters, .. } = record.decode()?;
         let id = parse_id(&id)?;
         let built_in = self.builder.state().acl().policy(id).filter(|_| [MANAGEMENT, READ_ONLY].contains(&id));
-        let (new, rules) = built_in.map_or((true, rules), |row| (false, row.policy.rules.clone()));
+        let (new, rules) = built_in.map_or((true, Rules::storable(rules)), |row| (false, row.policy.rules.clone()));
         let warning = Rules::check_storable(&rules).err();
         let policy = Policy { name, description, rules, datacenters: datacenters.unwrap_or_default() };
         self.change(Change::SetPolicy { id, new, policy })?;
@@ -144,7 +157,7 @@ impl Import<'_> {
 
     /// Makes a policy of the rules that a token has itself.
     fn legacy_policy(&mut self, accessor: Uuid, rules: &str) -> Result<Uuid, String> {
-        let rules = acl::with_prefixes(rules).ok_or("their own rules cannot be read")?;
+        let rules = acl::with_prefixes(&Rules::storable(rules.into())).ok_or("their own rules cannot be read")?;
         Rules::check_storable(&rules)?;
         let (id, name) = (derived_id("policy", &accessor.to_string()), format!("legacy-{accessor}"));
         let policy = Policy { name: name.clone(), rules, ..Policy::default() };

@@ -1,18 +1,25 @@
 //! Config entries and intentions.
 //!
-//! An intention that cannot be taken over becomes a denial. Leaving it out could allow what it has denied.
+//! An intention that cannot be taken over becomes a denial. Leaving it out could allow what it has denied. Other
+//! entries lose the settings that quorate lacks, and are left out if others do not meet their requirements.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
+use super::fields::{INTENTION, INTENTIONS};
 use super::record::Record;
 use super::report::Report;
-use crate::api::config_entry::{ConfigEntry, SERVICE_INTENTIONS};
+use crate::api::config_entry::{
+    ConfigEntry, Invalid, Requirement, SERVICE_INTENTIONS, SERVICE_RESOLVER, SERVICE_ROUTER, SERVICE_SPLITTER,
+    check_kind,
+};
 use crate::api::decode::says_nothing;
 use crate::api::intention::{ANY, DENY, Source};
 use crate::api::time::date;
 use crate::state::Builder;
+
+const DENIED: &str = "intentions deny, because quorate cannot enforce their rules";
 
 #[derive(Default)]
 pub struct Entries {
@@ -41,6 +48,7 @@ impl Entries {
         if kind == SERVICE_INTENTIONS {
             let names = ["Name", "LegacyID", "LegacyMeta", "LegacyCreateTime", "LegacyUpdateTime"];
             let needs_jwt = fields.contains_key("JWT");
+            INTENTIONS.report(&entry, "config entries", &|| format!("{kind}/{name}"), report);
             entry.list("Sources").for_each(|source| self.add_source(&name, &source, names, needs_jwt, report));
             let fields = Map::from_iter(fields.shift_remove_entry("Meta"));
             self.values += values_of(&fields);
@@ -48,9 +56,14 @@ impl Entries {
             return Ok(());
         }
         self.values += values_of(&fields);
-        let read = ConfigEntry::read(fields.into()).map_err(|invalid| invalid.to_string());
-        let added = read.map(|entry| drop(self.entries.insert((entry.kind.clone(), entry.name.clone()), entry)));
-        report.count("config entries", &|| format!("{kind}/{name}"), added);
+        let label = || format!("{kind}/{name}");
+        match read_supported(&kind, fields) {
+            Ok((entry, lost)) => {
+                lost.iter().for_each(|why| report.note(&format!("config entries lose a setting: {why}"), Some(&label)));
+                self.entries.insert((entry.kind.clone(), entry.name.clone()), entry);
+            }
+            Err(invalid) => report.count("config entries", &label, Err(invalid.to_string())),
+        }
         Ok(())
     }
 
@@ -90,32 +103,121 @@ impl Entries {
             ConfigEntry::read(entry).map(|entry| entry.sources()).map_err(|invalid| invalid.to_string())
         };
         let sources = read(fields.into()).ok().filter(|_| !needs_jwt).map(Ok).unwrap_or_else(|| {
-            report.note("intentions deny, because quorate cannot enforce their rules", Some(&label));
+            report.note(DENIED, Some(&label));
             read(serde_json::json!({"Name": record.text(name), "Action": DENY}))
         });
         let own = self.sources.entry(destination.into()).or_default();
         let added = sources.and_then(|new| match new.iter().any(|new| own.iter().any(|old| old.name == new.name)) {
             true => Err("they are there twice".into()),
             false => {
+                if new.iter().any(|source| !source.permissions.is_empty()) {
+                    report.note(DENIED, Some(&label));
+                }
                 own.extend(new);
                 Ok(())
             }
         });
-        report.count("intentions", &label, added);
+        report.record("intentions", (record, &INTENTION), &label, added);
     }
 
-    pub fn import(mut self, builder: &mut Builder) -> Result<(), String> {
+    pub fn import(self, builder: &mut Builder, report: &mut Report) -> Result<(), String> {
+        let (mut intentions, others): (BTreeMap<_, _>, BTreeMap<_, _>) =
+            self.entries.into_iter().partition(|((kind, _), _)| kind == SERVICE_INTENTIONS);
+        import_entries(&Vec::from_iter(others.into_values()), builder, report);
         for (name, sources) in self.sources.into_iter().filter(|(_, sources)| !sources.is_empty()) {
-            let known = self.entries.remove(&(SERVICE_INTENTIONS.into(), name.clone()));
+            let known = intentions.remove(&(SERVICE_INTENTIONS.into(), name.clone()));
             let fields = known.map(|entry| entry.fields).unwrap_or_default();
-            let mut entry = ConfigEntry { kind: SERVICE_INTENTIONS.into(), name, fields };
-            let stored = entry.set_sources(sources).and_then(|()| builder.config_entry(&entry));
-            let all = || if entry.name == ANY { "all services" } else { &entry.name };
-            stored.map_err(|why| format!("the intentions of {} cannot be stored: {why}", all()))?;
+            let all = if name == ANY { "all services".into() } else { name.clone() };
+            import_intentions(ConfigEntry { kind: SERVICE_INTENTIONS.into(), name, fields }, sources, builder, report).map_err(|why| {
+                format!("the intentions of {all} cannot be stored: {why}. Delete some in Consul, and save another snapshot")
+            })?;
         }
-        let mut others = self.entries.values().filter(|entry| entry.kind != SERVICE_INTENTIONS);
-        others.try_for_each(|entry| builder.config_entry(entry))
+        Ok(())
     }
+}
+
+/// Reads an entry without the fields that quorate lacks, and says why it has left them out.
+fn read_supported(kind: &str, mut fields: Map<String, Value>) -> Result<(ConfigEntry, Vec<String>), Invalid> {
+    check_kind(kind)?;
+    let (whole, mut lost) = (ConfigEntry::read(fields.clone().into()), Vec::new());
+    // These have only one field.
+    if whole.is_ok() || [SERVICE_ROUTER, SERVICE_SPLITTER].contains(&kind) {
+        return whole.map(|entry| (entry, lost));
+    }
+    fields.retain(|name, value| {
+        let alone = Map::from_iter([("Kind".into(), kind.into()), (name.clone(), value.clone())]);
+        let Err(Invalid::Malformed(why) | Invalid::Unsupported(why)) = ConfigEntry::read(alone.into()) else {
+            return true;
+        };
+        lost.push(format!("{name} ({why})"));
+        false
+    });
+    Ok((ConfigEntry::read(fields.into())?, lost))
+}
+
+/// An entry with an unmet requirement would make later writes of other entries fail.
+fn import_entries(entries: &[ConfigEntry], builder: &mut Builder, report: &mut Report) {
+    let mut outcomes = Vec::from_iter(entries.iter().map(|entry| builder.config_entry(entry)));
+    // The entries that need a subset of each service.
+    let mut dependents: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+    let mut broken = Vec::new();
+    for (position, entry) in entries.iter().enumerate() {
+        for requirement in entry.requirements() {
+            if let Requirement::Subset { service, .. } = &requirement {
+                dependents.entry(service.clone()).or_default().push(position);
+            }
+            broken.extend(builder.state().config().unmet(&requirement).map(|why| (position, why)));
+        }
+    }
+    while let Some((position, why)) = broken.pop() {
+        let ConfigEntry { kind, name, .. } = &entries[position];
+        if outcomes[position].is_ok() {
+            outcomes[position] = Err(why);
+            builder.remove_config_entry(kind, name);
+        }
+        if kind == SERVICE_RESOLVER {
+            let why = format!("they need the resolver of {name:?}");
+            broken.extend(dependents.remove(name).into_iter().flatten().map(|position| (position, why.clone())));
+        }
+    }
+    for (ConfigEntry { kind, name, .. }, outcome) in entries.iter().zip(outcomes) {
+        let label = || format!("{kind}/{name}");
+        if outcome.is_ok() && [SERVICE_RESOLVER, SERVICE_ROUTER, SERVICE_SPLITTER].contains(&&**kind) {
+            report.note(
+                "config entries are only stored: the proxy has no subsets, redirects, splits or routes",
+                Some(&label),
+            );
+        }
+        report.count("config entries", &label, outcome);
+    }
+}
+
+/// Stores the intentions of one destination.
+fn import_intentions(
+    mut entry: ConfigEntry,
+    mut sources: Vec<Source>,
+    builder: &mut Builder,
+    report: &mut Report,
+) -> Result<(), String> {
+    let name = entry.name.clone();
+    let has_permissions = |source: &Source| !source.permissions.is_empty();
+    let lacks_http = builder.state().config().unmet(&Requirement::Http { service: name.clone() }).is_some();
+    for source in sources.iter_mut().filter(|source| lacks_http && has_permissions(source)) {
+        (source.action, source.permissions) = (DENY.into(), Vec::new());
+        let label = || format!("{} => {name}", source.name);
+        report.note("intentions lose their permissions, because their service has no HTTP protocol", Some(&label));
+    }
+    entry.set_sources(sources.clone())?;
+    if builder.config_entry(&entry).is_ok() {
+        return Ok(());
+    }
+    for source in &mut sources {
+        (source.description, source.legacy_meta) = Default::default();
+        (source.legacy_create_time, source.legacy_update_time) = Default::default();
+    }
+    let sentence = "services have so many intentions that these lose their descriptions, metadata and times";
+    report.note(sentence, Some(&|| name.clone()));
+    entry.set_sources(sources).and_then(|()| builder.config_entry(&entry))
 }
 
 /// Consul writes every field of its version, also those that are unknown here. An empty one says nothing.

@@ -2,12 +2,13 @@
 //!
 //! Its `state.bin` is a MessagePack header, and then records: one byte for the type, and one MessagePack value. Keys and
 //! the catalog go into the state as they come. Access control and prepared queries wait for the end, because they refer
-//! to later records. All of it passes the rules of the state, as a write would.
+//! to later records. All of it passes the rules of the state, as a write would. `fields.rs` finds what a record loses.
 //!
 //! This module reads no clock. Start with [`Decoder`].
 
 mod acl;
 mod config;
+mod fields;
 mod framing;
 mod record;
 mod report;
@@ -21,6 +22,8 @@ use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
 use self::framing::Framing;
+#[doc(hidden)]
+pub use self::record::default_port;
 use self::record::{Deferred, Record};
 pub use self::report::{Note, Report};
 use crate::api::duration::GoDuration;
@@ -29,7 +32,7 @@ use crate::api::register::Registration;
 use crate::archive::{self, Archive, Capacity, Meta, Own, Purpose, Summary, Unpacked, Unpacker};
 use crate::convert::to_state;
 use crate::error::{Error, Result};
-use crate::limits::{IMPORT_CONFIG_VALUES, MAX_LOCK_DELAY, MAX_REVISION, MAX_SESSION_TTL};
+use crate::limits::{IMPORT_CONFIG_VALUES, MAX_CHECK_OUTPUT, MAX_LOCK_DELAY, MAX_REVISION, MAX_SESSION_TTL};
 use crate::prepared_query;
 use crate::state::session::Behavior;
 use crate::state::{self, AutopilotConfig, Builder, Command, Key, Session, State};
@@ -91,14 +94,8 @@ impl Decoder {
             Unpacked::Ours(archive, summary) => return Ok(Decoded { archive: *archive, summary, report: None }),
             Unpacked::Foreign(meta, purpose) => (*meta, purpose),
         };
-        let unreadable = |why| {
-            Error::Request(format!(
-                "this is neither a backup of quorate nor a snapshot of Consul: {why}. Give a file that `snapshot save` \
-                 wrote"
-            ))
-        };
         let Foreign { capacity, import } = self.foreign;
-        let (state, report) = import.and_then(|import| import.finish(&mut meta, now)).map_err(unreadable)?;
+        let (state, report) = import.and_then(|import| import.finish(&mut meta, now)).map_err(Refusal::into_error)?;
         capacity.check_data(state.stored_bytes())?;
         let mut chunks = Vec::new();
         if purpose.capacity().is_some() {
@@ -114,14 +111,34 @@ impl Decoder {
 struct Foreign {
     capacity: Capacity,
     /// An error is kept until the checksums are known, because damage is its likelier cause.
-    import: Result<Box<Import>, String>,
+    import: Result<Box<Import>, Refusal>,
+}
+
+/// Why nothing is imported.
+#[derive(Debug)]
+enum Refusal {
+    /// It does not begin as a snapshot of Consul does.
+    Unknown(String),
+    Content(String),
+}
+
+impl Refusal {
+    fn into_error(self) -> Error {
+        Error::Request(match self {
+            Refusal::Unknown(why) => format!(
+                "this is neither a backup of quorate nor a snapshot of Consul: {why}. Give a file that `snapshot save` \
+                 wrote"
+            ),
+            Refusal::Content(why) => format!("this snapshot of Consul cannot be imported: {why}"),
+        })
+    }
 }
 
 impl Foreign {
     fn feed(&mut self, content: &[u8]) -> Result<()> {
         let Ok(import) = &mut self.import else { return Ok(()) };
         if let Err(why) = import.feed(content) {
-            self.import = Err(why);
+            self.import = Err(if import.index.is_some() { Refusal::Content(why) } else { Refusal::Unknown(why) });
             return Ok(());
         }
         if import.config.values > IMPORT_CONFIG_VALUES {
@@ -214,7 +231,7 @@ impl Import {
         let (key, flags) = (Key::from(record.bytes("Key")), record.number("Flags"));
         let lock = (record.number("LockIndex"), Uuid::try_parse_ascii(record.bytes("Session")).ok());
         let added = self.builder.key(key.clone(), bytes::Bytes::copy_from_slice(record.bytes("Value")), flags, lock);
-        self.report.count("keys", &|| key.to_string(), added);
+        self.report.record("keys", (&record, &fields::KEY), &|| key.to_string(), added);
     }
 
     /// An unreadable one is an error, because its locks would be free too early.
@@ -238,18 +255,27 @@ impl Import {
 
     /// A node, or a service or a check on it.
     fn registration(&mut self, record: &Record) {
-        let (what, name) = match (record.part("Service"), record.part("Check")) {
-            (Some(service), _) => ("services", format!("{}/{}", record.text("Node"), service.text("ID"))),
-            (_, Some(check)) => ("checks", format!("{}/{}", record.text("Node"), check.text("CheckID"))),
-            _ => ("nodes", record.text("Node")),
+        let (node, service, mut check) = (record.text("Node"), record.part("Service"), record.part("Check"));
+        let port = service.as_ref().and_then(|service| default_port(&service.json()));
+        // Without its failing check, a service would look healthy.
+        let is_cut =
+            check.as_mut().is_some_and(|own| own.cut("Output", MAX_CHECK_OUTPUT) | own.cut("Notes", MAX_CHECK_OUTPUT));
+        let (what, name, own) = match (&service, &check) {
+            (Some(service), _) => ("services", format!("{node}/{}", service.text("ID")), (service, &fields::SERVICE)),
+            (_, Some(check)) => ("checks", format!("{node}/{}", check.text("CheckID")), (check, &fields::CHECK)),
+            _ => ("nodes", node, (record, &fields::NODE)),
         };
         let register = |builder: &mut Builder| {
             if !record.bytes("PeerName").is_empty() {
                 return Err("they belong to a peer".into());
             }
             let mut asked: Registration = record.decode()?;
-            for check in asked.check.iter_mut() {
-                check.definition = record::check_definition(check.definition.take());
+            if let Some((new, own)) = asked.check.as_mut().zip(check.as_ref()) {
+                new.definition = record::check_definition(new.definition.take());
+                (new.output, new.notes) = (own.text("Output"), own.text("Notes"));
+            }
+            if let Some(new) = asked.service.as_mut().filter(|new| new.port == 0) {
+                new.port = port.unwrap_or_default();
             }
             let datacenter = asked.datacenter.clone();
             // A node can lack its address.
@@ -257,7 +283,14 @@ impl Import {
             let registration = state::Registration { skip_node: false, ..to_state::registration(asked, &datacenter)? };
             builder.execute(&Command::Register(registration.into()))
         };
-        self.report.count(what, &|| name.clone(), register(&mut self.builder));
+        let (registered, name) = (register(&mut self.builder), &|| name.clone());
+        if registered.is_ok() && port.is_some() {
+            self.report.note("services keep only the default one of their named ports", Some(name));
+        }
+        if registered.is_ok() && is_cut {
+            self.report.note(&format!("checks have their output or notes cut to {MAX_CHECK_OUTPUT} bytes"), Some(name));
+        }
+        self.report.record(what, own, name, registered);
     }
 
     fn autopilot(&mut self, record: &Record) {
@@ -269,7 +302,7 @@ impl Import {
             server_stabilization_time: Duration::from_nanos(record.number("ServerStabilizationTime")),
         };
         let set = self.builder.execute(&Command::AutopilotSet { config, cas: None });
-        self.report.count("settings of autopilot", &String::new, set);
+        self.report.record("settings of autopilot", (record, &fields::AUTOPILOT), &String::new, set);
     }
 
     fn query(&mut self, record: &Record) {
@@ -281,10 +314,15 @@ impl Import {
             let query = prepared_query::checked(record.decode::<Query>()?)?.into();
             builder.execute(&Command::QuerySet { id, new: true, query })
         };
-        self.report.count("prepared queries", &|| record.label(), store(&mut self.builder));
+        self.report.record("prepared queries", (record, &fields::QUERY), &|| record.label(), store(&mut self.builder));
     }
 
-    fn finish(mut self, meta: &mut Meta, now: u64) -> Result<(State, Report), String> {
+    fn finish(self, meta: &mut Meta, now: u64) -> Result<(State, Report), Refusal> {
+        let refusal = if self.index.is_some() { Refusal::Content } else { Refusal::Unknown };
+        self.complete(meta, now).map_err(refusal)
+    }
+
+    fn complete(mut self, meta: &mut Meta, now: u64) -> Result<(State, Report), String> {
         let index = self.index.filter(|_| self.pending.is_empty()).ok_or("a record ends early")?.max(meta.index);
         if index >= MAX_REVISION / 2 {
             return Err(format!("its index {index} is too high"));
@@ -293,7 +331,7 @@ impl Import {
         for record in std::mem::take(&mut self.queries).iter() {
             self.query(&record?);
         }
-        std::mem::take(&mut self.config).import(&mut self.builder)?;
+        std::mem::take(&mut self.config).import(&mut self.builder, &mut self.report)?;
         let (state, mut report) = (self.builder.finish(index), self.report);
         for (id, key) in state.kv().holds() {
             let Some(session) = state.sessions().get(id).map(|row| &row.session) else { continue };

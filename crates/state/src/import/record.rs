@@ -48,6 +48,20 @@ impl Record {
         }
     }
 
+    pub fn value(&self) -> &Value {
+        &self.0
+    }
+
+    /// Cuts a text that is only for people to this many bytes. Returns whether it was longer.
+    pub fn cut(&mut self, field: &str, most: usize) -> bool {
+        let text = self.text(field);
+        let Value::Map(fields) = &mut self.0 else { return false };
+        for (_, value) in fields.iter_mut().filter(|(name, _)| text.len() > most && name.as_str() == Some(field)) {
+            *value = text[..text.floor_char_boundary(most)].into();
+        }
+        text.len() > most
+    }
+
     /// The content, if this is a text.
     pub fn content(&self) -> &[u8] {
         self.0.as_slice().unwrap_or_default()
@@ -125,6 +139,12 @@ fn json(value: &Value) -> Json {
         Value::Array(list) => list.iter().map(json).collect(),
         Value::Map(fields) => fields.iter().map(|(name, value)| (text(name), json(value))).collect(),
     }
+}
+
+/// The default among the named `Ports` of a service, which Consul has since 1.22. Such a service has no `Port`.
+pub fn default_port(service: &Json) -> Option<u16> {
+    let ports = service["Ports"].as_array()?;
+    ports.iter().find(|port| port["Default"] == true).or(ports.first())?["Port"].as_u64()?.try_into().ok()
 }
 
 /// The definition of a check as Consul's API shows it: without empty fields, and with durations as texts.

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use super::fields::Fields;
+use super::record::Record;
 use crate::api::duration::GoDuration;
 use crate::limits::{IMPORT_EXAMPLES, IMPORT_NOTES, MAX_NAME};
 
@@ -33,6 +35,20 @@ pub struct Note {
 type Name<'a> = &'a dyn Fn() -> String;
 
 impl Report {
+    /// [`Report::count`], and the fields that an imported record loses.
+    pub(super) fn record(
+        &mut self,
+        what: &'static str,
+        (record, fields): (&Record, &Fields),
+        name: Name<'_>,
+        outcome: Result<(), String>,
+    ) {
+        if outcome.is_ok() {
+            fields.report(record, what, name, self);
+        }
+        self.count(what, name, outcome);
+    }
+
     pub(super) fn count(&mut self, what: &'static str, name: Name<'_>, outcome: Result<(), String>) {
         match outcome {
             Ok(()) => *self.imported.entry(what).or_default() += 1,
@@ -40,7 +56,9 @@ impl Report {
         }
     }
 
-    pub(super) fn note(&mut self, sentence: &str, name: Option<Name<'_>>) {
+    /// Counts one more record under a sentence.
+    #[doc(hidden)]
+    pub fn note(&mut self, sentence: &str, name: Option<&dyn Fn() -> String>) {
         let has_room = self.notes.len() < IMPORT_NOTES || self.notes.contains_key(sentence);
         let note =
             self.notes.entry(printable(if has_room { sentence } else { "more with other problems" })).or_default();

@@ -133,15 +133,131 @@ fn tokens_keep_their_secrets_and_never_gain_rights() {
     assert!(state.bootstrapped() > 0);
 }
 
+fn entry(kind: &str, fields: serde_json::Value) -> (u8, serde_json::Value) {
+    let mut bytes = Vec::new();
+    for part in [json!(kind), json!({"Entry": fields})] {
+        rmpv::encode::write_value(&mut bytes, &value(&part)).unwrap();
+    }
+    (22, json!(bytes.into_iter().map(char::from).collect::<String>()))
+}
+
+/// The examples of the note that begins like this.
+fn noted<'a>(report: &'a Report, beginning: &str) -> Vec<&'a str> {
+    let notes = report.notes.iter().filter(|(sentence, _)| sentence.starts_with(beginning));
+    notes.flat_map(|(_, note)| note.examples.iter().map(String::as_str)).collect()
+}
+
+#[test]
+fn a_service_keeps_its_default_port_and_the_report_names_each_lost_field() {
+    let ports = json!([{"Name": "grpc", "Port": 9090}, {"Name": "http", "Port": 8080, "Default": true}]);
+    let service =
+        json!({"ID": "shop", "Service": "shop", "Port": 0, "Ports": ports, "Proxy": {"Later": 1, "Empty": ""}});
+    let check = json!({"CheckID": "disk", "Status": "critical", "Output": "x".repeat(MAX_CHECK_OUTPUT + 1)});
+    let (state, report) = restored(&[
+        (0, json!({"Node": "n", "Address": "10.0.0.1", "Locality": {"Zone": "a"}, "ModifyIndex": 7})),
+        (0, json!({"Node": "n", "Address": "10.0.0.1", "Service": service})),
+        (0, json!({"Node": "n", "Address": "10.0.0.1", "Check": check})),
+        (2, json!({"Key": "a", "Later": true})),
+    ]);
+    assert_eq!(state.catalog().service("n", "shop").unwrap().service.port, 8080);
+    assert_eq!(
+        Vec::from_iter(report.notes.iter().map(|(sentence, note)| format!("{sentence}: {}", note.examples.concat()))),
+        [
+            "checks have their output or notes cut to 65536 bytes: n/disk",
+            "keys lose the field Later: a",
+            "nodes lose the field Locality: n",
+            "services keep only the default one of their named ports: n/shop",
+            "services lose the field Proxy.Later: n/shop",
+        ]
+    );
+    assert_eq!(report.imported["checks"], 1);
+}
+
+#[test]
+fn rules_with_trailing_commas_or_escapes_keep_their_grants() {
+    for rules in [r#"{"key": {"web": {"policy": "read",},},}"#, r#"key "\x77eb" { policy = "read" }"#] {
+        let (state, report) = restored(&[
+            (19, json!({"ID": id(1), "Name": "p", "Rules": rules})),
+            (17, json!({"AccessorID": id(2), "SecretID": "linked", "Policies": [{"ID": id(1)}]})),
+            (17, json!({"AccessorID": id(3), "SecretID": "legacy", "Rules": rules})),
+        ]);
+        let control = AccessControl::new(Access::Deny, false, "dc1");
+        let access = |secret| control.rights(&state, secret).ok().map(|rights| rights.access(Resource::Key, "web"));
+        assert_eq!(["linked", "legacy"].map(access), [Some(Access::Read); 2], "{rules}");
+        assert!(noted(&report, "policies may allow less").is_empty(), "{rules}");
+    }
+}
+
+#[test]
+fn a_long_description_costs_no_policy_and_no_token() {
+    let policy =
+        |number, bytes| (19, json!({"ID": id(number), "Name": format!("p{number}"), "Description": "x".repeat(bytes)}));
+    let token = json!({"AccessorID": id(3), "SecretID": "s", "Policies": [{"ID": id(1)}, {"ID": id(2)}]});
+    let (state, report) = restored(&[(17, token), policy(1, 600), policy(2, 20_000)]);
+    let length = |number: u128| state.acl().policy(Uuid::from_u128(number << 64)).unwrap().policy.description.len();
+    assert_eq!((length(1), length(2), report.imported["tokens"]), (600, 16_384, 1));
+    assert_eq!((noted(&report, "policies have their description cut"), report.notes.len()), (vec!["p2"], 1));
+}
+
+#[test]
+fn a_long_description_needs_cluster_version_9() {
+    let mut state = State::default();
+    for (version, is_refused) in [(8, true), (9, false)] {
+        apply(&mut state, 0, Command::Cluster(state::ClusterChange::Upgrade { version, new: true }));
+        let policy = state::acl::Policy { name: "p".into(), description: "x".repeat(513), ..Default::default() };
+        let change = state::acl::Change::SetPolicy { id: Uuid::max(), new: true, policy };
+        assert_eq!(matches!(apply(&mut state, 0, Command::Acl(change.into())), Reply::Refused(_)), is_refused);
+    }
+}
+
+#[test]
+fn entries_lose_what_quorate_lacks_and_none_stays_without_what_it_needs() {
+    let split = |name: &str| entry("service-splitter", json!({"Name": name, "Splits": [{"Weight": 100}]}));
+    let resolver = |name: &str, to: &str| {
+        let failover = json!({"*": {"Service": to, "ServiceSubset": "v1"}});
+        entry("service-resolver", json!({"Name": name, "Subsets": {"v1": {}}, "Failover": failover}))
+    };
+    let permissions = json!([{"Action": "allow", "HTTP": {"PathPrefix": "/"}}]);
+    let (mut state, report) = restored(&[
+        split("db"),
+        entry("service-defaults", json!({"Name": "db", "Protocol": "http", "EnvoyExtensions": [{"Name": "lua"}]})),
+        split("plain"),
+        resolver("a", "b"),
+        resolver("b", "gone"),
+        entry("service-intentions", json!({"Name": "plain", "Sources": [{"Name": "web", "Permissions": permissions}]})),
+    ]);
+    assert_eq!(noted(&report, "config entries lose a setting: EnvoyExtensions"), ["service-defaults/db"]);
+    assert_eq!(noted(&report, "config entries are only stored"), ["service-splitter/db"]);
+    let left_out = noted(&report, "config entries not imported");
+    assert_eq!(left_out, ["service-resolver/b", "service-splitter/plain", "service-resolver/a"]);
+    assert_eq!(noted(&report, "intentions deny"), ["web => plain"]);
+    assert_eq!(Vec::from_iter(state.config().intentions().map(ToString::to_string)), ["web => plain (deny)"]);
+
+    apply(&mut state, 0, Command::Cluster(state::ClusterChange::Upgrade { version: 8, new: true }));
+    let entry =
+        state::config::StoredEntry { kind: "proxy-defaults".into(), name: "global".into(), fields: "{}".into() };
+    let set = state::config::ConfigChange::Set { entry, cas: None };
+    assert_eq!(apply(&mut state, 0, Command::Config(set.into())), Reply::Done(true));
+}
+
+#[test]
+fn many_intentions_lose_their_descriptions_and_too_many_are_refused_with_the_cure() {
+    let intentions = |count, digits| {
+        let source =
+            |number| json!({"Name": format!("{number:0digits$}"), "Action": "allow", "Description": "x".repeat(500)});
+        [entry("service-intentions", json!({"Name": "db", "Sources": Vec::from_iter((0..count).map(source))}))]
+    };
+    let (state, report) = restored(&intentions(1_000, 4_usize));
+    assert_eq!((state.config().intentions().count(), noted(&report, "services have so many")), (1_000, vec!["db"]));
+    let error = read(&mut &packed(&content(&intentions(1_100, 500)))[..], NOW).unwrap_err().to_string();
+    assert!(
+        error.starts_with("this snapshot of Consul cannot be imported") && error.contains("Delete some"),
+        "{error}"
+    );
+}
+
 #[test]
 fn intentions_and_config_entries_are_taken_over_and_never_allow_more() {
-    let entry = |kind: &str, fields: serde_json::Value| {
-        let mut bytes = Vec::new();
-        for part in [json!(kind), json!({"Entry": fields})] {
-            rmpv::encode::write_value(&mut bytes, &value(&part)).unwrap();
-        }
-        (22, json!(bytes.into_iter().map(char::from).collect::<String>()))
-    };
     let (web, jwt) = (json!({"Name": "web", "Action": "allow", "Later": ""}), json!({"Providers": [{"Name": "okta"}]}));
     let (state, report) = restored(&[
         (

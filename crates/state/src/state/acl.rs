@@ -29,7 +29,7 @@ use super::tables::keeps_acl;
 use super::{BASE_VERSION, Key, LogTime, SETTINGS_VERSION, State, Step, Subject};
 use crate::codec::Stored;
 use crate::error::{Error, Result};
-use crate::limits::{DUE_TOKENS, MAX_ACL_LINKS, MAX_NAME, MAX_POLICY, MAX_SECRET};
+use crate::limits::{DUE_TOKENS, MAX_ACL_LINKS, MAX_DESCRIPTION, MAX_NAME, MAX_POLICY, MAX_SECRET};
 use crate::secret::Secret;
 
 /// The policy with all rights. It cannot be deleted, and its rules cannot change.
@@ -342,6 +342,18 @@ impl Acl {
         self.roles.get(id.as_bytes())
     }
 
+    /// The newest change of a token, of its roles and of their policies. `None` if one of them does not exist.
+    pub fn changed_at(&self, accessor: Uuid) -> Option<u64> {
+        let token = self.token(accessor)?;
+        let of_policies = |grants: &Grants, newest: u64| {
+            grants.policies.iter().try_fold(newest, |newest, id| Some(newest.max(self.policy(*id)?.modify_index)))
+        };
+        token.token.grants.roles.iter().try_fold(of_policies(&token.token.grants, token.modify_index)?, |newest, id| {
+            let row = self.role(*id)?;
+            of_policies(&row.role.grants, newest.max(row.modify_index))
+        })
+    }
+
     /// The id of the policy with this name.
     pub fn policy_named(&self, name: &str) -> Option<Uuid> {
         self.policy_names.get(&node_key(name)).copied()
@@ -454,6 +466,11 @@ impl State {
         self.indexes.of(Subject::Bootstrap)
     }
 
+    /// Older servers must give the same refusal.
+    fn max_description(&self) -> usize {
+        if self.cluster_version() >= super::FACTS_VERSION { MAX_DESCRIPTION } else { MAX_NAME }
+    }
+
     /// Executes a change.
     pub(super) fn change_acl(&mut self, change: &Change, step: &mut Step<'_>) -> Result<bool> {
         match change {
@@ -493,9 +510,11 @@ impl State {
             Change::SetPolicy { id, new, policy } => self.set_policy(*id, *new, policy, step),
             Change::SetRole { id, new, role } => self.set_role(*id, *new, (role, &[]), step),
             Change::SetExtendedRole { id, new, role, templates } => self.set_role(*id, *new, (role, templates), step),
-            Change::SetAuthMethod(method) => self.acl.set_auth_method(method, step),
+            Change::SetAuthMethod(method) => self.acl.set_auth_method(method, self.max_description(), step),
             Change::DropAuthMethod(name) => Ok(self.drop_auth_method(name, step)),
-            Change::SetBindingRule { id, new, rule } => self.acl.set_binding_rule(*id, *new, rule, step),
+            Change::SetBindingRule { id, new, rule } => {
+                self.acl.set_binding_rule((*id, *new), rule, self.max_description(), step)
+            }
             Change::DropBindingRule(id) => {
                 Ok(self.acl.binding_rules.remove(id.as_bytes()).is_some() && touch(*id, step))
             }
@@ -540,7 +559,7 @@ impl State {
     ) -> Result<bool> {
         let old = fresh_or_there("token", accessor, new, self.acl.token(accessor))?;
         self.acl.check(&token.grants)?;
-        bounded("the description", &token.description, MAX_NAME)?;
+        bounded("the description", &token.description, self.max_description())?;
         let row = match old {
             None => {
                 let secret = &token.secret.0;
@@ -576,7 +595,7 @@ impl State {
             return refused("the rules of this policy are built in and cannot change");
         }
         named("policy", &policy.name)?;
-        bounded("the description", &policy.description, MAX_NAME)?;
+        bounded("the description", &policy.description, self.max_description())?;
         bounded("the rules", &policy.rules, MAX_POLICY)?;
         if policy.datacenters.len() > MAX_ACL_LINKS {
             return refused(format!("a policy names at most {MAX_ACL_LINKS} datacenters"));
@@ -597,7 +616,7 @@ impl State {
         let old = fresh_or_there("role", id, new, self.acl.role(id))?;
         let create_index = old.map_or(step.revision, |old| old.create_index);
         named("role", &role.name)?;
-        bounded("the description", &role.description, MAX_NAME)?;
+        bounded("the description", &role.description, self.max_description())?;
         if !role.grants.roles.is_empty() {
             return refused("a role cannot have roles");
         }

@@ -7,7 +7,7 @@ use super::kv::check_key;
 use super::lifecycle::Import;
 use super::session::key_of;
 use super::tables::TABLES;
-use super::{Command, Holder, Key, KvRow, Reply, SETTINGS_VERSION, Session, SessionRow, State, Subject};
+use super::{Command, FACTS_VERSION, Holder, Key, KvRow, Reply, SETTINGS_VERSION, Session, SessionRow, State, Subject};
 use crate::limits::MAX_VALUE_CEILING;
 
 pub(crate) struct Builder(State);
@@ -55,6 +55,16 @@ impl Builder {
         let mut touched = Vec::new();
         let mut step = super::Step::new(1, 0, super::LogTime(0), &mut touched);
         self.0.config.put(&entry.into(), &mut step).map_err(|error| error.to_string())
+    }
+
+    /// Removes a config entry, whatever others need of it.
+    pub fn remove_config_entry(&mut self, kind: &str, name: &str) {
+        self.0.config.remove(kind, name, &mut super::Step::new(1, 0, super::LogTime(0), &mut Vec::new()));
+    }
+
+    /// Only a cluster of version 9 can restore the backup then.
+    pub fn allow_long_descriptions(&mut self) {
+        self.0.upgrade(FACTS_VERSION, true);
     }
 
     /// Nobody may create a first token any more.

@@ -4,11 +4,12 @@
 //! semaphores, results of checks, maintenance, intentions, the registration of members, a restore or a replica. For all
 //! other commands, the declaration of the tables that they add to decides ([`AtQuota`]).
 
+use super::folder::KeyWrite;
 use super::lifecycle::AtQuota;
 use super::session::SERF_HEALTH;
 use super::tables::TABLES;
 use super::txn::{KvVerb, Operation};
-use super::{Command, FACTS_VERSION, Reply, State, Step};
+use super::{Command, FACTS_VERSION, Key, Reply, State, Step};
 use crate::error::{Error, Result};
 use crate::limits::LOCK_VALUE_ABOVE_QUOTA;
 
@@ -61,16 +62,25 @@ impl State {
         }
     }
 
+    /// Such a deletion adds a version, which can be larger than the key was.
+    fn is_ruled_deletion(&self, key: &Key, verb: &KvVerb) -> bool {
+        matches!(verb, KvVerb::Delete | KvVerb::DeleteCas(_) | KvVerb::DeleteTree)
+            && KeyWrite::DeleteTree(key).has_rule(self.rules())
+    }
+
     fn counts_against_quota(&self, command: &Command) -> bool {
         match command {
-            Command::KvSet { .. } | Command::KvFenced { .. } | Command::QuerySet { .. } => true,
+            Command::KvSet { .. } | Command::QuerySet { .. } => true,
+            Command::KvFenced { key, verb, .. } => !self.is_ruled_deletion(key, verb),
             // A full cluster can still deny a connection.
             Command::Config(change) => change.target().0 != crate::api::config_entry::SERVICE_INTENTIONS,
             Command::Etcd(change) => change.may_add(),
+            Command::Folder(change) => self.folder_may_grow(change),
             Command::Txn(operations) => operations.iter().any(|operation| match operation {
                 Operation::Kv { verb: KvVerb::Lock { value, .. } | KvVerb::Unlock { value, .. }, .. } => {
                     value.len() > LOCK_VALUE_ABOVE_QUOTA
                 }
+                Operation::Kv { key, verb } if self.is_ruled_deletion(key, verb) => false,
                 other => !other.only_reads(),
             }),
             Command::KvAcquire { value, .. } | Command::KvRelease { value, .. } => value.len() > LOCK_VALUE_ABOVE_QUOTA,

@@ -14,9 +14,10 @@ use super::acl::Change;
 use super::authority::{AuthorityChange, Root};
 use super::autopilot::AutopilotConfig;
 use super::catalog::{Check, Node, Service};
-use super::cluster::{BASE_VERSION, ClusterChange, SETTINGS_VERSION};
+use super::cluster::{BASE_VERSION, ClusterChange, FACTS_VERSION, SETTINGS_VERSION};
 use super::config::ConfigChange;
 use super::etcd;
+use super::folder::{self, Annotated, FolderChange};
 use super::history::Bounds;
 use super::query::Query;
 use super::quota::Quota;
@@ -189,7 +190,7 @@ pub enum Command {
         /// Releases only the hold with this fence (G5).
         fence: Option<u64>,
     },
-    /// Ends waits whose time is over, and passes on locks whose delay is over.
+    /// Ends waits whose time is over, passes on locks whose delay is over, and deletes what has expired.
     LockPass,
     /// Limits the history of the keys (R5).
     KeepHistory(Bounds),
@@ -233,9 +234,23 @@ pub enum Command {
     Config(Box<ConfigChange>),
     /// Changes the keys or the leases of etcd's API.
     Etcd(Box<etcd::Change>),
+    /// Changes the rule, the keys, a draft or a report of a folder.
+    Folder(Box<FolderChange>),
+    /// Another command with its author, or with the expiry of its key. See [`Command::annotated`].
+    Annotated(Box<Annotated>),
+}
+
+impl From<FolderChange> for Command {
+    fn from(change: FolderChange) -> Command {
+        Command::Folder(change.into())
+    }
 }
 
 impl Command {
+    pub fn folder_change(&self) -> Option<&FolderChange> {
+        if let Command::Folder(change) = self { Some(change) } else { None }
+    }
+
     /// The cluster version from which on the command may be proposed. The encoding names the version of its fields.
     pub fn first_version(&self) -> u8 {
         match self {
@@ -266,9 +281,9 @@ impl Command {
             Command::Acl(change) => change.first_version(),
             Command::Cluster(change) => change.first_version(),
             Command::Replica { change, .. } => change.first_version(),
-            Command::InstallRoot { .. } | Command::Authority(_) | Command::Config(_) | Command::Etcd(_) => {
-                SETTINGS_VERSION
-            }
+            Command::Etcd(change) => change.first_version(),
+            Command::InstallRoot { .. } | Command::Authority(_) | Command::Config(_) => SETTINGS_VERSION,
+            Command::Folder(_) | Command::Annotated(_) => FACTS_VERSION,
         }
     }
 }
@@ -327,4 +342,6 @@ pub enum Reply {
     RightsChanged,
     /// The answer to [`Command::Etcd`].
     Etcd(etcd::Outcome),
+    /// The answer to a change of the keys of a folder.
+    Folder(folder::Outcome),
 }

@@ -266,27 +266,31 @@ impl ConfigTable {
     fn check_requirements(&self, kind: &str, name: &str) -> Result<()> {
         let changed = key(kind, name);
         for (own, requirements) in &self.requirements {
-            let broken = requirements.iter().find_map(|requirement| match requirement {
-                Requirement::Http { service }
-                    if *own == changed || kind == PROXY_DEFAULTS || (kind, name) == (SERVICE_DEFAULTS, service) =>
-                {
-                    let protocol = self.protocol(service);
-                    let cure = "set an HTTP Protocol in its service-defaults";
-                    (!is_http(protocol)).then(|| format!("service {service:?} has the protocol {protocol:?}: {cure}"))
-                }
-                Requirement::Subset { service, subset }
-                    if *own == changed || (kind, name) == (SERVICE_RESOLVER, service) =>
-                {
-                    let has = self.get(SERVICE_RESOLVER, service).is_some_and(|own| own.entry.has_subset(subset));
-                    (!has).then(|| format!("service {service:?} does not have a subset named {subset:?}"))
-                }
-                _ => None,
-            });
+            let is_affected = |requirement: &&Requirement| match requirement {
+                _ if *own == changed => true,
+                Requirement::Http { service } => kind == PROXY_DEFAULTS || (kind, name) == (SERVICE_DEFAULTS, service),
+                Requirement::Subset { service, .. } => (kind, name) == (SERVICE_RESOLVER, service),
+            };
+            let broken = requirements.iter().filter(is_affected).find_map(|requirement| self.unmet(requirement));
             if let Some(why) = broken {
                 return Err(Error::Request(format!("{} would be invalid: {why}", own.to_string().replace('\0', "/"))));
             }
         }
         Ok(())
+    }
+
+    /// Why the entries do not meet a requirement.
+    pub(crate) fn unmet(&self, requirement: &Requirement) -> Option<String> {
+        match requirement {
+            Requirement::Http { service } => {
+                let (protocol, cure) = (self.protocol(service), "set an HTTP Protocol in its service-defaults");
+                (!is_http(protocol)).then(|| format!("service {service:?} has the protocol {protocol:?}: {cure}"))
+            }
+            Requirement::Subset { service, subset } => {
+                let has = self.get(SERVICE_RESOLVER, service).is_some_and(|own| own.entry.has_subset(subset));
+                (!has).then(|| format!("service {service:?} does not have a subset named {subset:?}"))
+            }
+        }
     }
 
     fn protocol(&self, service: &str) -> &str {

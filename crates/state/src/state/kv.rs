@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::digest::RowHash;
+use super::folder::Tracking;
 use super::history::{Bounds, History};
 use super::table::{self, Row, Rows, Table};
 use super::tombstones::Tombstones;
@@ -87,6 +88,7 @@ pub struct KvTable {
     pub(super) rows: Table<KvRow>,
     pub(super) tombstones: Tombstones,
     pub(super) history: History,
+    pub(super) tracking: Arc<Tracking>,
     /// The keys that each session holds. Derived from the rows, not stored.
     held: OrdSet<(Uuid, Key)>,
     /// The newest change of any key. Derived from rows, tombstones and floor, not stored.
@@ -108,6 +110,11 @@ impl KvTable {
     /// The same, from the first key after `start_after` on. That key need not exist.
     pub fn prefix_after(&self, prefix: &[u8], start_after: &[u8]) -> Rows<'_, KvRow> {
         self.rows.prefix(prefix, Some(start_after))
+    }
+
+    /// The rows with a prefix that were written after a revision. The cost depends on their number.
+    pub fn written_since(&self, prefix: &[u8], revision: u64) -> impl Iterator<Item = (&Key, &Arc<KvRow>)> + use<'_> {
+        self.rows.newer(prefix, revision)
     }
 
     /// The newest change of any key, deletions included. At least 1.
@@ -180,6 +187,7 @@ impl KvTable {
         if let Some(old) = old
             && old.holds(value, flags)
         {
+            Tracking::keep(&mut self.tracking, key);
             return Ok(true);
         }
         let row = KvRow { value: value.clone(), flags, ..KvRow::next(old, step) };
@@ -277,7 +285,12 @@ impl KvTable {
 
     /// The same keys without history and tombstones.
     pub(super) fn without_past(&self) -> KvTable {
-        KvTable { rows: self.rows.clone(), held: self.held.clone(), newest: self.newest, ..KvTable::default() }
+        KvTable { tombstones: Tombstones::default(), history: History::default(), ..self.clone() }
+    }
+
+    /// A table that is only read.
+    pub(super) fn of_rows(rows: Table<KvRow>, revision: u64) -> KvTable {
+        KvTable { rows, newest: revision, ..KvTable::default() }
     }
 
     /// An empty table that knows nothing about the time before a revision.
@@ -328,6 +341,7 @@ impl KvTable {
             let Self { rows, history, .. } = self;
             rows.prefix(b"", None)
                 .for_each(|(key, row)| history.note(step.revision, key.clone(), Some(row.clone()), None));
+            doomed.iter().for_each(|key| Tracking::changed(&mut self.tracking, key, None, step));
             self.held.iter().for_each(|(_, key)| step.free(key));
             (self.rows, self.held) = (Table::default(), OrdSet::new());
             self.tombstones.bury_all(step.revision);
@@ -344,6 +358,9 @@ impl KvTable {
         let row = Arc::new(row);
         let before = self.replace(key.clone(), row.clone());
         let (old, new) = (before.as_ref().and_then(|row| row.holder), row.holder);
+        if before.as_ref().is_none_or(|before| !before.holds(&row.value, row.flags)) {
+            Tracking::changed(&mut self.tracking, key, Some(&row), step);
+        }
         self.history.note(step.revision, key.clone(), before, Some(row));
         if old.is_some() && new.is_none() {
             step.free(key);
@@ -378,6 +395,7 @@ impl KvTable {
             self.held.remove(&(holder.session, key.clone()));
             step.free(key);
         }
+        Tracking::changed(&mut self.tracking, key, None, step);
         self.history.note(step.revision, key.clone(), Some(row), None);
     }
 
@@ -413,7 +431,7 @@ fn check_value(value: &Bytes) -> Result<()> {
     Ok(())
 }
 
-fn check_length(key: &Key) -> Result<()> {
+pub(super) fn check_length(key: &Key) -> Result<()> {
     let len = key.as_bytes().len();
     if len > MAX_KEY {
         return Err(Error::Request(format!("the key has {len} bytes, the limit is {MAX_KEY}")));

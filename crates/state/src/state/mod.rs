@@ -22,6 +22,7 @@ mod delays;
 mod digest;
 pub mod etcd;
 mod facts;
+pub mod folder;
 pub mod history;
 mod invariants;
 mod key;
@@ -69,6 +70,7 @@ pub use stored::{Loader, STATE_FORMAT, StoredRow};
 pub use subject::Subject;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use uuid::Uuid;
 
@@ -106,6 +108,7 @@ pub struct State {
     cluster: Option<cluster::ClusterSettings>,
     /// At most one row, with the empty key.
     facts: table::Table<facts::Facts>,
+    folders: Arc<folder::Folders>,
 }
 
 /// A changed row, for the reads that wait for it.
@@ -137,11 +140,22 @@ struct Step<'a> {
     /// Locks that this command freed, and that the next waiter has not got yet.
     freed: BTreeSet<Key>,
     touched: &'a mut Vec<Touched>,
+    /// For the versions that this command makes.
+    stamp: Option<Arc<folder::Stamp>>,
 }
 
 impl<'a> Step<'a> {
     fn new(revision: u64, term: u64, time: LogTime, touched: &'a mut Vec<Touched>) -> Self {
-        Step { revision, term, time, changed: false, granted: BTreeSet::new(), freed: BTreeSet::new(), touched }
+        Step {
+            revision,
+            term,
+            time,
+            changed: false,
+            granted: BTreeSet::new(),
+            freed: BTreeSet::new(),
+            touched,
+            stamp: None,
+        }
     }
 
     fn touch(&mut self, subject: Subject, key: Key) {
@@ -218,7 +232,7 @@ impl State {
         let revision = self.revision.max(1) + 1;
         let (before, previous) = (touched.len(), self.revision);
         let mut step = Step::new(revision, term, self.log_time, touched);
-        let dispatched = self.dispatch_within_quota(command, &mut step);
+        let dispatched = self.dispatch_reviewed(command, &mut step);
         let reply = match dispatched.and_then(|reply| self.hand_over_freed(&mut step).map(|()| reply)) {
             Ok(reply) => reply,
             Err(refusal) => {
@@ -271,7 +285,9 @@ impl State {
             Command::Config(change) => {
                 return self.all_or_nothing(step, |state, step| state.config.change(change, step).map(Reply::Done));
             }
-            Command::Etcd(change) => return self.etcd.change(change, step).map(Reply::Etcd),
+            Command::Etcd(change) => return self.etcd.change(change, self.cluster_version(), step).map(Reply::Etcd),
+            Command::Folder(change) => return self.change_folder(change, step),
+            Command::Annotated(annotated) => return self.dispatch_annotated(annotated, step),
             Command::KvFenced { lock, fence, key, verb } => {
                 let current = self.kv.get(lock.as_bytes()).and_then(|row| row.holder).map(|holder| holder.fence);
                 if current != Some(*fence) {

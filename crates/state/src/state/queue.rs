@@ -272,6 +272,7 @@ impl State {
             self.hand_over(&first.1, step)?;
         }
         self.end_tokens(step);
+        self.pass_folders(step);
         Ok(step.changed)
     }
 
@@ -280,7 +281,7 @@ impl State {
         let ends = [&self.queues.by_end, &self.queues.parked].map(|set| set.get_min().map(|(until, _)| *until));
         // Log time passes only with entries. These keep the rest of the delay current for operators and the next leader.
         let delay = self.delays.all().filter(|until| *until > self.log_time).map(|_| self.log_time + RECOVERY_TICK);
-        ends.into_iter().chain([self.staging.until(), self.acl.next_end(), delay]).flatten().min()
+        ends.into_iter().chain([self.staging.until(), self.acl.next_end(), self.folders_due(), delay]).flatten().min()
     }
 
     pub fn queues(&self) -> &Queues {

@@ -276,8 +276,8 @@ impl State {
         Ok(Reply::Done(true))
     }
 
-    /// Tells the leader that there is something to do when time passes: a restore can be given up.
-    fn wake_timekeeper(&self, step: &mut Step<'_>) {
+    /// Tells the leader that there is something to do when time passes, such as giving up a restore.
+    pub(super) fn wake_timekeeper(&self, step: &mut Step<'_>) {
         step.touch(Subject::Lock, Key::from(""));
     }
 
@@ -321,12 +321,16 @@ impl State {
         };
         let at = Restoring { own: self, backup, revision, now: step.time, jump, origin };
         TABLES.iter().for_each(|table| table.restore(&mut restored, &at));
+        restored.record_unrestored(backup, step);
         restored.restore_settings(backup);
         // Servers of an earlier release do not know these subjects, and must get the same digest.
         if self.cluster_version() < super::SETTINGS_VERSION {
             for subject in [Subject::Config, Subject::Etcd, Subject::EtcdLease] {
                 restored.indexes.raise(subject, 0);
             }
+        }
+        if self.cluster_version() < super::FACTS_VERSION {
+            [Subject::Folder, Subject::Report].into_iter().for_each(|subject| restored.indexes.raise(subject, 0));
         }
         if self.bootstrapped() == 0 && backup.bootstrapped() == 0 {
             restored.indexes.raise(Subject::Bootstrap, 0);

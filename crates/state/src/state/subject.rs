@@ -38,7 +38,7 @@ pub enum Subject {
     Autopilot,
     /// Coordinates of nodes, by name in lower case.
     Place,
-    /// Changes that can take rights away, by the id of the token, policy or role.
+    /// Changes that can take rights away, by the id of the token, policy or role. The rules of folders count, too.
     Revoked,
     /// Config entries, by [`key`](super::config::key).
     Config,
@@ -46,10 +46,14 @@ pub enum Subject {
     Etcd,
     /// Its leases, by their [timer](super::etcd::Lease::timer).
     EtcdLease,
+    /// Rules and drafts, by prefix.
+    Folder,
+    /// The reports of hosts, by prefix.
+    Report,
 }
 
 /// All subjects. The position in this list is the number of the subject in stored data, so add new ones at the end.
-const ALL: [Subject; 17] = [
+const ALL: [Subject; 19] = [
     Subject::Kv,
     Subject::Session,
     Subject::Node,
@@ -67,6 +71,8 @@ const ALL: [Subject; 17] = [
     Subject::Config,
     Subject::Etcd,
     Subject::EtcdLease,
+    Subject::Folder,
+    Subject::Report,
 ];
 
 /// The number of subjects in the first version. Every digest contains them.

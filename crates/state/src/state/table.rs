@@ -74,6 +74,17 @@ pub(super) mod id {
     pub const FACTS: u8 = 34;
     /// Whose data each copy is.
     pub const LINEAGES: u8 = 35;
+    /// The rules of folders.
+    pub const RULES: u8 = 36;
+    pub const VERSIONS: u8 = 37;
+    /// The authors and messages of the revisions that have versions.
+    pub const STAMPS: u8 = 38;
+    pub const EXPIRIES: u8 = 39;
+    pub const DRAFTS: u8 = 40;
+    pub const DRAFT_KEYS: u8 = 41;
+    /// The staged parts of pushes.
+    pub const UPLOADS: u8 = 42;
+    pub const REPORTS: u8 = 43;
 }
 
 pub(super) trait Row: Stored + Eq {
@@ -165,6 +176,11 @@ impl<R: Row> Table<R> {
     /// of rows.
     pub fn newest(&self, prefix: &[u8]) -> Option<u64> {
         self.rows.newest(prefix)
+    }
+
+    /// The rows with a prefix that have changed after a revision. The cost depends on their number.
+    pub fn newer(&self, prefix: &[u8], revision: u64) -> impl Iterator<Item = (&Key, &Arc<R>)> + use<'_, R> {
+        self.rows.newer(prefix, revision)
     }
 
     /// Writes a row and returns the old one.

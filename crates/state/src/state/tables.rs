@@ -7,6 +7,7 @@ use super::acl::{Indexed, PolicyRow, RoleRow, TokenRow};
 use super::catalog::{CheckRow, NodeRow, ServiceRow};
 use super::config::ConfigRow;
 use super::declared::{Changes, Declared, Rows};
+use super::folder::tables as folder;
 use super::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore, Restoring};
 use super::{AuthorityRow, AutopilotRow, KvRow, QueryRow, RootRow, State};
 
@@ -558,6 +559,14 @@ pub(super) static TABLES: &[&dyn Declared] = &[
             quota: AtQuota::Accepted,
         },
     },
+    &folder::RULES,
+    &folder::VERSIONS,
+    &folder::STAMPS,
+    &folder::EXPIRIES,
+    &folder::DRAFTS,
+    &folder::DRAFT_KEYS,
+    &folder::UPLOADS,
+    &folder::REPORTS,
 ];
 
 /// A backup from before access control must not shut everybody out.

@@ -62,6 +62,12 @@ impl Tombstones {
         self.rows.newest(prefix).unwrap_or_default().max(self.floor)
     }
 
+    /// The same with the tombstones of shorter prefixes, for a list that can be empty.
+    pub fn newest_around(&self, prefix: &[u8]) -> u64 {
+        let shorter = (1..prefix.len()).filter_map(|len| self.rows.get(&prefix[..len]));
+        shorter.map(|tombstone| tombstone.revision).fold(self.newest_under(prefix), u64::max)
+    }
+
     /// Adds a tombstone.
     pub fn bury(&mut self, key: Key, revision: u64, time: LogTime) {
         self.load(key, Tombstone { revision, time });

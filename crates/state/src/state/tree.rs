@@ -293,6 +293,20 @@ impl<V: Dated> Tree<V> {
         Iter { rest }
     }
 
+    /// The values with a prefix that have changed after a revision. It skips the branches without any.
+    pub fn newer(&self, prefix: &[u8], revision: u64) -> impl Iterator<Item = (&Key, &V)> + use<'_, V> {
+        let mut parts = Vec::from_iter(self.under(prefix));
+        std::iter::from_fn(move || {
+            loop {
+                if parts.last()?.newest() <= revision {
+                    parts.pop();
+                } else if let Some(found) = take_apart(&mut parts) {
+                    return Some(found);
+                }
+            }
+        })
+    }
+
     /// The values from a key on.
     pub fn starting_at(&self, key: &[u8]) -> impl Iterator<Item = (&Key, &V)> + use<'_, V> {
         let own = self.root.as_ref().map(|root| root.nearest(key)).filter(|(found, _)| found.as_bytes() == key);

@@ -14,6 +14,9 @@ use super::{Key, Reply, State, Step};
 use crate::error::{Error, Result};
 use crate::limits::{MAX_TXN_OPERATIONS, MAX_TXN_RESULTS};
 
+/// Begins the refusal of a transaction that writes, and whose results are too large.
+pub const READS_TOO_MUCH: &str = "a transaction that writes may read";
+
 /// Add new operations at the end, because logs contain their numbers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Operation {
@@ -169,7 +172,7 @@ impl State {
             let size = given.iter().map(size).sum::<usize>();
             if size > MAX_TXN_RESULTS {
                 return Err(Error::TooLarge(format!(
-                    "a transaction that writes may read {MAX_TXN_RESULTS} bytes, this one read {size}: read in one of its own"
+                    "{READS_TOO_MUCH} {MAX_TXN_RESULTS} bytes, this one read {size}: read in one of its own"
                 )));
             }
             Ok(Reply::Committed(given))

@@ -12,8 +12,9 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use sha2::{Digest, Sha256};
 
-use super::issue::{self, PublicKey, Wanted, refused};
-use super::{der, expiry, subject};
+use super::issue::{self, Issuer, KeyPair, PublicKey, Wanted, refused};
+use super::mesh::ServiceId;
+use super::{constraints, der, expiry, subject};
 use crate::error::{Error, Result};
 use crate::world::World;
 
@@ -137,8 +138,8 @@ fn serial(world: &World) -> u64 {
 
 /// A root with its key.
 pub struct Signer {
-    issuer: rcgen::Issuer<'static, RootKey>,
-    has_key_id: bool,
+    root: CertificateDer<'static>,
+    issuer: Issuer<RootKey>,
     /// The end of the root, in seconds since 1970.
     not_after: u64,
 }
@@ -151,16 +152,51 @@ impl Signer {
         if !key.fits(&certificate) || !subject::is_authority(&certificate) {
             return Err(Error::Request("the root must be the certificate of an authority, for its private key".into()));
         }
-        let (issuer, has_key_id) = issue::issuer(&certificate, key)?;
-        Ok(Signer { issuer, has_key_id, not_after: Description::of(root)?.not_after })
+        let issuer = Issuer::new(&certificate, key)?;
+        Ok(Signer { root: certificate, issuer, not_after: Description::of(root)?.not_after })
     }
 
-    /// A certificate for the [`KeyPair::public`](issue::KeyPair::public) of somebody else. It ends with the root at
+    /// Checks that proxies would accept the services that this root signs for. [`Signer::new`] does not, so that a root
+    /// that fails here can still sign the one that replaces it.
+    ///
+    /// # Errors
+    /// [`Error::Request`] with what the root lacks.
+    pub fn check(&self, world: &World, trust_domain: &str) -> Result<()> {
+        let unusable = |why| Error::Request(format!("no certificate of this root would be accepted: {why}"));
+        constraints::check_authority(&self.root).map_err(unusable)?;
+        let id = ServiceId { trust_domain: trust_domain.into(), datacenter: "dc".into(), name: "service".into() };
+        let wanted = Wanted { uri: Some(id.to_string()), name: id.name, life: self.left(world), ..Wanted::default() };
+        let leaf = self.sign_leaf(world, &wanted, KeyPair::new(world)?.public)?;
+        constraints::verify(world, &self.root, &issue::parse(&leaf)?).map_err(|error| match error {
+            webpki::Error::NameConstraintViolation => unusable(format!(
+                "its name constraints must permit the URI {trust_domain}, and cannot be for directory names"
+            )),
+            other => unusable(format!("{other}: make another root")),
+        })
+    }
+
+    /// A certificate for the [`KeyPair::public`] of somebody else. It ends with the root at
     /// the latest.
     ///
     /// # Errors
-    /// [`Error::Request`] if a name or the key is invalid.
+    /// [`Error::Request`] if a name or the key is invalid, or if the root may not sign for a name.
     pub fn leaf(&self, world: &World, wanted: &Wanted, public: Vec<u8>) -> Result<String> {
+        if !constraints::has_any(&self.root) {
+            return self.sign_leaf(world, wanted, public);
+        }
+        // Without a DNS name, OpenSSL holds a common name with a dot against the constraints. No service has a space.
+        let name = if wanted.names.is_empty() { wanted.name.replace('.', " ") } else { wanted.name.clone() };
+        let leaf = self.sign_leaf(world, &Wanted { name, ..wanted.clone() }, public)?;
+        if constraints::verify(world, &self.root, &issue::parse(&leaf)?) != Err(webpki::Error::NameConstraintViolation)
+        {
+            return Ok(leaf);
+        }
+        let addresses = wanted.addresses.iter().map(ToString::to_string);
+        let names = Vec::from_iter(wanted.names.iter().chain(&wanted.uri).cloned().chain(addresses)).join(", ");
+        Err(refused(&format_args!("the name constraints of the root must permit {names}: set another root")))
+    }
+
+    fn sign_leaf(&self, world: &World, wanted: &Wanted, public: Vec<u8>) -> Result<String> {
         if public.len() != 65 || p256::PublicKey::from_sec1_bytes(&public).is_err() {
             return Err(refused(&"the key is no uncompressed point of the curve P-256"));
         }
@@ -170,8 +206,7 @@ impl Signer {
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.key_identifier_method = KeyIdMethod::PreSpecified(Sha256::digest(&public)[..20].to_vec());
-        params.use_authority_key_identifier_extension = self.has_key_id;
-        Ok(params.signed_by(&PublicKey(public), &self.issuer).map_err(|error| refused(&error))?.pem())
+        self.issuer.sign(params, &PublicKey(public), None)
     }
 
     /// The next root, signed by this one. With it, those who know only this root accept what the next one signs.
@@ -183,10 +218,8 @@ impl Signer {
         let subject = subject::read(&certificate).ok_or_else(|| refused(&"the name of the root is not supported"))?;
         let uri = subject::uris(&certificate).first().map(|uri| String::from_utf8_lossy(uri).into_owned());
         let mut params = issue::authority_params(world, &Wanted { uri, life: self.left(world), ..Wanted::default() })?;
-        params.distinguished_name = subject.name;
         params.key_identifier_method = KeyIdMethod::PreSpecified(subject.key_id);
-        params.use_authority_key_identifier_extension = self.has_key_id;
-        Ok(params.signed_by(key, &self.issuer).map_err(|error| refused(&error))?.pem())
+        self.issuer.sign(params, key, Some(&subject.name))
     }
 
     fn left(&self, world: &World) -> Duration {

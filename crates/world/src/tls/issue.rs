@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use p256::ecdsa::SigningKey as Secret;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, GeneralSubtree, IsCa,
-    Issuer, KeyIdMethod, KeyUsagePurpose, NameConstraints, SanType, SerialNumber,
+    KeyIdMethod, KeyUsagePurpose, NameConstraints, SanType, SerialNumber,
 };
 use rustls::SignatureScheme;
 use rustls::pki_types::pem::PemObject;
@@ -117,20 +117,72 @@ fn sign(
     wanted: &Wanted,
     public: Vec<u8>,
 ) -> Result<String> {
-    let (issuer, has_key_id) = issuer(authority, signer(authority_key)?)?;
-    let mut params = leaf_params(world, wanted)?;
-    params.use_authority_key_identifier_extension = has_key_id;
-    Ok(params.signed_by(&PublicKey(public), &issuer).map_err(|error| refused(&error))?.pem())
+    Issuer::new(authority, signer(authority_key)?)?.sign(leaf_params(world, wanted)?, &PublicKey(public), None)
 }
 
-/// An authority as rcgen needs it, and whether its key has an id.
-pub(super) fn issuer<K: rcgen::SigningKey>(authority: &[u8], key: K) -> Result<(Issuer<'static, K>, bool)> {
-    let unread = || Error::Request("the certificate of the authority has an unsupported format".into());
-    let subject = subject::read(authority).ok_or_else(unread)?;
-    let (mut params, has_key_id) = (CertificateParams::default(), !subject.key_id.is_empty());
-    params.distinguished_name = subject.name;
-    params.key_identifier_method = KeyIdMethod::PreSpecified(subject.key_id);
-    Ok((Issuer::new(params, key), has_key_id))
+/// An authority with its key.
+pub(super) struct Issuer<K> {
+    subject: subject::Subject,
+    key: K,
+}
+
+impl<K: rcgen::SigningKey> Issuer<K> {
+    pub fn new(authority: &[u8], key: K) -> Result<Issuer<K>> {
+        let unread = || Error::Request("the certificate of the authority has an unsupported format".into());
+        Ok(Issuer { subject: subject::read(authority).ok_or_else(unread)?, key })
+    }
+
+    /// A certificate in PEM. `name` replaces that of `params`, and is in DER.
+    ///
+    /// rcgen cannot write every name, such as one with two parts of the same kind. So it only makes a draft, which gets the
+    /// names byte for byte before it is signed.
+    pub fn sign(
+        &self,
+        mut params: CertificateParams,
+        public: &impl rcgen::PublicKeyData,
+        name: Option<&[u8]>,
+    ) -> Result<String> {
+        params.use_authority_key_identifier_extension = !self.subject.key_id.is_empty();
+        let mut own = CertificateParams::default();
+        own.key_identifier_method = KeyIdMethod::PreSpecified(self.subject.key_id.clone());
+        let draft = params.signed_by(public, &rcgen::Issuer::new(own, Unsigned(&self.key)));
+        let draft = draft.map_err(|error| refused(&error))?;
+        let too_large = || refused(&"it is too large");
+        let (signed, algorithm) = renamed(draft.der(), &self.subject.name, name).ok_or_else(too_large)?;
+        let signature = self.key.sign(&signed).map_err(|error| refused(&error))?;
+        // The first byte is the number of unused bits.
+        let content = [&signed[..], algorithm, &der::write(der::BITS, &[&[0], &signature[..]].concat())].concat();
+        u16::try_from(content.len()).map_err(|_| too_large())?;
+        Ok(pem_of("CERTIFICATE", &der::write(der::SEQUENCE, &content)))
+    }
+}
+
+/// The part of a certificate that is signed, with other names, and the algorithm of the signature.
+fn renamed<'a>(mut certificate: &'a [u8], issuer: &[u8], subject: Option<&[u8]>) -> Option<(Vec<u8>, &'a [u8])> {
+    let mut parts = der::expect(&mut certificate, der::SEQUENCE)?;
+    let mut rest = der::expect(&mut parts, der::SEQUENCE)?;
+    let [version, serial, algorithm, _, validity, own] = [(); 6].map(|()| der::whole(&mut rest));
+    let fields = [version?, serial?, algorithm?, issuer, validity?, subject.or(own)?, rest];
+    Some((der::write(der::SEQUENCE, &fields.concat()), algorithm?))
+}
+
+/// Stands for a key in a draft.
+struct Unsigned<'a, K>(&'a K);
+
+impl<K: rcgen::PublicKeyData> rcgen::PublicKeyData for Unsigned<'_, K> {
+    fn der_bytes(&self) -> &[u8] {
+        self.0.der_bytes()
+    }
+
+    fn algorithm(&self) -> &'static rcgen::SignatureAlgorithm {
+        self.0.algorithm()
+    }
+}
+
+impl<K: rcgen::PublicKeyData> rcgen::SigningKey for Unsigned<'_, K> {
+    fn sign(&self, _: &[u8]) -> Result<Vec<u8>, rcgen::Error> {
+        Ok(Vec::new())
+    }
 }
 
 /// A certificate for clients and servers.
@@ -206,7 +258,11 @@ fn signer(key: PrivateKeyDer<'static>) -> Result<Signer> {
 /// The format of RFC 7468.
 pub(super) fn pem(key: &PrivateKeyDer<'_>) -> String {
     let label = if matches!(key, PrivateKeyDer::Sec1(_)) { "EC PRIVATE KEY" } else { "PRIVATE KEY" };
-    let text = STANDARD.encode(key.secret_der());
+    pem_of(label, key.secret_der())
+}
+
+fn pem_of(label: &str, der: &[u8]) -> String {
+    let text = STANDARD.encode(der);
     let lines = text.as_bytes().chunks(64).map(|line| String::from_utf8_lossy(line) + "\n");
     format!("-----BEGIN {label}-----\n{}-----END {label}-----\n", lines.collect::<String>())
 }
@@ -271,7 +327,7 @@ mod tests {
         let root = CertificateDer::from_pem_slice(made.certificate.as_bytes()).unwrap();
         let key = PrivateKeyDer::from_pem_slice(made.key.as_bytes()).unwrap();
         let found = subject::read(&root).unwrap();
-        assert_eq!((found.name.iter().count(), found.key_id.len()), (1, 20));
+        assert!(found.name.ends_with(b"an authority") && found.key_id.len() == 20);
         let wanted = Wanted { name: "a".into(), names: vec!["a.test".into()], life: day, ..Wanted::default() };
         let leaf = certificate(&world, (&root, key.clone_key()), &wanted).unwrap();
         let leaf = CertificateDer::from_pem_slice(leaf.certificate.as_bytes()).unwrap();

@@ -1,8 +1,6 @@
 //! Reads who a certificate is for (RFC 5280): its names and its key. Certificates that an authority signs must repeat
 //! its name exactly.
 
-use rcgen::{DistinguishedName, DnType, DnValue};
-
 use super::der::{self, OBJECT, OCTETS, SEQUENCE, SET};
 
 /// The tag of the version, which comes before the subject.
@@ -12,7 +10,7 @@ pub const EXTENSIONS: u8 = 0xa3;
 /// The extension with the id of the authority's key: 2.5.29.14.
 const KEY_ID: [u8; 3] = [0x55, 0x1d, 0x0e];
 /// 2.5.29.15
-const KEY_USAGE: [u8; 3] = [0x55, 0x1d, 0x0f];
+pub const KEY_USAGE: [u8; 3] = [0x55, 0x1d, 0x0f];
 /// 2.5.29.17
 const ALTERNATIVE_NAMES: [u8; 3] = [0x55, 0x1d, 0x11];
 /// The basic constraints: 2.5.29.19.
@@ -20,11 +18,12 @@ const CONSTRAINTS: [u8; 3] = [0x55, 0x1d, 0x13];
 /// 2.5.4.3
 const COMMON_NAME: [u8; 3] = [0x55, 0x04, 0x03];
 /// The tag of a URI among alternative names.
-const URI: u8 = 0x86;
+pub const URI: u8 = 0x86;
 
 /// The name of an authority, and the id of its key.
 pub struct Subject {
-    pub name: DistinguishedName,
+    /// In DER, with its tag and its length.
+    pub name: Vec<u8>,
     /// Empty if the certificate has no id.
     pub key_id: Vec<u8>,
 }
@@ -47,7 +46,7 @@ pub fn from_validity(mut certificate: &[u8]) -> Option<&[u8]> {
 pub fn read(certificate: &[u8]) -> Option<Subject> {
     let mut fields = from_validity(certificate)?;
     der::next(&mut fields)?;
-    let name = name(der::expect(&mut fields, SEQUENCE)?)?;
+    let name = der::whole(&mut fields).filter(|name| name.first() == Some(&SEQUENCE))?.to_vec();
     let key_id = extension(certificate, KEY_ID).and_then(|mut value| der::expect(&mut value, OCTETS));
     Some(Subject { name, key_id: key_id.unwrap_or_default().to_vec() })
 }
@@ -99,56 +98,27 @@ pub fn public_key(certificate: &[u8]) -> Option<&[u8]> {
     der::expect(&mut parts, der::BITS)?.get(1..)
 }
 
-fn name(mut parts: &[u8]) -> Option<DistinguishedName> {
-    let mut name = DistinguishedName::new();
-    while !parts.is_empty() {
-        let mut set = der::expect(&mut parts, SET)?;
-        let mut pair = der::expect(&mut set, SEQUENCE)?;
-        let kind = DnType::from_oid(&numbers(der::expect(&mut pair, OBJECT)?)?);
-        let (tag, text) = der::next(&mut pair)?;
-        let text = std::str::from_utf8(text).ok()?;
-        let value = match tag {
-            0x0c => DnValue::Utf8String(text.into()),
-            0x13 => DnValue::PrintableString(text.try_into().ok()?),
-            0x16 => DnValue::Ia5String(text.try_into().ok()?),
-            _ => return None,
-        };
-        // rcgen cannot write several parts of the same kind.
-        if !set.is_empty() || name.get(&kind).is_some() {
-            return None;
-        }
-        name.push(kind, value);
-    }
-    Some(name)
+/// One extension of a certificate.
+pub struct Extension<'a> {
+    pub id: &'a [u8],
+    pub is_critical: bool,
+    pub value: &'a [u8],
 }
 
-/// The numbers of an object identifier.
-fn numbers(bytes: &[u8]) -> Option<Vec<u64>> {
-    let (mut numbers, mut number) = (Vec::new(), 0_u64);
-    for byte in bytes {
-        number = number.checked_mul(128)? + u64::from(byte & 0x7f);
-        if byte & 0x80 == 0 {
-            numbers.push(std::mem::take(&mut number));
-        }
-    }
-    // The first two numbers are encoded as one.
-    let first = numbers.first().copied()?;
-    let top = (first / 40).min(2);
-    numbers.splice(..1, [top, first - top * 40]);
-    Some(numbers)
+/// The extensions of a certificate, up to the first one that cannot be read.
+pub fn extensions(certificate: &[u8]) -> impl Iterator<Item = Extension<'_>> {
+    let mut fields = from_validity(certificate).unwrap_or_default();
+    let all = std::iter::from_fn(|| der::next(&mut fields)).find(|(tag, _)| *tag == EXTENSIONS);
+    let mut all = all.and_then(|(_, mut all)| der::expect(&mut all, SEQUENCE)).unwrap_or_default();
+    std::iter::from_fn(move || {
+        let mut parts = der::expect(&mut all, SEQUENCE)?;
+        let (id, is_critical) = (der::expect(&mut parts, OBJECT)?, parts.starts_with(&[1, 1, 0xff]));
+        let (_, value) = std::iter::from_fn(|| der::next(&mut parts)).find(|(tag, _)| *tag == OCTETS)?;
+        Some(Extension { id, is_critical, value })
+    })
 }
 
 /// The value of an extension.
-fn extension(certificate: &[u8], id: [u8; 3]) -> Option<&[u8]> {
-    let mut fields = from_validity(certificate)?;
-    let (_, mut all) = std::iter::from_fn(|| der::next(&mut fields)).find(|(tag, _)| *tag == EXTENSIONS)?;
-    let mut all = der::expect(&mut all, SEQUENCE)?;
-    while let Some(mut extension) = der::expect(&mut all, SEQUENCE) {
-        if der::expect(&mut extension, OBJECT)? == id {
-            // The mark for a critical one can come first.
-            let value = std::iter::from_fn(|| der::next(&mut extension)).find(|(tag, _)| *tag == OCTETS);
-            return value.map(|(_, value)| value);
-        }
-    }
-    None
+pub fn extension(certificate: &[u8], id: [u8; 3]) -> Option<&[u8]> {
+    extensions(certificate).find(|extension| extension.id == id).map(|extension| extension.value)
 }

@@ -12,7 +12,7 @@ use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, Sig
 
 use super::mutual::Name;
 use super::normalize::{Place, normalized, with_chain};
-use super::provider;
+use super::{constraints, provider};
 
 /// The methods that both traits of the library have.
 macro_rules! handshake_signatures {
@@ -63,7 +63,13 @@ impl ServerCertVerifier for OfServers {
     ) -> Result<ServerCertVerified, Error> {
         with_chain(server, between, |server, between, algorithms| {
             let parsed = ParsedCertificate::try_from(server)?;
-            verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, between, now, algorithms)
+            verify_server_cert_signed_by_trust_anchor(
+                &parsed,
+                &constraints::roots_for(&self.roots, server),
+                between,
+                now,
+                algorithms,
+            )
         })?;
         self.name.as_ref().map_or(Ok(()), |name| name.verify(server))?;
         Ok(ServerCertVerified::assertion())
@@ -111,9 +117,9 @@ impl ClientCertVerifier for OfClients {
         // The library's verifier takes no other algorithms, but only its errors become the right alerts.
         self.strict.verify_client_cert(client, between, now).or_else(|error| {
             let is_valid = with_chain(client, between, |client, between, algorithms| {
-                let (roots, usage) = (&self.roots.roots, webpki::KeyUsage::client_auth());
+                let (roots, usage) = (constraints::roots_for(&self.roots, client), webpki::KeyUsage::client_auth());
                 webpki::EndEntityCert::try_from(client).is_ok_and(|client| {
-                    client.verify_for_usage(algorithms, roots, between, now, usage, None, None).is_ok()
+                    client.verify_for_usage(algorithms, &roots.roots, between, now, usage, None, None).is_ok()
                 })
             });
             if is_valid { Ok(ClientCertVerified::assertion()) } else { Err(error) }

@@ -5,7 +5,7 @@
 //! them.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -21,6 +21,15 @@ pub enum OpenMode {
     /// The file must not exist. For reading and writing. Its name survives a power loss only after a sync of its
     /// directory.
     Create,
+}
+
+/// What a name in a directory is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FileType {
+    File,
+    Dir,
+    /// A symbolic link, a pipe, a socket or a device.
+    Other,
 }
 
 /// An open file. Dropping it closes it.
@@ -89,5 +98,31 @@ pub trait Disk: Send + Sync {
     /// any. Shared directories such as `/tmp` stay as they are.
     async fn make_private(&self, _path: &Path) -> io::Result<bool> {
         Ok(false)
+    }
+
+    // Only the command line needs the following. A disk for a node can leave them out.
+
+    /// Does not follow a link at the end of the path.
+    async fn file_type(&self, _path: &Path) -> io::Result<FileType> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+    /// The absolute path, without links.
+    async fn canonicalize(&self, _path: &Path) -> io::Result<PathBuf> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+    async fn read_link(&self, _link: &Path) -> io::Result<PathBuf> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+    /// Creates a symbolic link. The target need not exist, so Windows must be told its type.
+    async fn symlink(&self, _target: &Path, _link: &Path, _of: FileType) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+    /// Gives a file a second name.
+    async fn hard_link(&self, _file: &Path, _link: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+    /// Removes a directory, if it is empty.
+    async fn remove_dir(&self, _dir: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
     }
 }

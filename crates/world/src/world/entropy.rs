@@ -1,6 +1,19 @@
 //! Random numbers. A simulated world returns the same ones for the same seed.
 
+use std::time::Duration;
+
 use uuid::Uuid;
+
+/// What a simulated network does to one call between nodes. A real network can do all of it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CallFault {
+    /// The peer does not get the call.
+    RequestLost,
+    /// The peer executes the call, and its response does not arrive.
+    ResponseLost,
+    /// The response arrives later by this time.
+    ResponseDelayed(Duration),
+}
 
 /// The bytes must be good enough for secrets.
 pub trait Entropy: Send + Sync {
@@ -22,6 +35,17 @@ pub trait Entropy: Send + Sync {
     /// takes the largest. A simulated one can draw a small size, so that its small states reach the bound.
     fn portion(&self, most: usize) -> usize {
         most
+    }
+
+    /// How long to try before giving up, where giving up earlier is correct, too. The real world takes the whole time.
+    /// A simulated one can shorten it, so that the code behind a long timeout runs.
+    fn timeout(&self, longest: Duration) -> Duration {
+        longest
+    }
+
+    /// What happens to the next call of this kind to another node. The real world leaves that to its network.
+    fn call_fault(&self, _kind: u8) -> Option<CallFault> {
+        None
     }
 
     /// A random UUID, version 4.

@@ -25,11 +25,14 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 pub use clock::{Clock, Instant, Sleep, WallTime};
-pub use disk::{Disk, File, Lock, OpenMode};
-pub use entropy::Entropy;
+pub use disk::{Disk, File, FileType, Lock, OpenMode};
+pub use entropy::{CallFault, Entropy};
 pub use machine::{Machine, Space, Usage};
 pub use memory::MemoryDisk;
-pub use net::{BoxListener, BoxStream, Interface, Link, Listener, Network, Requester, Socket, SocketOwner, Stream};
+pub use net::{
+    BoxListener, BoxStream, Connection, Control, Interface, Link, Listener, Network, Requester, Socket, SocketOwner,
+    Stream,
+};
 pub use spawn::{Abort, BoxTask, Given, Pool, Program, Spawn, Task, TaskLost};
 use timeout::Timeout;
 

@@ -18,11 +18,41 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 pub type BoxStream = Box<dyn Stream>;
 pub type BoxListener = Box<dyn Listener>;
 
+/// A stream whose owner decides how it ends. It is closed when both parts are dropped.
+pub struct Connection {
+    pub stream: BoxStream,
+    /// It still works when TLS has taken the stream.
+    pub control: Box<dyn Control>,
+}
+
+/// The socket below a stream. The defaults are for a stream that has no reset, such as a Unix socket.
+pub trait Control: Send + Sync {
+    /// Whether closing resets the connection, also if the process is killed. A reset drops what is unsent.
+    fn set_reset_on_close(&self, _on: bool) {}
+    /// Ready when no written byte waits for room at the peer, or if the system does not tell. Ask after the last write,
+    /// because it slows down later ones, and before a shutdown, after which it is always ready.
+    fn poll_sent(&self, _cx: &mut Context<'_>) -> Poll<()> {
+        Poll::Ready(())
+    }
+}
+
+impl From<BoxStream> for Connection {
+    fn from(stream: BoxStream) -> Connection {
+        struct Without;
+        impl Control for Without {}
+        Connection { stream, control: Box::new(Without) }
+    }
+}
+
 #[async_trait]
 pub trait Listener: Send + Sync {
     /// Waits for the next connection. After an error, the caller pauses and tries again: the error concerns only this
     /// connection, or a shortage such as too many open files.
     async fn accept(&self) -> io::Result<(BoxStream, SocketAddr)>;
+    /// [`Listener::accept`] with a [`Control`].
+    async fn accept_with_control(&self) -> io::Result<(Connection, SocketAddr)> {
+        self.accept().await.map(|(stream, peer)| (stream.into(), peer))
+    }
     /// If the given port was 0, this address contains the port that was chosen.
     fn local_addr(&self) -> io::Result<SocketAddr>;
 }
@@ -108,6 +138,10 @@ pub trait Network: Send + Sync {
     async fn listen(&self, addr: SocketAddr) -> io::Result<BoxListener>;
     /// Opens a TCP connection. The caller limits the time.
     async fn connect(&self, addr: SocketAddr) -> io::Result<BoxStream>;
+    /// [`Network::connect`] with a [`Control`].
+    async fn connect_with_control(&self, addr: SocketAddr) -> io::Result<Connection> {
+        self.connect(addr).await.map(Connection::from)
+    }
     /// Opens a socket for datagrams. Some test worlds have none.
     async fn bind(&self, _addr: SocketAddr) -> io::Result<Arc<dyn Socket>> {
         Err(io::ErrorKind::Unsupported.into())

@@ -46,7 +46,7 @@ pub async fn look(
     let request = Request::post(format!("{scheme}://{address}/grpc.health.v1.Health/Check"))
         .header(CONTENT_TYPE, "application/grpc")
         .header(TE, "trailers")
-        .header(USER_AGENT, "quorate health check")
+        .header(USER_AGENT, super::USER_AGENT)
         .body(())
         .map_err(io::Error::other)?;
     tokio::select! {

@@ -42,7 +42,7 @@ pub struct Question<'a> {
 
 /// Headers that a check can override. People read the output, so it asks for text.
 const DEFAULTS: [(HeaderName, &str); 4] = [
-    (USER_AGENT, "quorate health check"),
+    (USER_AGENT, super::USER_AGENT),
     (ACCEPT, "text/plain, text/*, */*"),
     (ACCEPT_ENCODING, "gzip"),
     (CONNECTION, "close"),
@@ -59,7 +59,7 @@ pub async fn look(world: &World, question: &Question<'_>, timeout: Duration, out
         body.push(part);
         body.total() < limits::PROBE_ANSWER
     };
-    let asked = world.timeout(timeout, ask(world, question, timeout, &mut status, &mut keep)).await;
+    let asked = world.timeout(timeout, ask(world, question, Reach::AnyHost, timeout, &mut status, &mut keep)).await;
     let Some((status, phrase)) = status else {
         let error = asked.unwrap_or_else(|| Err(late(timeout))).err().unwrap_or_else(|| late(timeout));
         return critical(format!("{what}: {}", reason(&error)));
@@ -67,7 +67,7 @@ pub async fn look(world: &World, question: &Question<'_>, timeout: Duration, out
     Found { status: judge(status), output: format!("{what}: {phrase} Output: {}", body.text()) }
 }
 
-/// Fetches a document of at most `most` bytes.
+/// Fetches a document of at most `most` bytes. A redirect may leave neither its host nor HTTPS.
 ///
 /// # Errors
 /// With the URL, also if the status is not 2xx.
@@ -77,7 +77,8 @@ pub async fn fetch(world: &World, question: &Question<'_>, timeout: Duration, mo
         body.extend(part);
         body.len() <= most
     };
-    let asked = super::within(world, timeout, ask(world, question, timeout, &mut status, &mut keep)).await;
+    let asked = ask(world, question, Reach::SameHost, timeout, &mut status, &mut keep);
+    let asked = super::within(world, timeout, asked).await;
     let why = match (asked, status) {
         (Err(error), _) => reason(&error),
         (_, Some((status, phrase))) if !status.is_success() => phrase,
@@ -111,10 +112,34 @@ struct Message {
     body: Bytes,
 }
 
+/// Where redirects may lead.
+#[derive(Clone, Copy)]
+enum Reach {
+    AnyHost,
+    /// And not from HTTPS to HTTP.
+    SameHost,
+}
+
+impl Reach {
+    fn check(self, from: &Uri, to: &Uri) -> io::Result<()> {
+        let is_same = from.host().unwrap_or_default().eq_ignore_ascii_case(to.host().unwrap_or_default());
+        match self {
+            Reach::SameHost if !is_same || (from.scheme_str() == Some("https") && to.scheme() != from.scheme()) => {
+                let to = shown(&to.to_string());
+                Err(io::Error::other(format!(
+                    "it redirects to {to}, which leaves its host or HTTPS: configure that URL"
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
 /// Sends requests until the answer is not a redirect. Stores its status before it reads the body.
 async fn ask(
     world: &World,
     question: &Question<'_>,
+    reach: Reach,
     patience: Duration,
     status: &mut Option<(StatusCode, String)>,
     output: Sink<'_>,
@@ -144,8 +169,9 @@ async fn ask(
         let (mut sender, connection) = opened.map_err(io::Error::other)?;
         let exchange = async {
             let response = sender.send_request(request).await.map_err(io::Error::other)?;
+            let from = message.uri.clone();
             if question.redirects && message.follow(&response)? {
-                return Ok(false);
+                return reach.check(&from, &message.uri).map(|()| false);
             }
             *status = Some((response.status(), phrase(&response)));
             read(response, output).await;
@@ -213,7 +239,9 @@ impl Message {
 
     /// `proxy` is the one that gets this request, if any.
     fn request(&self, proxy: Option<Proxy>) -> io::Result<Request<Full<Bytes>>> {
-        let path = self.uri.path_and_query().map_or("/", |path| path.as_str());
+        // `path_and_query` lacks the slash if the URL does.
+        let query = self.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+        let path = format!("{}{query}", self.uri.path());
         let mut request = Request::new(Full::new(self.body.clone()));
         *request.method_mut() = self.method.clone();
         *request.uri_mut() = path.parse().map_err(io::Error::other)?;
@@ -263,9 +291,10 @@ impl Message {
     }
 }
 
-/// The authorization for the `user:password` of a URL.
+/// The authorization for the `user:password` or the `user` of a URL.
 pub(super) fn basic(user: &str) -> io::Result<HeaderValue> {
-    let user: Vec<u8> = percent_decode_str(user).collect();
+    let separator = (!user.contains(':')).then_some(b':');
+    let user: Vec<u8> = percent_decode_str(user).chain(separator).collect();
     HeaderValue::from_str(&format!("Basic {}", STANDARD.encode(user))).map_err(io::Error::other)
 }
 

@@ -29,6 +29,9 @@ use crate::world::World;
 pub use command::{Unended, run};
 pub use http::{Question, fetch};
 
+/// Filters of logs and rules of firewalls compare the whole text.
+const USER_AGENT: &str = "Consul Health Check";
+
 /// The result of a probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Found {

@@ -1,5 +1,5 @@
 //! Sends the names of headers as the user wrote them. Some servers compare their case, and hyper keeps it only for
-//! messages that it has read itself.
+//! messages that it has read itself. Also drops further spaces before the status of the answer, which hyper refuses.
 
 use std::io;
 use std::pin::Pin;
@@ -16,11 +16,25 @@ pub struct Respelled {
     names: Vec<String>,
     /// What is left of the first write.
     unsent: Vec<u8>,
+    status_line: StatusLine,
+}
+
+/// How far the answer has been read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum StatusLine {
+    Version,
+    Spaces,
+    Done,
 }
 
 impl Respelled {
     pub fn new<'a>(stream: BoxStream, names: impl Iterator<Item = &'a str>) -> Respelled {
-        Respelled { stream, names: names.map(String::from).collect(), unsent: Vec::new() }
+        Respelled {
+            stream,
+            names: names.map(String::from).collect(),
+            unsent: Vec::new(),
+            status_line: StatusLine::Version,
+        }
     }
 
     fn poll_drain(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -31,6 +45,18 @@ impl Respelled {
             }
         }
         Poll::Ready(Ok(()))
+    }
+}
+
+impl StatusLine {
+    fn keeps(&mut self, byte: u8) -> bool {
+        match (*self, byte) {
+            (StatusLine::Version, b' ') => *self = StatusLine::Spaces,
+            (StatusLine::Spaces, b' ') => return false,
+            (StatusLine::Spaces, _) => *self = StatusLine::Done,
+            _ => {}
+        }
+        true
     }
 }
 
@@ -67,6 +93,20 @@ impl AsyncWrite for Respelled {
 
 impl AsyncRead for Respelled {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(cx, buffer)
+        let start = buffer.filled().len();
+        ready!(Pin::new(&mut self.stream).poll_read(cx, buffer))?;
+        if self.status_line == StatusLine::Done || buffer.filled().len() == start {
+            return Poll::Ready(Ok(()));
+        }
+        let mut read = buffer.filled()[start..].to_vec();
+        read.retain(|byte| self.status_line.keeps(*byte));
+        buffer.set_filled(start);
+        buffer.put_slice(&read);
+        if read.is_empty() {
+            // No bytes would mean the end of the stream. The timeout of the check must get its turn, too.
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        Poll::Ready(Ok(()))
     }
 }

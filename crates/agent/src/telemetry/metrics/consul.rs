@@ -82,6 +82,16 @@ pub fn prefixed(settings: &Telemetry, name: &str) -> String {
     if settings.metrics_prefix.is_empty() { name.into() } else { format!("{}.{name}", settings.metrics_prefix) }
 }
 
+fn prometheus_name(settings: &Telemetry, name: &str) -> String {
+    prefixed(settings, name).replace(|c: char| !c.is_ascii_alphanumeric(), "_")
+}
+
+/// Adds them to the text of our own metrics. With some prefixes both have the same name, which may occur only once.
+pub fn extend_prometheus(own: String, mut all: Vec<Renamed>, settings: &Telemetry) -> String {
+    all.retain(|one| !own.contains(&format!("# TYPE {} ", prometheus_name(settings, one.name))));
+    own + &prometheus(&all, settings)
+}
+
 pub fn millis(time: Duration) -> f64 {
     time.as_micros() as f64 / 1000.0
 }
@@ -90,7 +100,7 @@ pub fn millis(time: Duration) -> f64 {
 pub fn prometheus(all: &[Renamed], settings: &Telemetry) -> String {
     let mut text = String::new();
     for Renamed { name, help, reading } in all {
-        let name = prefixed(settings, name).replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+        let name = prometheus_name(settings, name);
         let mut line = |words: std::fmt::Arguments<'_>| text.write_fmt(words).expect("a String takes every text");
         line(format_args!("# HELP {name} {help}\n# TYPE {name} "));
         match reading {

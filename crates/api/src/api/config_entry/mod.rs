@@ -89,6 +89,11 @@ pub fn check_kind(kind: &str) -> Result<(), Invalid> {
     fields_of(kind).map(drop)
 }
 
+/// Whether entries of a kind have a field at a path such as `MeshGateway.Mode`.
+pub fn has_field(kind: &str, path: &str) -> bool {
+    fields_of(kind).into_iter().chain([schema::COMMON]).any(|fields| schema::has_path(fields, path))
+}
+
 fn fields_of(kind: &str) -> Result<schema::Fields, Invalid> {
     if let Some((feature, _)) = UNSUPPORTED.iter().find(|(_, kinds)| kinds.contains(&kind)) {
         return Err(Invalid::Unsupported(format!("quorate lacks {feature}, and so the kind {kind}")));

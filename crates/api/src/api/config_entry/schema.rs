@@ -9,6 +9,7 @@ use self::Type::{Always, Bool, Derived, Duration, Foreign, Free, List, Named, Nu
 use super::Invalid;
 use crate::api::decode::{self, Unknown, same_name, says_nothing};
 use crate::api::duration::GoDuration;
+use crate::api::weak;
 use crate::error::nearest_of;
 
 pub type Fields = &'static [(&'static str, Type)];
@@ -326,6 +327,17 @@ pub fn normalize(value: Value, known: &[Fields], path: &str) -> Result<Map<Strin
     Ok(normal)
 }
 
+/// Whether these fields have one at a path such as `Expose.Paths.Path`.
+pub fn has_path(fields: Fields, path: &str) -> bool {
+    let (name, rest) = path.split_once('.').unwrap_or((path, ""));
+    fields.iter().find(|(field, _)| *field == name).is_some_and(|(_, kind)| match kind {
+        _ if rest.is_empty() => true,
+        Object(inner) | Always(inner) | List(inner) => has_path(inner, rest),
+        Free | Named(_) | Foreign(_) => true,
+        _ => false,
+    })
+}
+
 /// The entries of a block, or of all blocks in a list.
 fn entries(value: Value, path: &str) -> Result<Vec<(String, Value)>, Invalid> {
     let blocks = elements(value).into_iter().map(|block| match block {
@@ -347,6 +359,12 @@ pub fn elements(value: Value) -> Vec<Value> {
 impl Type {
     fn normalize(self, value: Value, path: &str) -> Result<Value, Invalid> {
         let wrong = |wanted: &str| Err(Invalid::Malformed(format!("{path} must be {wanted}")));
+        let value = match self {
+            Text => weak::text(value),
+            Bool => weak::boolean(value),
+            Number => weak::number(value),
+            _ => value,
+        };
         match (self, value) {
             (Always(fields), value) => normalize(value, &[fields], &format!("{path}.")).map(Value::Object),
             (Derived, _) | (_, Value::Null) => Ok(Value::Null),
@@ -368,8 +386,6 @@ impl Type {
                 _ => wrong("a duration such as \"10s\""),
             },
             (Text, value @ Value::String(_)) | (Bool, value @ Value::Bool(_)) => Ok(value),
-            // HCL takes these for texts.
-            (Text, value @ (Value::Number(_) | Value::Bool(_))) => Ok(value.to_string().into()),
             (Number, value) if value.as_f64().is_some_and(|number| number >= 0.0) => Ok(value),
             (Text, _) => wrong("a text"),
             (Bool, _) => wrong("true or false"),

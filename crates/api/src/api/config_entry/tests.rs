@@ -94,3 +94,13 @@ fn what_consul_refuses_can_be_read_but_is_not_valid() {
         assert!(matches!(validate(kind, rest), Err(Invalid::Rejected(text)) if text.contains(why)), "{rest}");
     }
 }
+
+#[test]
+fn numbers_and_booleans_may_be_in_quotes() {
+    let defaults = |rest: &str| read(&format!("kind = \"service-defaults\" name = \"db\" {rest}"));
+    let exact = defaults("max_inbound_connections = 100 expose { checks = true }").unwrap();
+    assert_eq!(defaults(r#"max_inbound_connections = "100" expose { checks = "true" }"#), Ok(exact));
+    for wrong in [r#"max_inbound_connections = "-1""#, r#"expose { checks = "yes" }"#] {
+        assert!(matches!(defaults(wrong), Err(Invalid::Malformed(_))), "{wrong}");
+    }
+}

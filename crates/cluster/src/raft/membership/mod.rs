@@ -21,7 +21,8 @@ use uuid::Uuid;
 use super::forward::Leader;
 use super::message::{Join, Nothing, Servers, Target, Version, VersionRequest, call};
 use super::types::{Member, Membership, TypeConfig};
-use super::{Raft, no_leader};
+use super::{Raft, cause, no_leader};
+use crate::api::phrase::{NO_OTHER_PEER, NO_SUCH_PEER};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::Call;
@@ -254,7 +255,7 @@ impl Raft {
     pub(super) async fn remove_here(&self, id: Uuid) -> Result<()> {
         let servers = self.servers_here();
         let server = servers.iter().find(|server| server.id == id);
-        let server = server.ok_or_else(|| Error::Request(format!("no server has the id {id}")))?;
+        let server = server.ok_or_else(|| Error::Request(format!("id \"{id}\" {NO_SUCH_PEER}")))?;
         if server.voter && servers.iter().filter(|server| server.voter).count() == 1 {
             return Err(Error::Request("the last voting server cannot be removed".into()));
         }
@@ -272,9 +273,9 @@ impl Raft {
             Some(to) => others.map(|server| server.id).find(|id| *id == to),
             None => others.max_by_key(|server| (alive.contains(&server.id), server.last_index)).map(|server| server.id),
         };
-        let to = to.ok_or_else(|| Error::Request("no other voting server can lead".into()))?;
+        let to = to.ok_or_else(|| Error::Request(format!("{NO_OTHER_PEER}: no other voting server can lead")))?;
         tracing::info!(%to, "handing over the lead");
-        self.inner.raft.trigger().transfer_leader(to).await.map_err(|e| Error::Retry(e.to_string()))?;
+        self.inner.raft.trigger().transfer_leader(to).await.map_err(|fatal| Error::Retry(cause(&fatal).into()))?;
         let mut metrics = self.inner.raft.server_metrics();
         let moved = async {
             while self.whereabouts().is_none_or(|leader| leader == Leader::Here) {
@@ -335,8 +336,11 @@ impl Raft {
 pub(super) fn refusal(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> Error {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => no_leader(),
-        RaftError::APIError(error) => Error::Retry(format!("the membership cannot be changed now: {error}")),
-        RaftError::Fatal(error) => Error::Unknown(format!("the change may or may not be made: {error}")),
+        RaftError::APIError(error) => {
+            tracing::debug!(%error, "raft refuses a change of the membership");
+            Error::Retry("the membership cannot be changed now: the servers have changed meanwhile; try again".into())
+        }
+        RaftError::Fatal(fatal) => Error::Unknown(format!("the change may or may not be made: {}", cause(&fatal))),
     }
 }
 

@@ -9,10 +9,13 @@
 
 mod anti_entropy;
 mod caller;
+mod folder;
 mod read;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod turns;
+mod validate;
 mod write;
 
 use std::sync::Arc;
@@ -30,6 +33,7 @@ use crate::state::acl::ANONYMOUS;
 
 pub use caller::{Caller, Confirm};
 pub use stream::AuthorizedStream;
+pub use validate::WriteOptions;
 
 /// Why the request of a caller has failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -60,6 +64,7 @@ struct Inner {
     /// The index of the newest change that can concern the rights of an existing token.
     acl_index: watch::Sender<u64>,
     warnings: anti_entropy::Warnings,
+    parsers: turns::Turns,
     stopping: watch::Receiver<bool>,
 }
 
@@ -75,7 +80,9 @@ impl AuthorizedStore {
         stopping: watch::Receiver<bool>,
     ) -> AuthorizedStore {
         let (acl_index, warnings) = (watch::Sender::new(0), Default::default());
-        let this = AuthorizedStore(Arc::new(Inner { store, access, is_recovery, acl_index, warnings, stopping }));
+        let parsers = turns::Turns::new();
+        let this =
+            AuthorizedStore(Arc::new(Inner { store, access, is_recovery, acl_index, warnings, parsers, stopping }));
         this.0.store.world().spawn(this.clone().follow_acl());
         this
     }

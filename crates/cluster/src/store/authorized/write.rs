@@ -4,14 +4,16 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use super::{AccessError, AuthorizedStore, Caller, stopped};
+use super::validate::Validated;
+use super::{AccessError, AuthorizedStore, Caller, WriteOptions, stopped};
 use crate::acl::{self, Authorizer};
 use crate::api::session::NewSession;
 use crate::error::Error;
 use crate::limits;
+use crate::state::folder::{Commit, FolderChange, REVIEW_REQUIRED};
 use crate::state::txn::{self, Operation};
 use crate::state::{Command, Key, Origin, Quota, Reply, RequestId, Session, State, Subject, etcd};
-use crate::store::{Alive, Consistency, Found, ReadOptions, Scope};
+use crate::store::{Alive, Consistency, Found, RIGHTS_CHANGED, ReadOptions, Scope, rights_changed};
 
 impl AuthorizedStore {
     /// Writes a command, if the caller has the right to.
@@ -24,16 +26,37 @@ impl AuthorizedStore {
         request: Option<RequestId>,
         command: Command,
     ) -> Result<Reply, AccessError> {
-        let mut newest = false;
+        self.write_with(caller, request, command, &WriteOptions::default()).await
+    }
+
+    /// [`AuthorizedStore::write`] with a message or an expiry.
+    ///
+    /// # Errors
+    /// The same. [`Error::Request`] if the rule of a folder refuses the write.
+    pub async fn write_with(
+        &self,
+        caller: &Caller,
+        request: Option<RequestId>,
+        command: Command,
+        options: &WriteOptions,
+    ) -> Result<Reply, AccessError> {
+        // The rights and the values of a stored draft are checked here, so this server must have it.
+        let mut newest = matches!(
+            command.folder_change(),
+            Some(
+                FolderChange::Publish { .. }
+                    | FolderChange::Discard { .. }
+                    | FolderChange::Commit(Commit { draft: Some(_), .. })
+            )
+        );
         for _ in 0..=limits::RIGHTS_TRIES {
             let rights = self.permit(caller, &command, newest).await?;
-            match self.0.store.write(Origin { request, rights }, &command).await?.reply {
-                // The rights have changed since they were checked.
+            let Validated { annotated, index } = self.validate(caller, &command, options, newest).await?;
+            let rights = rights.into_iter().chain(index).min();
+            match self.0.store.write(Origin { request, rights }, annotated.as_ref().unwrap_or(&command)).await?.reply {
+                // The rights or the rules have changed since they were checked.
                 Reply::RightsChanged => newest = !Box::pin(self.learn_of_revocation(rights.unwrap_or(1))).await,
-                Reply::Refused(why) if why.starts_with(crate::state::QUOTA_EXCEEDED) => {
-                    return Err(Error::Operator(why).into());
-                }
-                reply => return Ok(reply),
+                reply => return refuse(reply),
             }
         }
         Err(Error::Busy("Nothing was written: rights change too often; repeat the request".into()).into())
@@ -50,13 +73,17 @@ impl AuthorizedStore {
     }
 
     /// The index of the rights that allow a command. `None` without access control.
-    async fn permit(&self, caller: &Caller, command: &Command, newest: bool) -> Result<Option<u64>, AccessError> {
+    pub(super) async fn permit(
+        &self,
+        caller: &Caller,
+        command: &Command,
+        newest: bool,
+    ) -> Result<Option<u64>, AccessError> {
         if !self.0.access.may_be_on() {
             return Ok(None);
         }
         // The log does not check again what these commands replace or delete, so this server must not be behind.
-        let revokes = matches!(command, Command::Etcd(change) if matches!(**change, etcd::Change::Revoke(_)));
-        let newest = newest || revokes || writes_catalog(command) || !self.0.access.is_on();
+        let newest = newest || !self.0.access.is_on() || self.0.store.here(|state| needs_newest(state, command));
         let permitted = |state: &State, authorizer: &Authorizer| {
             acl::permit(state, authorizer.rights(), command)?;
             Ok(state.index_of(Subject::Revoked))
@@ -101,11 +128,33 @@ impl AuthorizedStore {
         session: Uuid,
         wait: Option<Duration>,
     ) -> Result<Option<u64>, AccessError> {
-        let rights = self
-            .permit(caller, &Command::LockQueue { lock: lock.clone(), session, wait: Duration::ZERO }, false)
-            .await?;
-        let stopping = stopped(self.0.stopping.clone());
-        Ok(self.0.store.lock(Origin { request, rights }, lock, session, wait, stopping).await?)
+        let command = Command::LockQueue { lock: lock.clone(), session, wait: Duration::ZERO };
+        let queue = |rights| {
+            self.0.store.lock(Origin { request, rights }, lock.clone(), session, wait, stopped(self.0.stopping.clone()))
+        };
+        self.authorized(caller, &command, queue).await
+    }
+
+    /// Runs a call of the store that proposes this command, with the index of the rights and rules that allow it. Like
+    /// a write, it is checked and run again if they have changed meanwhile.
+    async fn authorized<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        caller: &Caller,
+        command: &Command,
+        call: impl Fn(Option<u64>) -> F,
+    ) -> Result<T, AccessError> {
+        let mut newest = false;
+        for _ in 0..=limits::RIGHTS_TRIES {
+            let rights = self.permit(caller, command, newest).await?;
+            let Validated { index, .. } = self.validate(caller, command, &WriteOptions::default(), newest).await?;
+            let rights = rights.into_iter().chain(index).min();
+            match call(rights).await {
+                Err(Error::Retry(why)) if why == RIGHTS_CHANGED => {}
+                done => return Ok(done?),
+            }
+            newest = !Box::pin(self.learn_of_revocation(rights.unwrap_or(1))).await;
+        }
+        Err(rights_changed().into())
     }
 
     /// [`Store::create_session`](crate::store::Store::create_session), if the caller may. A session without a node
@@ -124,8 +173,8 @@ impl AuthorizedStore {
             new.node = caller.agent().into();
         }
         let session = Session { node: new.node.clone(), ..Session::default() };
-        let rights = self.permit(caller, &Command::SessionCreate { id: Uuid::nil(), session }, false).await?;
-        Ok(self.0.store.create_session(Origin { request, rights }, new, quota).await?)
+        let create = |rights| self.0.store.create_session(Origin { request, rights }, new.clone(), quota.clone());
+        self.authorized(caller, &Command::SessionCreate { id: Uuid::nil(), session }, create).await
     }
 
     /// [`Store::renew_session`](crate::store::Store::renew_session), if the caller may destroy the session.
@@ -138,11 +187,29 @@ impl AuthorizedStore {
     }
 }
 
-fn writes_catalog(command: &Command) -> bool {
+/// Turns the refusals that any write can meet into errors.
+pub(super) fn refuse(reply: Reply) -> Result<Reply, AccessError> {
+    match reply {
+        Reply::Refused(why) if why.starts_with(crate::state::QUOTA_EXCEEDED) => Err(Error::Operator(why).into()),
+        Reply::Refused(why) if why.starts_with(REVIEW_REQUIRED) => Err(Error::Request(why).into()),
+        reply => Ok(reply),
+    }
+}
+
+/// Whether the right for a command depends on rows that can be different in a newer state. A session never changes, but
+/// ending one that this server does not know yet would need no right.
+fn needs_newest(state: &State, command: &Command) -> bool {
+    let is_unknown = |session: &Uuid| state.sessions().get(*session).is_none();
     match command {
-        Command::Register(_) | Command::Deregister { .. } => true,
-        Command::Txn(operations) => operations.iter().any(|operation| {
-            matches!(operation, Operation::Node { .. } | Operation::Service { .. } | Operation::Check { .. })
+        Command::Register(_) | Command::Deregister { .. } | Command::QuerySet { .. } | Command::QueryDelete { .. } => {
+            true
+        }
+        Command::SessionDestroy { id } => is_unknown(id),
+        Command::Etcd(change) => matches!(**change, etcd::Change::Revoke(_)),
+        Command::Txn(operations) => operations.iter().any(|operation| match operation {
+            Operation::Kv { .. } => false,
+            Operation::SessionDelete(id) => is_unknown(id),
+            Operation::Node { .. } | Operation::Service { .. } | Operation::Check { .. } => true,
         }),
         _ => false,
     }

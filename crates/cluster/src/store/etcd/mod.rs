@@ -1,8 +1,10 @@
-//! etcd's key space as a client may use it: transactions, leases and watches, with the caller's rights (E1 to E4).
+//! etcd's key space as a client may use it: transactions, leases, watches and locks, with the caller's rights (E1 to E5).
 //!
 //! It knows neither gRPC nor JSON. Start with [`EtcdStore::transact`].
 
+mod election;
 mod lease;
+mod lock;
 mod snapshots;
 mod watch;
 
@@ -13,14 +15,16 @@ use tokio::sync::Semaphore;
 
 use self::snapshots::Snapshots;
 use super::{AccessError, AuthorizedStore, Caller, Consistency, ReadOptions, Store};
-use crate::acl::{self, Denied};
+use crate::acl::{self, Access, Denied};
 use crate::budget::{Account, Permit, Resource};
 use crate::error::Error;
 use crate::limits;
-use crate::state::etcd::{Change, Executed, Invalid, KeySpace, OpResult, Refusal, Snapshot, Txn};
+use crate::state::etcd::{Change, Executed, Invalid, KeyRange, KeySpace, OpResult, Refusal, Snapshot, Txn};
 use crate::state::{Command, Reply};
 
+pub use election::{Leader, Observer};
 pub use lease::LeaseStatus;
+pub use lock::{Candidate, Turn};
 pub use watch::{Batch, Watch};
 
 /// Why a call has failed.
@@ -45,17 +49,37 @@ pub struct Transacted {
     pub results: Vec<OpResult>,
 }
 
+/// A checksum of all keys at one revision.
+#[non_exhaustive]
+pub struct Hashed {
+    pub hash: u32,
+    pub revision: u64,
+    /// As [`KeySpace::compacted`].
+    pub compacted: u64,
+}
+
 /// The key space through one server.
 pub struct EtcdStore {
     authorized: AuthorizedStore,
     snapshots: Arc<Snapshots>,
     long_reads: Arc<Semaphore>,
+    max_operations: usize,
 }
 
 impl EtcdStore {
     pub fn new(authorized: AuthorizedStore) -> EtcdStore {
         let snapshots = Arc::new(Snapshots::new(authorized.unchecked().world()));
-        EtcdStore { authorized, snapshots, long_reads: Arc::new(Semaphore::new(limits::ETCD_LONG_READS)) }
+        let long_reads = Arc::new(Semaphore::new(limits::ETCD_LONG_READS));
+        EtcdStore { authorized, snapshots, long_reads, max_operations: limits::MAX_ETCD_OPERATIONS }
+    }
+
+    /// Replaces [`limits::MAX_ETCD_OPERATIONS`].
+    pub fn with_max_operations(self, max_operations: usize) -> EtcdStore {
+        EtcdStore { max_operations, ..self }
+    }
+
+    pub fn max_operations(&self) -> usize {
+        self.max_operations
     }
 
     pub fn authorized(&self) -> &AuthorizedStore {
@@ -76,7 +100,7 @@ impl EtcdStore {
     /// # Errors
     /// It is invalid or refused, a right is missing, or as [`Store::write`].
     pub async fn transact(&self, caller: &Caller, txn: Txn, consistency: Consistency) -> Result<Transacted, EtcdError> {
-        txn.check().map_err(EtcdError::Invalid)?;
+        txn.check_within(self.max_operations).map_err(EtcdError::Invalid)?;
         let mut executed = self.commit(caller, &txn).await?;
         self.results(caller, &txn, consistency, executed.as_mut()).await
     }
@@ -93,7 +117,7 @@ impl EtcdStore {
         consistency: Consistency,
         size: &(dyn Fn(&[OpResult]) -> usize + Sync),
     ) -> Result<(Transacted, Permit), EtcdError> {
-        txn.check().map_err(EtcdError::Invalid)?;
+        txn.check_within(self.max_operations).map_err(EtcdError::Invalid)?;
         let (mut executed, mut reserved) = (self.commit(caller, &txn).await?, None);
         loop {
             let done = self.results(caller, &txn, consistency, executed.as_mut()).await?;
@@ -138,6 +162,24 @@ impl EtcdStore {
             Reply::Refused(why) => Err(Error::Request(why).into()),
             other => Err(Error::Unknown(format!("the change may or may not be done: {other:?}")).into()),
         }
+    }
+
+    /// Hashes the keys of this server at a revision, or else at its newest one. It asks no other server.
+    ///
+    /// # Errors
+    /// The caller may not read all keys, or the revision is compacted or in the future.
+    pub async fn hash(&self, caller: &Caller, revision: Option<u64>) -> Result<Hashed, EtcdError> {
+        let view = self.store().inner.raft.view();
+        self.permit(caller, &view.state, |rights| rights.demand_range(&KeyRange::prefix(b""), Access::Read))?;
+        let keys = view.state.etcd();
+        let (revision, compacted) = (revision.unwrap_or(keys.revision()), keys.compacted());
+        let digest = match revision {
+            _ if revision > keys.revision() => return Err(EtcdError::Refused(Refusal::FutureRevision)),
+            _ if revision == keys.revision() => Some(keys.snapshot().digest()),
+            _ if revision < compacted => None,
+            _ => self.in_background(keys.clone(), move |_, past| past(revision).map(|rows| rows.digest())).await?,
+        };
+        Ok(Hashed { hash: digest.ok_or(EtcdError::Refused(Refusal::Compacted))?.0 as u32, revision, compacted })
     }
 
     async fn read(&self, caller: &Caller, txn: &Txn, consistency: Consistency) -> Result<Transacted, EtcdError> {

@@ -60,10 +60,14 @@ pub(in crate::http) fn may_leave(edge: &Edge, incoming: &Incoming) -> bool {
     }
     let is_server = matches!(edge.backend, Backend::Server(_));
     incoming.query.datacenter().is_some()
-        || (matches!(route.body, Content::Json(_))
-            && (!is_server || edge.node.wan.as_ref().is_some_and(Wan::has_others)))
+        || (can_name_datacenter(incoming) && (!is_server || edge.node.wan.as_ref().is_some_and(Wan::has_others)))
         || (is_server && edge.config.primary.is_some() && matches!(route.handler, Handler::Primary(..)))
         || (edge.config.translate && translate::applies(route, false))
+}
+
+/// Whether the body can have the field `Datacenter`. Those of folders cannot, and they are larger than all that can.
+fn can_name_datacenter(Incoming { route, .. }: &Incoming) -> bool {
+    matches!(route.body, Content::Json(_)) && !route.path.starts_with("/v1/folder/")
 }
 
 pub(in crate::http) async fn serve(edge: &Edge, mut incoming: Incoming, body: Body, local: Local<'_>) -> Outcome {
@@ -119,7 +123,7 @@ async fn read_json(
     body: Body,
 ) -> Result<(Bytes, Body, Option<BodyPermits>), Failure> {
     let most = match edge.backend {
-        _ if !matches!(incoming.route.body, Content::Json(_)) => return Ok((Bytes::new(), body, None)),
+        _ if !can_name_datacenter(incoming) => return Ok((Bytes::new(), body, None)),
         Backend::Server(_) => edge.config.max_body.max(edge.config.max_value),
         Backend::Client(_) if body.size_hint().exact().is_some_and(|size| size <= limits::CARRIED_BODY as u64) => {
             limits::CARRIED_BODY

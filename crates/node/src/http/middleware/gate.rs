@@ -115,7 +115,7 @@ fn caller(
     if let Some(peer) = peer {
         return Caller::client(token, Some(peer.to_canonical()), name, datacenter);
     }
-    let text = |name: HeaderName| headers.get(name)?.to_str().ok();
+    let text = |name: HeaderName| str::from_utf8(headers.get(name)?.as_bytes()).ok();
     let agent = text(forward::AGENT).map_or(name, Arc::from);
     let datacenter = text(forward::ORIGIN).map_or(datacenter, Arc::from);
     // Agents of earlier releases sync through the HTTP API.

@@ -26,6 +26,7 @@ use crate::error::{Error, Result};
 use crate::forward::{AnswerCache, Relay, SharedQueries};
 use crate::limits;
 use crate::serve::{self, Acceptor, Capacity, Port, Ports, Protocol, Reload, Tls};
+use crate::telemetry::log;
 use crate::world::{BoxListener, World};
 
 /// A running HTTP server.
@@ -101,6 +102,7 @@ impl Edge {
         let world = &context.world;
         Edge {
             domain: ArcSwap::from_pointee(config.domain.clone()),
+            log_level: ArcSwap::from_pointee(config.log_level),
             stopping: port.stopping(),
             relay: context.backend.store().map(|store| Relay::new(world, store)),
             offload: match &node.background {
@@ -149,6 +151,7 @@ impl Protocol for Server {
     async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<Reload<'a>> {
         Ok(Box::new(|| {
             self.rename(&config.dns.domain);
+            self.router.edge.log_level.store(Arc::new(log::level(config.log_level).as_str()));
             Ok(())
         }))
     }

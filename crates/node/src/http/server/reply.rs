@@ -15,6 +15,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use super::offload::Offload;
 use crate::acl::Denied;
 use crate::acl::UnknownToken;
+use crate::api::phrase::NO_LEADER;
 use crate::error::Error;
 use crate::forward::ELSEWHERE;
 use crate::http::extract;
@@ -167,7 +168,13 @@ impl From<Error> for Failure {
                 StatusCode::INTERNAL_SERVER_ERROR
             }
         };
-        Failure { elsewhere: matches!(error, Error::Retry(_)), ..Failure::new(status, error.to_string()) }
+        let mut text = error.to_string();
+        // Servers compare the bare words among themselves.
+        if text == NO_LEADER {
+            text += ": this server reaches no leader with a majority, so nothing was done. Check that most servers \
+                     run and reach each other";
+        }
+        Failure { elsewhere: matches!(error, Error::Retry(_)), ..Failure::new(status, text) }
     }
 }
 
@@ -479,7 +486,7 @@ mod tests {
         for (error, expected) in [
             (Error::Request("no".into()), "400 no"),
             (Error::TooLarge("big".into()), "413 big"),
-            (Error::Retry(crate::api::NO_LEADER.into()), "500 No cluster leader"),
+            (Error::Retry("later".into()), "500 later"),
             (Error::Busy("too many blocking queries".into()), "503 too many blocking queries"),
             (Error::Unknown("may have been applied".into()), "504 may have been applied"),
             (Error::Operator("full".into()), "500 full"),

@@ -21,7 +21,7 @@ use crate::acl::{Access, Authorizer, Resource, Rules};
 use crate::api::acl as api;
 use crate::api::decode::Unknown;
 use crate::api::login::Extended;
-use crate::api::{json, time};
+use crate::api::{json, phrase, time};
 use crate::error::Error;
 use crate::http::parameters::{FRESH, Parameter, WAIT, flag, text};
 use crate::http::routes::{By, Content, Handler, Right, Route, ServerHandler, boxed};
@@ -242,8 +242,10 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
             Err(Failure::new(
                 StatusCode::FORBIDDEN,
                 format!(
-                    "Permission denied: ACL bootstrap no longer allowed (reset index: {index}). If the first token is lost, write \
+                    "{}: {} (reset index: {index}). If the first token is lost, write \
                      {index} into {} in the data directory of a server, and send this request to that server again",
+                    phrase::PERMISSION_DENIED,
+                    phrase::BOOTSTRAP_DONE,
                     tokens::RESET
                 ),
             ))
@@ -328,6 +330,11 @@ pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
     }
     let world = &call.edge.world;
     let created = call.edge.access.time();
+    if let Some(id) = named.filter(|_| asked.expiration_ttl.is_some_and(|ttl| ttl.0 != 0)) {
+        return Err(Failure::internal(format!(
+            "Cannot change expiration time of {id}: leave out ExpirationTTL, or make a new token"
+        )));
+    }
     let life = if named.is_none() { life(&asked, WallTime(created))? } else { None };
     if let Some(row) = named.and_then(|id| call.store.unchecked().here(|state| state.acl().token(id).cloned())) {
         check_same_expiration(&asked.expiration_time, row.token.ends)?;
@@ -357,7 +364,7 @@ pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
     };
     let id = match named {
         Some(id) => id,
-        None if asked.accessor_id.is_empty() => world.entropy.uuid(),
+        None if asked.accessor_id.is_empty() => call.new_id()?,
         None => accessor(&asked.accessor_id)?,
     };
     store_token(&call, Change::SetToken { accessor: id, new: named.is_none(), token, life }.extended(extension), id)
@@ -366,7 +373,7 @@ pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
 
 async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> Outcome {
     let api::Copied { description } = body::json(call, &read_bytes(call, body).await?, Unknown::Ignored)?;
-    let (world, id) = (&call.edge.world, call.edge.world.entropy.uuid());
+    let (world, id) = (&call.edge.world, call.new_id()?);
     let (row, extension) =
         stored(call, |acl| (acl.token(of).cloned(), acl.extension(Owner::Token(of)).cloned())).await?;
     let (row, extension) = (row.ok_or_else(no_token)?, extension.as_deref().cloned().unwrap_or_default());
@@ -426,14 +433,15 @@ pub async fn set_policy(call: ServerCall, body: Body) -> Outcome {
     let asked: api::Policy = read(&call, body).await?;
     let (id, new) = id_to_set(&call, POLICY, &asked.id)?;
     fine_name("policy", &asked.name, "/-_")?;
-    Rules::check_storable(&asked.rules).map_err(|why| Failure::internal(format!("The rules cannot be read: {why}")))?;
+    let rules = Rules::storable(asked.rules);
+    Rules::check_storable(&rules).map_err(|why| Failure::internal(format!("The rules cannot be read: {why}")))?;
     let policy = Policy {
-        name: asked.name,
+        name: asked.name.clone(),
         description: asked.description,
-        rules: asked.rules,
+        rules,
         datacenters: asked.datacenters.unwrap_or_default(),
     };
-    change_or_refuse(&call, Change::SetPolicy { id, new, policy }).await?;
+    change_named(&call, Change::SetPolicy { id, new, policy }, "Policy", &asked.name).await?;
     answer(&call, &made(&call, |acl| acl.policy(id).map(|row| policy_of(id, row))).await?)
 }
 
@@ -487,8 +495,8 @@ pub async fn set_role(call: ServerCall, body: Body) -> Outcome {
         ..Default::default()
     };
     let grants = stored(&call, |acl| grants(acl, &links)).await?.map_err(Failure::internal)?;
-    let role = Role { name: asked.name, description: asked.description, grants };
-    change_or_refuse(&call, Change::SetRole { id, new, role }.extended(extension)).await?;
+    let role = Role { name: asked.name.clone(), description: asked.description, grants };
+    change_named(&call, Change::SetRole { id, new, role }.extended(extension), "Role", &asked.name).await?;
     answer(&call, &made(&call, |acl| acl.role(id).map(|row| role_of(acl, id, row))).await?)
 }
 
@@ -521,7 +529,7 @@ fn is_on(call: &Call) -> Result<(), Failure> {
     if call.edge.access.is_on() {
         return Ok(());
     }
-    Err(Failure::new(StatusCode::UNAUTHORIZED, "ACL support disabled: there is access control with acl.enabled = true"))
+    Err(Failure::new(StatusCode::UNAUTHORIZED, phrase::ACL_DISABLED))
 }
 
 fn everything() -> Scope {
@@ -533,7 +541,7 @@ fn may_write(sight: &Authorizer) -> bool {
 }
 
 fn no_token() -> Failure {
-    Failure::new(StatusCode::FORBIDDEN, "ACL not found")
+    Failure::new(StatusCode::FORBIDDEN, phrase::ACL_NOT_FOUND)
 }
 
 fn answer(call: &Call, body: &impl Serialize) -> Outcome {
@@ -593,6 +601,16 @@ async fn change_or_refuse(call: &ServerCall, change: Change) -> Result<(), Failu
     changed(call.write(Command::Acl(Box::new(change))).await?).map(drop)
 }
 
+/// The same for a policy or a role. The refusal of the state is a stored result, so it keeps its own words.
+async fn change_named(call: &ServerCall, change: Change, what: &str, name: &str) -> Result<(), Failure> {
+    match call.write(Command::Acl(Box::new(change))).await? {
+        Reply::Refused(why) if why.starts_with(&format!("the name {name:?} belongs to")) => {
+            Err(Failure::internal(phrase::name_taken(what, name)))
+        }
+        reply => changed(reply).map(drop),
+    }
+}
+
 /// Consul answers 500 to an invalid change.
 fn changed(reply: Reply) -> Outcome {
     match reply {
@@ -603,7 +621,7 @@ fn changed(reply: Reply) -> Outcome {
 
 async fn delete(call: &ServerCall, change: Change, what: &str) -> Outcome {
     match call.write(Command::Acl(Box::new(change))).await? {
-        Reply::Done(false) => Err(Failure::new(StatusCode::NOT_FOUND, format!("There is no such {what} to delete"))),
+        Reply::Done(false) => Err(Failure::new(StatusCode::NOT_FOUND, phrase::nothing_to_delete(what))),
         reply => changed(reply),
     }
 }
@@ -615,11 +633,11 @@ fn named(call: &Call, route: &str, what: &str) -> Result<String, Failure> {
 }
 
 /// The id of the policy or role to store, and whether it is new.
-fn id_to_set(call: &Call, route: &str, asked: &str) -> Result<(Uuid, bool), Failure> {
+fn id_to_set(call: &ServerCall, route: &str, asked: &str) -> Result<(Uuid, bool), Failure> {
     match extract::rest(&call.head.uri, route)? {
         path if !path.is_empty() && (asked.is_empty() || asked == path) => Ok((accessor(&path)?, false)),
         path if !path.is_empty() => Err(Failure::bad_request("The id in the path differs from that in the body")),
-        _ if asked.is_empty() => Ok((call.edge.world.entropy.uuid(), true)),
+        _ if asked.is_empty() => Ok((call.new_id()?, true)),
         _ => Err(Failure::bad_request("A new policy or role gets its ID from the cluster: leave it out")),
     }
 }

@@ -42,6 +42,15 @@ impl Activity {
         }
     }
 
+    /// About when this server first had a revision, in milliseconds since 1970. 0 if that was before its start.
+    pub fn time_of(&self, revision: u64, now: u64) -> u64 {
+        let moments = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        match moments.partition_point(|moment| moment.index < revision) {
+            0 => 0,
+            first => moments.get(first).map_or(now, |moment| moment.time),
+        }
+    }
+
     fn since(&self, time: u64) -> Vec<Moment> {
         let moments = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         moments[moments.partition_point(|moment| moment.time <= time)..].to_vec()

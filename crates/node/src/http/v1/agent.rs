@@ -89,15 +89,17 @@ pub async fn own(call: Call) -> Outcome {
 }
 
 /// The further fields of `DebugConfig`, from which Nomad and other programs learn what this agent offers.
-fn fingerprint(edge: &Edge) -> [(&'static str, serde_json::Value); 6] {
+fn fingerprint(edge: &Edge) -> [(&'static str, serde_json::Value); 8] {
     let dns = edge.config.dns_addrs.iter().flat_map(|addr| ["tcp", "udp"].map(|way| format!("{way}://{addr}")));
     [
         ("ACLsEnabled", edge.access.is_on().into()),
+        ("AdvertiseAddrLAN", edge.identity.advertise.to_string().into()),
         ("ConnectEnabled", edge.config.mesh.enabled.into()),
         ("DNSAddrs", dns.collect()),
         ("EnableDebug", edge.config.enable_debug.into()),
         ("GRPCPort", (-1).into()),
         ("GRPCTLSPort", (-1).into()),
+        ("Logging", serde_json::json!({"LogLevel": **edge.log_level.load()})),
     ]
 }
 
@@ -177,6 +179,8 @@ pub async fn version(call: Call) -> Outcome {
 pub async fn root(call: Call) -> Outcome {
     Ok(match &call.edge.config.ui {
         Some(ui) => ui::handler::to(ui.path()),
-        None => reply::text(StatusCode::OK, "quorate agent: the HTTP API is under /v1/\n"),
+        None => {
+            reply::text(StatusCode::OK, format!("quorate agent: the HTTP API is under /v1/\n{}\n", ui::handler::OFF))
+        }
     })
 }

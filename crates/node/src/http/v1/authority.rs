@@ -1,8 +1,6 @@
 //! `/v1/connect/ca`: the roots and the configuration of the certificate authority, and signing.
 
 use axum::body::Body;
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use http::{HeaderMap, Method, StatusCode};
 
 use super::local::read;
@@ -202,7 +200,8 @@ async fn sign(call: ServerCall, body: Body) -> Outcome {
     };
     let (current, roots_index) = call.glance(&ReadOptions::default(), allowed).await?.value.unwrap_or_default();
     check_service(&service)?;
-    let public = STANDARD.decode(public_key).map_err(|_| Failure::bad_request("PublicKey must be in base64"))?;
+    let public = quorate_api::text::decode_base64(public_key)
+        .map_err(|_| Failure::bad_request("PublicKey must be in base64"))?;
     let (world, (root, signer)) = (&cluster_world(&call), authority::signer(&current)?);
     let (trust_domain, datacenter) = (format!("{}.consul", root.trust_domain), call.edge.identity.datacenter.clone());
     let uri = ServiceId { trust_domain, datacenter, name: service.clone() }.to_string();

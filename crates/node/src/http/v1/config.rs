@@ -6,9 +6,11 @@ use serde_json::Value;
 
 use super::local::read;
 use crate::acl::{self, Access, Authorizer, Resource};
-use crate::api::config_entry::{ConfigEntry, Invalid, check_kind};
+use crate::api::config_entry::{ConfigEntry, Invalid, check_kind, has_field};
+use crate::api::phrase;
+use crate::filter;
 use crate::http::middleware::datacenter::InSecondary;
-use crate::http::parameters::{FRESH, Parameter, WAIT, number};
+use crate::http::parameters::{FILTER, FRESH, Parameter, WAIT, number};
 use crate::http::routes::{By, Content, Handler, Owner, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Outcome, ServerCall, extract};
@@ -36,7 +38,7 @@ pub static ROUTES: &[Route] = &[
         method: Method::GET,
         path: "/v1/config/{*entry}",
         docs: "Lists the config entries of `KIND`, or shows the entry `KIND/NAME` (blocking).",
-        parameters: &[FRESH, WAIT],
+        parameters: &[FRESH, WAIT, &[FILTER]],
         body: Content::Nothing,
         needs: &[Right::Service(Access::Read)],
         by: By::Server,
@@ -86,9 +88,14 @@ fn target(call: &ServerCall) -> Result<(String, String), Failure> {
 async fn get(call: ServerCall) -> Outcome {
     let (kind, name) = target(&call)?;
     if name.is_empty() {
+        let selected = call.query.filter::<Value>()?;
+        let paths = filter::paths(&call.query.text("filter").unwrap_or_default());
+        if let Some(path) = paths.iter().find(|path| !has_field(&kind, path)) {
+            return Err(Failure::internal(format!("Invalid filter: entries of the kind {kind} have no field {path}")));
+        }
         let all = |state: &State, authorizer: &Authorizer| {
             let seen = state.config().of_kind(&kind).filter(|own| authorizer.config_entry(&kind, &own.entry.name));
-            Some(Vec::from_iter(seen.map(|own| own.entry.shown(own.indexes))))
+            Some(selected.of(seen.map(|own| own.entry.shown(own.indexes)).collect()))
         };
         return call.answer_subject(Scope::Prefix(Subject::Config, config::key(&kind, "")), all).await;
     }
@@ -99,7 +106,7 @@ async fn get(call: ServerCall) -> Outcome {
         }
         Ok(state.config().get(&kind, &name).map(|own| own.entry.shown(own.indexes)))
     };
-    let missing = || Failure::new(StatusCode::NOT_FOUND, format!("Config entry not found for {kind:?} / {name:?}"));
+    let missing = || Failure::new(StatusCode::NOT_FOUND, phrase::no_config_entry(&kind, &name));
     call.answer_checked(Scope::Key(Subject::Config, config::key(&kind, &name)), one, missing).await
 }
 

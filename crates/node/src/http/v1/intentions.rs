@@ -22,6 +22,7 @@ use crate::api::intention::{
     ALLOW, ANY, AuthorizeRequest, DEFAULT_HEADER, DENY, Decision, Intention, decide, service_in,
 };
 use crate::api::json;
+use crate::api::phrase;
 use crate::api::time::date;
 use crate::client::path::Path;
 use crate::http::parameters::{CACHED, FILTER, FRESH, Parameter, WAIT, text, texts};
@@ -146,7 +147,7 @@ fn answer(call: &Call, body: &impl serde::Serialize) -> Outcome {
 }
 
 fn missing() -> Failure {
-    Failure::new(StatusCode::NOT_FOUND, "Intention not found")
+    Failure::new(StatusCode::NOT_FOUND, phrase::INTENTION_NOT_FOUND)
 }
 
 fn service(call: &Call, parameter: &str) -> Result<String, Failure> {
@@ -282,9 +283,7 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
     if !new.id.is_empty() {
         return Err(Failure::bad_request("ID must be empty when creating a new intention"));
     }
-    // A request that is repeated at another server must get the same id (R3).
-    let drawn = call.request_id()?.map(|id| uuid::Uuid::from_u128(id.incarnation.as_u128() ^ u128::from(id.sequence)));
-    let id = drawn.unwrap_or_else(|| call.edge.world.entropy.uuid()).to_string();
+    let id = call.new_id()?.to_string();
     (new.id, new.created_at, new.updated_at) = (id.clone(), now(&call), now(&call));
     replace(&call, None, new).await?;
     answer(&call, &json!({"ID": id}))

@@ -122,7 +122,8 @@ pub async fn change(call: ServerCall, step: KeyStep, body: Body) -> Outcome {
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
     let Key { key } = body::json(&call, &body, Unknown::Ignored)?;
-    let key = STANDARD.decode(key).map_err(|_| Failure::internal("The key is not written in base64"))?;
+    let key =
+        quorate_api::text::decode_base64(key).map_err(|_| Failure::internal("The key is not written in base64"))?;
     // Consul answers 500 to any error with a key.
     if step != KeyStep::Install {
         // A datacenter that has not got the new key would be shut out for good.

@@ -8,8 +8,9 @@ use uuid::Uuid;
 use super::listing::{self, Listing, Selection, Shape};
 use crate::acl::{Access, Authorizer, Resource};
 use crate::api::json::{self, Writer};
+use crate::api::phrase;
 use crate::http::extract::{self, Query};
-use crate::http::parameters::{FRESH, UNDER, WAIT, flag, number, text};
+use crate::http::parameters::{FRESH, UNDER, WAIT, duration, flag, number, text};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::Limit;
 use crate::http::server::held;
@@ -17,7 +18,7 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::{Outcome, ServerCall};
 use crate::state::replica::READ_ONLY_COPY;
 use crate::state::txn::KvVerb;
-use crate::state::{Command, Key, KvRow, KvTable, Reply, Subject};
+use crate::state::{Command, Key, KvRow, KvTable, Reply, State, Subject};
 use crate::store::{Answer, Found, Scope};
 use crate::{budget, limits};
 
@@ -57,6 +58,7 @@ pub static ROUTES: &[Route] = &[
                 number("cas", "Writes only if this is still the key's index. 0 writes only a new key."),
                 text("acquire", "Takes the lock of the key for this session."),
                 text("release", "Releases the lock that this session holds."),
+                duration("expire", "Deletes the key after this time, unless it is written again."),
             ],
         ],
         body: Content::Bytes("The value."),
@@ -148,7 +150,7 @@ async fn one(call: &ServerCall, name: Name) -> Outcome {
         let next = is_exact.then(|| [changed.as_bytes(), b"\0"].concat());
         now.as_of_between(at, changed.as_bytes(), b"", next.as_deref())
     };
-    let answer = if let Some((then, sight)) = past(call, undo).await? {
+    let answer = if let Some((then, sight)) = past(call, (&prefix, !is_exact), undo).await? {
         let found = find(then.value.as_ref().unwrap_or(&KvTable::default()), &sight)?;
         then.map(|_| found)
     } else {
@@ -208,7 +210,7 @@ async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
         let (prefix, shape, start_after, limit) = page;
         Selection { prefix, shape, start_after, sight: sight.clone() }.as_of(now, at, limit)
     };
-    let answer = if let Some((then, sight)) = past(call, undo).await? {
+    let answer = if let Some((then, sight)) = past(call, (&prefix, true), undo).await? {
         let found = then.value.as_ref().map_or(Ok(None), |table| selected(table, &sight))?;
         then.map(|_| found)
     } else {
@@ -241,9 +243,11 @@ async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
 }
 
 /// The keys as they were at `?at=`, and what the client may see of them now. `None` without `?at=`. `undo` gets the
-/// keys of now and the revision, and takes back the changes that matter.
+/// keys of now and the revision, and takes back the changes that matter. Beyond the history, the versions
+/// of the key answer, or with `recurse` those under the prefix.
 async fn past(
     call: &ServerCall,
+    (prefix, recurse): (&Key, bool),
     undo: impl FnOnce(&KvTable, u64, &Authorizer) -> KvTable + Send + 'static,
 ) -> Result<Option<(Answer<KvTable>, Authorizer)>, Failure> {
     let query = &call.query;
@@ -251,11 +255,30 @@ async fn past(
     let Some(at) = query.index("at")? else { return Ok(None) };
     let undone = async {
         let now = call.store.remembering(&call.caller, &query.read_options()?, at).await?;
-        let (now, sight) = now.map_err(Failure::gone)?;
+        let (now, sight) = match now {
+            Ok(now) => now,
+            Err(forgotten) => {
+                return Box::pin(versioned(call, (prefix.clone(), recurse), at)).await?.ok_or(Failure::gone(forgotten));
+            }
+        };
         call.edge.offload.run(move || (now.map(|table| Some(undo(&table, at, &sight))), sight)).await
     };
     // Boxed, because the future of a waiting query would have room for it.
     Box::pin(undone).await.map(Some)
+}
+
+/// The keys at a revision, if a rule has kept their versions.
+async fn versioned(
+    call: &ServerCall,
+    (prefix, recurse): (Key, bool),
+    at: u64,
+) -> Result<Option<(Answer<KvTable>, Authorizer)>, Failure> {
+    let seen = |state: &State, sight: &Authorizer| Ok((state.clone(), sight.clone()));
+    let mut answer = call.glance(&call.query.freshness()?, seen).await?;
+    let ruled = answer.value.take().filter(|(state, _)| state.rules().of(prefix.as_bytes()).is_some());
+    let Some((state, sight)) = ruled else { return Ok(None) };
+    let then = call.edge.offload.run(move || state.keys_at(prefix.as_bytes(), recurse, at).ok()).await?;
+    Ok(then.map(|then| (Answer { value: Some(then), index: at, ..answer.map(|_| None) }, sight)))
 }
 
 /// `PUT /v1/kv/:key`
@@ -328,9 +351,9 @@ impl Lock {
         let Some(session) = query.text(if acquires { "acquire" } else { "release" }) else { return Ok(None) };
         match (Uuid::try_parse(&session), acquires) {
             // For example from a script with an empty variable.
-            _ if session.is_empty() => Err(Failure::internal("missing session")),
+            _ if session.is_empty() => Err(Failure::internal(phrase::MISSING_SESSION)),
             (Ok(id), true) => Ok(Some(Lock::Acquire(id))),
-            (Err(_), true) => Err(Failure::internal(format!("invalid session {session:?}"))),
+            (Err(_), true) => Err(Failure::internal(format!("{} {session:?}", phrase::INVALID_SESSION))),
             (Ok(id), false) => Ok(Some(Lock::Release(id, fence))),
             (Err(_), false) => Ok(Some(Lock::ReleaseNothing)),
         }
@@ -395,6 +418,7 @@ pub fn done(reply: Reply) -> Outcome {
         | Reply::Committed(_)
         | Reply::RolledBack(_)
         | Reply::Etcd(_)
+        | Reply::Folder(_)
         | Reply::RightsChanged => Err(Failure::internal("bug: the answer to another kind of write")),
         Reply::Refused(text) => Err(Failure::bad_request(text)),
         Reply::Forgotten => Err(Failure::internal(

@@ -12,6 +12,7 @@ use crate::acl::{Access, Authorizer, Resource};
 use crate::api::duration::GoDuration;
 use crate::api::json;
 use crate::api::lock::{Granted, Lock, Waiting};
+use crate::api::phrase;
 use crate::error::Error;
 use crate::http::extract::{self, Query};
 use crate::http::parameters::{FRESH, SESSION, WAIT, duration, number};
@@ -19,6 +20,7 @@ use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall};
 use crate::limits;
+use crate::state::folder::{INVALID_VALUE, REVIEW_REQUIRED};
 use crate::state::replica::READ_ONLY_COPY;
 use crate::state::{Command, Key, State, Subject};
 use crate::store::{AccessError, Found, Scope};
@@ -107,10 +109,11 @@ pub async fn delete(call: ServerCall) -> Outcome {
     super::kv::done(call.write(Command::LockRelease { lock: key, session, fence }).await?)
 }
 
-/// Answers 500 if the session does not exist, as `?acquire=` does.
+/// Answers 500 if the session does not exist, as `?acquire=` does. A refusal by a rule or a copy is final, and 400.
 fn not_granted(error: AccessError) -> Failure {
+    let is_final = |text: &str| [READ_ONLY_COPY, INVALID_VALUE, REVIEW_REQUIRED].iter().any(|why| text.contains(why));
     match error {
-        AccessError::Failed(Error::Request(text)) if !text.contains(READ_ONLY_COPY) => Failure::internal(text),
+        AccessError::Failed(Error::Request(text)) if !is_final(&text) => Failure::internal(text),
         error => error.into(),
     }
 }
@@ -137,7 +140,9 @@ fn session(query: &Query) -> Result<Uuid, Failure> {
         None | Some("") => {
             Err(Failure::bad_request("Missing session: name the session that wants the lock, ?session="))
         }
-        Some(text) => Uuid::try_parse(text).map_err(|_| Failure::internal(format!("invalid session {text:?}"))),
+        Some(text) => {
+            Uuid::try_parse(text).map_err(|_| Failure::internal(format!("{} {text:?}", phrase::INVALID_SESSION)))
+        }
     }
 }
 

@@ -145,6 +145,7 @@ fn shown(edge: &Edge, member: &gossip::Member) -> Member {
             ("raft_vsn", operator::PROTOCOL.to_string()),
         ];
         tags.extend(more);
+        tags.extend((edge.config.bootstrap && member.id == edge.identity.id).then(|| ("bootstrap", "1".into())));
     }
     Member {
         name: member.name.clone(),

@@ -51,7 +51,7 @@ pub async fn get(call: Call) -> Outcome {
         return Ok(reply::whole(
             &call.head.headers,
             headers,
-            (registry.prometheus() + &consul::prometheus(&renamed, settings)).into(),
+            consul::extend_prometheus(registry.prometheus(), renamed, settings).into(),
         ));
     }
     // `2006-01-02 15:04:05 +0000 UTC`, as Go prints a time.

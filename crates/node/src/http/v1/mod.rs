@@ -12,6 +12,7 @@ pub(super) mod coordinate;
 pub(super) mod datacenters;
 pub(super) mod etcd;
 pub(super) mod event;
+pub(super) mod folder;
 pub(super) mod health;
 pub(super) mod host;
 pub(super) mod intentions;

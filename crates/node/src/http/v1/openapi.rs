@@ -136,6 +136,6 @@ mod tests {
         assert_eq!(put["requestBody"]["content"]["application/octet-stream"]["schema"]["format"], "binary");
         let names: Vec<_> =
             put["parameters"].as_array().unwrap().iter().filter_map(|one| one["name"].as_str()).collect();
-        assert_eq!(names, ["key", "lock", "fence", "flags", "cas", "acquire", "release"]);
+        assert_eq!(names, ["key", "lock", "fence", "flags", "cas", "acquire", "release", "expire"]);
     }
 }

@@ -8,6 +8,7 @@ use uuid::Uuid;
 use crate::acl::Authorizer;
 use crate::api::json;
 use crate::api::operator::{CONNECT, Counts, PROTOCOL, RaftConfiguration, RaftServer, TransferLeader, Usage};
+use crate::api::phrase::{LEADS_ALREADY, NO_OTHER_PEER, NO_SUCH_PEER};
 use crate::convert::to_api;
 use crate::http::parameters::{FRESH, WAIT, flag, text};
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
@@ -97,7 +98,7 @@ pub async fn remove_peer(call: ServerCall) -> Outcome {
             let mut at = servers.iter().filter(|server| server.member.address == address);
             match (at.next(), at.next()) {
                 (Some(server), None) => server.id,
-                (None, _) => return Err(Failure::bad_request(format!("No server has the address {address:?}"))),
+                (None, _) => return Err(Failure::bad_request(format!("address {address:?} {NO_SUCH_PEER}"))),
                 _ => return Err(Failure::bad_request("Several servers have that address: remove one by its ?id=")),
             }
         }
@@ -123,10 +124,15 @@ pub async fn transfer_leader(call: ServerCall) -> Outcome {
             let servers = call.store.unchecked().servers(false).await?;
             match servers.iter().find(|server| server.id == id && server.voter) {
                 Some(server) if server.leader => {
-                    return Err(Failure::internal(format!("Server {} leads already", server.member.name)));
+                    return Err(Failure::internal(format!("{LEADS_ALREADY}: {} leads already", server.member.name)));
                 }
                 Some(_) => Some(id),
-                None => return Err(Failure::new(StatusCode::NOT_FOUND, format!("No voting server has the id {id}"))),
+                None => {
+                    return Err(Failure::new(
+                        StatusCode::NOT_FOUND,
+                        format!("{NO_OTHER_PEER}: no voting server has the id {id}"),
+                    ));
+                }
             }
         }
     };

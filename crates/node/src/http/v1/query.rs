@@ -8,6 +8,7 @@ use super::acl;
 use crate::acl::{Access, Authorizer, Resource};
 use crate::api::decode::Unknown;
 use crate::api::json;
+use crate::api::phrase;
 use crate::api::query::{Created, Execution, Explanation, Origin, Query};
 use crate::http::extract;
 use crate::http::parameters::{CACHED, FRESH, NEAR, WAIT, flag, number};
@@ -253,7 +254,7 @@ fn hidden(sight: &Authorizer, token: String) -> String {
 }
 
 fn unknown() -> Failure {
-    Failure::new(StatusCode::NOT_FOUND, "Query not found")
+    Failure::new(StatusCode::NOT_FOUND, phrase::QUERY_NOT_FOUND)
 }
 
 /// The id in the path.

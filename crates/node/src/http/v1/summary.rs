@@ -11,9 +11,10 @@ use http::HeaderMap;
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::kv;
 use super::listing::{Selection, Shape};
+use super::{folder, kv};
 use crate::acl::{Access, Authorizer, Resource};
+use crate::api::folder::KeyVersion;
 use crate::api::json;
 use crate::api::summary::{self as api, Health, List};
 use crate::convert::to_api;
@@ -24,6 +25,7 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall};
 use crate::limits;
 use crate::state::catalog::{CheckRow, ServiceRow, Status};
+use crate::state::folder::Content;
 use crate::state::{Catalog, Key, KvRow, State, Subject};
 use crate::store::{Found, Scope};
 
@@ -250,9 +252,30 @@ pub async fn versions(call: ServerCall) -> Outcome {
         return Err(Failure::bad_request("Missing key name"));
     }
     let scope = Scope::Key(Subject::Kv, key.clone());
+    let (edge, now) = (call.edge.clone(), call.edge.world.clock.wall().0);
     let versions = move |state: &State, sight: &Authorizer| {
         if !sight.key(key.as_bytes()) {
-            return part.list(std::iter::empty(), |version: api::Version| version);
+            return part.list(std::iter::empty(), |version: KeyVersion| version);
+        }
+        let dated = |version: api::Version, erased| {
+            let stamp = state.versions().get(key.as_bytes(), version.modify_index);
+            let stamp = stamp.and_then(|it| state.versions().stamp(it.revision)).cloned().unwrap_or_default();
+            let estimated = stamp.time == 0;
+            let time =
+                folder::date(if estimated { edge.activity.time_of(version.modify_index, now) } else { stamp.time });
+            let accessor = stamp.accessor.map_or(String::new(), |accessor| accessor.to_string());
+            KeyVersion { version, time, estimated, author: stamp.author, accessor, message: stamp.message, erased }
+        };
+        let kept = Vec::from_iter(state.versions().of(key.as_bytes()));
+        if !kept.is_empty() {
+            return part.list(kept.into_iter().rev(), |kept| {
+                let (index, size) = (kept.revision, kept.value().map_or(0, |value| value.bytes.len()));
+                let exists = kept.content != Content::Deleted;
+                dated(
+                    api::Version { index, modify_index: index, exists, size, session: None },
+                    kept.content == Content::Erased,
+                )
+            });
         }
         let history = state.kv().history();
         let mut changes = history.after(history.floor()).filter(|change| change.key == key).peekable();
@@ -271,7 +294,7 @@ pub async fn versions(call: ServerCall) -> Outcome {
         let mut found: BTreeMap<u64, api::Version> =
             first.map(|row| (row.modify_index, version(Some(row), row.modify_index))).into_iter().collect();
         found.extend(changes.map(|change| (change.revision, version(change.after.as_deref(), change.revision))));
-        part.list(found.into_values().rev(), |version| version)
+        part.list(found.into_values().rev(), |version| dated(version, false))
     };
     let (headers, list) = look(&call, scope, versions).await?;
     Ok(answer(&call, headers, &list))
@@ -297,8 +320,8 @@ async fn look<T: Send + 'static>(
     };
     let answer = call.read(&options, scope.clone(), found).await?;
     let headers = reply::indexed(&answer);
-    let (state, sight) = *answer.value.ok_or_else(|| Failure::internal("bug: a state is always there"))?;
-    Ok((headers, call.edge.offload.run(move || look(&state, &sight)).await?))
+    let view = answer.value.ok_or_else(|| Failure::internal("bug: a state is always there"))?;
+    Ok((headers, call.edge.offload.run(move || look(&view.0, &view.1)).await?))
 }
 
 fn answer(call: &Call, headers: HeaderMap, body: &impl Serialize) -> reply::Response {

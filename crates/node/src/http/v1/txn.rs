@@ -8,6 +8,7 @@ use uuid::Uuid;
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::api::kv::KvEntry;
+use crate::api::phrase;
 use crate::api::txn::{
     self as api, CheckOperation, KvOperation, NodeOperation, ServiceOperation, SessionOperation, TxnAnswer, TxnError,
     TxnResult,
@@ -96,6 +97,9 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
             Ok(answer(&call, HeaderMap::new(), Ok(given), style))
         }
         Reply::RolledBack(failures) => Ok(answer(&call, HeaderMap::new(), Err(failures), style)),
+        Reply::Refused(why) if why.starts_with(txn::READS_TOO_MUCH) => {
+            Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, why))
+        }
         reply => super::kv::done(reply),
     }
 }
@@ -109,7 +113,10 @@ fn answer(
     let error = |txn::Failure { operation, why }| {
         // Go programs compare the whole text.
         let lacks_session = why.ends_with(&format!("invalid session \"{}\"", Uuid::nil()));
-        TxnError { op_index: operation as usize, what: if lacks_session { "missing session".into() } else { why } }
+        TxnError {
+            op_index: operation as usize,
+            what: if lacks_session { phrase::MISSING_SESSION.into() } else { why },
+        }
     };
     let only_read = call.edge.access.is_on() && headers.contains_key(reply::KNOWN_LEADER);
     // The body says it, so the header is not needed.
@@ -169,7 +176,7 @@ fn check_size(key: &str, size: usize, most: usize) -> Result<(), Failure> {
     if size <= most {
         return Ok(());
     }
-    let text = format!("Value for key {key:?} is too large ({size} > {most} bytes)");
+    let text = format!("Value for key {key:?} is {} ({size} > {most} bytes)", phrase::TOO_LARGE);
     Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text))
 }
 

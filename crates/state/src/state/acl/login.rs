@@ -100,10 +100,16 @@ impl Acl {
             .filter(move |(_, row)| method.is_none_or(|name| row.value.auth_method.eq_ignore_ascii_case(name)))
     }
 
-    pub(super) fn set_auth_method(&mut self, method: &AuthMethod, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn set_auth_method(
+        &mut self,
+        method: &AuthMethod,
+        max_description: usize,
+        step: &mut Step<'_>,
+    ) -> Result<bool> {
         named("auth method", &method.name)?;
-        let texts = [&method.kind, &method.display_name, &method.description, &method.token_locality];
+        let texts = [&method.kind, &method.display_name, &method.token_locality];
         texts.into_iter().try_for_each(|text| bounded("a text of the auth method", text, MAX_NAME))?;
+        bounded("a text of the auth method", &method.description, max_description)?;
         bounded("the configuration", &method.config, MAX_POLICY)?;
         let old = self.auth_method(&method.name);
         if old.is_some_and(|old| old.value.kind != method.kind) {
@@ -115,9 +121,9 @@ impl Acl {
 
     pub(super) fn set_binding_rule(
         &mut self,
-        id: Uuid,
-        new: bool,
+        (id, new): (Uuid, bool),
         rule: &BindingRule,
+        max_description: usize,
         step: &mut Step<'_>,
     ) -> Result<bool> {
         let old = fresh_or_there("binding rule", id, new, self.binding_rule(id))?;
@@ -125,8 +131,9 @@ impl Acl {
         if old.is_some_and(|old| !old.value.auth_method.eq_ignore_ascii_case(&rule.auth_method)) {
             return refused("the auth method of a binding rule cannot change: make a new rule");
         }
-        let mut texts = [&rule.description, &rule.bind_type, &rule.bind_name].into_iter().chain(&rule.bind_variable);
+        let mut texts = [&rule.bind_type, &rule.bind_name].into_iter().chain(&rule.bind_variable);
         texts.try_for_each(|text| bounded("a text of the binding rule", text, MAX_NAME))?;
+        bounded("a text of the binding rule", &rule.description, max_description)?;
         bounded("the selector", &rule.selector, MAX_POLICY)?;
         self.binding_rules.insert(key_of(id), Indexed::after(old, rule, step.revision));
         Ok(touch(id, step))

@@ -24,12 +24,12 @@ use super::digest::RowHash;
 use super::history::{self, Bounds, Frame, History, Place, Recorded, Replaced};
 use super::lifecycle::Restoring;
 use super::table::{Row, Table, id};
-use super::{Key, Step, Subject};
+use super::{FACTS_VERSION, Key, SETTINGS_VERSION, Step, Subject};
 use crate::codec::Stored;
 use crate::error::{Error, Result};
 use crate::limits::{
-    DUE_ETCD_CHANGES, ETCD_COMPACTION_GRACE, ETCD_HISTORY_BYTES, MAX_ETCD_KEY, MAX_ETCD_REQUEST, MAX_ETCD_TTL,
-    MAX_ETCD_URL, MAX_REVISION,
+    DUE_ETCD_CHANGES, ETCD_COMPACTION_GRACE, ETCD_HISTORY_BYTES, MAX_ETCD_KEY, MAX_ETCD_NESTED_OPERATIONS,
+    MAX_ETCD_OPERATIONS, MAX_ETCD_REQUEST, MAX_ETCD_TTL, MAX_ETCD_URL, MAX_REVISION,
 };
 
 pub use execute::{Executed, OpResult};
@@ -158,6 +158,16 @@ pub struct Import {
 }
 
 impl Change {
+    /// See [`Command::first_version`](super::Command::first_version).
+    pub(super) fn first_version(&self) -> u8 {
+        match self {
+            Change::Txn(txn) if txn.check_shape(MAX_ETCD_OPERATIONS) == Err(Invalid::TooManyOperations) => {
+                FACTS_VERSION
+            }
+            _ => SETTINGS_VERSION,
+        }
+    }
+
     /// Whether it can make the stored data larger.
     pub(super) fn may_add(&self) -> bool {
         match self {
@@ -216,6 +226,10 @@ impl KeySpace {
         &self.history
     }
 
+    pub fn get(&self, key: &Key) -> Option<&Arc<KeyRow>> {
+        self.rows.get(key.as_bytes())
+    }
+
     pub fn key_count(&self) -> usize {
         self.rows.len()
     }
@@ -248,10 +262,13 @@ impl KeySpace {
         self.head.get(b"").map_or_else(Head::default, |head| **head)
     }
 
-    pub(super) fn change(&mut self, change: &Change, step: &mut Step<'_>) -> Result<Outcome> {
+    pub(super) fn change(&mut self, change: &Change, cluster_version: u8, step: &mut Step<'_>) -> Result<Outcome> {
         let done = match change {
             Change::Txn(txn) => {
-                txn.check_shape().map_err(|why| Error::Request(format!("the transaction is invalid: {why:?}")))?;
+                // Servers can differ in `etcd.max_txn_ops`, so only the one that is asked applies it.
+                let most =
+                    if cluster_version < FACTS_VERSION { MAX_ETCD_OPERATIONS } else { MAX_ETCD_NESTED_OPERATIONS };
+                txn.check_shape(most).map_err(|why| Error::Request(format!("the transaction is invalid: {why:?}")))?;
                 return Ok(self.transact(txn, step));
             }
             Change::Compact(revision) => self.compact(*revision),

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::KeyRow;
 use crate::limits::ETCD_ROW_OVERHEAD;
 use crate::state::Key;
+use crate::state::digest::Digest;
 use crate::state::table::Table;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -144,6 +145,11 @@ impl Snapshot {
     /// Reads these keys, whatever revision the query names.
     pub fn read(&self, query: &Query) -> Page {
         self.0.read(query, &mut Budget(usize::MAX)).unwrap_or_default()
+    }
+
+    /// The same on every server that has these keys, with these values, revisions and leases.
+    pub fn digest(&self) -> Digest {
+        self.0.digest()
     }
 }
 

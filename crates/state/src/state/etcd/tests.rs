@@ -218,6 +218,46 @@ fn a_transaction_whose_blocks_form_no_tree_is_refused() {
 }
 
 #[test]
+fn a_long_transaction_waits_for_the_version_that_all_servers_execute_it_in() {
+    let puts = |count: usize| {
+        let success = (0..count).map(|number| put(&number.to_be_bytes(), b"", 0)).collect();
+        Command::Etcd(Change::Txn(Txn(vec![Block { success, ..Block::default() }])).into())
+    };
+    assert_eq!([128, 129].map(|count| puts(count).first_version()), [SETTINGS_VERSION, FACTS_VERSION]);
+    let mut state = state();
+    assert!(matches!(run(&mut state, puts(129)), Reply::Refused(_)));
+    run(&mut state, Command::Cluster(ClusterChange::Upgrade { version: FACTS_VERSION, new: false }));
+    assert!(matches!(run(&mut state, puts(4097)), Reply::Refused(_)));
+    run(&mut state, puts(4096));
+    assert_eq!(state.etcd().key_count(), 4096);
+}
+
+#[test]
+fn a_higher_limit_of_operations_allows_no_deeper_transaction() {
+    let chain = |depth: u32| {
+        let nesting = (1..=depth).map(|next| Block { success: vec![Op::Txn(next)], ..Block::default() });
+        Txn(nesting.chain([Block::default()]).collect())
+    };
+    assert_eq!(chain(128).check(), Ok(()));
+    assert_eq!(chain(129).check_within(4096), Err(Invalid::TooManyOperations));
+}
+
+#[test]
+fn a_branch_cannot_put_a_key_and_delete_it_in_either_order() {
+    for (from, end, collides) in
+        [("b", "", true), ("a", "", false), ("a", "b", false), ("a", "c", true), ("c", "\0", true), ("e", "\0", false)]
+    {
+        let range = KeyRange::new(from.as_bytes(), end.as_bytes());
+        let mut success = vec![put(b"b", b"", 0), put(b"d", b"", 0), Op::Delete { range, returns_old: false }];
+        for _ in 0..2 {
+            let checked = Txn(vec![Block { success: success.clone(), ..Block::default() }]).check();
+            assert_eq!(checked.err(), collides.then_some(Invalid::DuplicateKey), "{success:?}");
+            success.reverse();
+        }
+    }
+}
+
+#[test]
 fn the_stored_bytes_stay_the_same() {
     let mut state = state();
     let success =

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{KeyRange, KeyRow, Query};
-use crate::limits::{MAX_ETCD_KEY, MAX_ETCD_NESTED_OPERATIONS, MAX_ETCD_OPERATIONS, MAX_ETCD_REQUEST};
+use crate::limits::{MAX_ETCD_DEPTH, MAX_ETCD_KEY, MAX_ETCD_NESTED_OPERATIONS, MAX_ETCD_OPERATIONS, MAX_ETCD_REQUEST};
 use crate::state::Key;
 
 /// A transaction, followed by those nested in it, in the order in which they are written. It is a flat list, so that no
@@ -114,6 +114,10 @@ impl Writes<'_> {
     fn covers(&self, key: &Key) -> bool {
         self.puts.contains(key) || self.deletions.iter().any(|range| range.contains(key.as_bytes()))
     }
+
+    fn puts_into(&self, range: &KeyRange) -> bool {
+        self.puts.range::<Key, _>(&range.from..).next().is_some_and(|key| range.contains(key.as_bytes()))
+    }
 }
 
 impl Txn {
@@ -138,27 +142,35 @@ impl Txn {
     /// # Errors
     /// The first rule that it breaks.
     pub fn check(&self) -> Result<(), Invalid> {
-        self.check_shape()?;
+        self.check_within(MAX_ETCD_OPERATIONS)
+    }
+
+    /// [`Txn::check`] with another limit for each list of comparisons or operations.
+    ///
+    /// # Errors
+    /// The first rule that it breaks.
+    pub fn check_within(&self, max_operations: usize) -> Result<(), Invalid> {
+        self.check_shape(max_operations)?;
         [&self.0[0].success, &self.0[0].failure].into_iter().try_for_each(|branch| self.writes(branch).map(drop))
     }
 
     /// The rules without which it cannot be executed or stored.
-    pub(super) fn check_shape(&self) -> Result<(), Invalid> {
+    pub(super) fn check_shape(&self, max_operations: usize) -> Result<(), Invalid> {
         if self.operations().count() + self.comparisons().count() > MAX_ETCD_NESTED_OPERATIONS {
             return Err(Invalid::TooManyOperations);
         }
-        match self.check_block(0, MAX_ETCD_OPERATIONS)? == self.0.len() {
+        match self.check_block(0, max_operations, 0)? == self.0.len() {
             true => Ok(()),
             false => Err(Invalid::Malformed),
         }
     }
 
     /// Returns the number of the block after all that are nested in this one. As in etcd, those have only the room that
-    /// this one leaves. That also bounds the depth.
-    fn check_block(&self, number: usize, room: usize) -> Result<usize, Invalid> {
+    /// this one leaves.
+    fn check_block(&self, number: usize, room: usize, depth: usize) -> Result<usize, Invalid> {
         let Block { compare, success, failure } = self.0.get(number).ok_or(Invalid::Malformed)?;
         let longest = compare.len().max(success.len()).max(failure.len());
-        let room = room.checked_sub(longest).ok_or(Invalid::TooManyOperations)?;
+        let room = room.checked_sub(longest).filter(|_| depth <= MAX_ETCD_DEPTH).ok_or(Invalid::TooManyOperations)?;
         let named = |key: &Key| if key.as_bytes().is_empty() { Err(Invalid::EmptyKey) } else { Ok(()) };
         compare.iter().try_for_each(|compare| named(&compare.range.from))?;
         let mut next = number + 1;
@@ -170,7 +182,7 @@ impl Txn {
                     return Err(Invalid::TooLarge);
                 }
                 Op::Put(put) => named(&put.key)?,
-                Op::Txn(nested) if *nested as usize == next => next = self.check_block(next, room)?,
+                Op::Txn(nested) if *nested as usize == next => next = self.check_block(next, room, depth + 1)?,
                 Op::Txn(_) => return Err(Invalid::Malformed),
             }
         }
@@ -194,7 +206,7 @@ impl Txn {
                     own.deletions.extend(failure.deletions);
                 }
             }
-            if own.puts.iter().any(|key| all.covers(key)) || all.puts.iter().any(|key| own.covers(key)) {
+            if own.puts.iter().any(|key| all.covers(key)) || own.deletions.iter().any(|range| all.puts_into(range)) {
                 return Err(Invalid::DuplicateKey);
             }
             all.puts.extend(own.puts);

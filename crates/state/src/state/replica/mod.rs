@@ -111,6 +111,17 @@ pub struct ReplicaRow {
     staged: Option<Staged>,
 }
 
+impl ReplicaRow {
+    fn refusal(&self) -> Error {
+        let ReplicaRow { dataset, source, .. } = self;
+        Error::Request(format!(
+            "{dataset} {READ_ONLY_COPY} {0}: write them in {0}, or {1} on the servers",
+            source.datacenter,
+            dataset.how_to_end()
+        ))
+    }
+}
+
 /// A batch that comes in parts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Staged {
@@ -313,12 +324,12 @@ impl State {
             }),
             _ => None,
         };
-        let Some(ReplicaRow { dataset, source, .. }) = written else { return Ok(()) };
-        Err(Error::Request(format!(
-            "{dataset} {READ_ONLY_COPY} {0}: write them in {0}, or {1} on the servers",
-            source.datacenter,
-            dataset.how_to_end()
-        )))
+        written.map_or(Ok(()), |row| Err(row.refusal()))
+    }
+
+    /// Refuses a key of a replica.
+    pub(super) fn check_own_key(&self, key: &Key) -> Result<()> {
+        self.replicas.of_key(key, false).map_or(Ok(()), |row| Err(row.refusal()))
     }
 
     pub(super) fn change_replica(

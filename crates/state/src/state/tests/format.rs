@@ -419,3 +419,48 @@ fn facts_and_lineages_keep_their_format() {
          0f10"
     );
 }
+
+#[test]
+fn folders_keep_their_format() {
+    use crate::state::folder::{Commit, Edit, Erasure, FolderChange, Format, NewDraft, Report, Rule, Stamp, Value};
+    let (prefix, name) = (|| Key::from("a"), || "d".to_owned());
+    let edits = || vec![Edit { key: prefix(), value: Some(Value { bytes: "v".into(), flags: 7 }) }];
+    let rule = Rule { versions: 2, format: Some(Format::Csv), schema: "{}".into(), secret: true, review: false };
+    let draft = Some(NewDraft { name: name(), canary: "c".into() });
+    let erasure = Erasure { versions: vec![(prefix(), 1)], drafts: vec![(prefix(), 2)], history: 1 };
+    let report = Some(Report { revision: 7, draft: name(), error: "e".into() });
+    let stamp = Stamp { time: 7, author: "w".into(), accessor: Some(id()), message: "m".into() };
+    let commands = [
+        FolderChange::SetRule { prefix: prefix(), rule: Some(rule) }.into(),
+        set("a", "v").annotated(stamp, Some(std::time::Duration::from_secs(7))).unwrap(),
+        FolderChange::Abandon { upload: id() }.into(),
+        FolderChange::Stage { upload: id(), part: 0, edits: edits() }.into(),
+        FolderChange::Discard { prefix: prefix(), name: name() }.into(),
+        FolderChange::Commit(Commit { prefix: prefix(), base: Some(3), upload: None, edits: edits(), draft }).into(),
+        FolderChange::Publish { prefix: prefix(), name: name(), revision: 1 }.into(),
+        FolderChange::Erase { prefix: prefix(), recurse: true, erasure }.into(),
+        FolderChange::Report { prefix: prefix(), host: "h".into(), report }.into(),
+    ];
+    let mut state = State::default();
+    state.upgrade(9, true);
+    let entries = commands.map(|command| {
+        assert_eq!(command.first_version(), 9);
+        state.apply(1, &entry(command.clone()), &mut Vec::new());
+        codec::hex(&codec::seal(&entry(command)).unwrap())
+    });
+    let stored = rows(&state).into_iter().filter(|row| row.table >= crate::state::table::id::RULES);
+    let stored = Vec::from_iter(stored.map(|row| codec::hex(&[row.key, row.row.unwrap()].concat())));
+    assert_eq!(stored.len(), 8, "one row of each table");
+    assert_eq!(
+        format!("{} {} {}", entries.join(" "), stored.join(" "), state.digest()),
+        "04421cb1a900001f00016101020105027b7d010000 04af914d4e00002007017701100102030405060708090a0b0c0d0e0f1\
+         0016d0107000f042609be990000000161017600000000 043d516d0a00001f02100102030405060708090a0b0c0d0e0f100\
+         0 048c156a1d00001f01100102030405060708090a0b0c0d0e0f10000101610101760700 04223666a000001f05016101640\
+         0 04b04be0ee00001f03016101030001016101017607010164016300 04f17ffae800001f04016101640100 047aeaa48f00\
+         001f0601610101016101010161020100 04b30fd07700001f070161016801070164016500 6109666ba273020105027b7d01\
+         0002 610000000000000000000309c7a9b001030001760001 000000000000000309f5742641070177011001020304050607\
+         08090a0b0c0d0e0f10016d 61094295acb8fb581b 6100006409f10335bd01610164040403010163000000000100 0000000\
+         000000004610922b9901c016101017607 0102030405060708090a0b0c0d0e0f100000000009720bf1930101610101760722\
+         00fcc0d40100 61000068091e99731c07016401650000fce0930400 76e705fa69f7c39531fa7c69d0c89ee7"
+    );
+}

@@ -12,6 +12,7 @@ use crate::state::acl::{AuthMethod, BindingRule, Change, Extension, Policy, Role
 use crate::state::catalog::{Check, Node, Service};
 use crate::state::config::{ConfigChange, StoredEntry};
 use crate::state::declared::{Decisions, Declared, RestoreKind};
+use crate::state::folder::{Commit, Edit, FolderChange, NewDraft, Report, Rule, Stamp, Value};
 use crate::state::lifecycle::{AtQuota, Backup, Import, Promotion, Rebuild, Replication};
 use crate::state::replica::{Ancestor, Dataset, Lineage, Position, ReplicaChange, Source, Staged, Update};
 use crate::state::restore::Stage;
@@ -106,7 +107,26 @@ fn commands(mark: &str) -> Vec<(u8, Command)> {
     let defaults = StoredEntry { kind: "service-defaults".into(), name: name.clone(), fields: "{}".into() };
     let put =
         etcd::Op::Put(etcd::Put { key: mark.into(), value: Some("v".into()), lease: Some(0), returns_old: false });
+    let (prefix, ruled) = (Key::from(format!("{mark}/ruled/").as_str()), format!("{mark}/ruled/key"));
+    let stamped = |command: Command, expire| {
+        command.annotated(Stamp { author: mark.into(), ..Stamp::default() }, expire).unwrap()
+    };
+    let edits = vec![Edit { key: ruled.as_str().into(), value: Some(Value { bytes: "v".into(), flags: 0 }) }];
+    let draft = |name: &str| {
+        let draft = Some(NewDraft { name: name.into(), canary: String::new() });
+        FolderChange::Commit(Commit { prefix: prefix.clone(), base: None, upload: None, edits: edits.clone(), draft })
+            .into()
+    };
+    let rule = Some(Rule { versions: 9, ..Rule::default() });
     vec![
+        (id::RULES, FolderChange::SetRule { prefix: prefix.clone(), rule }.into()),
+        (id::VERSIONS, set(&ruled, "1")),
+        (id::STAMPS, stamped(set(&ruled, "2"), None)),
+        (id::EXPIRIES, stamped(set(&ruled, "2"), Some(Duration::from_secs(9)))),
+        (id::DRAFTS, draft("a")),
+        (id::DRAFT_KEYS, draft("b")),
+        (id::UPLOADS, FolderChange::Stage { upload: id, part: 0, edits }.into()),
+        (id::REPORTS, FolderChange::Report { prefix, host: name.clone(), report: Some(Report::default()) }.into()),
         (id::FACTS, Command::Cluster(ClusterChange::RaiseAcl(AclMode::Allow))),
         (id::KV, set(mark, "v")),
         (id::KV, set(&format!("{mark}/deleted"), "v")),

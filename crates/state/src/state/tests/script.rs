@@ -21,7 +21,7 @@
 //! query ID [NAME] [template=true] [session=NAME] [asks=T]    requery ID ...    drop-query ID
 //! queries            answers NAME               all queries; the query that answers for a name
 //! autopilot min_quorum=N [cas=N]       autopilot-settings      the settings of autopilot
-//! upgrade VERSION [new=true]           configure [enforce=BOOL] [delay=SECONDS]      cluster      the cluster's settings
+//! upgrade VERSION [new=true]           configure [enforce=BOOL] [delay=SECONDS] [quota=N]  cluster      the cluster's settings
 //! recover                              continues without the majority
 //! indexes                              of all subjects
 //! txn "VERB ARGS"...   read-txn ...      see `operation`; read-txn needs no log entry
@@ -34,8 +34,10 @@
 //! keep         changes                 keeps a copy of the state; shows the changes since then
 //! reload                               continues with a state that was loaded from rows
 //! ```
-//! A write prints its answer, the revision after it, and the keys whose waiting reads it wakes. After every command,
-//! the test checks the digest.
+//! `script/folder.rs` has more. A write prints its answer, the revision after it, and the keys whose waiting reads it wakes.
+//! After every command, the test checks the digest.
+
+mod folder;
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -65,12 +67,16 @@ impl goldenscript::Runner for Runner {
     fn run(&mut self, line: &Line) -> Output {
         let mut args = line.consume_args();
         let output = match line.name.as_str() {
-            "keep-history" | "put" | "delete" | "delete-tree" | "fenced" | "lock" | "call-off" | "let-go" | "pass"
-            | "acquire" | "release" | "session" | "destroy" | "expire" | "node" | "service" | "check"
-            | "deregister" | "txn" | "query" | "requery" | "drop-query" | "autopilot" | "place" | "upgrade"
-            | "configure" => {
+            "versions" | "drafts" | "reports" | "folder" => folder::read(&self.state, &line.name, &mut args)?,
+            "rule" | "drop-rule" | "erase" | "push" | "upload" | "publish" | "discard" | "report" | "keep-history"
+            | "put" | "delete" | "delete-tree" | "fenced" | "lock" | "call-off" | "let-go" | "pass" | "acquire"
+            | "release" | "session" | "destroy" | "expire" | "node" | "service" | "check" | "deregister" | "txn"
+            | "query" | "requery" | "drop-query" | "autopilot" | "place" | "upgrade" | "configure" => {
                 let request = request(&mut args)?;
-                let command = command(&line.name, &mut args)?;
+                let command = match (folder::annotation(&mut args)?, command(&line.name, &mut args)?) {
+                    (Some((stamp, expire)), command) => command.annotated(stamp, expire)?,
+                    (None, command) => command,
+                };
                 args.reject_rest()?;
                 return self.write(request, command);
             }
@@ -276,6 +282,7 @@ impl Runner {
             Reply::FencedOff { current: None } => "fenced off (not held)".into(),
             Reply::Queued { place } => format!("waits at {place}"),
             Reply::Etcd(outcome) => format!("{outcome:?}"),
+            Reply::Folder(outcome) => format!("{outcome:?}"),
             Reply::Forgotten => "forgotten".into(),
             Reply::Refused(why) => format!("refused ({why})"),
         };
@@ -342,6 +349,7 @@ fn command(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
     let cas = args.lookup_parse("cas")?;
     let flags = args.lookup_parse("flags")?.unwrap_or(0);
     Ok(match name {
+        _ if folder::WRITES.contains(&name) => folder::change(name, args)?,
         "put" => {
             let key = Key::from(args.next_pos().map_or("", |key| key.value.as_str()));
             Command::KvSet { key, value: value(args), flags, cas }
@@ -699,4 +707,9 @@ fn stored_scripts() {
 #[test]
 fn cluster_scripts() {
     run("cluster");
+}
+
+#[test]
+fn folder_scripts() {
+    run("folder");
 }

@@ -58,6 +58,8 @@ fn compare(tree: &Tree<Value>, model: &Model, prefix: &[u8], after: &[u8]) {
     assert!(given(None).eq(under().map(|(key, value)| (&key[..], *value))));
     assert!(given(Some(after)).eq(under().filter(|(key, _)| &key[..] > after).map(|(key, value)| (&key[..], *value))));
     assert_eq!(tree.newest(prefix), under().map(|(_, value)| *value).max());
+    let newer = tree.newer(prefix, 25).map(|(key, _)| key.as_bytes());
+    assert!(newer.eq(under().filter(|(_, value)| **value > 25).map(|(key, _)| &key[..])));
     assert_eq!(tree.get(after).map(|value| value.0), model.get(after).copied());
     assert_eq!(tree.len(), model.len());
 }
@@ -130,6 +132,7 @@ fn a_look_costs_the_depth_and_not_the_size() {
     assert_eq!(looks(|| newer.newest(b"a/")), (0, Some(10_001)));
     assert_eq!(looks(|| newer.newest(b"a/049")), (0, Some(5_000)));
     assert_eq!(looks(|| newer.range(b"a/", Some(b"a/04999")).next().map(|(_, value)| value.0)), (0, Some(10_001)));
+    assert_eq!(looks(|| newer.newer(b"a/", 10_000).count()), (10, 1));
     let mut changes = 0;
     let (looks, ()) = looks(|| newer.changes(&older, &mut |_, _| changes += 1));
     assert!(changes == 1 && looks <= 10, "{changes} changes, {looks} looks: one branch has ten leaves");

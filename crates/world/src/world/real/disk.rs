@@ -5,7 +5,7 @@
 
 use std::fs;
 use std::io::{self, Read as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 use std::time::UNIX_EPOCH;
 
@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use super::blocking::on_path;
 use super::platform;
 use crate::world::disk::too_large;
-use crate::world::{Disk, File, Lock, OpenMode, WallTime};
+use crate::world::{Disk, File, FileType, Lock, OpenMode, WallTime};
 
 pub struct RealDisk {
     syncer: Syncer,
@@ -163,6 +163,36 @@ impl Disk for RealDisk {
     async fn make_private(&self, path: &Path) -> io::Result<bool> {
         let path = path.to_path_buf();
         off_thread(move || platform::make_private(&path)).await
+    }
+
+    async fn file_type(&self, path: &Path) -> io::Result<FileType> {
+        Ok(match on_path(path, |path| fs::symlink_metadata(path)).await? {
+            found if found.is_file() => FileType::File,
+            found if found.is_dir() => FileType::Dir,
+            _ => FileType::Other,
+        })
+    }
+
+    async fn canonicalize(&self, path: &Path) -> io::Result<PathBuf> {
+        on_path(path, |path| fs::canonicalize(path)).await
+    }
+
+    async fn read_link(&self, link: &Path) -> io::Result<PathBuf> {
+        on_path(link, |link| fs::read_link(link)).await
+    }
+
+    async fn symlink(&self, target: &Path, link: &Path, of: FileType) -> io::Result<()> {
+        let target = target.to_path_buf();
+        on_path(link, move |link| platform::symlink(&target, link, of)).await
+    }
+
+    async fn hard_link(&self, file: &Path, link: &Path) -> io::Result<()> {
+        let file = file.to_path_buf();
+        on_path(link, move |link| fs::hard_link(file, link)).await
+    }
+
+    async fn remove_dir(&self, dir: &Path) -> io::Result<()> {
+        on_path(dir, |dir| fs::remove_dir(dir)).await
     }
 }
 

@@ -33,7 +33,7 @@ use super::{Abort, BoxTask, Entropy, Given, Machine, Program, Spawn, Usage, Worl
 pub use clock::RealClock;
 pub use disk::RealDisk;
 pub use net::RealNetwork;
-pub use platform::{Signals, sync_dir};
+pub use platform::{Signals, is_file_name, sync_dir};
 
 pub fn world() -> World {
     World {
@@ -50,7 +50,8 @@ pub fn world() -> World {
 /// # Errors
 /// If the operating system provides no event queue.
 pub fn block_on<F: Future>(future: impl FnOnce(World) -> F) -> io::Result<F::Output> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    let runtime = builder.thread_stack_size(crate::limits::THREAD_STACK).enable_all().build()?;
     let world = World { spawn: Arc::new(threads::Threads::of(runtime.handle().clone())), ..world() };
     let output = runtime.block_on(world.enter(future(world.clone())));
     // Does not wait for blocking work, such as a sync. It is safe to interrupt.

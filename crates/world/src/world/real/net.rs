@@ -14,7 +14,9 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 use super::resolver::{self, Purpose};
 use super::stream::MovableStream;
 use super::{blocking, platform};
-use crate::world::{BoxListener, BoxStream, Interface, Link, Listener, Network, Requester, Socket, SocketOwner};
+use crate::world::{
+    BoxListener, BoxStream, Connection, Interface, Link, Listener, Network, Requester, Socket, SocketOwner,
+};
 
 /// The length of the kernel's queue for new connections. A burst of clients must fit.
 const BACKLOG: u32 = 4096;
@@ -32,6 +34,10 @@ impl Network for RealNetwork {
 
     async fn connect(&self, addr: SocketAddr) -> io::Result<BoxStream> {
         MovableStream::boxed(TcpStream::connect(addr).await?)
+    }
+
+    async fn connect_with_control(&self, addr: SocketAddr) -> io::Result<Connection> {
+        MovableStream::with_control(TcpStream::connect(addr).await?)
     }
 
     async fn bind(&self, addr: SocketAddr) -> io::Result<Arc<dyn Socket>> {
@@ -105,6 +111,11 @@ impl Listener for RealListener {
     async fn accept(&self) -> io::Result<(BoxStream, SocketAddr)> {
         let (stream, peer) = self.0.accept().await?;
         Ok((MovableStream::boxed(stream)?, peer))
+    }
+
+    async fn accept_with_control(&self) -> io::Result<(Connection, SocketAddr)> {
+        let (stream, peer) = self.0.accept().await?;
+        Ok((MovableStream::with_control(stream)?, peer))
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {

@@ -3,13 +3,17 @@
 
 use std::io;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 
+use super::platform;
 use super::threads::POOL;
-use crate::world::BoxStream;
+use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::world::{BoxStream, Connection, Control};
 
 pub(super) struct MovableStream {
     /// `None` if a move has failed.
@@ -20,12 +24,21 @@ pub(super) struct MovableStream {
 
 impl MovableStream {
     pub fn boxed(stream: TcpStream) -> io::Result<BoxStream> {
+        Ok(Box::new(MovableStream::new(stream)?))
+    }
+
+    pub fn with_control(stream: TcpStream) -> io::Result<Connection> {
+        let shared = SharedStream(Arc::new(Mutex::new(MovableStream::new(stream)?)));
+        Ok(Connection { stream: Box::new(shared.clone()), control: Box::new(shared) })
+    }
+
+    fn new(stream: TcpStream) -> io::Result<MovableStream> {
         stream.set_nodelay(true)?;
         // A connection works without it, and some systems refuse it for one that has just ended.
         let keepalive = socket2::TcpKeepalive::new().with_time(crate::limits::TCP_KEEPALIVE);
         let _ =
             socket2::SockRef::from(&stream).set_tcp_keepalive(&keepalive.with_interval(crate::limits::TCP_KEEPALIVE));
-        Ok(Box::new(MovableStream { stream: Some(stream), pool: POOL.get() }))
+        Ok(MovableStream { stream: Some(stream), pool: POOL.get() })
     }
 
     fn here(&mut self) -> io::Result<Pin<&mut TcpStream>> {
@@ -65,5 +78,67 @@ impl AsyncWrite for MovableStream {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.here()?.poll_shutdown(cx)
+    }
+}
+
+/// Both parts of a [`Connection`]. A second descriptor would double the open files of a proxy.
+#[derive(Clone)]
+struct SharedStream(Arc<Mutex<MovableStream>>);
+
+impl SharedStream {
+    fn lock(&self) -> MutexGuard<'_, MovableStream> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Control for SharedStream {
+    fn set_reset_on_close(&self, on: bool) {
+        if let Some(stream) = &self.lock().stream {
+            // Some systems refuse it for a connection that has ended.
+            let _ = socket2::SockRef::from(stream).set_linger(on.then_some(Duration::ZERO));
+        }
+    }
+
+    fn poll_sent(&self, cx: &mut Context<'_>) -> Poll<()> {
+        let mut own = self.lock();
+        let Ok(stream) = own.here() else { return Poll::Ready(()) };
+        let sent = || if platform::has_unsent(&stream) { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) };
+        // An attempt that would block clears the readiness, so the next round waits for the system.
+        while sent().is_err() && ready!(stream.poll_write_ready(cx)).is_ok() {
+            let _: io::Result<()> = stream.try_io(Interest::WRITABLE, sent);
+        }
+        Poll::Ready(())
+    }
+}
+
+impl AsyncRead for SharedStream {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        self.lock().here()?.poll_read(cx, buffer)
+    }
+}
+
+impl AsyncWrite for SharedStream {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.lock().here()?.poll_write(cx, bytes)
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        parts: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        self.lock().here()?.poll_write_vectored(cx, parts)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.lock().here()?.poll_flush(cx)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.lock().here()?.poll_shutdown(cx)
     }
 }

@@ -59,6 +59,8 @@ fn the_status_decides_and_the_body_is_shown() {
             ("/busy", "HTTP/1.1 429 Too Many Requests\r\n\r\nwarning"),
             ("/bad", "HTTP/1.1 500 Internal Server Error\r\n\r\nno"),
             ("/moved", "HTTP/1.1 302 Found\r\n\r\n"),
+            ("/spaced", "HTTP/1.1   200 OK\r\n\r\na  b"),
+            ("/?bare", "HTTP/1.1 200 OK\r\n\r\nroot"),
             // The body is shorter than declared, but the status counts.
             ("/cut", "HTTP/1.1 200 OK\r\nContent-Length: 30\r\n\r\nhalf"),
         ];
@@ -70,6 +72,8 @@ fn the_status_decides_and_the_body_is_shown() {
             ("/bad", Status::Critical, "500 Internal Server Error Output: no"),
             ("/none", Status::Critical, "404 Not Found Output: "),
             ("/moved", Status::Critical, "302 Found Output: "),
+            ("/spaced", Status::Passing, "200 OK Output: a  b"),
+            ("?bare", Status::Passing, "200 OK Output: root"),
             ("/cut", Status::Passing, "200 OK Output: half"),
         ] {
             let url = format!("http://{address}{path}");
@@ -107,7 +111,7 @@ fn a_request_says_what_the_check_says() {
         let common = "Accept-Encoding: gzip\nAccept: text/plain, text/*, */*";
         let first = format!(
             "GET / HTTP/1.1\n{common}\nAuthorization: Basic am9lOnMgZQ==\nConnection: close\nHost: {address}\n\
-             User-Agent: quorate health check\n\n"
+             User-Agent: Consul Health Check\n\n"
         );
         // Names keep the spelling of the check.
         let second = format!(
@@ -249,4 +253,10 @@ fn https_is_http_on_tls() {
         assert_eq!(see(&world, careless).await.0, Status::Passing);
     })
     .unwrap();
+}
+
+#[test]
+fn a_user_without_a_password_has_an_empty_one() {
+    let header = |user| super::super::http::basic(user).unwrap();
+    assert_eq!((header("me"), header("me:")), (header("me:"), "Basic bWU6".parse().unwrap()));
 }

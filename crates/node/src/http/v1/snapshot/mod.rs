@@ -1,7 +1,8 @@
 //! `/v1/snapshot`: saves and restores a backup of everything (guarantees.md R4).
 //!
 //! The file is never in memory as a whole. A download names its length first, so a client can tell if it breaks off. An
-//! upload is checked as it arrives, and nothing is written before its end. `transfer.rs` deals with slow clients.
+//! upload is checked as it arrives, and nothing is written before its end. `transfer.rs` and `serve/backups.rs` deal
+//! with slow clients.
 
 mod transfer;
 
@@ -19,8 +20,7 @@ use crate::http::server::{body, reply};
 use crate::http::{Outcome, ServerCall};
 use crate::import::{Decoded, Note};
 use crate::limits;
-
-use transfer::Permits;
+use crate::serve::backups::{self, Permits};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -72,7 +72,7 @@ pub async fn save(call: ServerCall) -> Outcome {
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-gzip"));
     headers.insert(CONTENT_LENGTH, encoder.size.into());
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    Ok(reply::streamed(headers, transfer::send(store.world(), encoder, permits, permit)))
+    Ok(reply::streamed(headers, backups::send(store.world(), encoder, permits, permit)))
 }
 
 /// `PUT /v1/snapshot`. The gate has checked the token.

@@ -21,9 +21,14 @@ use unix as own;
 #[cfg(windows)]
 use windows as own;
 
+#[cfg(all(target_os = "linux", not(feature = "portable-unix")))]
+pub use linux::has_unsent;
+#[cfg(any(not(target_os = "linux"), feature = "portable-unix"))]
+pub use portable::has_unsent;
+
 pub use own::files::{
-    create_private, create_private_dirs, create_private_files, created, make_private, open_lock, other_owner, read_at,
-    sync_dir, write_all_at,
+    create_private, create_private_dirs, create_private_files, created, is_file_name, make_private, open_lock,
+    other_owner, read_at, symlink, sync_dir, write_all_at,
 };
 pub use own::net::{
     bind_datagrams, connect_path, host_name, is_about_one_datagram, listen_path, prepare_listener, receive_request,

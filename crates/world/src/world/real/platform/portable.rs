@@ -13,6 +13,11 @@ use crate::limits;
 use crate::world::real::RealClock;
 use crate::world::{Clock, Instant, Machine, Space, Usage};
 
+/// These systems do not tell.
+pub fn has_unsent(_: &tokio::net::TcpStream) -> bool {
+    false
+}
+
 /// The fields have the names that they have on Linux.
 pub fn describe(disk: Space) -> io::Result<Machine> {
     let wanted = RefreshKind::nothing()

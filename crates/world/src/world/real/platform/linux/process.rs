@@ -2,6 +2,8 @@
 
 use std::fs;
 use std::io;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::Duration;
 
 use rustix::fs::{MemfdFlags, memfd_create};
@@ -32,7 +34,14 @@ const TICK_MILLIS: u64 = 10;
 /// # Errors
 /// Its socket cannot be reached.
 pub fn notify_ready() -> io::Result<()> {
-    sd_notify::notify(&[sd_notify::NotifyState::Ready])
+    let socket = std::env::var_os("NOTIFY_SOCKET").unwrap_or_default();
+    match socket.as_encoded_bytes().strip_prefix(b"@") {
+        // The library takes a name in the abstract namespace for a path.
+        Some(name) => {
+            UnixDatagram::unbound()?.send_to_addr(b"READY=1\n", &SocketAddr::from_abstract_name(name)?).map(drop)
+        }
+        None => sd_notify::notify(&[sd_notify::NotifyState::Ready]),
+    }
 }
 
 /// Lets the other threads go first. On Linux, each thread has its own priority.

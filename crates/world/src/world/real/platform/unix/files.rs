@@ -10,7 +10,7 @@ use std::time::SystemTime;
 
 use rustix::fs::{Mode, statvfs};
 
-use crate::world::Space;
+use crate::world::{FileType, Space};
 
 /// The rights of all users but the owner.
 const OTHERS: u32 = 0o077;
@@ -63,6 +63,15 @@ pub fn make_private(path: &Path) -> io::Result<bool> {
 pub fn other_owner(path: &Path) -> Option<u32> {
     let owner = std::fs::metadata(path).ok()?.uid();
     (owner != rustix::process::geteuid().as_raw()).then_some(owner)
+}
+
+/// Whether this names one entry of a directory, and nothing else.
+pub fn is_file_name(name: &str) -> bool {
+    !matches!(name, "" | "." | "..") && !name.contains(['/', '\0'])
+}
+
+pub fn symlink(target: &Path, link: &Path, _of: FileType) -> io::Result<()> {
+    std::os::unix::fs::symlink(target, link)
 }
 
 pub fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {

@@ -13,8 +13,8 @@ use sysinfo::{Disks, ProcessRefreshKind, UpdateKind};
 use windows_sys::Win32::Storage::FileSystem::{FILE_ADD_FILE, FILE_ADD_SUBDIRECTORY, FILE_FLAG_BACKUP_SEMANTICS};
 
 use super::access::Access;
-use crate::world::Space;
 use crate::world::real::platform::portable;
+use crate::world::{FileType, Space};
 
 /// The access list of a private file. It inherits nothing. A directory passes it on to all that is created in it.
 fn private() -> io::Result<Access> {
@@ -86,6 +86,25 @@ fn allowed(sddl: &str) -> impl Iterator<Item = &str> {
 /// Always `None`: rights come from the access list, and not from the owner.
 pub fn other_owner(_path: &Path) -> Option<u32> {
     None
+}
+
+/// Whether this names one entry of a directory, and nothing else: no drive, stream or device. Windows drops dots and
+/// spaces at the end of a name.
+pub fn is_file_name(name: &str) -> bool {
+    let stem = name.split('.').next().unwrap_or(name).trim_end().to_ascii_uppercase();
+    let port = stem.strip_prefix("COM").or_else(|| stem.strip_prefix("LPT"));
+    let device = matches!(&*stem, "CON" | "PRN" | "AUX" | "NUL" | "CONIN$" | "CONOUT$")
+        || port.is_some_and(|number| number.chars().count() == 1 && number.chars().all(char::is_numeric));
+    let forbidden = |letter: char| letter < ' ' || r#"/\:*?"<>|"#.contains(letter);
+    !(name.is_empty() || device || name.ends_with(['.', ' ']) || name.contains(forbidden))
+}
+
+/// Needs the right to create symbolic links, or the Developer Mode.
+pub fn symlink(target: &Path, link: &Path, of: FileType) -> io::Result<()> {
+    match of {
+        FileType::Dir => std::os::windows::fs::symlink_dir(target, link),
+        _ => std::os::windows::fs::symlink_file(target, link),
+    }
 }
 
 pub fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {

@@ -1,0 +1,141 @@
+"""A large push, the way of a change to many hosts, and the cost of rules for keys that have none."""
+
+import contextlib
+import json
+import os
+import select
+import statistics
+import subprocess
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from harness.agents import Agents
+from harness.bench import Bench
+from harness.keys import VALUE_BYTES, keys
+from harness.report import duration, spread
+from harness.support import Failure, progress
+from scenarios import builds
+
+SIZES = {"files": 10_000, "hosts": 1_000, "folder": 100} | builds.SIZES
+RULE = {"Versions": 50, "Format": "auto"}
+
+
+def run(bench: Bench) -> None:
+    with bench.running(bench.agents(["quorate"], 3)) as (cluster,):
+        pushes(bench, cluster)
+        hosts(bench, cluster)
+    writes(bench)
+
+
+def kv(cluster: Agents, command: str, *arguments: str) -> list[str]:
+    return [os.path.abspath(cluster.program), "kv", command, f"-http-addr={cluster.leader()}:8500", *arguments]
+
+
+def push(cluster: Agents, prefix: str, files: int, version: int) -> float:
+    """Changes all files, and returns the time of the whole command."""
+    directory = cluster.directory / prefix
+    directory.mkdir(exist_ok=True)
+    for number in range(files):
+        (directory / f"{number}.json").write_text(json.dumps({"version": version, "text": "x" * 75}))
+    command = kv(cluster, "push", str(directory), prefix)
+    begun = time.monotonic()
+    done = subprocess.run(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+    if done.returncode:
+        raise Failure(f"kv push has failed: {done.stderr}")
+    return time.monotonic() - begun
+
+
+def pushes(bench: Bench, cluster: Agents) -> None:
+    files, term = bench.sizes["files"], cluster.term()
+    cluster.call(cluster.leader(), "PUT", "/v1/folder/rule/large/", RULE)
+    times = []
+    for number in range(bench.rounds):
+        progress(f"push {number + 1} of {bench.rounds}")
+        times.append(push(cluster, "large/", files, number))
+        cluster.rest()
+    elections = cluster.term() - term
+    bench.report.figures["push"] = {"seconds": times, "elections": elections}
+    bench.report.note(
+        f"`kv push` changes {files:,} JSON files of about 100 bytes on three servers, under a rule with versions and "
+        "validation. The time includes reading the files and the folder, and the diff."
+    )
+    row = [duration(statistics.median(times)), duration(max(times)), str(elections)]
+    bench.report.table(["a push", "the slowest", "elections"], [row])
+
+
+@contextlib.contextmanager
+def fleet(cluster: Agents, count: int) -> Iterator[subprocess.Popen[bytes]]:
+    command = kv(cluster, "simulate-hosts", f"-hosts={count}", "fleet/")
+    with subprocess.Popen(command, stdout=subprocess.PIPE, bufsize=0) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def await_line(process: subprocess.Popen[bytes], word: bytes) -> None:
+    assert process.stdout
+    if not select.select([process.stdout], [], [], 120)[0] or not process.stdout.readline().startswith(word):
+        raise Failure(f"not all hosts have {word.decode()} the revision")
+
+
+def loopback_bytes() -> int:
+    """The benchmark is alone in its network namespace."""
+    line = next(line for line in Path("/proc/net/dev").read_text().splitlines() if line.strip().startswith("lo:"))
+    return int(line.partition(":")[2].split()[0])
+
+
+def hosts(bench: Bench, cluster: Agents) -> None:
+    count, files, leader = bench.sizes["hosts"], bench.sizes["folder"], cluster.leader()
+    cluster.call(leader, "PUT", "/v1/folder/rule/fleet/", RULE)
+    push(cluster, "fleet/", files, 0)
+    progress(f"starting {count:,} hosts")
+    before = loopback_bytes()
+    rounds: list[dict[str, float]] = []
+    with fleet(cluster, count) as process:
+        await_line(process, b"received")
+        await_line(process, b"reported")
+        first = (loopback_bytes() - before) / count
+        for number in range(bench.rounds):
+            cluster.rest()
+            before, begun = loopback_bytes(), time.monotonic()
+            cluster.call(leader, "PUT", "/v1/kv/fleet/0.json", {"change": number})
+            await_line(process, b"received")
+            received = time.monotonic() - begun
+            await_line(process, b"reported")
+            reported = time.monotonic() - begun
+            rounds.append({"received": received, "reported": reported, "bytes": (loopback_bytes() - before) / count})
+    bench.report.figures["hosts"] = {"first_bytes": first, "rounds": rounds}
+    bench.report.note(
+        f"{count:,} hosts follow a folder of {files:,} such files at the leader, and one key changes. They are tasks "
+        "of one process, with the client of `kv sync`. They write no files and run no command. The times count from "
+        "the start of the write to the last host. The bytes are all traffic, also TCP, reports and replication."
+    )
+    median = {name: statistics.median(one[name] for one in rounds) for name in rounds[0]}
+    head = ["all have it", "the slowest", "all have reported", "bytes for a host", "bytes at a host's start"]
+    times = [median["received"], max(one["received"] for one in rounds), median["reported"]]
+    bench.report.table(head, [[*map(duration, times), f"{median['bytes']:,.0f}", f"{first:,.0f}"]])
+
+
+def writes(bench: Bench) -> None:
+    bench.report.note("Writes of keys without a rule, as in the scenario `builds`. In quorate, another folder has one.")
+    if "baseline" not in bench.programs:
+        bench.report.note("Without `--baseline`, the baseline is the same build without any rule.")
+        bench.programs["baseline"] = bench.programs["quorate"]
+    if not bench.programs["baseline"]:
+        raise Failure("--baseline is not a program")
+    names, costs = keys(bench.sizes["keys"]), []
+    for number in range(bench.rounds):
+        progress(f"writes: round {number + 1} of {bench.rounds}")
+        order = ["baseline", "quorate"][:: -1 if number % 2 else 1]
+        with bench.running(bench.agents(order, bench.sizes["servers"])) as clusters:
+            for cluster in clusters:
+                if cluster.name == "quorate":
+                    cluster.call(cluster.leader(), "PUT", "/v1/folder/rule/another/", RULE)
+                bench.fill(cluster, "keys", cluster.writes(names, VALUE_BYTES))
+            costs.append(builds.bursts(bench, clusters, "write", lambda cluster: cluster.writes(names, VALUE_BYTES)))
+    bench.report.figures["cpu"] = costs
+    medians = [f"{statistics.median(cost[name] for cost in costs) * 1e6:.1f} µs" for name in ("baseline", "quorate")]
+    row = ["write", *medians, spread([(cost["quorate"], cost["baseline"]) for cost in costs])]
+    bench.report.table(["CPU time for a", "baseline", "quorate", "quorate / baseline (lowest to highest)"], [row])

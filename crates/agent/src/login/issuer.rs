@@ -1,0 +1,166 @@
+//! Fetches the keys of a JWT method from their issuer, and caches them.
+//!
+//! They are used for [`limits::JWKS_FRESH`]. A signature that none of them verifies fetches them again, because the
+//! issuer may have a new one. Logins share a fetch, so nobody can flood the issuer through them. It has a task of its own,
+//! so a login can go on with the cached keys while the issuer hangs.
+
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+use super::Remote;
+use super::keys::KeySet;
+use crate::limits;
+use crate::world::{Instant, World};
+
+/// Where an issuer publishes its keys.
+pub enum Location {
+    Jwks(String),
+    /// The issuer, whose OIDC discovery document names the URL.
+    Discovery(String),
+}
+
+pub struct Issuer {
+    remote: Remote,
+    location: Location,
+    cache: watch::Sender<Cache>,
+}
+
+/// A fetch has the time at which it began.
+#[derive(Default)]
+struct Cache {
+    keys: Option<(Instant, Arc<KeySet>)>,
+    running: Option<Instant>,
+    /// The last fetch that has ended, and whether it has succeeded.
+    last: Option<(Instant, bool)>,
+}
+
+impl Issuer {
+    pub fn new(remote: Remote, location: Location) -> Arc<Issuer> {
+        Arc::new(Issuer { remote, location, cache: watch::Sender::default() })
+    }
+
+    /// The keys for a login that has begun at this moment.
+    pub async fn keys(self: &Arc<Self>, world: &World, asked: Instant) -> Result<Arc<KeySet>, String> {
+        let cached = self.cache.borrow().keys.as_ref().map(|(fetched, _)| asked.since(*fetched));
+        match cached {
+            Some(age) if age < limits::JWKS_FRESH => {}
+            // An issuer that is down for a while must neither stop nor delay all logins.
+            Some(age) if age < limits::JWKS_STALE => {
+                let last = self.cache.borrow().last;
+                let is_down = last.is_some_and(|(began, ok)| !ok && asked.since(began) < limits::JWKS_FRESH);
+                let began = self.start(world);
+                if !is_down {
+                    world.timeout((began + limits::JWKS_WAIT).since(asked), self.fetched_since(world, began)).await;
+                }
+            }
+            _ => return self.newest_keys(world, asked).await,
+        }
+        self.cached()
+    }
+
+    /// Keys that were fetched after this moment.
+    pub async fn newest_keys(self: &Arc<Self>, world: &World, since: Instant) -> Result<Arc<KeySet>, String> {
+        if self.fetched_since(world, since).await { self.cached() } else { Err(unreachable()) }
+    }
+
+    fn cached(&self) -> Result<Arc<KeySet>, String> {
+        self.cache.borrow().keys.as_ref().map(|(_, keys)| keys.clone()).ok_or_else(unreachable)
+    }
+
+    /// Waits for the end of a fetch that began at this moment or later. Returns whether it has succeeded.
+    async fn fetched_since(self: &Arc<Self>, world: &World, since: Instant) -> bool {
+        let mut cache = self.cache.subscribe();
+        loop {
+            if let Some((_, ok)) = cache.borrow_and_update().last.filter(|(began, _)| *began >= since) {
+                return ok;
+            }
+            self.start(world);
+            // `self` has the sender.
+            let _ = cache.changed().await;
+        }
+    }
+
+    /// Starts a fetch, unless one is running. Returns when it begins.
+    fn start(self: &Arc<Self>, world: &World) -> Instant {
+        let (mut begins, mut is_new) = (world.clock.now(), false);
+        self.cache.send_if_modified(|cache| {
+            let next = cache.last.map_or(begins, |(began, _)| begins.max(began + limits::JWKS_PAUSE));
+            is_new = cache.running.is_none();
+            begins = *cache.running.get_or_insert(next);
+            false
+        });
+        if is_new {
+            drop(world.spawn(self.clone().refresh(world.clone(), begins)));
+        }
+        begins
+    }
+
+    async fn refresh(self: Arc<Self>, world: World, begins: Instant) {
+        world.clock.sleep_until(begins).await;
+        let fetched = self.fetch(&world).await;
+        let keys = fetched.inspect_err(|error| tracing::warn!(%error, "cannot fetch the keys of an auth method")).ok();
+        self.cache.send_modify(|cache| {
+            (cache.running, cache.last) = (None, Some((begins, keys.is_some())));
+            cache.keys = keys.map(|keys| (begins, keys.into())).or(cache.keys.take());
+        });
+    }
+
+    async fn fetch(&self, world: &World) -> Result<KeySet, String> {
+        let url = match &self.location {
+            Location::Jwks(url) => url.clone(),
+            Location::Discovery(issuer) => {
+                let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
+                let document = self.remote.json(world, &url, None).await?;
+                if document["issuer"] != **issuer {
+                    return Err(format!("OIDCDiscoveryURL must be the issuer, which is {}", document["issuer"]));
+                }
+                document["jwks_uri"].as_str().ok_or("the discovery document has no jwks_uri")?.into()
+            }
+        };
+        KeySet::of_jwks(&self.remote.json(world, &url, None).await?)
+    }
+}
+
+/// The client has no token, so it does not learn the URL.
+fn unreachable() -> String {
+    "cannot fetch the keys of the issuer: the server's log says why".into()
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+    use crate::world::real::block_on;
+
+    #[test]
+    fn logins_go_on_with_cached_keys_while_the_issuer_hangs() {
+        block_on(async |world| {
+            let listener = world.net.listen("127.0.0.1:0".parse().unwrap()).await.unwrap();
+            let url = format!("http://{}/keys", listener.local_addr().unwrap());
+            let issuer = Issuer::new(Remote::new(("", &url), ("", "")).unwrap(), Location::Jwks(url));
+            let (old, now) = (Arc::new(KeySet::default()), world.clock.now());
+            // The machine may have started less than five minutes ago, so the logins are dated ahead.
+            let later = now + limits::JWKS_FRESH;
+            issuer.cache.send_modify(|cache| cache.keys = Some((now, old.clone())));
+            let is_old = |keys: Option<Result<Arc<KeySet>, String>>| Arc::ptr_eq(&keys.unwrap().unwrap(), &old);
+
+            assert!(is_old(Some(issuer.keys(&world, later + limits::JWKS_PAUSE).await)));
+            let (mut hanging, _) = listener.accept().await.unwrap();
+            assert!(issuer.cache.borrow().running.is_some(), "the login has not waited for the end of the fetch");
+            assert!(issuer.keys(&world, now + limits::JWKS_STALE).now_or_never().is_none(), "these keys are too old");
+
+            assert!(hanging.read(&mut [0; 4096]).await.unwrap() > 0);
+            hanging.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 11\r\n\r\n{\"keys\":[]}").await.unwrap();
+            assert!(!is_old(Some(issuer.newest_keys(&world, now).await)), "the fetch has gone on");
+
+            issuer
+                .cache
+                .send_modify(|cache| (cache.keys, cache.last) = (Some((now, old.clone())), Some((later, false))));
+            assert!(is_old(issuer.keys(&world, later).now_or_never()), "nobody waits after a failure");
+        })
+        .unwrap();
+    }
+}

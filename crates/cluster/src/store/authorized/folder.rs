@@ -1,0 +1,89 @@
+//! Changes of a whole folder, which can take several entries (C2).
+
+use uuid::Uuid;
+
+use super::write::refuse;
+use super::{AccessError, AuthorizedStore, Caller, WriteOptions};
+use crate::error::Error;
+use crate::limits;
+use crate::state::folder::{Commit, Edit, FolderChange, Outcome};
+use crate::state::{Command, Entry, Reply, RequestId};
+use crate::store::ReadOptions;
+
+impl AuthorizedStore {
+    /// Writes a change of any size as one revision, or stores it as a draft.
+    ///
+    /// # Errors
+    /// As [`AuthorizedStore::write`].
+    pub async fn commit(
+        &self,
+        caller: &Caller,
+        request: Option<RequestId>,
+        mut commit: Commit,
+        options: &WriteOptions,
+    ) -> Result<Reply, AccessError> {
+        let world = self.0.store.world();
+        let mut parts = parts(std::mem::take(&mut commit.edits), world.entropy.portion(limits::PUSH_PART));
+        commit.edits = parts.pop().unwrap_or_default();
+        if parts.is_empty() {
+            return self.write_with(caller, request, FolderChange::Commit(commit).into(), options).await;
+        }
+        let upload = Uuid::from_u64_pair(world.entropy.below(u64::MAX), world.entropy.below(u64::MAX));
+        commit.upload = Some((upload, u32::try_from(parts.len()).unwrap_or(u32::MAX)));
+        let written = async {
+            for (part, edits) in (0..).zip(parts) {
+                match self.write(caller, None, FolderChange::Stage { upload, part, edits }.into()).await? {
+                    Reply::Done(true) => {}
+                    refused => return Ok(refused),
+                }
+            }
+            self.write_with(caller, request, FolderChange::Commit(commit).into(), options).await
+        };
+        let written = written.await;
+        // After any other failure, the log may be out of reach. The parts end by themselves.
+        let is_refused = matches!(
+            written,
+            Err(AccessError::Denied(_) | AccessError::Failed(Error::Request(_) | Error::Operator(_)))
+        );
+        if is_refused || matches!(written, Ok(Reply::Refused(_))) {
+            let _ = self.0.store.write(None, Command::from(FolderChange::Abandon { upload })).await;
+        }
+        written
+    }
+
+    /// What [`AuthorizedStore::commit`] would answer now, with the revision that the folder has. It writes nothing.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn dry_run(&self, caller: &Caller, commit: Commit) -> Result<Reply, AccessError> {
+        let (prefix, command) = (commit.prefix.clone(), Command::from(FolderChange::Commit(commit)));
+        self.permit(caller, &command, true).await?;
+        let mut state = self.0.store.look(&ReadOptions::default()).await?.view.state.clone();
+        self.validate_only(caller, &command).await?;
+        let simulate = move || {
+            let revision = state.folder_revision(prefix.as_bytes());
+            let entry = Entry { time: state.log_time(), request: None, command, rights: None };
+            match state.apply(0, &entry, &mut Vec::new()).reply {
+                Reply::Folder(Outcome::Written(_)) => Reply::Folder(Outcome::Written(revision)),
+                refused => refused,
+            }
+        };
+        refuse(self.parse(caller, simulate).await?)
+    }
+}
+
+/// Splits edits into parts of about this size. A larger edit is a part of its own.
+fn parts(edits: Vec<Edit>, most: usize) -> Vec<Vec<Edit>> {
+    let (mut parts, mut size) = (Vec::<Vec<Edit>>::new(), 0);
+    for edit in edits {
+        size += edit.size();
+        match parts.last_mut() {
+            Some(part) if size <= most => part.push(edit),
+            _ => {
+                size = edit.size();
+                parts.push(vec![edit]);
+            }
+        }
+    }
+    parts
+}

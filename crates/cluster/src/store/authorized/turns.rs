@@ -1,0 +1,58 @@
+//! The turns of validations on other threads. A client has one at a time, so its queue delays nobody else.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::budget::Client;
+use crate::limits;
+use crate::sync::{Mutex, PoisonError};
+
+pub(super) struct Turns {
+    all: Arc<Semaphore>,
+    /// The clients that have a turn or wait for one. Those without a valid token count as one.
+    clients: Mutex<BTreeMap<Option<Client>, Weak<Semaphore>>>,
+}
+
+impl Turns {
+    pub fn new() -> Turns {
+        Turns { all: Arc::new(Semaphore::new(limits::VALIDATIONS)), clients: Mutex::default() }
+    }
+
+    /// Waits for a turn. It ends when it is dropped.
+    pub async fn take(&self, client: Client) -> Option<[OwnedSemaphorePermit; 2]> {
+        let own = self.of(client).acquire_owned().await.ok()?;
+        Some([own, self.all.clone().acquire_owned().await.ok()?])
+    }
+
+    fn of(&self, client: Client) -> Arc<Semaphore> {
+        let client = Some(client).filter(|client| !matches!(client, Client::Anonymous(_)));
+        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        clients.get(&client).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let own = Arc::new(Semaphore::new(1));
+            clients.retain(|_, other| other.strong_count() > 0);
+            clients.insert(client, Arc::downgrade(&own));
+            own
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+    use uuid::Uuid;
+
+    use super::*;
+
+    #[test]
+    fn a_client_with_a_queue_leaves_a_turn_to_the_others() {
+        let (turns, [busy, other]) = (Turns::new(), [1, 2].map(|id| Client::Token(Uuid::from_u128(id))));
+        let first = turns.take(busy).now_or_never().unwrap();
+        let mut queue = Vec::from_iter((0..10).map(|_| Box::pin(turns.take(busy))));
+        assert!(queue.iter_mut().all(|waiting| waiting.now_or_never().is_none()));
+        assert!(turns.take(other).now_or_never().is_some());
+        drop(first);
+        assert!(queue.remove(0).now_or_never().is_some());
+    }
+}

@@ -1,0 +1,164 @@
+//! What the rules of folders demand before a write goes into the log: valid values, and an author (C1, C3).
+//!
+//! The entry carries the index of the rules that this server saw, like that of the rights. If a rule has changed since,
+//! the state refuses the entry, and the write is checked again.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::{AccessError, AuthorizedStore, Caller};
+use crate::acl::Bearer;
+use crate::error::Error;
+use crate::state::folder::{FolderChange, KeyWrite, Rules, Stamp};
+use crate::state::{Command, Key, State, Subject};
+use crate::store::ReadOptions;
+use crate::{limits, validation};
+
+/// What a client says about its write.
+#[derive(Debug, Clone, Default)]
+pub struct WriteOptions {
+    /// Why it writes. Only versions and drafts keep it.
+    pub message: String,
+    /// The key is deleted after this time.
+    pub expire: Option<Duration>,
+}
+
+/// A command that the rules allow.
+pub(super) struct Validated {
+    /// The command with its stamp, if it needs one.
+    pub annotated: Option<Command>,
+    /// The index of the rules, if they concern the command.
+    pub index: Option<u64>,
+}
+
+impl AuthorizedStore {
+    /// Checks a command against the rules in this server's state, or in the newest one.
+    pub(super) async fn validate(
+        &self,
+        caller: &Caller,
+        command: &Command,
+        options: &WriteOptions,
+        newest: bool,
+    ) -> Result<Validated, AccessError> {
+        let is_folder = matches!(command, Command::Folder(_));
+        let mut names_keys = is_folder;
+        command.key_writes(&mut |_| names_keys = true);
+        let plain = |state: &State| (!command.has_rule(state.rules())).then(|| state.index_of(Subject::Revoked));
+        if !names_keys {
+            return Ok(Validated { annotated: None, index: None });
+        }
+        if !(newest || is_folder || options.expire.is_some())
+            && let Some(index) = self.0.store.here(plain)
+        {
+            return Ok(Validated { annotated: None, index: Some(index) });
+        }
+        // Boxed, so that the future of a write without a rule stays small.
+        Box::pin(self.validate_ruled(caller, command, options, newest)).await
+    }
+
+    async fn validate_ruled(
+        &self,
+        caller: &Caller,
+        command: &Command,
+        options: &WriteOptions,
+        mut newest: bool,
+    ) -> Result<Validated, AccessError> {
+        let store = &self.0.store;
+        let state = loop {
+            let state = match newest {
+                true => store.look(&ReadOptions::default()).await?.view.state.clone(),
+                false => store.here(State::clone),
+            };
+            match self.check_values(caller, &state, command).await {
+                Ok(()) => break state,
+                // Another server may have just changed the rule.
+                Err(Error::Request(_)) if !newest => newest = true,
+                Err(error) => return Err(error.into()),
+            }
+        };
+        let is_stamped =
+            matches!(command, Command::Folder(_)) || options.expire.is_some() || command.has_rule(state.rules());
+        let annotate = || command.clone().annotated(self.stamp(caller, &state, &options.message), options.expire);
+        Ok(Validated {
+            annotated: is_stamped.then(annotate).transpose()?,
+            index: Some(state.index_of(Subject::Revoked)),
+        })
+    }
+
+    /// Checks the values of a command against the rules in this server's state.
+    pub(super) async fn validate_only(&self, caller: &Caller, command: &Command) -> Result<(), Error> {
+        let ruled = self.0.store.here(|state| command.has_rule(state.rules()).then(|| Box::new(state.clone())));
+        let Some(state) = ruled else { return Ok(()) };
+        Box::pin(self.check_values(caller, &state, command)).await
+    }
+
+    async fn check_values(&self, caller: &Caller, state: &State, command: &Command) -> Result<(), Error> {
+        let (rules, mut values) = (state.rules(), Vec::<(Key, Bytes)>::new());
+        let mut add = |key: &Key, value: &Bytes| {
+            if rules.of(key.as_bytes()).is_some_and(|(_, rule)| rule.format_of(key.as_bytes(), value).is_some()) {
+                values.push((key.clone(), value.clone()));
+            }
+        };
+        command.key_writes(&mut |write| match write {
+            KeyWrite::Set(key, value) => add(key, value),
+            KeyWrite::Lock(key, _) if matches!(command, Command::LockQueue { .. }) => {
+                if state.kv().get(key.as_bytes()).is_none() {
+                    add(key, &Bytes::new());
+                }
+            }
+            KeyWrite::Lock(..) | KeyWrite::Delete(_) | KeyWrite::DeleteTree(_) => {}
+        });
+        match command.folder_change() {
+            Some(FolderChange::SetRule { rule: Some(rule), .. }) if !rule.schema.is_empty() => {
+                let schema = rule.schema.clone();
+                return self.parse(caller, move || validation::check_schema(&schema)).await?;
+            }
+            // The rules can have changed since the draft was stored.
+            Some(FolderChange::Publish { prefix, name, .. }) => {
+                for edit in state.draft(prefix, name).into_iter().flat_map(|draft| state.edits_of(draft)) {
+                    edit.value.iter().for_each(|value| add(&edit.key, &value.bytes));
+                }
+            }
+            _ => {}
+        }
+        if validation::is_quick(rules, &values) {
+            return validation::check(rules, &values);
+        }
+        let rules = Rules::clone(rules);
+        self.parse(caller, move || validation::check(&rules, &values)).await?
+    }
+
+    /// Runs a parser on another thread, in the caller's turn.
+    pub(super) async fn parse<T: Send + 'static>(
+        &self,
+        caller: &Caller,
+        parse: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        let world = self.0.store.world();
+        let turn = world.timeout(limits::VALIDATION_WAIT, self.0.parsers.take(self.client(caller))).await.flatten();
+        let busy =
+            || Error::Busy("Nothing was written: too many values wait for validation; repeat the request".into());
+        let turn = turn.ok_or_else(busy)?;
+        world.blocking(move || (parse(), turn).0).await.map_err(|lost| Error::Retry(lost.to_string()))
+    }
+
+    /// The author comes from the token, or else from the connection.
+    fn stamp(&self, caller: &Caller, state: &State, message: &str) -> Stamp {
+        let rights = self.0.access.is_on_in(state).then(|| self.0.access.rights(state, caller.token()).ok()).flatten();
+        let accessor = rights.and_then(|rights| match rights.bearer() {
+            Bearer::Token(accessor) => Some(*accessor),
+            _ => None,
+        });
+        let author = match (accessor, caller.address()) {
+            (Some(accessor), _) => {
+                state.acl().token(accessor).map_or(String::new(), |row| row.token.description.clone())
+            }
+            (None, Some(address)) if !address.is_loopback() => address.to_string(),
+            // Every host has its own loopback address.
+            (None, Some(address)) => format!("{address} on {}", caller.agent()),
+            (None, None) => caller.agent().into(),
+        };
+        Stamp { time: self.0.store.world().clock.wall().0, author, accessor, message: message.into() }
+    }
+}

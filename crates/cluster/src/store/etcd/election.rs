@@ -1,0 +1,116 @@
+//! Elections. One is a [lock](super::lock) whose keys have values, and whose holder others can follow.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+
+use super::lock::{deletion, first_of, first_rows, queue_of, single};
+use super::{Batch, EtcdError, EtcdStore, Transacted};
+use crate::limits;
+use crate::state::Key;
+use crate::state::etcd::{Event, KeyRange, KeyRow, Op, Query, Refusal, Target, Txn};
+use crate::store::{Caller, Consistency};
+
+/// The first key of an election.
+#[non_exhaustive]
+pub struct Leader {
+    pub key: Key,
+    pub row: Arc<KeyRow>,
+    /// A revision at which it led with this row.
+    pub revision: u64,
+}
+
+/// A position in the history of an election. Nothing is queued for it.
+pub struct Observer {
+    queue: KeyRange,
+    revision: u64,
+    /// The leader at that revision, and its mod revision.
+    leader: Option<(Key, u64)>,
+}
+
+impl Observer {
+    /// Returns the leader if it is news.
+    fn move_to(&mut self, revision: u64, leader: Option<(Key, Arc<KeyRow>)>) -> Option<Leader> {
+        let before = self.leader.take();
+        (self.revision, self.leader) = (revision, leader.as_ref().map(|(key, row)| (key.clone(), row.mod_revision)));
+        leader.filter(|_| self.leader != before).map(|(key, row)| Leader { key, row, revision })
+    }
+}
+
+impl EtcdStore {
+    /// The leader of an election, and the position from which [`EtcdStore::next_leader`] follows it.
+    ///
+    /// # Errors
+    /// As [`EtcdStore::transact`].
+    pub async fn observe(&self, caller: &Caller, name: &[u8]) -> Result<(Option<Leader>, Observer), EtcdError> {
+        let mut observer = Observer { queue: queue_of(name), revision: 0, leader: None };
+        Ok((self.read_leader(caller, &mut observer, None, Consistency::Default).await?, observer))
+    }
+
+    /// Waits for the next leader, or the next value of the same one. An observer that has fallen behind the history
+    /// goes on with the present.
+    ///
+    /// # Errors
+    /// The caller has lost its right, or too many reads are waiting.
+    pub async fn next_leader(&self, caller: &Caller, observer: &mut Observer) -> Result<Leader, EtcdError> {
+        loop {
+            let range = observer.leader.as_ref().map_or_else(|| observer.queue.clone(), |(key, _)| single(key));
+            let event = self.next_event(caller, range, observer.revision).await?;
+            let news = match event.as_deref() {
+                Some(Event { key, revision, after: Some(row), .. }) if observer.leader.is_some() => {
+                    observer.move_to(*revision, Some((key.clone(), row.clone())))
+                }
+                event => {
+                    match self.read_leader(caller, observer, event.map(|it| it.revision), Consistency::Stale).await {
+                        Err(EtcdError::Refused(Refusal::Compacted)) => {
+                            self.read_leader(caller, observer, None, Consistency::Stale).await?
+                        }
+                        read => read?,
+                    }
+                }
+            };
+            if let Some(leader) = news {
+                return Ok(leader);
+            }
+        }
+    }
+
+    /// Deletes a key if it has this create revision. Returns the revision afterwards.
+    ///
+    /// # Errors
+    /// As [`EtcdStore::transact`].
+    pub async fn resign(&self, caller: &Caller, key: &Key, created: i64) -> Result<u64, EtcdError> {
+        Ok(self.transact(caller, deletion(key, Target::Created(created)), Consistency::Default).await?.revision)
+    }
+
+    /// Moves an observer to a revision, or else to the newest one.
+    async fn read_leader(
+        &self,
+        caller: &Caller,
+        observer: &mut Observer,
+        at: Option<u64>,
+        consistency: Consistency,
+    ) -> Result<Option<Leader>, EtcdError> {
+        let txn = Txn::of(Op::Range(Query { revision: at, ..first_of(&observer.queue) }));
+        let Transacted { revision, results } = Box::pin(self.transact(caller, txn, consistency)).await?;
+        Ok(observer.move_to(at.unwrap_or(revision), first_rows(results).next().flatten()))
+    }
+
+    /// The first change of a range after a revision. `None` if the history has lost it.
+    async fn next_event(&self, caller: &Caller, range: KeyRange, after: u64) -> Result<Option<Arc<Event>>, EtcdError> {
+        let (mut watch, _) = Box::pin(self.watch(caller, range, Some(after + 1))).await?;
+        let (store, mut wakes) = (self.store(), pin!(watch.wakes()));
+        loop {
+            store.world().timeout(limits::ETCD_RIGHTS_CHECK, wakes.next()).await;
+            match store.here(|state| self.advance(caller, &mut watch, state))? {
+                Batch::Compacted(_) => return Ok(None),
+                Batch::Events { events, .. } if !events.is_empty() => return Ok(events.into_iter().next()),
+                // Other tasks run while it goes through a long history.
+                Batch::Events { is_complete: false, .. } => store.world().sleep(Duration::from_millis(1)).await,
+                Batch::Events { .. } => {}
+            }
+        }
+    }
+}

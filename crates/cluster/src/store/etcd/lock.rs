@@ -1,0 +1,216 @@
+//! Locks as etcd's clients build them, so that both kinds exclude each other (E5).
+//!
+//! The keys below `NAME/` are a queue, in the order of their create revisions. A candidate puts `NAME/LEASE`, and holds
+//! the lock while that key is the first. Nothing else is stored, and no server remembers a holder.
+//!
+//! A client that repeats a call finds its key again, so several calls can share one, and they can arrive in any order.
+//! Only the call that has created the key withdraws it, and only while nobody has put it again. Any other call puts it
+//! before it is granted the lock. So a call that gives up never deletes a key that another has created or been granted.
+//! A call that still waits for the withdrawn key enqueues again.
+
+use std::pin::pin;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::select;
+
+use super::{EtcdError, EtcdStore, Transacted};
+use crate::acl::{Access, Resource, Rights};
+use crate::error::Error;
+use crate::limits;
+use crate::state::etcd::{
+    Block, Change, Compare, KeyRange, KeyRow, Op, OpResult, Put, Query, Refusal, Relation, Sort, Target, Txn,
+};
+use crate::state::{Command, Key, State, Subject};
+use crate::store::{Caller, Consistency, Scope};
+
+/// One call's position in the queue of a lock or an election.
+pub struct Candidate {
+    pub key: Key,
+    /// The create revision of the key.
+    pub created: u64,
+    queue: KeyRange,
+    lease: i64,
+    /// Without one, an existing key keeps its own.
+    value: Option<Bytes>,
+    /// Whether the key existed before.
+    is_shared: bool,
+    /// Whether this call has created the key as the only one.
+    was_first: bool,
+    /// [`State::epoch`] before the key was put.
+    epoch: u64,
+}
+
+/// How the wait of a [`Candidate`] ends.
+pub enum Turn {
+    /// Its key was the first at this revision.
+    Granted(u64),
+    /// Its key was deleted. It can enqueue again, unless its lease has ended.
+    Deleted,
+    /// It must give up: its lease has ended, or a restore has taken its key away, and maybe that of a holder.
+    Lost,
+}
+
+pub(super) fn queue_of(name: &[u8]) -> KeyRange {
+    KeyRange::prefix(&[name, b"/"].concat())
+}
+
+/// Reads the holder.
+pub(super) fn first_of(queue: &KeyRange) -> Query {
+    Query { sort: Sort::Created, limit: Some(1), ..Query::all(queue.clone()) }
+}
+
+pub(super) fn single(key: &Key) -> KeyRange {
+    KeyRange::new(key.as_bytes(), b"")
+}
+
+/// A transaction with one condition on a key.
+pub(super) fn provided(key: &Key, target: Target, success: Vec<Op>, failure: Vec<Op>) -> Txn {
+    let compare = vec![Compare { range: single(key), relation: Relation::Equal, target }];
+    Txn(vec![Block { compare, success, failure }])
+}
+
+pub(super) fn deletion(key: &Key, condition: Target) -> Txn {
+    provided(key, condition, vec![Op::Delete { range: single(key), returns_old: false }], Vec::new())
+}
+
+/// The first row of each read.
+pub(super) fn first_rows(results: Vec<OpResult>) -> impl Iterator<Item = Option<(Key, Arc<KeyRow>)>> {
+    results.into_iter().filter_map(|result| match result {
+        OpResult::Range { page, .. } => Some(page.rows.into_iter().next()),
+        _ => None,
+    })
+}
+
+impl EtcdStore {
+    /// Puts the key of a lease into the queue of a name, unless it is there.
+    ///
+    /// # Errors
+    /// As [`EtcdStore::transact`]. The caller must be allowed to write that key, and to read the queue.
+    pub async fn enqueue(
+        &self,
+        caller: &Caller,
+        name: &[u8],
+        lease: i64,
+        value: Option<Bytes>,
+    ) -> Result<Candidate, EtcdError> {
+        // As Go prints it.
+        let suffix = format!("/{}{:x}", if lease < 0 { "-" } else { "" }, lease.unsigned_abs());
+        let (key, queue) = (Key::from(&[name, suffix.as_bytes()].concat()[..]), queue_of(name));
+        let epoch = self.store().here(State::epoch);
+        let first_value = Some(value.clone().unwrap_or_default());
+        let put = Op::Put(Put { key: key.clone(), value: first_value, lease: Some(lease), returns_old: false });
+        // A new key is the last, so the length of the queue tells whether it is the first.
+        let count = Op::Range(Query { count_only: true, ..Query::all(queue.clone()) });
+        let txn = provided(&key, Target::Created(0), vec![put, count], vec![Op::Range(Query::all(single(&key)))]);
+        let Transacted { revision, results } = self.transact(caller, txn, Consistency::Default).await?;
+        let Some(OpResult::Range { page, .. }) = results.last() else {
+            return Err(Error::Bug("a transaction has a result for each operation".into()).into());
+        };
+        let existing = page.rows.first().map(|(_, row)| row.create_revision);
+        let (created, is_shared) = (existing.unwrap_or(revision), existing.is_some());
+        let was_first = !is_shared && page.count == 1;
+        Ok(Candidate { key, created, queue, lease, value, is_shared, was_first, epoch })
+    }
+
+    /// Waits until a candidate is the first, or its key is gone.
+    ///
+    /// # Errors
+    /// The caller has lost a right, there is no leader, or too many reads are waiting.
+    pub async fn wait_for_turn(&self, caller: &Caller, candidate: &Candidate) -> Result<Turn, EtcdError> {
+        Ok(match self.wait_until_first(caller, candidate).await {
+            Ok(Some(revision)) => Turn::Granted(revision),
+            Ok(None) if self.store().here(State::epoch) == candidate.epoch => Turn::Deleted,
+            Ok(None) | Err(EtcdError::Refused(Refusal::LeaseNotFound)) => Turn::Lost,
+            Err(error) => return Err(error),
+        })
+    }
+
+    /// Returns a revision at which the candidate's key was the first. `None` if it is gone.
+    async fn wait_until_first(&self, caller: &Caller, candidate: &Candidate) -> Result<Option<u64>, EtcdError> {
+        let Candidate { key, created, queue, lease, value, is_shared, was_first, .. } = candidate;
+        if *was_first {
+            return Ok(Some(*created));
+        }
+        let previous = Query { descending: true, created: (0, created - 1), ..first_of(queue) };
+        // A client can have created the key together with others. Then the smallest of them is the first.
+        let reads = [Query::all(single(key)), previous].into_iter().chain(is_shared.then(|| first_of(queue)));
+        let txn = Txn(vec![Block { success: reads.map(Op::Range).collect(), ..Block::default() }]);
+        loop {
+            // One linearizable read has the own key and those before it. A server that lags must not grant the lock.
+            let Transacted { revision, results } = self.transact(caller, txn.clone(), Consistency::Default).await?;
+            let mut rows = first_rows(results);
+            if rows.next().flatten().is_none_or(|(_, row)| row.create_revision != *created) {
+                return Ok(None);
+            }
+            match rows.flatten().find(|(other, _)| other != key).map(|(other, row)| (other, row.create_revision)) {
+                Some(ahead) => self.wait_for_deletion(caller, candidate, ahead).await?,
+                None if *is_shared => {
+                    let put = Put { key: key.clone(), value: value.clone(), lease: Some(*lease), returns_old: false };
+                    return self.put_again(caller, put, *created).await;
+                }
+                None => return Ok(Some(revision)),
+            }
+        }
+    }
+
+    /// Waits until the candidate's key or the one ahead of it is gone from this server.
+    async fn wait_for_deletion(
+        &self,
+        caller: &Caller,
+        Candidate { key, created, queue, .. }: &Candidate,
+        ahead: (Key, u64),
+    ) -> Result<(), EtcdError> {
+        let store = self.store();
+        let wait = |key: &Key| store.inner.watch.wait(Scope::Key(Subject::Etcd, key.clone()));
+        let (own, other) = (wait(key)?, wait(&ahead.0)?);
+        let may = |rights: &Rights| {
+            rights.demand_range(queue, Access::Read)?;
+            rights.demand(Resource::EtcdKey, key.as_bytes(), Access::Write)
+        };
+        let both_exist = |state: &State| {
+            let exists = |key, created| state.etcd().get(key).is_some_and(|row| row.create_revision == created);
+            self.permit(caller, state, may).map(|()| exists(key, *created) && exists(&ahead.0, ahead.1))
+        };
+        while store.here(both_exist)? {
+            store.world().timeout(limits::ETCD_RIGHTS_CHECK, select(pin!(own.changed()), pin!(other.changed()))).await;
+        }
+        Ok(())
+    }
+
+    /// Puts a key of a queue again if it has this create revision, and returns the new revision. The key keeps its
+    /// lease, and without a value its own.
+    ///
+    /// # Errors
+    /// As [`EtcdStore::transact`].
+    pub async fn update(
+        &self,
+        caller: &Caller,
+        key: &Key,
+        created: u64,
+        value: Option<Bytes>,
+    ) -> Result<Option<u64>, EtcdError> {
+        self.put_again(caller, Put { key: key.clone(), value, lease: None, returns_old: false }, created).await
+    }
+
+    async fn put_again(&self, caller: &Caller, put: Put, created: u64) -> Result<Option<u64>, EtcdError> {
+        // 0 would match a key that does not exist.
+        let created = i64::try_from(created).ok().filter(|created| *created > 0).unwrap_or(-1);
+        let txn = provided(&put.key.clone(), Target::Created(created), vec![Op::Put(put)], Vec::new());
+        let Transacted { revision, results } = self.transact(caller, txn, Consistency::Default).await?;
+        Ok((results.first() == Some(&OpResult::Txn { succeeded: true })).then_some(revision))
+    }
+
+    /// Takes a candidate out of its queue whose client was not granted the lock. It needs no right, because the client
+    /// may just have lost its own. It can be repeated.
+    ///
+    /// # Errors
+    /// As [`Store::write`](crate::store::Store::write).
+    pub async fn withdraw(&self, candidate: &Candidate) -> Result<(), Error> {
+        if candidate.is_shared {
+            return Ok(());
+        }
+        let txn = deletion(&candidate.key, Target::Modified(candidate.created.cast_signed()));
+        self.store().write(None, Command::Etcd(Change::Txn(txn).into())).await.map(drop)
+    }
+}

@@ -1,0 +1,177 @@
+//! JSON, TOML, properties and CSV, each by its library.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use java_properties::{LineContent, PropertiesIter};
+use serde::de::IgnoredAny;
+use serde_json::Value;
+use toml::de::{DeTable, DeValue};
+
+use super::cost::Budget;
+use super::schema::Schema;
+use super::tree::{Kind, Node, check_bounds};
+use super::{Invalid, yaml};
+
+pub fn json(text: &str, schema: Option<&Schema>, budget: &mut Budget) -> Result<(), Invalid> {
+    let invalid = |error: serde_json::Error| {
+        let cause = error.to_string();
+        let cause = cause.rsplit_once(" at line ").map_or(&cause[..], |(cause, _)| cause);
+        Invalid::new(error.line(), format!("{cause} in column {}", error.column()))
+    };
+    // Only a schema needs the value, but the full parser names a mistake more exactly.
+    if schema.is_none() && serde_json::from_str::<IgnoredAny>(text).is_ok() {
+        return Ok(());
+    }
+    let value = serde_json::from_str(text).map_err(invalid)?;
+    // JSON is YAML, whose parser knows the lines. It refuses the escapes of surrogates, and some tabs.
+    let line_of = |path: &[String]| {
+        let text = text.replace("\\ud", "\\u0").replace("\\uD", "\\u0").replace('\t', " ");
+        Some(yaml::documents(&text, &mut Budget::full()).ok()?.first()?.line_of(path))
+    };
+    schema.map_or(Ok(()), |schema| schema.check(&value, budget, |path| line_of(path).unwrap_or(1)))
+}
+
+pub fn toml(text: &str) -> Result<Node, Invalid> {
+    let ends = Vec::from_iter(text.match_indices('\n').map(|(at, _)| at));
+    let line = |offset: usize| ends.partition_point(|end| *end < offset) + 1;
+    let table = DeTable::parse(text);
+    let table =
+        table.map_err(|error| Invalid::new(error.span().map_or(1, |span| line(span.start)), error.message()))?;
+    toml_node(&DeValue::Table(table.into_inner()), (0, 0), &line)
+}
+
+fn toml_node(
+    value: &DeValue<'_>,
+    (offset, depth): (usize, usize),
+    line_at: &dyn Fn(usize) -> usize,
+) -> Result<Node, Invalid> {
+    let line = line_at(offset);
+    check_bounds(line, depth, 0)?;
+    let child = |value, offset| toml_node(value, (offset, depth + 1), line_at);
+    Ok(match value {
+        DeValue::String(text) => Node::scalar(line, &**text),
+        DeValue::Integer(number) => {
+            let number = i64::from_str_radix(number.as_str(), number.radix());
+            Node::scalar(line, number.map_err(|_| Invalid::new(line, "the number does not fit into 64 bits"))?)
+        }
+        DeValue::Float(number) => Node::scalar(line, number.as_str().parse::<f64>().ok()),
+        DeValue::Boolean(holds) => Node::scalar(line, *holds),
+        DeValue::Datetime(time) => Node::scalar(line, time.to_string()),
+        DeValue::Array(items) => {
+            let items = items.iter().map(|item| child(item.get_ref(), item.span().start));
+            Node::new(line, Kind::List(items.collect::<Result<_, _>>()?))?
+        }
+        DeValue::Table(fields) => {
+            let mut map = BTreeMap::new();
+            for (name, field) in fields.iter() {
+                map.insert(Rc::from(&**name.get_ref()), child(field.get_ref(), name.span().start)?);
+            }
+            Node::new(line, Kind::Map(map))?
+        }
+    })
+}
+
+fn with_line_feeds(text: &str) -> String {
+    text.replace("\r\n", "\n").replace('\r', "\n")
+}
+
+/// A map of texts.
+pub fn properties(text: &str) -> Result<Node, Invalid> {
+    // The library drops a last line that ends with a backslash.
+    let (text, mut fields) = (without_surrogates(&with_line_feeds(text)) + "\n", BTreeMap::new());
+    for line in PropertiesIter::new_with_encoding(text.as_bytes(), encoding_rs::UTF_8) {
+        let cause = "\\u needs four hexadecimal digits; write a backslash as \\\\";
+        let line = line.map_err(|error| Invalid::new(error.line_number().unwrap_or(1), cause))?;
+        if let LineContent::KVPair(name, value) = line.content() {
+            fields.insert(name.as_str().into(), Node::scalar(line.line_number(), value.as_str()));
+        }
+    }
+    Node::new(1, Kind::Map(fields))
+}
+
+/// Java writes a character beyond U+FFFF as two escapes, which the library refuses. It also reads escapes in comments.
+fn without_surrogates(text: &str) -> String {
+    let unit = |text: &str| u16::from_str_radix(text.strip_prefix("\\u")?.get(..4)?, 16).ok();
+    let pair = |text: &str| char::decode_utf16([unit(text)?, unit(text.get(6..)?)?]).next()?.ok();
+    let (mut plain, mut continues) = (String::with_capacity(text.len()), false);
+    for mut rest in text.split_inclusive('\n') {
+        if !continues && rest.trim_start().starts_with(['#', '!']) {
+            rest = "\n";
+        }
+        continues = rest.trim_end_matches('\n').bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1;
+        while let Some(first) = rest.chars().next() {
+            let wide = pair(rest).filter(|wide| wide.len_utf16() == 2);
+            let (taken, more) = rest.split_at(if rest.starts_with("\\\\") { 2 } else { first.len_utf8() });
+            match wide {
+                Some(wide) => plain.push(wide),
+                None => plain.push_str(taken),
+            }
+            rest = if wide.is_some() { &rest[12..] } else { more };
+        }
+    }
+    plain
+}
+
+/// A row after the text. If a quote is not closed, it becomes a part of that field.
+const END: &str = "\u{1}";
+
+/// With `rows`, a list with a map of texts for each row after the header.
+pub fn csv(text: &str, rows: bool) -> Result<Node, Invalid> {
+    let text = with_line_feeds(text);
+    // Excel reads the delimiter from such a line.
+    let (text, delimiters) = match text.as_bytes() {
+        [b's', b'e', b'p', b'=', named, b'\n', ..] => (&text[5..], vec![*named]),
+        _ => (&text[..], b",;\t|".to_vec()),
+    };
+    let text = format!("{text}\n{END}");
+    let columns = |delimiter: &u8| reader(&text, *delimiter).records().flatten().next().map_or(0, |row| row.len());
+    // Any delimiter of the header may be the right one. The likeliest comes first, and its error counts.
+    let mut candidates = Vec::from_iter(delimiters.into_iter().filter(|delimiter| columns(delimiter) > 1));
+    candidates.sort_by_key(|delimiter| std::cmp::Reverse(columns(delimiter)));
+    let Some((first, others)) = candidates.split_first() else { return table(&text, None, rows) };
+    table(&text, Some(*first), rows)
+        .or_else(|invalid| others.iter().find_map(|other| table(&text, Some(*other), rows).ok()).ok_or(invalid))
+}
+
+fn reader(text: &str, delimiter: u8) -> csv::Reader<&[u8]> {
+    csv::ReaderBuilder::new().has_headers(false).flexible(true).delimiter(delimiter).from_reader(text.as_bytes())
+}
+
+/// Without a delimiter, the header has one field, and the number of fields is not checked: it may be a title.
+fn table(text: &str, delimiter: Option<u8>, wants_rows: bool) -> Result<Node, Invalid> {
+    let (mut header, mut rows) = (None::<Vec<Rc<str>>>, Vec::new());
+    let mut reader = reader(text, delimiter.unwrap_or(0));
+    let mut records = reader.records().flatten().peekable();
+    while let Some(record) = records.next() {
+        // The position is before the empty lines that the reader skips.
+        let skipped = |at: u64| text.bytes().skip(at as usize).take_while(|byte| *byte == b'\n').count();
+        let line = record.position().map_or(1, |at| at.line() as usize + skipped(at.byte()));
+        if records.peek().is_none() {
+            if record.iter().eq([END]) {
+                break;
+            }
+            return Err(Invalid::new(line, "a quote is not closed"));
+        }
+        if record.iter().all(|field| field.trim().is_empty()) {
+            continue;
+        }
+        let Some(names) = &header else {
+            header = Some(record.iter().map(Rc::from).collect());
+            continue;
+        };
+        // Spreadsheets write empty fields for columns that once had content.
+        if record.len() < names.len() || record.iter().skip(names.len()).any(|field| !field.is_empty()) {
+            return Err(Invalid::new(
+                line,
+                format!("the row has {} fields, and the first has {}", record.len(), names.len()),
+            ));
+        }
+        if wants_rows {
+            let filled = names.iter().zip(&record).filter(|(name, field)| !name.is_empty() || !field.is_empty());
+            let fields = filled.map(|(name, field)| (name.clone(), Node::scalar(line, field)));
+            rows.push(Node::new(line, Kind::Map(fields.collect()))?);
+        }
+    }
+    if wants_rows { Node::new(1, Kind::List(rows)) } else { Ok(Node::scalar(1, Value::Null)) }
+}

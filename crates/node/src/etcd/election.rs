@@ -1,0 +1,66 @@
+//! The service Election. A campaign waits as a call for a [lock](super::lock) does.
+
+use bytes::Bytes;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{StreamExt, TryStreamExt};
+
+use super::kv::key_value;
+use super::lock::{self, Grant};
+use super::messages::{
+    CampaignRequest, CampaignResponse, HeaderOnly, LeaderKey, LeaderRequest, LeaderResponse, ProclaimRequest,
+    ResignRequest,
+};
+use super::status::{self, Status};
+use super::{Call, Service};
+use crate::budget::Resource;
+use crate::limits;
+use crate::store::etcd::Leader;
+
+pub(super) async fn campaign(call: &Call, request: CampaignRequest) -> Result<CampaignResponse, Status> {
+    let CampaignRequest { name, lease, value } = request;
+    let granted = lock::acquire(call, name.clone(), lease, Some(value)).await?;
+    let Grant { key, created, lease, revision } = granted.ok_or(status::NOT_ELECTED)?;
+    let leader = Some(LeaderKey { name, key, rev: created.cast_signed(), lease });
+    Ok(CampaignResponse { header: call.service.header(revision), leader })
+}
+
+pub(super) async fn proclaim(
+    call: &Call,
+    ProclaimRequest { leader, value }: ProclaimRequest,
+) -> Result<HeaderOnly, Status> {
+    let LeaderKey { key, rev, .. } = leader.ok_or(status::NO_LEADER_KEY)?;
+    // A slice would keep the whole request in memory.
+    let value = Some(Bytes::copy_from_slice(&value));
+    let revision = call.service.keys.update(&call.caller, &key[..].into(), rev.cast_unsigned(), value).await?;
+    Ok(HeaderOnly { header: call.service.header(revision.ok_or(status::NOT_ELECTED)?) })
+}
+
+pub(super) async fn resign(call: &Call, ResignRequest { leader }: ResignRequest) -> Result<HeaderOnly, Status> {
+    let LeaderKey { key, rev, .. } = leader.ok_or(status::NO_LEADER_KEY)?;
+    let revision = call.service.keys.resign(&call.caller, &key[..].into(), rev).await?;
+    Ok(HeaderOnly { header: call.service.header(revision) })
+}
+
+pub(super) async fn leader(call: &Call, LeaderRequest { name }: LeaderRequest) -> Result<LeaderResponse, Status> {
+    let (leader, _) = call.service.keys.observe(&call.caller, &name).await?;
+    Ok(response(&call.service, &leader.ok_or(status::NOBODY_ELECTED)?))
+}
+
+/// The leader if there is one, and then every new leader and value.
+pub(super) async fn observe(
+    call: &Call,
+    LeaderRequest { name }: LeaderRequest,
+) -> Result<BoxStream<'static, Result<LeaderResponse, Status>>, Status> {
+    let permit = call.account.acquire_now(Resource::Waits, 1 + 2 * name.len() / limits::WAIT_BYTES)?;
+    let (first, observer) = call.service.keys.observe(&call.caller, &name).await?;
+    let later = stream::try_unfold((call.clone(), observer, permit), |(call, mut observer, permit)| async move {
+        let leader = Box::pin(call.service.keys.next_leader(&call.caller, &mut observer)).await?;
+        Ok::<_, Status>(Some((leader, (call, observer, permit))))
+    });
+    let service = call.service.clone();
+    Ok(stream::iter(first.map(Ok)).chain(later).map_ok(move |leader| response(&service, &leader)).boxed())
+}
+
+fn response(service: &Service, Leader { key, row, revision, .. }: &Leader) -> LeaderResponse {
+    LeaderResponse { header: service.header(*revision), kv: Some(key_value(key.as_bytes(), row)) }
+}

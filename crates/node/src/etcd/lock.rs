@@ -1,0 +1,108 @@
+//! The service Lock, and the wait that it shares with a campaign. [`EtcdStore`](crate::store::etcd::EtcdStore) has the
+//! queue.
+
+use bytes::Bytes;
+use tokio::sync::oneshot;
+
+use super::messages::{DeleteRangeRequest, HeaderOnly, LockRequest, LockResponse, UnlockRequest};
+use super::status::{self, Status};
+use super::{Call, Service, kv};
+use crate::budget::Resource;
+use crate::limits;
+use crate::state::etcd::Refusal;
+use crate::store::etcd::{Candidate, EtcdError, Turn};
+
+/// A key that is the first of its queue.
+pub(super) struct Grant {
+    pub key: Bytes,
+    pub created: u64,
+    pub lease: i64,
+    /// A revision at which it was the first.
+    pub revision: u64,
+}
+
+pub(super) async fn lock(call: &Call, LockRequest { name, lease }: LockRequest) -> Result<LockResponse, Status> {
+    let Grant { key, revision, .. } = acquire(call, name, lease, None).await?.ok_or(status::SESSION_EXPIRED)?;
+    Ok(LockResponse { header: call.service.header(revision), key })
+}
+
+pub(super) async fn unlock(call: &Call, UnlockRequest { key }: UnlockRequest) -> Result<HeaderOnly, Status> {
+    let deleted = kv::delete_range(call, DeleteRangeRequest { key, ..DeleteRangeRequest::default() }).await?;
+    Ok(HeaderOnly { header: deleted.0.header })
+}
+
+/// Waits until the key of a lease is the first below a name. `None` if the lease ends before, or a restore takes
+/// the key away.
+///
+/// A task does that, because this future is dropped when the client leaves, even in the middle of a write. The task then
+/// still takes the key out of the queue.
+pub(super) async fn acquire(
+    call: &Call,
+    name: Bytes,
+    lease: i64,
+    value: Option<Bytes>,
+) -> Result<Option<Grant>, Status> {
+    // A waiter waits for two keys, and keeps its value. The permits stay with the task, so clients that leave cannot
+    // pile tasks up.
+    let kept = 2 * name.len() + value.as_ref().map_or(0, Bytes::len);
+    let waits = call.account.acquire_now(Resource::Waits, 2 + kept / limits::WAIT_BYTES)?;
+    // A slice would keep the whole request in memory.
+    let (name, value) = (name.to_vec(), value.as_deref().map(Bytes::copy_from_slice));
+    let ((mut answer, answered), own) = (oneshot::channel(), call.clone());
+    call.service.world.spawn(async move {
+        let (call, _waits) = (own, waits);
+        let (mut candidate, lease) = match Box::pin(begin(&call, &name, lease, &value)).await {
+            Ok(enqueued) => enqueued,
+            Err(status) => return drop(answer.send(Err(status))),
+        };
+        let turn = loop {
+            let turn = tokio::select! {
+                biased;
+                () = answer.closed() => break Ok(None),
+                turn = Box::pin(call.service.keys.wait_for_turn(&call.caller, &candidate)) => turn,
+                status = call.interrupted() => break Err(status),
+            };
+            let again = match turn {
+                Ok(Turn::Granted(revision)) => break Ok(Some(revision)),
+                Ok(Turn::Lost) => break Ok(None),
+                Ok(Turn::Deleted) => Box::pin(enqueue(&call, &name, lease, &value)).await,
+                Err(error) => Err(error),
+            };
+            match again {
+                Ok(next) => candidate = next,
+                // The key has ended with its lease, so there is nothing to withdraw.
+                Err(EtcdError::Refused(Refusal::LeaseNotFound)) => return drop(answer.send(Ok(None))),
+                Err(error) => break Err(Status::from(error)),
+            }
+        };
+        let (key, created) = (Bytes::copy_from_slice(candidate.key.as_bytes()), candidate.created);
+        let grant = turn.map(|turn| turn.map(|revision| Grant { key, created, lease, revision }));
+        let is_granted = matches!(grant, Ok(Some(_)));
+        if answer.send(grant).is_err() || !is_granted {
+            Box::pin(withdraw(&call.service, &candidate)).await;
+        }
+    });
+    answered.await.unwrap_or(Err(status::STOPPED))
+}
+
+/// As in etcd, a call without a lease gets one that nobody renews.
+async fn begin(call: &Call, name: &[u8], lease: i64, value: &Option<Bytes>) -> Result<(Candidate, i64), Status> {
+    let Call { service, caller, .. } = call;
+    let lease = if lease == 0 { service.keys.grant(caller, 0, limits::ETCD_LOCK_TTL).await?.0 } else { lease };
+    Ok((enqueue(call, name, lease, value).await?, lease))
+}
+
+async fn enqueue(call: &Call, name: &[u8], lease: i64, value: &Option<Bytes>) -> Result<Candidate, EtcdError> {
+    let _copies = call.account.charge(Resource::Decoded, value.as_ref().map_or(0, Bytes::len) * limits::REQUEST_COPIES);
+    call.service.keys.enqueue(&call.caller, name, lease, value.clone()).await
+}
+
+async fn withdraw(service: &Service, candidate: &Candidate) {
+    for _ in 0..limits::ETCD_WITHDRAWALS {
+        let Err(error) = service.keys.withdraw(candidate).await else { return };
+        tracing::debug!(%error, "cannot take a waiter that has left out of the queue of a lock");
+        if service.world.timeout(limits::ETCD_WITHDRAWAL_PAUSE, service.context.stopped()).await.is_some() {
+            return;
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Erases a leaked value. This server searches for it, and the log gets only the revisions that have it.
+
+use std::collections::BTreeSet;
+
+use axum::body::Body;
+use http::{HeaderMap, StatusCode};
+use memchr::memmem::Finder;
+
+use super::prefix;
+use crate::acl::{self, Authorizer};
+use crate::api::{folder as api, json};
+use crate::http::server::body::Limit;
+use crate::http::server::reply::{self, Failure};
+use crate::http::v1::kv;
+use crate::http::{Outcome, ServerCall};
+use crate::limits;
+use crate::state::folder::{Erasure, FolderChange};
+use crate::state::{Command, Key, Reply, State};
+use crate::store::ReadOptions;
+
+/// `PUT /v1/folder/erase/:key`
+pub async fn put(call: ServerCall, body: Body) -> Outcome {
+    let (prefix, recurse) = (prefix(&call)?, call.query.has("recurse"));
+    if prefix.as_bytes().is_empty() && !recurse {
+        return Err(Failure::bad_request("Missing key name"));
+    }
+    let leaked =
+        call.read_body(body, &Limit::new("Value", call.edge.config.max_value, "limits.kv_max_value_size")).await?;
+    let command = |erasure| Command::from(FolderChange::Erase { prefix: prefix.clone(), recurse, erasure });
+    // Before the search, whose result tells of values.
+    let permitted = |state: &State, sight: &Authorizer| {
+        acl::permit(state, sight.rights(), &command(Erasure::default()))?;
+        Ok(Box::new(state.clone()))
+    };
+    let state = call.glance(&ReadOptions::default(), permitted).await?.value.unwrap_or_default();
+    let key = prefix.clone();
+    let (found, erased) = call.edge.offload.run(move || search(&state, &key, recurse, &leaked)).await??;
+    let Erasure { versions, drafts, history } = found;
+    let versions =
+        versions.chunks(limits::ERASED_AT_ONCE).map(|part| Erasure { versions: part.into(), ..Erasure::default() });
+    let drafts =
+        drafts.chunks(limits::ERASED_AT_ONCE).map(|part| Erasure { drafts: part.into(), ..Erasure::default() });
+    let history = (history > 0).then(|| Erasure { history, ..Erasure::default() });
+    for erasure in Vec::from_iter(versions.chain(drafts).chain(history)) {
+        match call.store.write(&call.caller, None, command(erasure)).await? {
+            Reply::Done(true) => {}
+            refused => return kv::done(refused),
+        }
+    }
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&api::Erased { erased }, call.style())))
+}
+
+/// The bytes, and their text as Windows saves it in UTF-16.
+fn forms(leaked: &[u8]) -> Vec<Vec<u8>> {
+    let wide = |text: &str, bytes: fn(u16) -> [u8; 2]| Vec::from_iter(text.encode_utf16().flat_map(bytes));
+    let wide = str::from_utf8(leaked).map(|text| [wide(text, u16::to_le_bytes), wide(text, u16::to_be_bytes)]);
+    wide.into_iter().flatten().chain([leaked.to_vec()]).collect()
+}
+
+/// Where the bytes are, and in how many values. Without bytes, it finds all old values.
+fn search(state: &State, prefix: &Key, recurse: bool, leaked: &[u8]) -> Result<(Erasure, u64), Failure> {
+    let (prefix, forms) = (prefix.as_bytes(), forms(leaked));
+    let finders = Vec::from_iter(forms.iter().map(Finder::new));
+    let is_named = |key: &Key| key.as_bytes() == prefix || (recurse && key.as_bytes().starts_with(prefix));
+    let has = |value: &[u8]| finders.iter().any(|finder| finder.find(value).is_some());
+    let mut current = state.kv().prefix(prefix).take_while(|(key, _)| is_named(key));
+    if let Some((key, _)) = current.find(|(_, row)| !leaked.is_empty() && has(&row.value)) {
+        let text = format!("The current value of \"{key}\" has these bytes. Nothing was erased: replace it first");
+        return Err(Failure::new(StatusCode::CONFLICT, text));
+    }
+    let mut found = Erasure::default();
+    let mut versions = state.versions().under(prefix).take_while(|(key, _)| is_named(key)).peekable();
+    while let Some((key, version)) = versions.next() {
+        let is_old = versions.peek().is_some_and(|(next, _)| *next == key);
+        if is_old && version.value().is_some_and(|value| has(&value.bytes)) {
+            found.versions.push((key, version.revision));
+        }
+    }
+    for draft in state.drafts(b"").filter(|_| !leaked.is_empty()) {
+        let edits = state.edits_of(draft).filter(|edit| is_named(&edit.key));
+        let leaks = edits.filter(|edit| edit.value.as_ref().is_some_and(|value| has(&value.bytes)));
+        found.drafts.extend(leaks.map(|edit| (edit.key.clone(), draft.id)));
+    }
+    let (history, mut erased) = (state.kv().history(), found.versions.len() + found.drafts.len());
+    let counted = BTreeSet::from_iter(found.versions.iter().map(|(key, _)| key));
+    for change in history.after(history.floor()).filter(|change| is_named(&change.key)) {
+        if change.before.as_ref().is_some_and(|row| has(&row.value)) {
+            found.history = change.revision;
+            erased += usize::from(!counted.contains(&change.key));
+        }
+    }
+    Ok((found, erased as u64))
+}

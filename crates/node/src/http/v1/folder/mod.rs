@@ -1,0 +1,170 @@
+//! `/v1/folder`: the keys under a prefix as a unit, with rules, versions, drafts and reports.
+//!
+//! This file has the routes and what they share. `read.rs` and `write.rs` have most handlers.
+
+mod erase;
+mod read;
+mod write;
+
+use http::{Method, StatusCode};
+
+use crate::api::time;
+use crate::http::parameters::{FRESH, Parameter, WAIT, flag, number, text, texts};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, ServerHandler, boxed};
+use crate::http::server::reply::Failure;
+use crate::http::{ServerCall, extract};
+use crate::state::Key;
+use crate::state::folder::Unreachable;
+
+const READ: &[Right] = &[Right::Key(Access::Read)];
+const WRITE: &[Right] = &[Right::Key(Access::Write)];
+const OPERATE: &[Right] = &[Right::Key(Access::Write), Right::Operator(Access::Write)];
+const DRAFT: Parameter = text("name", "The name of the draft.");
+
+pub static ROUTES: &[Route] = &[
+    Route::summary("/v1/folder/rules", "Lists the rules of folders (blocking).", &[FRESH, WAIT], READ, |call, _| {
+        boxed(read::rules(call))
+    }),
+    change(
+        Method::PUT,
+        ("/v1/folder/rule/{*prefix}", OPERATE),
+        "Sets the rule of a folder: versions, a format, a schema, secrecy, review.",
+        (&[], Content::Json("A rule.")),
+        |call, body| boxed(write::set_rule(call, body)),
+    ),
+    change(
+        Method::DELETE,
+        ("/v1/folder/rule/{*prefix}", OPERATE),
+        "Removes the rule of a folder, and the versions that no other rule keeps.",
+        (&[], Content::Nothing),
+        |call, _| boxed(write::delete_rule(call)),
+    ),
+    Route::summary(
+        "/v1/folder/content/{*prefix}",
+        "Reads the keys of a folder with its revision: now, as they were, or with a draft (blocking).",
+        &[
+            FRESH,
+            WAIT,
+            &[
+                number("at", "Shows the keys as they were at this revision."),
+                number("since", "Only what has changed after this revision, if the server can tell."),
+                text("draft", "Lays this draft over the keys."),
+                text("host", "Lays the draft over the keys whose canary filter selects this host."),
+                texts("host-meta", "Metadata of the host, as `key:value`."),
+                text("contains", "Only keys with this text in the name or the value, in upper or lower case."),
+            ],
+        ],
+        READ,
+        |call, _| boxed(read::content(call)),
+    ),
+    change(
+        Method::PUT,
+        ("/v1/folder/content/{*prefix}", WRITE),
+        "Writes and deletes keys of a folder in one revision, or stores that change as a draft.",
+        (&[], Content::Json("The change.")),
+        |call, body| boxed(write::push(call, body)),
+    ),
+    Route::summary(
+        "/v1/folder/log/{*prefix}",
+        "Lists the revisions of a folder with their authors and messages, newest first (blocking).",
+        &[
+            FRESH,
+            WAIT,
+            &[
+                number("limit", "The largest number of revisions. The default is 100."),
+                number("before", "Only revisions below this one."),
+            ],
+        ],
+        READ,
+        |call, _| boxed(read::log(call)),
+    ),
+    Route::summary(
+        "/v1/folder/drafts/{*prefix}",
+        "Lists the drafts of the folders under a prefix (blocking).",
+        &[FRESH, WAIT],
+        READ,
+        |call, _| boxed(read::drafts(call)),
+    ),
+    change(
+        Method::PUT,
+        ("/v1/folder/draft/{*prefix}", WRITE),
+        "Publishes a draft as one revision.",
+        (&[&[DRAFT, number("revision", "The revision of the draft that was reviewed.")]], Content::Nothing),
+        |call, _| boxed(write::publish(call)),
+    ),
+    change(
+        Method::DELETE,
+        ("/v1/folder/draft/{*prefix}", WRITE),
+        "Discards a draft.",
+        (&[&[DRAFT]], Content::Nothing),
+        |call, _| boxed(write::discard(call)),
+    ),
+    change(
+        Method::PUT,
+        ("/v1/folder/erase/{*key}", OPERATE),
+        "Removes a leaked value from the versions, the drafts and the history.",
+        (
+            &[&[flag("recurse", "Every key that begins with this one.")]],
+            Content::Bytes("The leaked bytes, or nothing for all old values."),
+        ),
+        |call, body| boxed(erase::put(call, body)),
+    ),
+    change(
+        Method::PUT,
+        ("/v1/folder/report/{*prefix}", READ),
+        "Reports which revision of a folder a host has applied, or why it has not.",
+        (&[], Content::Json("The report.")),
+        |call, body| boxed(write::report(call, body)),
+    ),
+    change(
+        Method::DELETE,
+        ("/v1/folder/report/{*prefix}", READ),
+        "Removes the report of a host.",
+        (&[&[text("host", "The name of the host.")]], Content::Nothing),
+        |call, _| boxed(write::delete_report(call)),
+    ),
+    Route::summary(
+        "/v1/folder/status/{*prefix}",
+        "Lists the reports of the hosts that follow a folder (blocking).",
+        &[FRESH, WAIT],
+        READ,
+        |call, _| boxed(read::status(call)),
+    ),
+];
+
+const fn change(
+    method: Method,
+    (path, needs): (&'static str, &'static [Right]),
+    docs: &'static str,
+    (parameters, body): (&'static [&'static [Parameter]], Content),
+    handler: ServerHandler,
+) -> Route {
+    Route { method, path, docs, parameters, body, needs, by: By::Server, handler: Handler::Server(handler) }
+}
+
+/// The rest of the path. Can be empty.
+fn prefix(call: &ServerCall) -> Result<Key, Failure> {
+    extract::key_after(&call.head.uri, call.route.path.split('{').next().unwrap_or_default())
+}
+
+/// A time in milliseconds since 1970, or nothing for 0.
+pub(super) fn date(millis: u64) -> String {
+    if millis == 0 { String::new() } else { time::date(millis / 1000) }
+}
+
+fn no_draft(prefix: &Key, name: &str) -> Failure {
+    Failure::new(StatusCode::NOT_FOUND, format!("\"{prefix}\" has no draft {name:?}: it may be published or discarded"))
+}
+
+/// 410. It names a key only if the client may see it.
+fn gone(why: &Unreachable, revision: u64, may_see: impl Fn(&Key) -> bool) -> Failure {
+    let name = |key: &Key| if may_see(key) { format!("\"{key}\"") } else { "a key".into() };
+    let why = match why {
+        Unreachable::Unversioned => {
+            "no rule kept versions of all these keys then. Set one with quorate kv rule set".into()
+        }
+        Unreachable::Dropped(key) => format!("{} has changed more often since than its rule keeps versions", name(key)),
+        Unreachable::Erased(key) => format!("the value of {} was erased", name(key)),
+    };
+    Failure::new(StatusCode::GONE, format!("Gone: revision {revision} is not stored any more, because {why}"))
+}

@@ -1,0 +1,337 @@
+//! Reads of folders: their keys, rules, log, drafts and reports.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use http::{HeaderMap, StatusCode};
+use regex::bytes::{Regex, RegexBuilder};
+use serde::Serialize;
+
+use super::{date, gone, no_draft, prefix};
+use crate::acl::{Access, Authorizer, Bearer, Resource};
+use crate::api::{folder as api, json};
+use crate::filter::Filter;
+use crate::http::server::held;
+use crate::http::server::reply::{self, Encoded, Failure};
+use crate::http::v1::kv;
+use crate::http::{Outcome, ServerCall};
+use crate::limits;
+use crate::state::folder::{Content, Draft, Rule, Stamp};
+use crate::state::{Key, State, Subject};
+use crate::store::{Answer, Consistency, Found, ReadOptions, Scope};
+
+/// What a read of a folder waits for, beside its keys.
+#[derive(Clone, Copy)]
+enum Also {
+    RulesAndDrafts,
+    Reports,
+}
+
+/// A state, and what the client may see of it.
+type Seen = Arc<(State, Authorizer)>;
+
+/// Waits as the request says, and makes the answer on another thread.
+async fn answer<T: Serialize>(
+    call: &ServerCall,
+    awaited: (&Key, Also),
+    make: impl Fn(&State, &Authorizer) -> Result<T, Failure> + Send + Sync + 'static,
+) -> Outcome {
+    show(call, wait(call, awaited).await?, make).await
+}
+
+async fn wait(call: &ServerCall, (prefix, also): (&Key, Also)) -> Result<(Seen, HeaderMap), Failure> {
+    let options = call.query.read_options()?;
+    let other = match also {
+        Also::RulesAndDrafts => Scope::Prefix(Subject::Folder, "".into()),
+        Also::Reports => Scope::Key(Subject::Report, prefix.clone()),
+    };
+    let found = |state: &State, sight: &Authorizer| {
+        call.edge.access.authorize_listing(sight, prefix.as_bytes())?;
+        // With the revocations, because a change of rights changes what the client sees.
+        let others = [other.subject(), Subject::Folder, Subject::Revoked].map(|subject| state.index_of(subject));
+        let index = others.into_iter().fold(state.folder_revision(prefix.as_bytes()), u64::max);
+        Ok(Found { value: Some(Arc::new((state.clone(), sight.clone()))), index })
+    };
+    let keys = Box::pin(call.read(&options, Scope::Prefix(Subject::Kv, prefix.clone()), &found));
+    seen(tokio::select! {
+        biased;
+        answer = keys => answer?,
+        answer = Box::pin(call.read(&options, other.clone(), &found)), if options.index > 0 => answer?,
+    })
+}
+
+fn seen(answer: Answer<Seen>) -> Result<(Seen, HeaderMap), Failure> {
+    let headers = reply::indexed(&answer);
+    Ok((answer.value.ok_or_else(|| Failure::internal("bug: a state is always there"))?, headers))
+}
+
+/// Makes an answer on another thread.
+async fn show<T: Serialize>(
+    call: &ServerCall,
+    (seen, headers): (Seen, HeaderMap),
+    make: impl Fn(&State, &Authorizer) -> Result<T, Failure> + Send + Sync + 'static,
+) -> Outcome {
+    let (make, style, gzip) = (Arc::new(make), call.style(), reply::accepts_gzip(&call.head.headers));
+    let shown = || async {
+        let (seen, make) = (seen.clone(), make.clone());
+        let render =
+            move || make(&seen.0, &seen.1).map(|body| Encoded::accepting(gzip, json::to_vec(&body, style).into()));
+        Ok(call.edge.offload.run(render).await??.json(headers.clone()))
+    };
+    Box::pin(held::make_with(&call.account, shown)).await
+}
+
+fn shown_rule((prefix, rule): (&Key, &Rule)) -> api::Rule {
+    let Rule { versions, format, schema, secret, review } = rule.clone();
+    let format = format.map_or("", |format| format.name()).into();
+    api::Rule { prefix: prefix.to_string(), versions, format, schema, secret, review }
+}
+
+/// `GET /v1/folder/rules`
+pub async fn rules(call: ServerCall) -> Outcome {
+    let rules = |state: &State, sight: &Authorizer| {
+        let is_operator = sight.rights().allows(Resource::Operator, "", Access::Read);
+        // Whoever reads a part of a folder must know that it is secret, or needs a review.
+        let reads = |prefix: &Key| sight.rights().allows_some(Resource::Key, prefix.as_bytes(), Access::Read);
+        let is_shown = |prefix: &Key| is_operator || reads(prefix) || sight.key(prefix.as_bytes());
+        Ok(Vec::from_iter(state.rules().under(b"").filter(|(prefix, _)| is_shown(prefix)).map(shown_rule)))
+    };
+    let found = |state: &State, sight: &Authorizer| {
+        Ok(Found { value: Some(Arc::new((state.clone(), sight.clone()))), index: state.index_of(Subject::Folder) })
+    };
+    let answer = call.read(&call.query.read_options()?, Scope::Prefix(Subject::Folder, "".into()), found).await?;
+    show(&call, seen(answer)?, rules).await
+}
+
+/// What a client asks of the keys of a folder.
+struct Selection {
+    prefix: Key,
+    at: Option<u64>,
+    since: Option<u64>,
+    /// The index of the client's last answer, or 0.
+    index: u64,
+    draft: Option<String>,
+    host: Option<api::Host>,
+    contains: Option<Regex>,
+}
+
+/// `GET /v1/folder/content/:prefix`
+pub async fn content(call: ServerCall) -> Outcome {
+    let query = &call.query;
+    query.check_exclusive(&["at", "since"])?;
+    query.check_exclusive(&["at", "index"])?;
+    query.check_exclusive(&["draft", "host"])?;
+    let filled = |name| query.text(name).filter(|text| !text.is_empty()).map(|text| text.into_owned());
+    let pair = |pair: String| pair.split_once(':').map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let meta = query.texts("host-meta").map(pair).collect::<Option<_>>();
+    let meta = meta.ok_or_else(|| Failure::bad_request("Invalid host-meta: expected key:value"))?;
+    let contains =
+        filled("contains").map(|text| RegexBuilder::new(&regex::escape(&text)).case_insensitive(true).build());
+    let selection = Selection {
+        prefix: prefix(&call)?,
+        at: query.index("at")?,
+        since: query.index("since")?,
+        index: query.read_options()?.index,
+        draft: filled("draft"),
+        host: filled("host").map(|host| api::Host { host, meta }),
+        contains: contains.transpose().map_err(|_| Failure::bad_request("Invalid contains: the text is too long"))?,
+    };
+    // Without this, a server that lags would call a new revision unknown.
+    let store = call.store.unchecked();
+    if selection.at.is_some_and(|at| store.here(|state| state.revision() < at)) {
+        store.glance(&ReadOptions { consistency: Consistency::Default, ..ReadOptions::default() }, |_| ()).await?;
+    }
+    let (seen, headers) = wait(&call, (&selection.prefix, Also::RulesAndDrafts)).await?;
+    // A change wakes all hosts at once. The other threads have a low priority, and few turns.
+    if selection.is_short(&seen.0, &seen.1, call.edge.world.entropy.portion(limits::INLINE_ROWS)) {
+        let body = json::to_vec(&selection.content(&seen.0, &seen.1)?, call.style());
+        return Ok(reply::json(&call.head.headers, headers, body));
+    }
+    show(&call, (seen, headers), move |state, sight| selection.content(state, sight)).await
+}
+
+impl Selection {
+    /// The client's revision, unless new rights can show it old keys, or a new rule can make them secret.
+    fn since(&self, state: &State, sight: &Authorizer) -> Option<u64> {
+        let rights = match sight.rights().bearer() {
+            _ if sight.is_open() => Some(0),
+            Bearer::Token(accessor) => state.acl().changed_at(*accessor),
+            _ => None,
+        };
+        // A change of a rule raises both indexes. So other tokens can end, or drafts come, at no cost to this client.
+        let changed = rights.unwrap_or(u64::MAX).max(state.index_of(Subject::Folder));
+        self.since.filter(|since| changed.min(state.index_of(Subject::Revoked)) <= self.index.max(*since))
+    }
+
+    /// Whether the answer has only a few small changes, which are found at once.
+    fn is_short(&self, state: &State, sight: &Authorizer, most: usize) -> bool {
+        let (prefix, Some(since)) = (self.prefix.as_bytes(), self.since(state, sight)) else { return false };
+        let sizes = state.kv().written_since(prefix, since).map(|(key, row)| key.as_bytes().len() + row.value.len());
+        let sizes = Vec::from_iter(sizes.take(most + 1));
+        sizes.len() <= most
+            && sizes.iter().sum::<usize>() <= limits::INLINE_CHANGE
+            && state.deleted_within(prefix, since, most).is_some()
+            && self.own_drafts(state).nth(limits::INLINE_DRAFTS).is_none()
+            && matches!(self.draft(state), Ok(None))
+    }
+
+    fn own_drafts<'a>(&self, state: &'a State) -> impl Iterator<Item = &'a Draft> {
+        state.drafts(self.prefix.as_bytes()).take_while(|draft| draft.prefix == self.prefix)
+    }
+
+    fn content(&self, state: &State, sight: &Authorizer) -> Result<api::Content, Failure> {
+        let prefix = self.prefix.as_bytes();
+        // An empty folder in place of a refusal would make a host delete its files.
+        if !sight.rights().allows_some(Resource::Key, prefix, Access::Read) {
+            sight.demand(Resource::Key, prefix, Access::Read)?;
+        }
+        let table = match self.at {
+            None => state.kv().clone(),
+            Some(at) if at > state.revision().max(1) => {
+                let now = state.revision();
+                return Err(Failure::bad_request(format!("revision {at} is ahead of the store, which is at {now}")));
+            }
+            Some(at) => {
+                state.keys_at(prefix, true, at).map_err(|why| gone(&why, at, |key| sight.key(key.as_bytes())))?
+            }
+        };
+        let draft = self.draft(state)?;
+        let since = self.since(state, sight).filter(|_| draft.is_none());
+        let deleted = since.and_then(|since| state.deleted_since(prefix, since));
+        let (revision, after) = (state.folder_revision(prefix), since.filter(|_| deleted.is_some()).unwrap_or(0));
+
+        let rows = table.written_since(prefix, after);
+        let mut rows = BTreeMap::from_iter(rows.map(|(key, row)| (key, (&row.value, row.flags, row.modify_index))));
+        if let Some(draft) = draft {
+            for edit in state.edits_of(draft).filter(|edit| edit.key.as_bytes().starts_with(prefix)) {
+                match &edit.value {
+                    Some(value) => rows.insert(&edit.key, (&value.bytes, value.flags, draft.revision)),
+                    None => rows.remove(&edit.key),
+                };
+            }
+        }
+        let matches = |bytes: &[u8]| self.contains.as_ref().is_none_or(|text| text.is_match(bytes));
+        rows.retain(|key, (value, ..)| sight.key(key.as_bytes()) && (matches(key.as_bytes()) || matches(value)));
+        let size = rows.iter().map(|(key, (value, ..))| key.as_bytes().len() + value.len() + size_of::<api::Entry>());
+        if size.sum::<usize>() > limits::MAX_FOLDER_ANSWER {
+            let most = limits::MAX_FOLDER_ANSWER / limits::MIB;
+            let text = format!("The keys under \"{}\" have more than {most} MiB: read a longer prefix", self.prefix);
+            return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+        }
+        let keys = rows.into_iter().map(|(key, (value, flags, modify_index))| {
+            let secret = state.rules().of(key.as_bytes()).is_some_and(|(_, rule)| rule.secret);
+            api::Entry { key: key.to_string(), value: value.to_vec(), flags, modify_index, secret }
+        });
+        Ok(api::Content {
+            revision: self.at.unwrap_or(revision),
+            // Its schema can be larger than any change.
+            rule: state.rules().of(prefix).filter(|_| deleted.is_none()).map(shown_rule),
+            draft: draft.map_or(String::new(), |draft| draft.name.clone()),
+            draft_revision: draft.map_or(0, |draft| draft.revision),
+            complete: deleted.is_none(),
+            keys: keys.collect(),
+            deleted: deleted.iter().flatten().filter(|key| sight.key(key.as_bytes())).map(Key::to_string).collect(),
+        })
+    }
+
+    /// The draft that the client names, or the newest of this folder whose canary selects the host.
+    fn draft<'a>(&self, state: &'a State) -> Result<Option<&'a Draft>, Failure> {
+        if let Some(name) = &self.draft {
+            return state.draft(&self.prefix, name).map(Some).ok_or_else(|| no_draft(&self.prefix, name));
+        }
+        let Some(host) = &self.host else { return Ok(None) };
+        let selects =
+            |draft: &&Draft| !draft.canary.is_empty() && Filter::parse(&draft.canary).is_ok_and(|it| it.wants(host));
+        Ok(self.own_drafts(state).filter(selects).max_by_key(|draft| draft.revision))
+    }
+}
+
+fn accessor(stamp: &Stamp) -> String {
+    stamp.accessor.map_or(String::new(), |accessor| accessor.to_string())
+}
+
+/// `GET /v1/folder/log/:prefix`
+pub async fn log(call: ServerCall) -> Outcome {
+    let (prefix, limit) = (prefix(&call)?, kv::page_limit(&call.query)?.unwrap_or(limits::SUMMARY_ROWS));
+    let (folder, before) = (prefix.clone(), call.query.index("before")?.unwrap_or(u64::MAX));
+    let log = move |state: &State, sight: &Authorizer| {
+        let (versions, mut log, mut size) = (state.versions(), Vec::<api::LogEntry>::new(), 0);
+        let is_shown = |key: &[u8]| key.starts_with(folder.as_bytes()) && sight.key(key);
+        for (revision, key) in versions.between(0, before).rev().filter(|(_, key)| is_shown(key.as_bytes())) {
+            if log.last().is_none_or(|last| last.revision != *revision) {
+                if log.len() == limit || size > limits::MAX_FOLDER_ANSWER {
+                    break;
+                }
+                let stamp = versions.stamp(*revision).cloned().unwrap_or_default();
+                let (accessor, Stamp { time, author, message, .. }) = (accessor(&stamp), stamp);
+                size += author.len() + message.len();
+                log.push(api::LogEntry {
+                    revision: *revision,
+                    time: date(time),
+                    author,
+                    accessor,
+                    message,
+                    keys: Vec::new(),
+                });
+            }
+            let is = |content| versions.get(key.as_bytes(), *revision).is_some_and(|it| it.content == content);
+            let shown =
+                api::LogKey { key: key.to_string(), deleted: is(Content::Deleted), erased: is(Content::Erased) };
+            size += shown.key.len() + size_of::<api::LogKey>();
+            if let Some(last) = log.last_mut() {
+                last.keys.push(shown);
+            }
+        }
+        log.iter_mut().for_each(|entry| entry.keys.reverse());
+        Ok(log)
+    };
+    answer(&call, (&prefix, Also::RulesAndDrafts), log).await
+}
+
+/// `GET /v1/folder/drafts/:prefix`
+pub async fn drafts(call: ServerCall) -> Outcome {
+    let prefix = prefix(&call)?;
+    let folder = prefix.clone();
+    let drafts = move |state: &State, sight: &Authorizer| {
+        let shown = |draft: &Draft| {
+            let keys = state.edits_of(draft).filter(|edit| sight.key(edit.key.as_bytes())).count() as u64;
+            (keys > 0 || sight.key(draft.prefix.as_bytes())).then(|| api::Draft {
+                prefix: draft.prefix.to_string(),
+                name: draft.name.clone(),
+                base: draft.base,
+                revision: draft.revision,
+                time: date(draft.stamp.time),
+                author: draft.stamp.author.clone(),
+                accessor: accessor(&draft.stamp),
+                message: draft.stamp.message.clone(),
+                canary: draft.canary.clone(),
+                keys,
+            })
+        };
+        Ok(Vec::from_iter(state.drafts(folder.as_bytes()).filter_map(shown)))
+    };
+    answer(&call, (&prefix, Also::RulesAndDrafts), drafts).await
+}
+
+/// `GET /v1/folder/status/:prefix`
+pub async fn status(call: ServerCall) -> Outcome {
+    let prefix = prefix(&call)?;
+    let folder = prefix.clone();
+    let status = move |state: &State, sight: &Authorizer| {
+        let folder = folder.as_bytes();
+        sight.demand(Resource::Key, folder, Access::Read)?;
+        let revision = state.folder_revision(folder);
+        // The revision of a folder can rise without a change of its keys. Such hosts are not behind.
+        let reported = state.reports(folder).map(|(_, row)| row.report.revision).filter(|own| *own < revision);
+        let reported = BTreeSet::from_iter(reported).into_iter().rev();
+        let current = reported.take_while(|own| state.is_unchanged(folder, *own)).take(limits::SUMMARY_ROWS).last();
+        let hosts = state.reports(folder).map(|(host, row)| {
+            let (report, time) = (row.report.clone(), date(row.time));
+            let is_current = report.draft.is_empty() && current.is_some_and(|oldest| oldest <= report.revision);
+            let revision = if is_current { revision.max(report.revision) } else { report.revision };
+            api::HostStatus { host, revision, draft: report.draft, error: report.error, time }
+        });
+        Ok(api::Status { revision, hosts: hosts.collect() })
+    };
+    answer(&call, (&prefix, Also::Reports), status).await
+}

@@ -1,0 +1,172 @@
+//! Changes of folders: rules, pushes, drafts and reports.
+
+use std::collections::BTreeSet;
+
+use axum::body::Body;
+use http::{HeaderMap, StatusCode};
+
+use super::{no_draft, prefix};
+use crate::api::decode::Unknown;
+use crate::api::{folder as api, json};
+use crate::filter::Filter;
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::v1::kv;
+use crate::http::{Outcome, ServerCall, extract};
+use crate::limits;
+use crate::state::folder::{self, Commit, Edit, FolderChange, Format, NewDraft, Report, Rule, Value};
+use crate::state::{Key, Reply};
+use crate::store::{ReadOptions, WriteOptions};
+
+async fn change(call: &ServerCall, change: FolderChange) -> Outcome {
+    kv::done(call.write(change.into()).await?)
+}
+
+/// `PUT /v1/folder/rule/:prefix`
+pub async fn set_rule(call: ServerCall, body: Body) -> Outcome {
+    let prefix = prefix(&call)?;
+    // JSON escapes the quotes of the schema.
+    let body = call.read_body(body, &Limit::new("Rule", 2 * limits::MAX_SCHEMA, "the size of a schema")).await?;
+    let api::Rule { prefix: named, versions, format, schema, secret, review } =
+        body::json(&call, &body, Unknown::Refused)?;
+    if !named.is_empty() && named != prefix.to_string() {
+        return Err(Failure::bad_request(format!("The path names the prefix \"{prefix}\", and the body {named:?}")));
+    }
+    let known = Format::ALL.into_iter().find(|known| known.name() == format);
+    if known.is_none() && !format.is_empty() {
+        return Err(Failure::bad_request(format!(
+            "Invalid Format {format:?}: expected one of {}",
+            api::FORMATS.join(", ")
+        )));
+    }
+    let rule = Some(Rule { versions, format: known, schema, secret, review });
+    change(&call, FolderChange::SetRule { prefix, rule }).await
+}
+
+/// `DELETE /v1/folder/rule/:prefix`
+pub async fn delete_rule(call: ServerCall) -> Outcome {
+    change(&call, FolderChange::SetRule { prefix: prefix(&call)?, rule: None }).await
+}
+
+/// `PUT /v1/folder/content/:prefix`
+pub async fn push(call: ServerCall, body: Body) -> Outcome {
+    let (prefix, max_value) = (prefix(&call)?, call.edge.config.max_value);
+    let body = call.read_body(body, &Limit::new("Push", limits::MAX_PUSH, "push it in parts")).await?;
+    let is_small = body.len() <= limits::SMALL_REQUEST;
+    let read = move || read_push(prefix, &body, max_value);
+    let (commit, message, is_dry) = if is_small { read()? } else { call.edge.offload.run(read).await?? };
+    let mut options = call.write_options()?;
+    if !message.is_empty() {
+        options = WriteOptions { message, ..options };
+    }
+    let reply = match is_dry {
+        true => call.store.dry_run(&call.caller, commit).await?,
+        false => call.store.commit(&call.caller, call.request_id()?, commit, &options).await?,
+    };
+    written(&call, reply, "")
+}
+
+/// The change, its message, and whether it is only checked.
+fn read_push(prefix: Key, body: &[u8], max_value: usize) -> Result<(Commit, String, bool), Failure> {
+    let push = serde_json::from_slice(body);
+    let api::Push { base, message, set, delete, draft, canary, dry_run } =
+        push.map_err(|error| Failure::bad_request(format!("Request decode failed: {}", without_values(&error))))?;
+    if draft.is_empty() && !canary.is_empty() {
+        return Err(Failure::bad_request("Missing Draft: only a draft can go to canaries, so give it a name"));
+    }
+    if message.len() > limits::MAX_MESSAGE {
+        return Err(Failure::bad_request(format!("A message has at most {} bytes: shorten it", limits::MAX_MESSAGE)));
+    }
+    Filter::<api::Host>::parse(&canary).map_err(|error| Failure::bad_request(error.to_string()))?;
+    let set =
+        set.into_iter().map(|it| (it.key, Some(Value { bytes: it.value.into_boxed_slice().into(), flags: it.flags })));
+    let (mut edits, mut names) = (Vec::new(), BTreeSet::new());
+    for (key, value) in set.chain(delete.into_iter().map(|key| (key, None))) {
+        let key = extract::bounded(key.as_bytes())?;
+        if let Some(size) = value.as_ref().map(|value| value.bytes.len()).filter(|size| *size > max_value) {
+            let text = format!(
+                "Value of \"{key}\" too large: {size} bytes, the limit is {max_value} bytes (limits.kv_max_value_size)"
+            );
+            return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+        }
+        if !names.insert(key.clone()) {
+            return Err(Failure::bad_request(format!("\"{key}\" is in the push twice: name each key once")));
+        }
+        edits.push(Edit { key, value });
+    }
+    let draft = (!draft.is_empty()).then_some(NewDraft { name: draft, canary });
+    Ok((Commit { prefix, base, upload: None, edits, draft }, message, dry_run))
+}
+
+/// The decoder quotes a text that stands in the wrong place.
+fn without_values(error: &serde_json::Error) -> String {
+    let text = error.to_string();
+    match text.rsplit_once(", expected ") {
+        Some((_, expected)) if text.starts_with("invalid ") => format!("expected {expected}"),
+        _ => text,
+    }
+}
+
+fn written(call: &ServerCall, reply: Reply, draft: &str) -> Outcome {
+    let Reply::Folder(outcome) = reply else { return kv::done(reply) };
+    match outcome {
+        folder::Outcome::Written(revision) => Ok(reply::json(
+            &call.head.headers,
+            HeaderMap::new(),
+            json::to_vec(&api::Written { revision }, call.style()),
+        )),
+        folder::Outcome::Conflict(why) => Err(Failure::new(StatusCode::CONFLICT, why)),
+        folder::Outcome::NoDraft => Err(no_draft(&prefix(call)?, draft)),
+        folder::Outcome::OwnDraft => Err(Failure::new(
+            StatusCode::FORBIDDEN,
+            format!(
+                "{}: you have written draft {draft:?}, so another token must publish it, or without access control \
+                 another host",
+                folder::REVIEW_REQUIRED
+            ),
+        )),
+    }
+}
+
+fn required(call: &ServerCall, name: &str) -> Result<String, Failure> {
+    let value = call.query.text(name).filter(|value| !value.is_empty());
+    value.map(Into::into).ok_or_else(|| Failure::bad_request(format!("Missing parameter: ?{name}=")))
+}
+
+/// `PUT /v1/folder/draft/:prefix`
+pub async fn publish(call: ServerCall) -> Outcome {
+    let (prefix, name) = (prefix(&call)?, required(&call, "name")?);
+    let revision = match call.query.index("revision")? {
+        Some(revision) => revision,
+        None => {
+            let newest = |state: &crate::state::State| state.draft(&prefix, &name).map_or(0, |draft| draft.revision);
+            call.store.unchecked().glance(&ReadOptions::default(), newest).await?.value.unwrap_or(0)
+        }
+    };
+    let reply = call.write(FolderChange::Publish { prefix, name: name.clone(), revision }.into()).await?;
+    written(&call, reply, &name)
+}
+
+/// `DELETE /v1/folder/draft/:prefix`
+pub async fn discard(call: ServerCall) -> Outcome {
+    change(&call, FolderChange::Discard { prefix: prefix(&call)?, name: required(&call, "name")? }).await
+}
+
+/// `PUT /v1/folder/report/:prefix`
+pub async fn report(call: ServerCall, body: Body) -> Outcome {
+    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let body = call.read_body(body, &limit).await?;
+    let api::Report { host, revision, draft, mut error } = body::json(&call, &body, Unknown::Refused)?;
+    // A refusal would hide that the host has failed.
+    error.truncate(error.floor_char_boundary(limits::MAX_REPORT_ERROR));
+    change(
+        &call,
+        FolderChange::Report { prefix: prefix(&call)?, host, report: Some(Report { revision, draft, error }) },
+    )
+    .await
+}
+
+/// `DELETE /v1/folder/report/:prefix`
+pub async fn delete_report(call: ServerCall) -> Outcome {
+    change(&call, FolderChange::Report { prefix: prefix(&call)?, host: required(&call, "host")?, report: None }).await
+}

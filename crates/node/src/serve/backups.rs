@@ -1,0 +1,111 @@
+//! What the transfers of backups share in all protocols. One takes as long as it needs, but a slow one cannot keep
+//! others out.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use bytes::Bytes;
+use futures_util::stream;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+
+use crate::backup::Encoder;
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::world::World;
+
+/// The permits for the transfers in one direction.
+#[derive(Clone)]
+pub struct Permits {
+    free: Arc<Semaphore>,
+    /// Each request that waits holds a receiver.
+    waiting: watch::Sender<()>,
+}
+
+impl Permits {
+    pub fn new(count: usize) -> Permits {
+        Permits { free: Arc::new(Semaphore::new(count)), waiting: watch::Sender::default() }
+    }
+
+    pub async fn acquire(&self, world: &World) -> Result<OwnedSemaphorePermit> {
+        let _waiting = self.waiting.subscribe();
+        let permit = world.timeout(limits::SNAPSHOT_TURN, self.free.clone().acquire_owned()).await;
+        permit.and_then(Result::ok).ok_or_else(|| {
+            Error::Busy("This server is busy with other backups; repeat the request later, or at another server".into())
+        })
+    }
+
+    fn are_contended(&self) -> bool {
+        self.waiting.receiver_count() > 0
+    }
+}
+
+/// How long a client may let the server wait. It earns that time with its bytes, so the server's own work never counts
+/// against it.
+pub struct Credit(Duration);
+
+impl Credit {
+    pub fn new() -> Credit {
+        Credit(limits::BODY_TIMEOUT)
+    }
+
+    /// For the next piece.
+    pub fn timeout(&self) -> Duration {
+        self.0.min(limits::BODY_TIMEOUT)
+    }
+
+    pub fn record(&mut self, waited: Duration, bytes: usize) {
+        let earned = Duration::from_nanos(bytes as u64 * 1_000_000_000 / limits::UPLOAD_RATE);
+        self.0 = (self.0.saturating_sub(waited) + earned).min(limits::TRANSFER_CREDIT);
+    }
+}
+
+/// The body of a download. A task makes it, because nobody polls the body of a client that has stopped reading, and its
+/// state and its permit must be freed all the same.
+pub fn send(world: &World, encoder: Encoder, permits: &Permits, permit: OwnedSemaphorePermit) -> Body {
+    let ((sender, pieces), size) = (mpsc::channel(1), encoder.size);
+    let (own, permits) = (world.clone(), permits.clone());
+    world.spawn(async move {
+        if let Err(error) = produce(&own, encoder, &sender, &permits).await {
+            tracing::warn!(%error, "the download of a backup was ended");
+        }
+        drop(permit);
+    });
+    Body::from_stream(stream::try_unfold((pieces, size), |(mut pieces, left)| async move {
+        match pieces.recv().await {
+            Some(piece) => {
+                let left = left.saturating_sub(Bytes::len(&piece) as u64);
+                Ok(Some((piece, (pieces, left))))
+            }
+            None if left == 0 => Ok(None),
+            None => Err(Error::Retry("the backup is not complete".into())),
+        }
+    }))
+}
+
+async fn produce(world: &World, mut encoder: Encoder, sender: &mpsc::Sender<Bytes>, permits: &Permits) -> Result<()> {
+    let mut credit = Credit::new();
+    while let Some(piece) = encoder.next().await? {
+        let (began, mut timeout) = (world.clock.now(), credit.timeout());
+        let slot = loop {
+            match world.timeout(timeout, sender.reserve()).await {
+                Some(Ok(slot)) => break slot,
+                // The client has left.
+                Some(Err(_)) => return Ok(()),
+                None if permits.are_contended() => {
+                    return Err(Error::Busy("its client reads slowly, and another one waits".into()));
+                }
+                None if world.clock.now().since(began) >= limits::IDLE_TIMEOUT => {
+                    return Err(Error::Request("its client has stopped reading".into()));
+                }
+                None => timeout = limits::SLOW_DOWNLOAD_CHECK,
+            }
+        };
+        credit.record(world.clock.now().since(began), piece.len());
+        slot.send(piece.into());
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests;

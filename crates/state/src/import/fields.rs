@@ -1,0 +1,84 @@
+//! The fields of Consul's records that an import takes over, or that say nothing to a user. Any other field with a value
+//! goes into the report, so that a later Consul loses nothing in silence.
+
+use rmpv::Value;
+
+use super::record::Record;
+use super::report::Report;
+
+/// The names of the fields of an object, and the fields of the objects in it.
+pub struct Fields(&'static str, &'static [(&'static str, Fields)]);
+
+/// Consul's bookkeeping.
+const EVERYWHERE: [&str; 3] = ["CreateIndex", "ModifyIndex", "Hash"];
+
+pub const KEY: Fields = Fields("Key Value Flags LockIndex Session", &[]);
+pub const NODE: Fields = Fields("Node ID Address Datacenter TaggedAddresses NodeMeta SkipNodeUpdate", &[]);
+pub const SERVICE: Fields = Fields(
+    "Service ID Kind Tags Address TaggedAddresses Meta Port Ports SocketPath Weights EnableTagOverride Locality \
+     LocallyRegisteredAsSidecar",
+    &[("Connect", Fields("Native", &[])), ("Proxy", PROXY)],
+);
+const PROXY: Fields = Fields(
+    "DestinationServiceName DestinationServiceID LocalServiceAddress LocalServicePort LocalServiceSocketPath Mode \
+     TransparentProxy Config Upstreams MeshGateway Expose AccessLogs EnvoyExtensions",
+    &[],
+);
+pub const CHECK: Fields = Fields(
+    "Node CheckID Name Status Notes Output ServiceID ServiceName ServiceTags Type Interval Timeout Definition",
+    &[],
+);
+pub const AUTOPILOT: Fields =
+    Fields("CleanupDeadServers LastContactThreshold MaxTrailingLogs MinQuorum ServerStabilizationTime", &[]);
+pub const QUERY: Fields = Fields(
+    "ID Name Session Token",
+    &[
+        ("Template", Fields("Type Regexp RemoveEmptyTags", &[])),
+        ("Service", Fields("Service Failover OnlyPassing IgnoreCheckIDs Near Tags NodeMeta ServiceMeta Connect", &[])),
+        ("DNS", Fields("TTL", &[])),
+    ],
+);
+pub const POLICY: Fields = Fields("ID Name Description Rules Datacenters", &[]);
+pub const ROLE: Fields = Fields("ID Name Description Policies ServiceIdentities NodeIdentities TemplatedPolicies", &[]);
+pub const TOKEN: Fields = Fields(
+    "AccessorID SecretID Description Policies Roles ServiceIdentities NodeIdentities TemplatedPolicies Type Rules Local \
+     AuthMethod CreateTime ExpirationTime ExpirationTTL",
+    &[],
+);
+pub const AUTH_METHOD: Fields = Fields("Name Type DisplayName Description MaxTokenTTL TokenLocality Config", &[]);
+pub const BINDING_RULE: Fields = Fields("ID Description AuthMethod Selector BindType BindName BindVars", &[]);
+pub const INTENTIONS: Fields = Fields("Kind Name Meta Sources JWT", &[]);
+/// In a config entry, or as a record of Consul before 1.9.
+pub const INTENTION: Fields = Fields(
+    "Name Namespace Partition Action Permissions Precedence Type Description LegacyID LegacyMeta LegacyCreateTime \
+     LegacyUpdateTime ID SourceNS SourceName SourceType DestinationNS DestinationName Meta CreatedAt UpdatedAt",
+    &[],
+);
+
+impl Fields {
+    /// Notes the fields that an imported record loses. `what` is its kind, in the plural.
+    pub fn report(&self, record: &Record, what: &str, name: &dyn Fn() -> String, report: &mut Report) {
+        self.lost(record.value(), "", &mut |path| report.note(&format!("{what} lose the field {path}"), Some(name)));
+    }
+
+    fn lost(&self, object: &Value, path: &str, found: &mut dyn FnMut(&str)) {
+        for (name, value) in object.as_map().into_iter().flatten().filter(|(_, value)| !is_empty(value)) {
+            let name = String::from_utf8_lossy(name.as_slice().unwrap_or_default());
+            if let Some((_, inner)) = self.1.iter().find(|(own, _)| *own == name) {
+                inner.lost(value, &format!("{path}{name}."), found);
+            } else if !self.0.split(' ').chain(EVERYWHERE).any(|own| own == name) {
+                found(&format!("{path}{name}"));
+            }
+        }
+    }
+}
+
+/// Go writes empty fields, too.
+fn is_empty(value: &Value) -> bool {
+    match value {
+        Value::Nil | Value::Boolean(false) => true,
+        Value::Array(list) => list.is_empty(),
+        Value::Map(fields) => fields.iter().all(|(_, value)| is_empty(value)),
+        other => other.as_f64() == Some(0.0) || other.as_slice().is_some_and(<[u8]>::is_empty),
+    }
+}

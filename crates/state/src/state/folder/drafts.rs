@@ -1,0 +1,306 @@
+//! Changes of a whole folder: pushes, rollbacks and drafts (C2, C4).
+//!
+//! A change is a list of [`Edit`]s. What does not fit into one entry is staged first, as an upload. One entry then
+//! commits it: it writes all keys in one revision, or stores them as a draft, which a later entry publishes.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{Outcome, Stamp, Value, check_name, count, escaped, row, row_key};
+use crate::error::{Error, Result};
+use crate::limits::{
+    DRAFTS_PER_CLIENT, FILTER_TEXT, MAX_DRAFTS, MAX_UPLOADS, MAX_VALUE_CEILING, UPLOAD_TIMEOUT, UPLOADS_PER_CLIENT,
+};
+use crate::state::kv::{check_key, check_length};
+use crate::state::lifecycle::Restoring;
+use crate::state::table::Table;
+use crate::state::{Key, LogTime, State, Step, Subject};
+
+/// Writes a key, or deletes it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Edit {
+    pub key: Key,
+    pub value: Option<Value>,
+}
+
+row!(Edit, DRAFT_KEYS, "key of a draft");
+
+impl Edit {
+    /// At least its encoded size in bytes.
+    pub fn size(&self) -> usize {
+        self.key.as_bytes().len() + self.value.as_ref().map_or(0, |value| value.bytes.len()) + 32
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Commit {
+    pub prefix: Key,
+    /// Nothing is done if the folder has changed after this revision.
+    pub base: Option<u64>,
+    /// The upload whose edits come first, with the number of its parts.
+    pub upload: Option<(Uuid, u32)>,
+    pub edits: Vec<Edit>,
+    /// Stores the change, in place of a draft of that name.
+    pub draft: Option<NewDraft>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewDraft {
+    pub name: String,
+    /// A filter over hosts, or empty.
+    pub canary: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Draft {
+    pub prefix: Key,
+    pub name: String,
+    /// The revision that stored it.
+    pub id: u64,
+    /// The revision of its last change.
+    pub revision: u64,
+    /// The revision of the folder that it changes.
+    pub base: u64,
+    /// The number of keys that the folder had then. If it has as many, and none is newer, nothing has changed.
+    base_keys: u64,
+    pub canary: String,
+    pub stamp: Stamp,
+    /// The clients that have stored it, or the drafts that it has replaced.
+    authors: Vec<String>,
+}
+
+row!(Draft, DRAFTS, "draft");
+
+impl Draft {
+    /// A restore gives all keys its revision. A draft that could be published before still can.
+    pub(super) fn restored(&self, at: &Restoring<'_>) -> Option<Draft> {
+        Some(Draft { base: if at.backup.is_base_of(self) { at.revision } else { self.base }, ..self.clone() })
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Drafts {
+    /// By prefix and name.
+    pub heads: Table<Draft>,
+    /// By the id of the draft and the key.
+    pub edits: Table<Edit>,
+}
+
+fn edit_key(draft: u64, key: &Key) -> Key {
+    Key::from(&[&draft.to_be_bytes(), key.as_bytes()].concat()[..])
+}
+
+/// A part of an upload.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::state) struct Part {
+    edits: Vec<Edit>,
+    bytes: u64,
+    client: String,
+    /// The upload is dropped at this moment.
+    until: LogTime,
+}
+
+row!(Part, UPLOADS, "part of a push");
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Uploads {
+    /// By upload and number. Parts are large and their bytes are bounded, so they are few.
+    pub parts: Table<Part>,
+}
+
+impl Uploads {
+    pub fn edits(&self, upload: Uuid) -> impl Iterator<Item = &Edit> {
+        self.parts.prefix(upload.as_bytes(), None).flat_map(|(_, part)| &part.edits)
+    }
+
+    pub fn take(&mut self, upload: Uuid) -> Vec<Arc<Part>> {
+        let keys = Vec::from_iter(self.parts.prefix(upload.as_bytes(), None).map(|(key, _)| key.clone()));
+        keys.iter().filter_map(|key| self.parts.remove(key.as_bytes())).collect()
+    }
+
+    pub fn next_end(&self) -> Option<LogTime> {
+        self.parts.prefix(b"", None).map(|(_, part)| part.until).min()
+    }
+
+    pub fn drop_due(&mut self, now: LogTime) {
+        let due = self.parts.prefix(b"", None).filter(|(_, part)| part.until <= now);
+        for key in Vec::from_iter(due.map(|(key, _)| key.clone())) {
+            self.parts.remove(key.as_bytes());
+        }
+    }
+}
+
+impl State {
+    pub fn draft(&self, prefix: &Key, name: &str) -> Option<&Draft> {
+        self.folders.drafts.heads.get(row_key(prefix.as_bytes(), name.as_bytes()).as_bytes()).map(|draft| &**draft)
+    }
+
+    /// The drafts of all folders under a prefix.
+    pub fn drafts<'a>(&'a self, prefix: &[u8]) -> impl Iterator<Item = &'a Draft> + use<'a> {
+        self.folders.drafts.heads.prefix(&escaped(prefix), None).map(|(_, draft)| &**draft)
+    }
+
+    /// The edits of a draft, by key.
+    pub fn edits_of<'a>(&'a self, draft: &Draft) -> impl Iterator<Item = &'a Edit> + use<'a> {
+        self.folders.drafts.edits.prefix(&draft.id.to_be_bytes(), None).map(|(_, edit)| &**edit)
+    }
+
+    fn is_base_of(&self, draft: &Draft) -> bool {
+        let (rows, prefix) = (&self.kv.rows, draft.prefix.as_bytes());
+        rows.newest(prefix).unwrap_or(0) <= draft.base && count(rows, prefix) as u64 == draft.base_keys
+    }
+
+    pub(super) fn stage(&mut self, upload: Uuid, part: u32, edits: &[Edit], step: &mut Step<'_>) -> Result<()> {
+        let (client, parts) = (step.stamp.clone().unwrap_or_default().client(), &self.folders.uploads.parts);
+        let bytes = edits.iter().map(Edit::size).sum::<usize>() as u64;
+        let staged = || parts.prefix(b"", None).map(|(_, part)| part);
+        let own: u64 = staged().filter(|part| part.client == client).map(|part| part.bytes).sum();
+        if own + bytes > UPLOADS_PER_CLIENT || staged().map(|part| part.bytes).sum::<u64>() + bytes > MAX_UPLOADS {
+            return Err(Error::Request(
+                "too many large pushes are under way: repeat this one when they are done".into(),
+            ));
+        }
+        let (key, until) = ([&upload.as_bytes()[..], &part.to_be_bytes()].concat(), step.time + UPLOAD_TIMEOUT);
+        self.wake_at(until, step);
+        self.folders_mut()
+            .uploads
+            .parts
+            .insert(Key::from(&key[..]), Part { edits: edits.to_vec(), bytes, client, until });
+        Ok(())
+    }
+
+    pub(super) fn commit(&mut self, commit: &Commit, step: &mut Step<'_>) -> Result<Outcome> {
+        let Commit { prefix, base, upload, edits, draft } = commit;
+        check_length(prefix)?;
+        let staged = upload.map_or(Vec::new(), |(upload, _)| self.folders_mut().uploads.take(upload));
+        if staged.len() != upload.map_or(0, |(_, parts)| parts as usize) {
+            let why = "a rule has changed during the push, or it took too long. Nothing was written: repeat it";
+            return Ok(Outcome::Conflict(why.into()));
+        }
+        if let Some(base) = base.filter(|base| !self.is_unchanged(prefix.as_bytes(), *base)) {
+            return Ok(self.outdated(prefix, base));
+        }
+        let edits = Vec::from_iter(staged.iter().flat_map(|part| &part.edits).chain(edits));
+        for Edit { key, value } in edits.iter().copied() {
+            check_key(key)?;
+            self.check_own_key(key)?;
+            if !key.as_bytes().starts_with(prefix.as_bytes()) {
+                return Err(Error::Request(format!(
+                    "\"{key}\" is not under \"{prefix}\": give the full name of each key"
+                )));
+            }
+            if value.as_ref().is_some_and(|value| value.bytes.len() > MAX_VALUE_CEILING) {
+                return Err(Error::TooLarge(format!("\"{key}\" has more than {MAX_VALUE_CEILING} bytes")));
+            }
+            if draft.is_none() {
+                self.check_unreviewed(key)?;
+            }
+        }
+        match draft {
+            None => self.write_edits(prefix, edits, step),
+            Some(draft) => self.store_draft(prefix, draft, &edits, step),
+        }
+    }
+
+    fn outdated(&self, prefix: &Key, base: u64) -> Outcome {
+        Outcome::Conflict(format!(
+            "\"{prefix}\" has changed since revision {base}, and is at {} now. Nothing was written: compare again, and \
+             repeat the change",
+            self.folder_revision(prefix.as_bytes())
+        ))
+    }
+
+    fn write_edits(&mut self, prefix: &Key, edits: Vec<&Edit>, step: &mut Step<'_>) -> Result<Outcome> {
+        for Edit { key, value } in edits {
+            match value {
+                Some(Value { bytes, flags }) => self.kv.set(key, bytes, *flags, None, step)?,
+                None => self.kv.delete(key, None, step)?,
+            };
+        }
+        Ok(Outcome::Written(self.folder_revision(prefix.as_bytes())))
+    }
+
+    fn store_draft(&mut self, prefix: &Key, new: &NewDraft, edits: &[&Edit], step: &mut Step<'_>) -> Result<Outcome> {
+        check_name("draft", &new.name)?;
+        if new.canary.len() > FILTER_TEXT {
+            return Err(Error::Request(format!("the filter of a canary has at most {FILTER_TEXT} bytes")));
+        }
+        let stamp = Stamp::clone(&step.stamp.clone().unwrap_or_default());
+        let mut authors = self.draft(prefix, &new.name).map_or(Vec::new(), |old| old.authors.clone());
+        authors.retain(|author| *author != stamp.client());
+        authors.insert(0, stamp.client());
+        authors.truncate(DRAFTS_PER_CLIENT);
+        self.discard(prefix, &new.name, step);
+        let heads = &self.folders.drafts.heads;
+        let own = heads.prefix(b"", None).filter(|(_, other)| other.authors.first() == authors.first()).count();
+        if heads.len() >= MAX_DRAFTS || own >= DRAFTS_PER_CLIENT {
+            return Err(Error::Request(format!(
+                "too many drafts: a token or an address has at most {DRAFTS_PER_CLIENT}, and the cluster {MAX_DRAFTS}. \
+                 Publish or discard some"
+            )));
+        }
+        let (id, base) = (step.revision, self.folder_revision(prefix.as_bytes()));
+        let base_keys = count(&self.kv.rows, prefix.as_bytes()) as u64;
+        let NewDraft { name, canary } = new.clone();
+        let draft = Draft { prefix: prefix.clone(), name, id, revision: id, base, base_keys, canary, stamp, authors };
+        let drafts = &mut self.folders_mut().drafts;
+        drafts.heads.insert(row_key(prefix.as_bytes(), new.name.as_bytes()), draft);
+        for edit in edits {
+            drafts.edits.insert(edit_key(id, &edit.key), Edit::clone(edit));
+        }
+        step.touch(Subject::Folder, prefix.clone());
+        Ok(Outcome::Written(id))
+    }
+
+    pub(super) fn publish(&mut self, prefix: &Key, name: &str, revision: u64, step: &mut Step<'_>) -> Result<Outcome> {
+        let Some(draft) = self.draft(prefix, name).cloned() else { return Ok(Outcome::NoDraft) };
+        if draft.revision != revision {
+            return Ok(Outcome::Conflict(format!(
+                "draft {name:?} has revision {}, not {revision}. Nothing was written: review it again",
+                draft.revision
+            )));
+        }
+        if !self.is_base_of(&draft) {
+            return Ok(self.outdated(prefix, draft.base));
+        }
+        let edits = Vec::from_iter(self.edits_of(&draft).cloned());
+        let publisher = step.stamp.clone().unwrap_or_default();
+        let is_own = draft.authors.contains(&publisher.client());
+        if is_own && edits.iter().any(|edit| self.check_unreviewed(&edit.key).is_err()) {
+            return Ok(Outcome::OwnDraft);
+        }
+        edits.iter().try_for_each(|edit| self.check_own_key(&edit.key))?;
+        // The versions name who wrote the change, and their message who let it pass.
+        let by = if publisher.author.is_empty() { publisher.client() } else { publisher.author.clone() };
+        let note = if is_own { String::new() } else { format!("(draft {name}, published by {by})") };
+        let parts = [&draft.stamp.message, &publisher.message, &note];
+        let message = Vec::from_iter(parts.into_iter().map(String::as_str).filter(|part| !part.is_empty())).join(" ");
+        step.stamp = Some(Stamp { time: publisher.time, message, ..draft.stamp }.into());
+        self.discard(prefix, name, step);
+        self.write_edits(prefix, edits.iter().collect(), step)
+    }
+
+    pub(super) fn discard(&mut self, prefix: &Key, name: &str, step: &mut Step<'_>) {
+        let drafts = &mut self.folders_mut().drafts;
+        let Some(draft) = drafts.heads.remove(row_key(prefix.as_bytes(), name.as_bytes()).as_bytes()) else { return };
+        for key in Vec::from_iter(drafts.edits.prefix(&draft.id.to_be_bytes(), None).map(|(key, _)| key.clone())) {
+            drafts.edits.remove(key.as_bytes());
+        }
+        step.touch(Subject::Folder, prefix.clone());
+    }
+
+    /// A draft that loses a key gets a new revision, so it must be reviewed again. An empty one is discarded.
+    pub(super) fn erase_from_drafts(&mut self, keys: &[(Key, u64)], step: &Step<'_>) {
+        let Drafts { heads, edits } = &mut self.folders_mut().drafts;
+        let erased = keys.iter().filter(|(key, id)| edits.remove(edit_key(*id, key).as_bytes()).is_some());
+        let ids = std::collections::BTreeSet::from_iter(erased.map(|(_, id)| *id));
+        for (key, draft) in heads.clone().prefix(b"", None).filter(|(_, draft)| ids.contains(&draft.id)) {
+            match count(edits, &draft.id.to_be_bytes()) {
+                0 => heads.remove(key.as_bytes()),
+                _ => heads.insert(key.clone(), Draft { revision: step.revision, ..Draft::clone(draft) }),
+            };
+        }
+    }
+}

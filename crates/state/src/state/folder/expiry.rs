@@ -1,0 +1,78 @@
+//! Keys that expire (C5). They count in log time, so a key never ends early.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use imbl::OrdSet;
+use serde::{Deserialize, Serialize};
+
+use super::{Tracking, row};
+use crate::limits::{DUE_KEYS, EXPIRY_TICK};
+use crate::state::lifecycle::Restoring;
+use crate::state::table::Table;
+use crate::state::{Key, LogTime, State, Step};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::state) struct Expiry {
+    until: LogTime,
+}
+
+row!(Expiry, EXPIRIES, "expiry of a key");
+
+impl Expiry {
+    /// The key has the time left that it had in the backup.
+    pub(super) fn restored(&self, at: &Restoring<'_>) -> Option<Expiry> {
+        Some(Expiry { until: at.now + Duration::from_millis(self.until.0.saturating_sub(at.backup.log_time.0)) })
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Expiries {
+    pub rows: Table<Expiry>,
+    /// Derived from the rows, not stored.
+    by_end: OrdSet<(LogTime, Key)>,
+}
+
+impl Expiries {
+    pub fn load(&mut self, key: Key, expiry: Expiry) {
+        self.by_end.insert((expiry.until, key.clone()));
+        self.rows.insert(key, expiry);
+    }
+}
+
+impl Tracking {
+    /// Removes the expiry of a key.
+    pub fn keep(this: &mut Arc<Tracking>, key: &Key) {
+        if let Some(until) = this.expiries.rows.get(key.as_bytes()).map(|expiry| expiry.until) {
+            let expiries = &mut Arc::make_mut(this).expiries;
+            expiries.rows.remove(key.as_bytes());
+            expiries.by_end.remove(&(until, key.clone()));
+        }
+    }
+}
+
+impl State {
+    pub(super) fn set_expiry(&mut self, key: &Key, life: Duration, step: &mut Step<'_>) {
+        if self.kv.get(key.as_bytes()).is_some() {
+            Tracking::keep(&mut self.kv.tracking, key);
+            self.wake_at(step.time + life.min(EXPIRY_TICK), step);
+            self.tracking_mut().expiries.load(key.clone(), Expiry { until: step.time + life });
+        }
+    }
+
+    /// The next leader continues log time from the last entry. Without the ticks, it would lose all idle time.
+    pub(super) fn next_expiry(&self) -> Option<LogTime> {
+        self.kv.tracking.expiries.by_end.get_min().map(|(until, _)| (self.log_time + EXPIRY_TICK).min(*until))
+    }
+
+    pub(super) fn expire_keys(&mut self, step: &mut Step<'_>) {
+        let due = self.kv.tracking.expiries.by_end.iter().take_while(|(until, _)| *until <= step.time);
+        for key in Vec::from_iter(due.take(DUE_KEYS).map(|(_, key)| key.clone())) {
+            Tracking::keep(&mut self.kv.tracking, &key);
+            // A key that has become a copy ends when its source says so.
+            if self.kv.get(key.as_bytes()).is_some() && self.check_own_key(&key).is_ok() {
+                self.kv.take(&key, step);
+            }
+        }
+    }
+}

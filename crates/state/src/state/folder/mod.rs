@@ -1,0 +1,275 @@
+//! Folders: what the keys under a prefix can have beside their values (C1 to C5).
+//!
+//! A [`Rule`] says what a folder keeps and demands. Versions and expiries follow every change of a key, so they live in
+//! the table of keys ([`Tracking`]). Drafts and reports only refer to keys ([`Folders`]). Nothing here parses a value:
+//! the store validates before the log.
+//!
+//! Start at [`FolderChange`]. `revision.rs` has the reads of a whole folder.
+
+mod drafts;
+mod expiry;
+mod reports;
+mod review;
+mod revision;
+mod rules;
+mod stamp;
+pub(super) mod tables;
+mod versions;
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+pub use drafts::{Commit, Draft, Edit, NewDraft};
+pub use reports::{Report, ReportRow};
+pub use review::{KeyWrite, REVIEW_REQUIRED};
+pub use revision::Unreachable;
+pub use rules::{Format, INVALID_VALUE, Rule, Rules};
+pub use stamp::{Annotated, Stamp};
+pub use versions::{Content, Erasure, Value, Version, Versions};
+
+use super::table::{Row, Table};
+use super::{FACTS_VERSION, Key, KvRow, LogTime, Reply, State, Step};
+use crate::error::{Error, Result};
+use crate::limits::MAX_NAME;
+
+/// Add new changes at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum FolderChange {
+    /// Sets the rule of a prefix, or removes it.
+    SetRule {
+        prefix: Key,
+        rule: Option<Rule>,
+    },
+    /// Stages a part of a change that is too large for one entry. The parts count from 0.
+    Stage {
+        upload: Uuid,
+        part: u32,
+        edits: Vec<Edit>,
+    },
+    /// Drops the staged parts.
+    Abandon {
+        upload: Uuid,
+    },
+    /// Writes a change as one revision, or stores it as a draft.
+    Commit(Commit),
+    /// Writes a draft as one revision, if it is still the one of this revision.
+    Publish {
+        prefix: Key,
+        name: String,
+        revision: u64,
+    },
+    Discard {
+        prefix: Key,
+        name: String,
+    },
+    /// Removes old values of keys under the prefix.
+    Erase {
+        prefix: Key,
+        recurse: bool,
+        erasure: Erasure,
+    },
+    /// Stores what a host has applied, or removes its report.
+    Report {
+        prefix: Key,
+        host: String,
+        report: Option<Report>,
+    },
+}
+
+/// The answer to a commit and to publishing. Add new outcomes at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Outcome {
+    /// The revision of the folder, or of the stored draft.
+    Written(u64),
+    /// The folder or the draft is not the one that the client has seen.
+    Conflict(String),
+    /// The draft needs a review, and the client is one of its authors.
+    OwnDraft,
+    NoDraft,
+}
+
+/// What follows each change of a key.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Tracking {
+    pub rules: Rules,
+    pub versions: Versions,
+    expiries: expiry::Expiries,
+}
+
+impl Tracking {
+    /// Notes that a key has another value or other flags, or is deleted.
+    pub fn changed(this: &mut Arc<Tracking>, key: &Key, row: Option<&KvRow>, step: &Step<'_>) {
+        Tracking::keep(this, key);
+        let most = this.rules.versions_of(key.as_bytes());
+        if most > 0 {
+            Arc::make_mut(this).versions.record(key, row, most, step);
+        }
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Folders {
+    drafts: drafts::Drafts,
+    uploads: drafts::Uploads,
+    reports: reports::Reports,
+}
+
+impl State {
+    pub fn rules(&self) -> &Rules {
+        &self.kv.tracking.rules
+    }
+
+    pub fn versions(&self) -> &Versions {
+        &self.kv.tracking.versions
+    }
+
+    fn tracking_mut(&mut self) -> &mut Tracking {
+        Arc::make_mut(&mut self.kv.tracking)
+    }
+
+    fn folders_mut(&mut self) -> &mut Folders {
+        Arc::make_mut(&mut self.folders)
+    }
+
+    pub(super) fn change_folder(&mut self, change: &FolderChange, step: &mut Step<'_>) -> Result<Reply> {
+        if self.cluster_version() < FACTS_VERSION {
+            return Err(Error::Request(format!("folders need cluster version {FACTS_VERSION}: upgrade all servers")));
+        }
+        self.all_or_nothing(step, |state, step| {
+            match change {
+                FolderChange::Commit(commit) => return state.commit(commit, step).map(Reply::Folder),
+                FolderChange::Publish { prefix, name, revision } => {
+                    return state.publish(prefix, name, *revision, step).map(Reply::Folder);
+                }
+                FolderChange::SetRule { prefix, rule } => state.set_rule(prefix, rule.as_ref(), step)?,
+                FolderChange::Stage { upload, part, edits } => state.stage(*upload, *part, edits, step)?,
+                FolderChange::Abandon { upload } => drop(state.folders_mut().uploads.take(*upload)),
+                FolderChange::Discard { prefix, name } => state.discard(prefix, name, step),
+                FolderChange::Erase { erasure, .. } => state.erase(erasure, step),
+                FolderChange::Report { prefix, host, report } => state.report(prefix, host, report.as_ref(), step)?,
+            }
+            Ok(Reply::Done(true))
+        })
+    }
+
+    /// Whether the quota can refuse a change. It accepts one that only deletes.
+    pub(super) fn folder_may_grow(&self, change: &FolderChange) -> bool {
+        let writes = |edit: &Edit| edit.value.is_some();
+        match change {
+            FolderChange::SetRule { rule, .. } => rule.is_some(),
+            FolderChange::Commit(commit) => {
+                let mut staged = commit.upload.iter().flat_map(|(id, _)| self.folders.uploads.edits(*id));
+                commit.edits.iter().any(writes) || staged.any(writes)
+            }
+            FolderChange::Publish { prefix, name, .. } => {
+                self.draft(prefix, name).is_some_and(|draft| self.edits_of(draft).any(writes))
+            }
+            _ => false,
+        }
+    }
+
+    /// When [`State::pass_folders`] has something to do.
+    pub(super) fn folders_due(&self) -> Option<LogTime> {
+        let Folders { uploads, reports, .. } = &*self.folders;
+        [self.next_expiry(), uploads.next_end(), reports.next_end()].into_iter().flatten().min()
+    }
+
+    /// Ends the keys, uploads and reports whose time is over.
+    pub(super) fn pass_folders(&mut self, step: &mut Step<'_>) {
+        if self.folders_due().is_some_and(|due| due <= step.time) {
+            self.expire_keys(step);
+            let Folders { uploads, reports, .. } = self.folders_mut();
+            uploads.drop_due(step.time);
+            reports.drop_due(step);
+        }
+    }
+
+    /// Tells the leader of something that is due, unless it wakes before that anyway.
+    fn wake_at(&self, due: LogTime, step: &mut Step<'_>) {
+        if self.folders_due().is_none_or(|next| due < next) {
+            self.wake_timekeeper(step);
+        }
+    }
+}
+
+fn check_name(what: &str, name: &str) -> Result<()> {
+    if name.is_empty() || name.len() > MAX_NAME || name.contains(char::is_control) {
+        return Err(Error::Request(format!(
+            "the name of a {what} needs 1 to {MAX_NAME} bytes, and no control characters"
+        )));
+    }
+    Ok(())
+}
+
+/// The beginning of the [`row_key`]s of all keys with a prefix.
+fn escaped(prefix: &[u8]) -> Vec<u8> {
+    prefix.iter().flat_map(|byte| [*byte].into_iter().chain((*byte == 0).then_some(1))).collect()
+}
+
+/// A key of two parts. The rows of one first part stand together, and in the order of the first parts.
+fn row_key(first: &[u8], second: &[u8]) -> Key {
+    Key::from(&[&escaped(first), &[0, 0][..], second].concat()[..])
+}
+
+/// The parts of a [`row_key`].
+fn split(key: &Key) -> (Key, &[u8]) {
+    let (mut first, mut rest) = (Vec::new(), key.as_bytes());
+    loop {
+        rest = match rest {
+            [0, 0, second @ ..] => return (Key::from(&first[..]), second),
+            [] => return (Key::from(&first[..]), rest),
+            [byte @ 0, _, more @ ..] | [byte, more @ ..] => {
+                first.push(*byte);
+                more
+            }
+        };
+    }
+}
+
+fn number_of(bytes: &[u8]) -> u64 {
+    u64::from_be_bytes(bytes.last_chunk().copied().unwrap_or_default())
+}
+
+/// The number of rows with a prefix. The cost does not depend on it.
+fn count<R: Row>(table: &Table<R>, prefix: &[u8]) -> usize {
+    let last = prefix.iter().rposition(|byte| *byte < u8::MAX);
+    let beyond = last.map_or(0, |last| table.count_from(&[&prefix[..last], &[prefix[last] + 1]].concat()));
+    table.count_from(prefix) - beyond
+}
+
+/// Declares the stored type of a table's rows.
+macro_rules! row {
+    ($type:ty, $table:ident, $name:literal) => {
+        impl crate::codec::Stored for $type {
+            const NAME: &'static str = $name;
+            const VERSION: u8 = crate::state::FACTS_VERSION;
+        }
+
+        impl crate::state::table::Row for $type {
+            const TABLE: u8 = crate::state::table::id::$table;
+        }
+    };
+}
+use row;
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn keys_of_two_parts_keep_their_parts_and_their_order(
+            [a, b, second] in prop::array::uniform3(prop::collection::vec(0..3u8, 0..4))
+        ) {
+            let key = row_key(&a, &second);
+            prop_assert_eq!(split(&key), (Key::from(&a[..]), &second[..]));
+            prop_assert_eq!(key.as_bytes().starts_with(&escaped(&b)), a.starts_with(&b));
+            prop_assert!(a == b || key.cmp(&row_key(&b, b"")) == a.cmp(&b));
+        }
+    }
+}

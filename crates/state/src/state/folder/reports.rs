@@ -1,0 +1,116 @@
+//! What each host has applied of a folder. A report ends when its host stops repeating it.
+
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use serde::{Deserialize, Serialize};
+
+use super::{check_name, row, row_key, split};
+use crate::error::{Error, Result};
+use crate::limits::{DUE_KEYS, MAX_NAME, MAX_REPORT_ERROR, MAX_REPORTS, REPORT_TTL, REPORTS_PER_CLIENT};
+use crate::state::kv::check_length;
+use crate::state::table::Table;
+use crate::state::{Key, LogTime, State, Step, Subject};
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Report {
+    /// That of the folder, or of the draft.
+    pub revision: u64,
+    pub draft: String,
+    /// Empty if the host has applied the revision.
+    pub error: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportRow {
+    pub report: Report,
+    /// When it was last sent, in milliseconds since 1970.
+    pub time: u64,
+    client: String,
+    until: LogTime,
+}
+
+row!(ReportRow, REPORTS, "report of a host");
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Reports {
+    /// By prefix and host.
+    pub rows: Table<ReportRow>,
+    // Derived from the rows, not stored.
+    by_end: OrdSet<(LogTime, Key)>,
+    counts: OrdMap<String, usize>,
+}
+
+impl Reports {
+    pub fn load(&mut self, key: Key, row: ReportRow) {
+        self.by_end.insert((row.until, key.clone()));
+        *self.counts.entry(row.client.clone()).or_default() += 1;
+        self.rows.insert(key, row);
+    }
+
+    fn remove(&mut self, key: &Key) -> Option<Arc<ReportRow>> {
+        let row = self.rows.remove(key.as_bytes())?;
+        self.by_end.remove(&(row.until, key.clone()));
+        match self.counts.get_mut(&row.client) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => drop(self.counts.remove(&row.client)),
+        }
+        Some(row)
+    }
+
+    pub fn next_end(&self) -> Option<LogTime> {
+        self.by_end.get_min().map(|(until, _)| *until)
+    }
+
+    pub fn drop_due(&mut self, step: &mut Step<'_>) {
+        let due = self.by_end.iter().take_while(|(until, _)| *until <= step.time);
+        for key in Vec::from_iter(due.take(DUE_KEYS).map(|(_, key)| key.clone())) {
+            self.remove(&key);
+            step.touch(Subject::Report, split(&key).0);
+        }
+    }
+}
+
+impl State {
+    /// The reports about exactly this prefix, by host.
+    pub fn reports<'a>(&'a self, prefix: &[u8]) -> impl Iterator<Item = (String, &'a ReportRow)> + use<'a> {
+        let rows = self.folders.reports.rows.under(row_key(prefix, b""));
+        rows.map(|(key, row)| (String::from_utf8_lossy(split(key).1).into_owned(), &**row))
+    }
+
+    /// A report that is only repeated takes no revision, and wakes nobody.
+    pub(super) fn report(
+        &mut self,
+        prefix: &Key,
+        host: &str,
+        report: Option<&Report>,
+        step: &mut Step<'_>,
+    ) -> Result<()> {
+        check_length(prefix)?;
+        check_name("host", host)?;
+        let (key, until) = (row_key(prefix.as_bytes(), host.as_bytes()), step.time + REPORT_TTL);
+        if report.is_some() {
+            self.wake_at(until, step);
+        }
+        let reports = &mut self.folders_mut().reports;
+        if reports.remove(&key).as_ref().map(|old| &old.report) != report {
+            step.touch(Subject::Report, prefix.clone());
+        }
+        let Some(report) = report else { return Ok(()) };
+        if report.error.len() > MAX_REPORT_ERROR || report.draft.len() > MAX_NAME {
+            return Err(Error::Request(format!(
+                "a report has at most {MAX_REPORT_ERROR} bytes of error, and {MAX_NAME} in the name of its draft"
+            )));
+        }
+        let stamp = step.stamp.clone().unwrap_or_default();
+        let client = stamp.client();
+        if reports.rows.len() >= MAX_REPORTS || reports.counts.get(&client).is_some_and(|n| *n >= REPORTS_PER_CLIENT) {
+            return Err(Error::Request(format!(
+                "too many reports: a token or an address has at most {REPORTS_PER_CLIENT}, and the cluster \
+                 {MAX_REPORTS}. Sync fewer folders on each host, or use more tokens"
+            )));
+        }
+        reports.load(key, ReportRow { report: report.clone(), time: stamp.time, client, until });
+        Ok(())
+    }
+}

@@ -1,0 +1,135 @@
+//! Which keys a command writes, and the refusal of direct writes to a folder that demands a review (C4).
+
+use bytes::Bytes;
+use uuid::Uuid;
+
+use super::{Edit, FolderChange, Rules};
+use crate::error::{Error, Result};
+use crate::state::session::Behavior;
+use crate::state::txn::{KvVerb, Operation};
+use crate::state::{Command, Key, KvRow, Reply, State, Step, Subject};
+
+/// The beginning of the refusal.
+pub const REVIEW_REQUIRED: &str = "Review required";
+
+/// What a command does to a key.
+#[derive(Debug, Clone, Copy)]
+pub enum KeyWrite<'a> {
+    Set(&'a Key, &'a Bytes),
+    /// A session takes the lock, which creates the key if it is missing.
+    Lock(&'a Key, Uuid),
+    Delete(&'a Key),
+    DeleteTree(&'a Key),
+}
+
+impl KeyWrite<'_> {
+    /// Whether it can concern a key with a rule.
+    pub fn has_rule(self, rules: &Rules) -> bool {
+        let (KeyWrite::Set(key, _) | KeyWrite::Lock(key, _) | KeyWrite::Delete(key) | KeyWrite::DeleteTree(key)) = self;
+        rules.of(key.as_bytes()).is_some()
+            || (matches!(self, KeyWrite::DeleteTree(_)) && rules.under(key.as_bytes()).next().is_some())
+    }
+}
+
+impl Command {
+    /// Visits the writes of the keys that the command names.
+    pub fn key_writes<'a>(&'a self, visit: &mut dyn FnMut(KeyWrite<'a>)) {
+        let edit = |edit: &'a Edit| match &edit.value {
+            Some(value) => KeyWrite::Set(&edit.key, &value.bytes),
+            None => KeyWrite::Delete(&edit.key),
+        };
+        match self {
+            Command::KvSet { key, value, .. } | Command::KvRelease { key, value, .. } => {
+                visit(KeyWrite::Set(key, value))
+            }
+            Command::KvAcquire { key, value, session, .. } => {
+                [KeyWrite::Set(key, value), KeyWrite::Lock(key, *session)].into_iter().for_each(visit);
+            }
+            Command::LockQueue { lock, session, .. } => visit(KeyWrite::Lock(lock, *session)),
+            Command::KvDelete { key, .. } => visit(KeyWrite::Delete(key)),
+            Command::KvDeleteTree { prefix } => visit(KeyWrite::DeleteTree(prefix)),
+            Command::KvFenced { key, verb, .. } => verb_writes(key, verb, visit),
+            Command::Txn(operations) => operations.iter().for_each(|operation| {
+                if let Operation::Kv { key, verb } = operation {
+                    verb_writes(key, verb, visit);
+                }
+            }),
+            Command::Folder(change) => match &**change {
+                FolderChange::Stage { edits, .. } => edits.iter().map(edit).for_each(visit),
+                FolderChange::Commit(commit) => commit.edits.iter().map(edit).for_each(visit),
+                _ => {}
+            },
+            _ => {}
+        }
+    }
+
+    /// Whether it names a key with a rule.
+    pub fn has_rule(&self, rules: &Rules) -> bool {
+        let mut found = false;
+        if !rules.is_empty() {
+            self.key_writes(&mut |write| found = found || write.has_rule(rules));
+        }
+        found
+    }
+}
+
+fn verb_writes<'a>(key: &'a Key, verb: &'a KvVerb, visit: &mut dyn FnMut(KeyWrite<'a>)) {
+    match verb {
+        KvVerb::Set { value, .. } | KvVerb::Cas { value, .. } | KvVerb::Unlock { value, .. } => {
+            visit(KeyWrite::Set(key, value));
+        }
+        KvVerb::Lock { value, session, .. } => {
+            [KeyWrite::Set(key, value), KeyWrite::Lock(key, *session)].into_iter().for_each(visit);
+        }
+        KvVerb::Delete | KvVerb::DeleteCas(_) => visit(KeyWrite::Delete(key)),
+        KvVerb::DeleteTree => visit(KeyWrite::DeleteTree(key)),
+        KvVerb::Get
+        | KvVerb::GetOrEmpty
+        | KvVerb::GetTree
+        | KvVerb::CheckSession(_)
+        | KvVerb::CheckIndex(_)
+        | KvVerb::CheckNotExists
+        | KvVerb::CheckFence(_) => {}
+    }
+}
+
+impl State {
+    /// [`State::dispatch_within_quota`], unless the command changes a value that needs a review.
+    pub(in crate::state) fn dispatch_reviewed(&mut self, command: &Command, step: &mut Step<'_>) -> Result<Reply> {
+        if matches!(command, Command::Folder(_)) || !command.has_rule(self.rules()) {
+            return self.dispatch_within_quota(command, step);
+        }
+        // These locks would create the key, or delete it, in a later entry.
+        let mut later = Ok(());
+        command.key_writes(&mut |write| {
+            if let (KeyWrite::Lock(key, session), Ok(())) = (write, &later)
+                && (self.kv.get(key.as_bytes()).is_none()
+                    || self.sessions.get(session).is_some_and(|row| row.session.behavior == Behavior::Delete))
+            {
+                later = self.check_unreviewed(key);
+            }
+        });
+        later?;
+        let (before, touched) = (self.kv.rows.clone(), step.touched.len());
+        self.all_or_nothing(step, |state, step| {
+            let reply = state.dispatch_within_quota(command, step)?;
+            let content = |row: &std::sync::Arc<KvRow>| (row.flags, row.value.clone());
+            for change in step.touched[touched..].iter().filter(|change| change.subject == Subject::Kv) {
+                let key = change.key.as_bytes();
+                if before.get(key).map(content) != state.kv.get(key).map(content) {
+                    state.check_unreviewed(&change.key)?;
+                }
+            }
+            Ok(reply)
+        })
+    }
+
+    /// Refuses a key whose rule demands a review.
+    pub(super) fn check_unreviewed(&self, key: &Key) -> Result<()> {
+        let Some((prefix, _)) = self.rules().of(key.as_bytes()).filter(|(_, rule)| rule.review) else { return Ok(()) };
+        Err(Error::Request(format!(
+            "{REVIEW_REQUIRED}: the rule of \"{prefix}\" allows no direct change of \"{key}\". Store the change as a \
+             draft with quorate kv push -draft=NAME, and let somebody else publish it"
+        )))
+    }
+}

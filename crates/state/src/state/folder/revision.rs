@@ -1,0 +1,98 @@
+//! A folder as a unit: its revision, what it has lost since another one, and how it was (C2).
+//!
+//! The index of a list rises whenever any tombstone ends. The revision of a folder with versions rises only when the
+//! folder changes.
+
+use std::collections::BTreeSet;
+
+use super::{Content, Version, escaped, split};
+use crate::state::table::Table;
+use crate::state::{Key, KvRow, KvTable, State};
+
+/// Why the keys of a revision are not known any more.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Unreachable {
+    /// No rule kept versions then, and the history does not reach back so far.
+    Unversioned,
+    /// This key has had more versions since than it keeps.
+    Dropped(Key),
+    Erased(Key),
+}
+
+impl State {
+    /// The newest change of the keys with a prefix. At least 1.
+    pub fn folder_revision(&self, prefix: &[u8]) -> u64 {
+        let deleted = match self.rules().versioned_since(prefix) {
+            Some(since) => self.versions().rows.newest(&escaped(prefix)).unwrap_or(0).max(since),
+            None => self.kv.tombstones.newest_around(prefix),
+        };
+        self.kv.rows.newest(prefix).unwrap_or(0).max(deleted).max(self.epoch).max(1)
+    }
+
+    /// Whether it is certain that no key with the prefix has changed after a revision.
+    pub fn is_unchanged(&self, prefix: &[u8], revision: u64) -> bool {
+        let history = self.kv.history();
+        let is_quiet = || !history.after(revision).any(|change| change.key.as_bytes().starts_with(prefix));
+        revision <= self.revision.max(1)
+            && (self.folder_revision(prefix) <= revision || (revision >= history.floor() && is_quiet()))
+    }
+
+    /// The keys with a prefix that were deleted after a revision, and do not exist now. `None` if that is not known.
+    pub fn deleted_since(&self, prefix: &[u8], revision: u64) -> Option<BTreeSet<Key>> {
+        self.deleted_within(prefix, revision, usize::MAX)
+    }
+
+    /// The same, but also `None` if it would have to look at more than `most` changes.
+    pub fn deleted_within(&self, prefix: &[u8], revision: u64, most: usize) -> Option<BTreeSet<Key>> {
+        let is_gone = |key: &Key| key.as_bytes().starts_with(prefix) && self.kv.get(key.as_bytes()).is_none();
+        let gone = |changed: &mut dyn Iterator<Item = Key>| {
+            let found = (&mut *changed).take(most).filter(is_gone).collect();
+            changed.next().is_none().then_some(found)
+        };
+        let history = self.kv.history();
+        if revision < self.epoch || revision > self.revision.max(1) {
+            None
+        } else if self.kv.tombstones.newest_around(prefix) <= revision || self.folder_revision(prefix) <= revision {
+            Some(BTreeSet::new())
+        } else if self.rules().versioned_since(prefix).is_some_and(|since| since <= revision) {
+            gone(&mut self.versions().rows.newer(&escaped(prefix), revision).map(|(key, _)| split(key).0))
+        } else if revision >= history.floor() {
+            gone(&mut history.after(revision).map(|change| change.key.clone()))
+        } else {
+            None
+        }
+    }
+
+    /// The keys with a prefix as they were at a revision, or without `recurse` only that one key. The table can have
+    /// other keys too.
+    ///
+    /// # Errors
+    /// If neither the history nor the versions have them.
+    pub fn keys_at(&self, prefix: &[u8], recurse: bool, revision: u64) -> Result<KvTable, Unreachable> {
+        if revision >= self.kv.history().floor() || self.folder_revision(prefix) <= revision {
+            return Ok(self.kv.as_of(revision, prefix));
+        }
+        if self.rules().versioned_since(prefix).is_none_or(|since| since > revision) {
+            return Err(Unreachable::Unversioned);
+        }
+        let mut versions =
+            self.versions().under(prefix).take_while(|(key, _)| recurse || key.as_bytes() == prefix).peekable();
+        let mut rows = Table::default();
+        while let Some((key, oldest)) = versions.next() {
+            let mut then: Option<&Version> = Some(oldest).filter(|version| version.revision <= revision);
+            while let Some((_, version)) = versions.next_if(|(next, _)| *next == key) {
+                then = Some(version).filter(|version| version.revision <= revision).or(then);
+            }
+            match then.map(|version| (version.revision, &version.content)) {
+                None if !oldest.is_first => return Err(Unreachable::Dropped(key)),
+                Some((_, Content::Erased)) => return Err(Unreachable::Erased(key)),
+                None | Some((_, Content::Deleted)) => {}
+                Some((modify_index, Content::Value(value))) => {
+                    let (value, flags, create_index) = (value.bytes.clone(), value.flags, oldest.revision);
+                    rows.insert(key, KvRow { value, flags, create_index, modify_index, ..KvRow::default() });
+                }
+            }
+        }
+        Ok(KvTable::of_rows(rows, revision))
+    }
+}

@@ -1,0 +1,113 @@
+//! Who wrote, when and why. An entry cannot grow, so a command that needs this is wrapped in another one.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::row;
+use crate::codec;
+use crate::error::{Error, Result};
+use crate::limits::{MAX_DESCRIPTION, MAX_EXPIRY, MAX_MESSAGE};
+use crate::state::{Command, Entry, FACTS_VERSION, LogTime, Reply, State, Step};
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Stamp {
+    /// In milliseconds since 1970. 0 if it is not known.
+    pub time: u64,
+    /// The description of the token, or the address of the client. Empty for the servers.
+    pub author: String,
+    pub accessor: Option<Uuid>,
+    pub message: String,
+}
+
+row!(Stamp, STAMPS, "author of a revision");
+
+impl Stamp {
+    /// Tells clients apart.
+    pub(super) fn client(&self) -> String {
+        self.accessor.map_or_else(|| self.author.clone(), |accessor| accessor.to_string())
+    }
+}
+
+/// A command with its stamp.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Annotated {
+    stamp: Arc<Stamp>,
+    /// The key that the command writes is deleted after this time.
+    expire: Option<Duration>,
+    /// An encoded entry with the command, so that no input can make the decoder recurse.
+    entry: Bytes,
+}
+
+impl Annotated {
+    pub fn stamp(&self) -> &Stamp {
+        &self.stamp
+    }
+
+    /// # Errors
+    /// [`Error::Request`] if it does not contain one.
+    pub fn command(&self) -> Result<Command> {
+        codec::open::<Entry>(&self.entry).map(|entry| entry.command).map_err(|error| Error::Request(error.to_string()))
+    }
+}
+
+impl Command {
+    /// This command with a stamp, and with the life of the key that it writes.
+    ///
+    /// # Errors
+    /// [`Error::TooLarge`] if it does not fit into an entry.
+    pub fn annotated(self, stamp: Stamp, expire: Option<Duration>) -> Result<Command> {
+        let entry = Entry { time: LogTime(0), request: None, command: self, rights: None };
+        let entry = codec::seal(&entry).map_err(|error| Error::TooLarge(error.to_string()))?.into();
+        Ok(Command::Annotated(Annotated { stamp: stamp.into(), expire, entry }.into()))
+    }
+}
+
+impl State {
+    /// Whether a command that names no key can still make a version, so that the leader should add the time.
+    pub fn needs_time(&self, command: &Command) -> bool {
+        let ends_keys = matches!(
+            command,
+            Command::LockPass
+                | Command::LockQueue { .. }
+                | Command::SessionDestroy { .. }
+                | Command::SessionExpire { .. }
+                | Command::Deregister { .. }
+                | Command::Replica { .. }
+        );
+        ends_keys && !self.rules().is_empty()
+    }
+
+    pub(in crate::state) fn dispatch_annotated(&mut self, annotated: &Annotated, step: &mut Step<'_>) -> Result<Reply> {
+        let Annotated { stamp, expire, .. } = annotated;
+        let refused = |why: String| Err(Error::Request(why));
+        if self.cluster_version() < FACTS_VERSION || step.stamp.is_some() {
+            return refused(format!("a write has one author, and only from cluster version {FACTS_VERSION} on"));
+        }
+        if stamp.message.len() > MAX_MESSAGE || stamp.author.len() > MAX_DESCRIPTION {
+            return refused(format!("a message has at most {MAX_MESSAGE} bytes: shorten it"));
+        }
+        let command = annotated.command()?;
+        step.stamp = Some(stamp.clone());
+        let Some(life) = *expire else { return self.dispatch_reviewed(&command, step) };
+        let (Command::KvSet { key, .. }
+        | Command::KvAcquire { key, .. }
+        | Command::KvRelease { key, .. }
+        | Command::KvFenced { key, .. }) = &command
+        else {
+            return refused("only the write of one key can expire".into());
+        };
+        if life.is_zero() || life > MAX_EXPIRY {
+            return refused(format!("a key expires after more than 0s and at most {}h", MAX_EXPIRY.as_secs() / 3600));
+        }
+        self.check_unreviewed(key)?;
+        let reply = self.dispatch_reviewed(&command, step)?;
+        if matches!(reply, Reply::Done(true) | Reply::Granted { .. }) {
+            self.set_expiry(key, life, step);
+        }
+        Ok(reply)
+    }
+}

@@ -1,0 +1,136 @@
+//! The declarations of the tables of folders, for the list in `state/tables.rs`.
+
+use super::drafts::Part;
+use super::expiry::Expiry;
+use super::rules::RuleRow;
+use super::{Draft, Edit, ReportRow, Stamp, Version};
+use crate::state::declared::Rows;
+use crate::state::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore};
+
+pub(in crate::state) static RULES: Rows<RuleRow> = Rows {
+    name: "rules of folders",
+    kind: "FolderRule",
+    of: |state| &state.kv.tracking.rules.rows,
+    load: |state, key, row| state.tracking_mut().rules.load(key, row),
+    lifecycle: Lifecycle {
+        backup: Backup::Saved,
+        restore: Restore::Replace(|row, _| Some(row.clone())),
+        rebuild: Rebuild::Nobody,
+        import: Import::Skipped,
+        replication: Replication::Local,
+        promotion: Promotion::Unchanged,
+        quota: AtQuota::Refused,
+    },
+};
+
+pub(in crate::state) static VERSIONS: Rows<Version> = Rows {
+    name: "versions of keys",
+    kind: "Version",
+    of: |state| &state.kv.tracking.versions.rows,
+    load: |state, key, row| state.tracking_mut().versions.load(key, row),
+    lifecycle: Lifecycle {
+        backup: Backup::Saved,
+        restore: Restore::Replace(|row, _| Some(row.clone())),
+        rebuild: Rebuild::Nobody,
+        import: Import::Skipped,
+        replication: Replication::Local,
+        promotion: Promotion::Unchanged,
+        quota: AtQuota::Refused,
+    },
+};
+
+pub(in crate::state) static STAMPS: Rows<Stamp> = Rows {
+    name: "authors and messages of versions",
+    kind: "Version",
+    of: |state| &state.kv.tracking.versions.stamps,
+    load: |state, key, row| drop(state.tracking_mut().versions.stamps.insert(key, row)),
+    lifecycle: Lifecycle {
+        backup: Backup::Saved,
+        restore: Restore::Replace(|row, _| Some(row.clone())),
+        rebuild: Rebuild::Nobody,
+        import: Import::Skipped,
+        replication: Replication::Local,
+        promotion: Promotion::Unchanged,
+        quota: AtQuota::Refused,
+    },
+};
+
+pub(in crate::state) static EXPIRIES: Rows<Expiry> = Rows {
+    name: "expiries of keys",
+    kind: "Expiry",
+    of: |state| &state.kv.tracking.expiries.rows,
+    load: |state, key, row| state.tracking_mut().expiries.load(key, row),
+    lifecycle: Lifecycle {
+        backup: Backup::Saved,
+        restore: Restore::Replace(Expiry::restored),
+        rebuild: Rebuild::Nobody,
+        import: Import::Skipped,
+        replication: Replication::Local,
+        promotion: Promotion::Unchanged,
+        quota: AtQuota::Accepted,
+    },
+};
+
+pub(in crate::state) static DRAFTS: Rows<Draft> = Rows {
+    name: "drafts",
+    kind: "Draft",
+    of: |state| &state.folders.drafts.heads,
+    load: |state, key, row| drop(state.folders_mut().drafts.heads.insert(key, row)),
+    lifecycle: Lifecycle {
+        backup: Backup::Saved,
+        restore: Restore::Replace(Draft::restored),
+        rebuild: Rebuild::Nobody,
+        import: Import::Skipped,
+        replication: Replication::Local,
+        promotion: Promotion::Unchanged,
+        quota: AtQuota::Refused,
+    },
+};
+
+pub(in crate::state) static DRAFT_KEYS: Rows<Edit> = Rows {
+    name: "keys of drafts",
+    kind: "Draft",
+    of: |state| &state.folders.drafts.edits,
+    load: |state, key, row| drop(state.folders_mut().drafts.edits.insert(key, row)),
+    lifecycle: Lifecycle {
+        backup: Backup::Saved,
+        restore: Restore::Replace(|row, _| Some(row.clone())),
+        rebuild: Rebuild::Nobody,
+        import: Import::Skipped,
+        replication: Replication::Local,
+        promotion: Promotion::Unchanged,
+        quota: AtQuota::Refused,
+    },
+};
+
+pub(in crate::state) static UPLOADS: Rows<Part> = Rows {
+    name: "parts of a push",
+    kind: "Push",
+    of: |state| &state.folders.uploads.parts,
+    load: |state, key, row| drop(state.folders_mut().uploads.parts.insert(key, row)),
+    lifecycle: Lifecycle {
+        backup: Backup::Omitted(|state| state.folders_mut().uploads = Default::default()),
+        restore: Restore::Clear,
+        rebuild: Rebuild::Nobody,
+        import: Import::Skipped,
+        replication: Replication::Local,
+        promotion: Promotion::Unchanged,
+        quota: AtQuota::Accepted,
+    },
+};
+
+pub(in crate::state) static REPORTS: Rows<ReportRow> = Rows {
+    name: "reports of hosts",
+    kind: "Report",
+    of: |state| &state.folders.reports.rows,
+    load: |state, key, row| state.folders_mut().reports.load(key, row),
+    lifecycle: Lifecycle {
+        backup: Backup::Omitted(|state| state.folders_mut().reports = Default::default()),
+        restore: Restore::Clear,
+        rebuild: Rebuild::Agents,
+        import: Import::Skipped,
+        replication: Replication::Local,
+        promotion: Promotion::Unchanged,
+        quota: AtQuota::Accepted,
+    },
+};

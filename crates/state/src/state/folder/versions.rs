@@ -1,0 +1,227 @@
+//! The versions of the keys under a rule. Each key has its own, so no key can push out those of another (C1).
+//!
+//! The newest version of a key is its current value, or its deletion.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use imbl::OrdSet;
+use serde::{Deserialize, Serialize};
+
+use super::{Stamp, Tracking, count, escaped, number_of, row_key, split};
+use crate::codec::Stored;
+use crate::error::{Error, Result};
+use crate::limits::VERSIONS_AT_ONCE;
+use crate::state::digest::RowHash;
+use crate::state::table::{self, Row, Table};
+use crate::state::{FACTS_VERSION, Key, KvRow, State, Step, Subject};
+
+/// What a client writes into a key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Value {
+    pub bytes: Bytes,
+    pub flags: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Content {
+    Value(Value),
+    Deleted,
+    /// The key had a value, which an operator has removed.
+    Erased,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Version {
+    pub revision: u64,
+    pub content: Content,
+    /// Whether the key had no version before. If the oldest version is not the first, earlier ones were dropped.
+    pub(super) is_first: bool,
+}
+
+impl Stored for Version {
+    const NAME: &'static str = "version of a key";
+    const VERSION: u8 = FACTS_VERSION;
+}
+
+impl Row for Version {
+    const TABLE: u8 = table::id::VERSIONS;
+
+    fn fields(&self, hash: &mut RowHash) -> bool {
+        let value = self.value();
+        hash.option(value.map(|value| &value.bytes[..]));
+        hash.number(value.map_or(u64::from(self.content == Content::Erased), |value| value.flags));
+        hash.number(self.revision);
+        hash.number(self.is_first.into());
+        true
+    }
+
+    fn changed(&self) -> u64 {
+        self.revision
+    }
+}
+
+impl Version {
+    pub fn value(&self) -> Option<&Value> {
+        match &self.content {
+            Content::Value(value) => Some(value),
+            Content::Deleted | Content::Erased => None,
+        }
+    }
+}
+
+/// Old values to remove. It names them by revision, so that they do not get into the log again.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Erasure {
+    pub versions: Vec<(Key, u64)>,
+    /// Keys of drafts, with the [`id`](super::Draft::id) of the draft.
+    pub drafts: Vec<(Key, u64)>,
+    /// The history forgets all changes up to this revision.
+    pub history: u64,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Versions {
+    /// By key and revision.
+    pub(super) rows: Table<Version>,
+    /// By revision, for as long as it has a version.
+    pub(super) stamps: Table<Stamp>,
+    /// Derived from the rows, not stored.
+    by_revision: OrdSet<(u64, Key)>,
+}
+
+fn version_key(key: &[u8], revision: u64) -> Key {
+    row_key(key, &revision.to_be_bytes())
+}
+
+impl Versions {
+    /// The versions of a key, oldest first.
+    pub fn of<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = &'a Version> + use<'a> {
+        self.rows.under(row_key(key, b"")).map(|(_, version)| &**version)
+    }
+
+    /// The versions of all keys with a prefix, by key and then oldest first.
+    pub fn under<'a>(&'a self, prefix: &[u8]) -> impl Iterator<Item = (Key, &'a Version)> + use<'a> {
+        self.rows.prefix(&escaped(prefix), None).map(|(key, version)| (split(key).0, &**version))
+    }
+
+    pub fn get(&self, key: &[u8], revision: u64) -> Option<&Version> {
+        self.rows.get(version_key(key, revision).as_bytes()).map(|version| &**version)
+    }
+
+    pub fn stamp(&self, revision: u64) -> Option<&Stamp> {
+        self.stamps.get(&revision.to_be_bytes()).map(|stamp| &**stamp)
+    }
+
+    /// The revisions and keys of all versions in a range of revisions, oldest first.
+    pub fn between(&self, from: u64, before: u64) -> impl DoubleEndedIterator<Item = &(u64, Key)> {
+        self.by_revision.range((from.min(before), Key::from(""))..(before, Key::from("")))
+    }
+
+    /// Adds a version, and drops those beyond the most that the key keeps.
+    pub(super) fn record(&mut self, key: &Key, row: Option<&KvRow>, most: u32, step: &Step<'_>) {
+        let revision = step.revision;
+        let value = row.map(|row| Value { bytes: row.value.clone(), flags: row.flags });
+        // A transaction can change a key twice.
+        let is_first = self.of(key.as_bytes()).next().is_none_or(|it| it.revision == revision && it.is_first);
+        let version = Version { revision, content: value.map_or(Content::Deleted, Content::Value), is_first };
+        self.load(version_key(key.as_bytes(), revision), version);
+        if let Some(stamp) = step.stamp.as_ref().filter(|_| self.stamp(revision).is_none()) {
+            self.stamps.insert(Key::from(&revision.to_be_bytes()[..]), stamp.clone());
+        }
+        self.trim(key, most, row.is_some());
+    }
+
+    /// The deletion of a key that does not exist is not counted, so that it can always be undone.
+    fn trim(&mut self, key: &Key, most: u32, exists: bool) {
+        let most = most as usize + usize::from(!exists && most > 0);
+        let excess = count(&self.rows, row_key(key.as_bytes(), b"").as_bytes()).saturating_sub(most);
+        for revision in Vec::from_iter(self.of(key.as_bytes()).take(excess).map(|version| version.revision)) {
+            self.rows.remove(version_key(key.as_bytes(), revision).as_bytes());
+            self.by_revision.remove(&(revision, key.clone()));
+            if self.between(revision, revision.saturating_add(1)).next().is_none() {
+                self.stamps.remove(&revision.to_be_bytes());
+            }
+        }
+    }
+
+    pub(super) fn load(&mut self, key: Key, version: Version) {
+        let (name, revision) = split(&key);
+        self.by_revision.insert((number_of(revision), name));
+        self.rows.insert(key, version);
+    }
+}
+
+impl State {
+    /// Makes the versions agree with a changed rule. The keys that follow it kept `before` versions until now. A key
+    /// without versions gets its value as the first.
+    pub(super) fn adapt_versions(&mut self, prefix: &Key, before: u32, step: &Step<'_>) -> Result<()> {
+        let (rows, bytes) = (&self.kv.rows, prefix.as_bytes());
+        let Tracking { rules, versions, .. } = Arc::make_mut(&mut self.kv.tracking);
+        let most = rules.versions_of(bytes);
+        // The keys under a longer prefix with a rule stay as they are.
+        let inner = |key: &Key| Some(rules.of(key.as_bytes())?.0.as_bytes()).filter(|own| own.len() > bytes.len());
+        let (mut keys, mut work) = (Vec::new(), 0);
+        if before == 0 && most > 0 {
+            let mut all = rows.prefix(bytes, None);
+            while let Some((key, _)) = all.next().filter(|_| keys.len() <= VERSIONS_AT_ONCE) {
+                match inner(key) {
+                    Some(own) => all.skip_alike(own.len()),
+                    None => keys.push(key.clone()),
+                }
+            }
+            if keys.len() > VERSIONS_AT_ONCE {
+                return Err(Error::Request(format!(
+                    "more than {VERSIONS_AT_ONCE} keys under \"{prefix}\" would get their first version at once, which \
+                     would stall the servers. Set rules on longer prefixes first, or keep 0 versions"
+                )));
+            }
+            keys.iter().for_each(|key| versions.record(key, rows.get(key.as_bytes()).map(|row| &**row), most, step));
+        } else if most < before {
+            let mut all = versions.rows.prefix(&escaped(bytes), None);
+            while let Some((key, _)) = all.next().filter(|_| work <= VERSIONS_AT_ONCE) {
+                let key = split(key).0;
+                if let Some(own) = inner(&key) {
+                    all.skip_alike(escaped(own).len());
+                    continue;
+                }
+                let own = row_key(key.as_bytes(), b"");
+                all.skip_alike(own.as_bytes().len());
+                work += count(&versions.rows, own.as_bytes()).saturating_sub(most as usize).max(1);
+                keys.push(key);
+            }
+            if work > VERSIONS_AT_ONCE {
+                return Err(Error::Request(format!(
+                    "more than {VERSIONS_AT_ONCE} keys or versions under \"{prefix}\" would be trimmed at once, which \
+                     would stall the servers. Lower the versions in steps, or first in rules on longer prefixes"
+                )));
+            }
+            keys.iter().for_each(|key| versions.trim(key, most, rows.get(key.as_bytes()).is_some()));
+        }
+        Ok(())
+    }
+
+    /// Records the deletion of the keys that a restore has left out, because they ended with their sessions.
+    pub(in crate::state) fn record_unrestored(&mut self, backup: &State, step: &Step<'_>) {
+        for (_, key) in backup.kv.holds() {
+            if self.kv.get(key.as_bytes()).is_none() {
+                Tracking::changed(&mut self.kv.tracking, key, None, step);
+            }
+        }
+    }
+
+    pub(super) fn erase(&mut self, erasure: &Erasure, step: &mut Step<'_>) {
+        let versions = &mut self.tracking_mut().versions;
+        for (key, revision) in &erasure.versions {
+            let (row, all) = (version_key(key.as_bytes(), *revision), row_key(key.as_bytes(), b""));
+            let is_old = versions.rows.newest(all.as_bytes()).is_some_and(|newest| newest > *revision);
+            if let Some(version) = versions.rows.get(row.as_bytes()).filter(|it| is_old && it.value().is_some()) {
+                let erased = Version { content: Content::Erased, ..Version::clone(version) };
+                versions.rows.insert(row, erased);
+            }
+        }
+        self.erase_from_drafts(&erasure.drafts, step);
+        self.kv.history.forget(erasure.history, usize::MAX);
+        step.touch(Subject::Folder, Key::from(""));
+    }
+}

@@ -1,0 +1,58 @@
+//! Folders that are too large for a script.
+
+use super::*;
+use crate::limits::VERSIONS_AT_ONCE;
+use crate::state::folder::{FolderChange, Rule};
+
+fn apply(state: &mut State, command: Command) -> String {
+    match state.apply(1, &entry(command), &mut Vec::new()).reply {
+        Reply::Refused(why) => why,
+        _ => "done".into(),
+    }
+}
+
+fn rule(prefix: &str, versions: Option<u32>) -> Command {
+    let rule = versions.map(|versions| Rule { versions, ..Rule::default() });
+    FolderChange::SetRule { prefix: prefix.into(), rule }.into()
+}
+
+fn upgraded() -> State {
+    let mut state = State::default();
+    apply(&mut state, Command::Cluster(ClusterChange::Upgrade { version: STATE_FORMAT, new: true }));
+    state
+}
+
+#[test]
+fn a_rule_on_a_huge_folder_is_refused_and_can_be_set_in_parts() {
+    let mut state = upgraded();
+    for number in 0..=VERSIONS_AT_ONCE {
+        apply(&mut state, set(&format!("a/{}/{number}", number % 2), ""));
+    }
+    let mut change =
+        |prefix, versions| (apply(&mut state, rule(prefix, versions)), state.versions().under(b"").count());
+    let done = |versions| ("done".to_owned(), versions);
+    assert!(matches!(change("a/", Some(5)), (why, 0) if why.contains("longer prefixes first")));
+    assert_eq!(change("a/", Some(0)), done(0));
+    assert_eq!(change("a/1/", Some(5)), done(VERSIONS_AT_ONCE / 2));
+    assert_eq!(change("a/", Some(5)), done(VERSIONS_AT_ONCE + 1));
+    assert_eq!(change("a/1/", None), done(VERSIONS_AT_ONCE + 1));
+    assert_eq!(change("a/", Some(9)), done(VERSIONS_AT_ONCE + 1));
+    assert!(matches!(change("a/", None), (why, left) if why.contains("in steps") && left > VERSIONS_AT_ONCE));
+    assert_eq!(change("a/0/", Some(0)), done(VERSIONS_AT_ONCE / 2));
+    assert_eq!(change("a/", None), done(0));
+}
+
+#[test]
+fn the_deletions_of_a_folder_are_found_without_a_look_at_other_folders() {
+    let mut state = upgraded();
+    for command in [rule("", Some(5)), set("a/stays", ""), set("a/goes", "")] {
+        apply(&mut state, command);
+    }
+    let since = state.revision();
+    apply(&mut state, Command::KvDelete { key: "a/goes".into(), cas: None });
+    for number in 0..10 {
+        apply(&mut state, set("b", &number.to_string()));
+    }
+    assert_eq!(state.deleted_within(b"a/", since, 1), Some([Key::from("a/goes")].into()));
+    assert_eq!(state.deleted_within(b"", since, 1), None);
+}

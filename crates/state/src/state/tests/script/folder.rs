@@ -1,0 +1,104 @@
+//! The commands of scripts for folders. An edit is `KEY:VALUE`, or `KEY` to delete.
+//!
+//! ```text
+//! rule PREFIX [versions=N] [review=true]       drop-rule PREFIX       erase KEY REVISION [history=N]
+//! push PREFIX EDIT... [base=N] [parts=N] [draft=NAME]       upload PART EDIT...
+//! publish PREFIX NAME REVISION       discard PREFIX NAME       report PREFIX HOST [REVISION]
+//! versions PREFIX      drafts      reports PREFIX      folder PREFIX [at=N] [since=N]       reads
+//! ```
+//! Every write takes `by=AUTHOR`, `message=TEXT` and `expire=SECONDS`.
+
+use super::*;
+use crate::state::folder::{Commit, Content, Edit, Erasure, FolderChange, NewDraft, Report, Rule, Stamp, Value};
+
+pub const WRITES: [&str; 8] = ["rule", "drop-rule", "erase", "push", "upload", "publish", "discard", "report"];
+
+pub fn change(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
+    let (first, upload) = (next(args)?, id_of("upload"));
+    let prefix = Key::from(&*first);
+    let change = match name {
+        "rule" => {
+            let (versions, review) = (args.lookup_parse("versions")?.unwrap_or(0), args.lookup("review").is_some());
+            FolderChange::SetRule { prefix, rule: Some(Rule { versions, review, ..Rule::default() }) }
+        }
+        "drop-rule" => FolderChange::SetRule { prefix, rule: None },
+        "erase" => {
+            let (versions, history) = (vec![(prefix.clone(), next(args)?.parse()?)], args.lookup_parse("history")?);
+            let erasure = Erasure { drafts: versions.clone(), versions, history: history.unwrap_or(0) };
+            FolderChange::Erase { prefix, recurse: false, erasure }
+        }
+        "push" => FolderChange::Commit(Commit {
+            prefix,
+            base: args.lookup_parse("base")?,
+            upload: args.lookup_parse("parts")?.map(|parts| (upload, parts)),
+            draft: args.lookup_parse("draft")?.map(|name| NewDraft { name, canary: String::new() }),
+            edits: edits(args),
+        }),
+        "upload" => FolderChange::Stage { upload, part: first.parse()?, edits: edits(args) },
+        "publish" => FolderChange::Publish { prefix, name: next(args)?, revision: next(args)?.parse()? },
+        "discard" => FolderChange::Discard { prefix, name: next(args)? },
+        _ => {
+            let (host, revision) = (next(args)?, args.next_pos().map(|revision| revision.parse()).transpose()?);
+            FolderChange::Report {
+                prefix,
+                host,
+                report: revision.map(|revision| Report { revision, ..Report::default() }),
+            }
+        }
+    };
+    Ok(change.into())
+}
+
+fn edits(args: Args<'_, '_>) -> Vec<Edit> {
+    let edit = |text: &str| match text.split_once(':') {
+        Some((key, value)) => Edit { key: key.into(), value: Some(Value { bytes: value.to_owned().into(), flags: 0 }) },
+        None => Edit { key: text.into(), value: None },
+    };
+    args.rest_pos().into_iter().map(|arg| edit(&arg.value)).collect()
+}
+
+/// The stamp and the expiry of a write, if it has one of them.
+pub fn annotation(args: Args<'_, '_>) -> Parsed<Option<(Stamp, Option<Duration>)>> {
+    let (author, message) = (args.lookup_parse::<String>("by")?, args.lookup_parse("message")?.unwrap_or_default());
+    let expire = args.lookup_parse("expire")?.map(Duration::from_secs);
+    let is_annotated = author.is_some() || expire.is_some();
+    Ok(is_annotated.then(|| (Stamp { author: author.unwrap_or_default(), message, ..Stamp::default() }, expire)))
+}
+
+pub fn read(state: &State, name: &str, args: Args<'_, '_>) -> Output {
+    let prefix = args.next_pos().map_or("", |prefix| &prefix.value).as_bytes();
+    let mut shown = String::new();
+    match name {
+        "versions" => {
+            for (key, version) in state.versions().under(prefix) {
+                let content = match &version.content {
+                    Content::Value(value) => format!("{:?}", String::from_utf8_lossy(&value.bytes)),
+                    other => format!("{other:?}"),
+                };
+                let stamp = state.versions().stamp(version.revision);
+                let stamp = stamp.map_or(String::new(), |it| format!(" by {} {:?}", it.author, it.message));
+                writeln!(shown, "{key} at {}: {content}{stamp}", version.revision)?;
+            }
+        }
+        "drafts" => {
+            for draft in state.drafts(prefix) {
+                let keys = Vec::from_iter(state.edits_of(draft).map(|edit| &edit.key));
+                writeln!(shown, "{} {} at {} on {}: {keys:?}", draft.prefix, draft.name, draft.revision, draft.base)?;
+            }
+        }
+        "reports" => {
+            state.reports(prefix).try_for_each(|(host, row)| writeln!(shown, "{host} {}", row.report.revision))?
+        }
+        _ => match (args.lookup_parse("at")?, args.lookup_parse("since")?) {
+            (Some(at), _) => match state.keys_at(prefix, true, at) {
+                Ok(then) => {
+                    then.prefix(prefix).try_for_each(|(key, row)| writeln!(shown, "{key} = {:?}", row.value))?
+                }
+                Err(why) => writeln!(shown, "{why:?}")?,
+            },
+            (None, Some(since)) => writeln!(shown, "deleted {:?}", state.deleted_since(prefix, since))?,
+            (None, None) => writeln!(shown, "revision {}", state.folder_revision(prefix))?,
+        },
+    }
+    Ok(shown)
+}

@@ -1,0 +1,142 @@
+//! The answer that the model expects, and its comparison with a real one.
+//!
+//! A body is a pattern. Fields that it does not name may be anything, unless the object is [`exact`]. A field with an
+//! empty value may be missing.
+
+use serde_json::{Value, json};
+
+use crate::request::{Answer, MARK};
+
+/// The field that marks an exact object.
+const NO_OTHERS: &str = "*";
+/// The only field of the pattern for a number with a lower bound.
+const AT_LEAST: &str = ">=";
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Expected {
+    pub status: u16,
+    /// `None` for any.
+    pub body: Option<Value>,
+    pub fence: Option<u64>,
+    pub next: Option<Box<str>>,
+    /// Whether rows were left out for lack of a right.
+    pub filtered: bool,
+    /// Whether the body is a list that also has the rows of other clients.
+    pub shared: bool,
+    /// Whether the arrays of the body can have any order.
+    pub unordered: bool,
+    /// Another answer that a server may give.
+    pub alternative: Option<Box<Expected>>,
+}
+
+/// A value, or the refusal that ends a request.
+pub type Refusable<T> = Result<T, Expected>;
+
+pub fn ok(body: impl Into<Value>) -> Expected {
+    Expected { status: 200, body: Some(body.into()), ..Expected::default() }
+}
+
+pub fn status(status: u16) -> Expected {
+    Expected { status, ..Expected::default() }
+}
+
+/// Refuses with this status unless the condition holds.
+pub fn require(condition: bool, otherwise: u16) -> Refusable<()> {
+    if condition { Ok(()) } else { Err(status(otherwise)) }
+}
+
+/// The pattern for an object with these fields and no others. Null stands for an empty object.
+pub fn exact(object: &Value) -> Value {
+    let mut object = if object.is_null() { json!({}) } else { object.clone() };
+    object[NO_OTHERS] = Value::Null;
+    object
+}
+
+pub fn at_least(least: u64) -> Value {
+    json!({AT_LEAST: least})
+}
+
+impl Expected {
+    pub fn or(self, other: Expected) -> Expected {
+        Expected { alternative: Some(other.into()), ..self }
+    }
+
+    pub fn shared(self) -> Expected {
+        Expected { shared: true, ..self }
+    }
+
+    pub fn unordered(self) -> Expected {
+        Expected { unordered: true, ..self }
+    }
+
+    pub fn fenced(self, fence: Option<u64>) -> Expected {
+        Expected { fence, ..self }
+    }
+
+    pub fn explains(&self, answer: &Answer) -> bool {
+        let body = |pattern: &Value| match self.shared {
+            true => self.matches(pattern, &own_rows(&answer.body)),
+            false => self.matches(pattern, &answer.body),
+        };
+        self.status == answer.status
+            && self.fence.is_none_or(|fence| answer.fence == Some(fence))
+            && self.next.as_deref() == answer.next.as_deref()
+            && (answer.filtered || !self.filtered)
+            && self.body.as_ref().is_none_or(body)
+            || self.alternative.as_ref().is_some_and(|other| other.explains(answer))
+    }
+
+    fn matches(&self, pattern: &Value, found: &Value) -> bool {
+        match (pattern, found) {
+            (Value::Object(fields), Value::Object(others)) => {
+                let is_same = || others.len() + 1 == fields.len() && others.keys().all(|own| fields.contains_key(own));
+                (!fields.contains_key(NO_OTHERS) || is_same())
+                    && fields.iter().all(|(name, field)| self.matches(field, &found[name]))
+            }
+            (Value::Object(_), Value::Number(own)) => {
+                pattern[AT_LEAST].is_u64() && pattern[AT_LEAST].as_u64() <= own.as_u64()
+            }
+            (Value::Object(fields), Value::Null) => fields.values().all(|field| self.matches(field, found)),
+            (Value::Array(items), Value::Array(others)) if self.unordered => {
+                let mut others = Vec::from_iter(others);
+                let mut take = |item| Some(others.remove(others.iter().position(|other| self.matches(item, other))?));
+                items.iter().all(|item| take(item).is_some()) && others.is_empty()
+            }
+            (Value::Array(items), Value::Array(others)) => {
+                items.len() == others.len() && items.iter().zip(others).all(|(item, other)| self.matches(item, other))
+            }
+            (Value::Number(number), Value::String(digits)) => number.to_string() == *digits,
+            _ => pattern == found || is_empty(pattern) && is_empty(found),
+        }
+    }
+}
+
+fn is_empty(value: &Value) -> bool {
+    value.is_null() || *value == "" || *value == 0 || *value == false || value.as_array().is_some_and(Vec::is_empty)
+}
+
+fn own_rows(body: &Value) -> Value {
+    match body {
+        Value::Array(rows) => rows.iter().filter(|row| row.to_string().contains(MARK)).cloned().collect(),
+        Value::Object(rows) => {
+            Value::Object(rows.clone().into_iter().filter(|(name, _)| name.contains(MARK)).collect())
+        }
+        other => other.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pattern_refuses_other_values_other_lengths_and_additions_to_an_exact_object() {
+        let pattern = ok(json!([{"Key": "a", "Flags": 0, "Meta": exact(&json!({"x": "1"}))}]));
+        let explains = |body| pattern.explains(&Answer { status: 200, body, ..Answer::default() });
+        assert!(explains(json!([{"Key": "a", "Meta": {"x": "1"}, "More": 1}])));
+        assert!(!explains(json!([{"Key": "a", "Flags": 1, "Meta": {"x": "1"}}])));
+        assert!(!explains(json!([{"Key": "a", "Meta": {"x": "1", "y": "2"}}])));
+        assert!(!explains(json!([{"Key": "a", "Meta": null}])));
+        assert!(!explains(json!([])));
+    }
+}

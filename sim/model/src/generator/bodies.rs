@@ -1,0 +1,302 @@
+//! The bodies of requests.
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::{Value, json};
+
+use super::draw::{CHECKS, Draw, INSTANCES, KEYS, LOCKS, NODES, PREFIXES, SERVICES, SPELLED_NODES};
+use super::memory::name_of;
+use crate::request::text;
+
+pub const POLICIES: &[&str] = &["gen-p1", "gen-p2", "gen-p3"];
+pub const ROLES: &[&str] = &["gen-web", "gen-r2"];
+pub const METHODS: &[&str] = &["gen-m1", "gen-m1", "gen-m2"];
+pub const QUERIES: &[&str] = &["gen-q", "gen-q-web", "gen-q-", "gen-q-db", "gen-x"];
+pub const LEASES: &[u64] = &[7_001, 7_002, 7_003];
+pub const KINDS: &[&str] = &["service-defaults", "service-defaults", "service-router"];
+pub const MESH: &[&str] = &["gen-web", "gen-db"];
+
+const PUBLIC_KEY: &str = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEAiojj3XQJ8ZX9UtstPLpdcspnCb8dlBIb83SIAbQPb1w=\n-----END PUBLIC KEY-----";
+/// Signed with that key. It has the claim `"job": "web"`, and never expires.
+pub const JWT: &str = "eyJhbGciOiJFZERTQSJ9.\
+    eyJuYmYiOjEsImV4cCI6OTAwMDAwMDAwMCwiam9iIjoid2ViIn0.kVA_ByILkwXTmSBYsqchku0_bu04TUmgBAvj3znYnYqVyhmKYt3z99e5rZskHiEEPr8IKPz3wtjTZlh5DpRGDA";
+
+pub fn base64(text: &str) -> String {
+    BASE64_STANDARD.encode(text)
+}
+
+impl Draw<'_> {
+    pub fn value(&self) -> &'static str {
+        self.pick(&["", "one", "2", "3", "true"])
+    }
+
+    fn pairs(&self) -> Value {
+        self.subset(45, &["rack", "zone"]).into_iter().map(|name| (name, self.pick(&["1", "1", "2"]))).collect()
+    }
+
+    pub fn session(&self, name: String) -> Value {
+        let of_services = Value::from_iter(self.subset(5, CHECKS).into_iter().map(|id| json!({"ID": id})));
+        json!({
+            "Name": name,
+            "Node": self.pick(SPELLED_NODES),
+            "TTL": self.pick(&["", "", "", "", "", "", "1s", "2s", "2s", "5s", "5s", "999ms", "86401s"]),
+            "LockDelay": self.pick(&["0s", "0s", "300ms", "1s"]),
+            "Behavior": self.pick(&["", "", "release", "release", "release", "delete", "delete", "delete", "keep"]),
+            "NodeChecks": self.subset(12, CHECKS),
+            "ServiceChecks": of_services,
+        })
+    }
+
+    pub fn node(&self) -> Value {
+        let ids = ["a0000000-0000-4000-8000-00000000000a", "b0000000-0000-4000-8000-00000000000b"];
+        let (name, id) = (self.pick(NODES), self.chance(12).then(|| self.pick(&ids)));
+        let meta = if self.chance(70) { json!({"rack": "1"}) } else { self.pairs() };
+        json!({"Node": name, "ID": id, "Address": self.pick(&["10.8.0.1", "10.8.0.1", "10.8.0.2"]), "Meta": meta})
+    }
+
+    pub fn service(&self) -> Value {
+        let mut service = json!({"ID": self.pick(INSTANCES), "Service": self.pick(SERVICES), "Port": 80});
+        (service["Tags"], service["Meta"]) = (self.subset(40, &["blue", "Green"]).into(), self.pairs());
+        match self.below(8) {
+            0 => service["Connect"] = json!({"Native": true}),
+            1 => {
+                (service["Kind"], service["Service"]) = ("connect-proxy".into(), "gen-proxy".into());
+                service["Proxy"] = json!({"DestinationServiceName": self.pick(MESH)});
+            }
+            2 => service["Address"] = "10.8.1.1".into(),
+            _ => {}
+        }
+        service
+    }
+
+    pub fn check(&self, node: &Value) -> Value {
+        json!({
+            "Node": node,
+            "CheckID": self.pick(CHECKS),
+            "Name": "gen-check",
+            "Status": self.pick(&["passing", "passing", "passing", "warning", "critical"]),
+            "Output": self.pick(&["", "", "slow"]),
+            "ServiceID": if self.chance(50) { self.pick(INSTANCES) } else { "" },
+        })
+    }
+
+    pub fn registration(&self) -> Value {
+        let node = self.node();
+        json!({
+            "Node": node["Node"],
+            "ID": node["ID"],
+            "Address": node["Address"],
+            "NodeMeta": node["Meta"],
+            "SkipNodeUpdate": self.chance(20),
+            "Service": self.chance(60).then(|| self.service()),
+            "Checks": self.some(2, |draw| draw.check(&node["Node"])),
+        })
+    }
+
+    /// An operation of a transaction. Those that only read come first in each list.
+    pub fn operation(&self, only_reads: bool) -> Value {
+        let verb = |reads: &[&'static str], writes: &[&'static str]| {
+            self.pick(if only_reads || self.chance(25) { reads } else { writes })
+        };
+        let (kind, node) = (self.pick(&["KV", "KV", "KV", "KV", "KV", "Node", "Service", "Check"]), self.pick(NODES));
+        let mut row = match kind {
+            "Node" => self.node(),
+            "Service" => self.service(),
+            "Check" => self.check(&node.into()),
+            _ if !only_reads && self.chance(4) => {
+                return json!({"Session": {"Verb": "delete", "Session": {"ID": self.id("session")}}});
+            }
+            _ => {
+                let reads = [
+                    "get",
+                    "get-or-empty",
+                    "get-or-empty",
+                    "get-tree",
+                    "get-tree",
+                    "check-index",
+                    "check-not-exists",
+                    "check-session",
+                    "check-fence",
+                ];
+                let writes = ["set", "set", "set", "cas", "lock", "unlock", "delete", "delete-cas", "delete-tree"];
+                return json!({"KV": self.key_operation(verb(&reads, &writes))});
+            }
+        };
+        row["ModifyIndex"] = self.index(&name_of(node, &row)).into();
+        let mut fields = json!({"Verb": verb(&["get"], &["set", "set", "set", "cas", "cas", "delete", "delete-cas"])});
+        if kind == "Service" {
+            fields["Node"] = node.into();
+        }
+        fields[kind] = row;
+        json!({kind: fields})
+    }
+
+    fn key_operation(&self, verb: &str) -> Value {
+        let uses_lock = ["lock", "unlock", "check-session", "check-fence"].contains(&verb);
+        let key = self.pick(if verb.ends_with("-tree") {
+            PREFIXES
+        } else if uses_lock {
+            LOCKS
+        } else {
+            KEYS
+        });
+        let mut fields = json!({"Verb": verb, "Key": key, "Value": base64(self.value()), "Flags": self.below(2)});
+        let (session, index) = match verb {
+            "lock" => (self.id("session"), 0),
+            "unlock" if self.chance(50) => (self.holder(key).0, 0),
+            _ if uses_lock => self.holder(key),
+            _ => (String::new(), self.index(key)),
+        };
+        (fields["Session"], fields["Index"]) = (session.into(), index.into());
+        fields
+    }
+
+    pub fn policy(&self) -> Value {
+        let mut rules = String::new();
+        let resources: [(&str, &[&str], &[&str]); 6] = [
+            ("key", KEYS, PREFIXES),
+            ("etcd_key", KEYS, PREFIXES),
+            ("node", NODES, &["gen-"]),
+            ("session", NODES, &["gen-"]),
+            ("service", SERVICES, &["gen-", "gen-w"]),
+            ("query", QUERIES, &["gen-", "gen-q"]),
+        ];
+        for (resource, names, prefixes) in resources {
+            let mut rule = |suffix: &str, name: &str, levels: &[&str]| {
+                rules += &format!("{resource}{suffix} \"{name}\" {{ policy = \"{}\" }}\n", self.pick(levels));
+            };
+            if self.chance(80) {
+                rule("_prefix", "gen-", &["read", "write", "write"]);
+            }
+            for _ in 0..self.below(3) {
+                let (suffix, among) = if self.chance(50) { ("_prefix", prefixes) } else { ("", names) };
+                rule(suffix, self.pick(among), &["deny", "read", "write"]);
+            }
+        }
+        rules += self.pick(&["", "", "acl = \"read\"\n", "acl = \"write\"\n"]);
+        rules += self.pick(&["", "", "operator = \"read\"\n", "operator = \"write\"\n"]);
+        let datacenters = self.chance(15).then(|| [self.pick(&["dc1", "dc9"])]);
+        json!({"Name": self.pick(POLICIES), "Description": self.value(), "Rules": rules, "Datacenters": datacenters})
+    }
+
+    /// The links of a role.
+    pub fn links(&self) -> Value {
+        let policy = |draw: &Self| match draw.chance(80) {
+            true => json!({"ID": draw.id("policy")}),
+            false => json!({"Name": draw.pick(POLICIES)}),
+        };
+        let mut policies = vec![policy(self)];
+        policies.extend(self.chance(30).then(|| policy(self)));
+        let services = self.subset(15, MESH).into_iter().map(|name| json!({"ServiceName": name}));
+        let nodes = self.subset(15, &["gen-a"]).into_iter().map(|name| json!({"NodeName": name, "Datacenter": "dc1"}));
+        let (services, nodes) = (Value::from_iter(services), Value::from_iter(nodes));
+        json!({"Description": "gen-links", "Policies": policies, "ServiceIdentities": services, "NodeIdentities": nodes})
+    }
+
+    pub fn auth_method(&self, name: &str) -> Value {
+        let config = json!({"JWTValidationPubKeys": [PUBLIC_KEY], "ClaimMappings": {"job": "job"}});
+        json!({"Name": name, "Type": "jwt", "Description": self.value(), "Config": config})
+    }
+
+    pub fn binding_rule(&self) -> Value {
+        json!({
+            "AuthMethod": self.pick(METHODS),
+            "Description": self.value(),
+            "Selector": self.pick(&["", "value.job == web", "value.job == db"]),
+            "BindType": self.pick(&["service", "role"]),
+            "BindName": self.pick(&["gen-${value.job}", "gen-r2"]),
+        })
+    }
+
+    pub fn query(&self) -> Value {
+        let name = self.pick(&["gen-q", "gen-q-", "gen-q-web", "gen-x", ""]);
+        let is_template = !name.is_empty() && self.chance(40);
+        let service = json!({
+            "Service": if is_template && name == "gen-q-" { "gen-${name.suffix}" } else { self.pick(SERVICES) },
+            "OnlyPassing": self.chance(40),
+            "Tags": self.subset(20, &["blue", "!green"]),
+            "IgnoreCheckIDs": self.subset(15, CHECKS),
+        });
+        let session = if self.chance(if name.is_empty() { 90 } else { 25 }) { self.id("session") } else { "".into() };
+        let template = json!({"Type": if is_template { "name_prefix_match" } else { "" }});
+        json!({"Name": name, "Session": session, "Service": service, "Template": template})
+    }
+
+    pub fn config_entry(&self) -> Value {
+        let mut entry = json!({"Kind": self.pick(KINDS), "Name": self.pick(MESH)});
+        if entry["Kind"] == "service-defaults" {
+            entry["Protocol"] = self.pick(&["http", "grpc", "tcp"]).into();
+        } else {
+            entry["Routes"] = json!([{"Match": {"HTTP": {"PathPrefix": self.pick(&["/a", "/b"])}}}]);
+        }
+        entry
+    }
+
+    /// A key or a range of etcd's API.
+    pub fn etcd_keys(&self) -> Value {
+        let end = self.chance(50).then(|| base64(self.pick(&["gen-/a/y", "gen-/b", "gen-0"])));
+        json!({"key": base64(self.pick(if end.is_some() { &PREFIXES[..2] } else { KEYS })), "range_end": end})
+    }
+
+    /// One of etcd's last revisions, or the next one.
+    pub fn etcd_revision(&self) -> u64 {
+        (self.memory.etcd_revision + 1).saturating_sub(self.below(8))
+    }
+
+    pub fn etcd_range(&self) -> Value {
+        let mut range = self.etcd_keys();
+        let bound = format!("{}_{}_revision", self.pick(&["min", "max"]), self.pick(&["mod", "create"]));
+        let options = [
+            (30, "limit", json!(1 + self.below(2))),
+            (30, "sort_target", self.pick(&["KEY", "VERSION", "CREATE", "MOD", "VALUE"]).into()),
+            (30, "sort_order", self.pick(&["ASCEND", "DESCEND"]).into()),
+            (10, "keys_only", true.into()),
+            (10, "count_only", true.into()),
+            (20, &bound, self.etcd_revision().into()),
+        ];
+        options
+            .into_iter()
+            .filter(|(percent, ..)| self.chance(*percent))
+            .for_each(|(_, name, value)| range[name] = value);
+        range
+    }
+
+    /// Only a request with all rights uses a lease.
+    pub fn etcd_put(&self, value: &str) -> Value {
+        let mut put = json!({"key": base64(self.pick(KEYS)), "value": base64(value), "prev_kv": self.chance(40)});
+        match self.below(10) {
+            0 => put["ignore_lease"] = true.into(),
+            1 | 2 if self.request.token == self.management => put["lease"] = self.pick(LEASES).into(),
+            _ => {}
+        }
+        put
+    }
+
+    pub fn etcd_txn(&self, is_nested: bool) -> Value {
+        let compare = |draw: &Self| {
+            let mut compare = draw.etcd_keys();
+            let index = draw.index(text(&compare["key"])).min(draw.memory.etcd_revision);
+            let targets = [
+                ("VERSION", "version", json!(draw.below(3))),
+                ("CREATE", "create_revision", index.into()),
+                ("MOD", "mod_revision", index.into()),
+                ("VALUE", "value", base64(draw.value()).into()),
+                ("LEASE", "lease", draw.pick(&[0, LEASES[0]]).into()),
+            ];
+            let (target, field, value) = targets[draw.below(5) as usize].clone();
+            (compare["target"], compare[field]) = (target.into(), value);
+            compare["result"] = draw.pick(&["EQUAL", "EQUAL", "GREATER", "LESS", "NOT_EQUAL"]).into();
+            compare
+        };
+        let operation = |draw: &Self| match draw.below(6) {
+            0 | 1 => json!({"request_range": draw.etcd_range()}),
+            2 => json!({"request_delete_range": draw.etcd_keys()}),
+            3 => json!({"request_put": {"key": base64(draw.pick(KEYS)), "ignore_value": true}}),
+            _ => json!({"request_put": draw.etcd_put(draw.value())}),
+        };
+        let branch = || match !is_nested && self.chance(15) {
+            true => json!([{"request_txn": self.etcd_txn(true)}]),
+            false => self.some(if is_nested { 1 } else { 2 }, operation),
+        };
+        json!({"compare": self.some(2, compare), "success": branch(), "failure": branch()})
+    }
+}

@@ -1,0 +1,105 @@
+//! Draws requests. It uses few names, so that they collide, and the ids and indexes of earlier answers, also stale ones.
+//!
+//! `operations.rs` has a row for each route. A seed leaves out some of the rows, and prefers some families.
+
+mod bodies;
+mod bounds;
+mod draw;
+mod folders;
+mod invalid;
+mod memory;
+mod operations;
+
+use std::sync::Mutex;
+
+use bytes::Bytes;
+use quorate_node::world::Entropy;
+
+use self::draw::Draw;
+use self::memory::Memory;
+use self::operations::{Kind, OPERATIONS, Operation};
+use crate::hold;
+use crate::log::INCARNATION;
+use crate::model::ANONYMOUS;
+use crate::request::{Answer, Request, Setup};
+
+pub use self::operations::NOT_GENERATED;
+
+/// No seed leaves out an operation of this weight, because most others need what it creates.
+const ESSENTIAL: u64 = 6;
+
+/// All clients of a run share one.
+pub struct Generator {
+    setup: Setup,
+    /// One for each of [`OPERATIONS`].
+    weights: Vec<u64>,
+    memory: Mutex<Memory>,
+}
+
+impl Generator {
+    /// `random` gives the numbers of the seed.
+    pub fn new(setup: &Setup, mut random: impl FnMut() -> u64) -> Generator {
+        let mut weights = Vec::new();
+        for family in OPERATIONS {
+            let factor = [1, 1, 2, 5][random() as usize % 4];
+            weights.extend(family.iter().map(|Operation { route, weight, .. }| {
+                let is_possible = match route.split('/').nth(2) {
+                    // Other clients read the past of etcd's keys.
+                    _ if *route == "/v3/kv/compaction" => setup.alone,
+                    _ if route.starts_with("/v3/") => setup.etcd,
+                    Some("acl") => setup.management.is_some(),
+                    Some("snapshot") => setup.alone,
+                    _ => true,
+                };
+                if is_possible && (*weight >= ESSENTIAL || !random().is_multiple_of(5)) { weight * factor } else { 0 }
+            }));
+        }
+        Generator { setup: setup.clone(), weights, memory: Mutex::default() }
+    }
+
+    /// The next request. For a client that `watches`, it is a read that can block.
+    pub(crate) fn draw(&self, entropy: &dyn Entropy, watches: bool) -> Request {
+        let memory = &mut *hold(&self.memory);
+        let all = OPERATIONS.iter().copied().flatten().zip(&self.weights);
+        let possible = all.filter(|(operation, _)| !watches || operation.kind == Kind::Blocking);
+        let mut drawn = entropy.below(possible.clone().map(|(_, weight)| weight).sum());
+        let mut chosen =
+            possible.clone().skip_while(|(_, weight)| drawn.checked_sub(**weight).map(|left| drawn = left).is_some());
+        let operation = chosen.next().map_or(&OPERATIONS[0][0], |(operation, _)| operation);
+
+        memory.writes += 1;
+        let (number, management) = (memory.writes, self.setup.management.clone().unwrap_or_default());
+        let request = Request {
+            method: operation.method,
+            route: operation.route,
+            token: management.clone(),
+            tag: (operation.kind == Kind::Write).then(|| format!("#{number}#")),
+            request_id: (operation.kind == Kind::Write).then(|| format!("{INCARNATION}{number:012}/1")),
+            blocks: operation.kind == Kind::Blocking,
+            ..Request::default()
+        };
+        let mut draw = Draw { request, memory, entropy, management };
+        if self.setup.management.is_some() && draw.chance(35) {
+            draw.use_token("token");
+            if draw.chance(5) && !operation.route.starts_with("/v3/") {
+                draw.request.token = ANONYMOUS.into();
+            }
+        }
+        if operation.kind != Kind::Write || !draw.retire() {
+            (operation.draw)(&mut draw);
+        }
+        if draw.request.blocks {
+            draw.freshness();
+        }
+        if draw.chance(3) {
+            bounds::stretch(&mut draw);
+        } else if operation.kind == Kind::Write && draw.chance(8) {
+            invalid::corrupt(&mut draw);
+        }
+        draw.request
+    }
+
+    pub(crate) fn learn(&self, request: &Request, answer: &Answer, bytes: Bytes) {
+        hold(&self.memory).learn(request, answer, bytes);
+    }
+}

@@ -1,0 +1,27 @@
+//! Checks every answer of a cluster against a reference model of its API.
+//!
+//! A [`Generator`] draws requests, and a [`Client`] sends them. A [`History`] has their answers, and the log that the
+//! servers have committed. [`History::check`] replays the requests on the model in the order of the log, and looks for a
+//! state of the model that explains each answer.
+//!
+//! The simulator runs this under faults, and `tests/one_node` without them. Start with `check.rs`, then `model/mod.rs`.
+
+mod check;
+mod client;
+mod expected;
+mod generator;
+mod history;
+mod log;
+mod model;
+mod request;
+
+pub use check::Violation;
+pub use client::Client;
+pub use generator::{Generator, NOT_GENERATED};
+pub use history::History;
+pub use request::{Request, Setup};
+
+/// A panic ends the run, so a poisoned lock is only seen on the way out.
+fn hold<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}

@@ -1,0 +1,210 @@
+//! Turns the entries of the committed log into what the model needs of them: their order, and what a server has chosen.
+//!
+//! The model executes the request of a write, and not its command. A *tag* says which request that is. Most writes have
+//! their tag as the sequence of a request id. Those without an id have it in one of their texts, as `#17#`.
+
+use std::time::Duration;
+
+use quorate_node::state::acl::{Change, Grants};
+use quorate_node::state::folder::{FolderChange, Outcome};
+use quorate_node::state::restore::{Stage, unpack};
+use quorate_node::state::{self, Command, QUOTA_EXCEEDED, Reply, Response, State, etcd};
+use serde_json::{Value, json};
+
+/// The request ids of the generator begin with this, and end with the number of the write.
+pub const INCARNATION: &str = "6e6e6e6e-0000-4000-8000-";
+
+#[derive(Debug, Clone, Default)]
+pub struct Entry {
+    /// When the first server applied it.
+    pub at: Duration,
+    pub term: u64,
+    /// Log time, in milliseconds.
+    pub time: u64,
+    /// After the entry.
+    pub revision: u64,
+    pub etcd_revision: u64,
+    /// The oldest revision that etcd's clients can read.
+    pub compacted: u64,
+    pub event: Event,
+}
+
+#[derive(Debug, Clone, Default)]
+pub enum Event {
+    /// It does not concern the model. That includes a write which the quota or a change of rights has stopped.
+    #[default]
+    Other,
+    Write(Write),
+    /// The lease of a session has run out, as the leader of this term has decided.
+    SessionExpired {
+        id: String,
+        term: u64,
+    },
+    LeaseExpired(u64),
+    /// The client of a waiting session has closed its connection.
+    WaitCancelled {
+        lock: String,
+        session: String,
+        asked: u64,
+    },
+    /// Waits, lock-delays, keys and reports can end.
+    TimePassed,
+    /// A backup of the state after so many entries, and at this log time, replaces the content.
+    Restored {
+        entries: usize,
+        time: u64,
+        has_tokens: bool,
+    },
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Write {
+    pub tag: String,
+    /// The request id, of the client or of its agent.
+    pub request_id: Option<String>,
+    /// The id and the secret that a server has drawn for a new row.
+    pub id: String,
+    pub secret: String,
+    /// What a server has looked up before it proposed the entry: see [`crate::model::Model::admit`].
+    pub resolved: Value,
+    /// The description of its token, or the address of its client.
+    pub author: String,
+    /// Whether it is a push that came in parts, and whether the state has refused it as out of date.
+    pub is_staged: bool,
+    pub is_conflict: bool,
+}
+
+/// Reads the entries of one log, in their order.
+#[derive(Default)]
+pub struct Reader {
+    /// The parts of the backup that is being restored, with the id of their restore.
+    parts: Vec<(String, bytes::Bytes)>,
+    epoch: u64,
+}
+
+impl Reader {
+    pub fn event(&mut self, entry: &state::Entry, response: &Response, state: &State) -> Event {
+        let is_restored = std::mem::replace(&mut self.epoch, state.epoch()) != state.epoch();
+        let (mut entry, mut author) = (entry.clone(), String::new());
+        if let Command::Annotated(annotated) = &entry.command {
+            (entry.command, author) =
+                (annotated.command().expect("a server made it"), annotated.stamp().author.clone());
+        }
+        let is_conflict = matches!(response.reply, Reply::Folder(Outcome::Conflict(_)));
+        match (&entry.command, &response.reply) {
+            (Command::Restore { id, stage: Stage::Part { rows, .. } }, Reply::Done(true)) => {
+                self.parts.push((id.to_string(), rows.clone()));
+                Event::Other
+            }
+            (Command::Restore { id, .. }, _) if is_restored => self.restored(&id.to_string()),
+            (_, Reply::Forgotten | Reply::RightsChanged) => Event::Other,
+            (_, Reply::Refused(why)) if why.starts_with(QUOTA_EXCEEDED) => Event::Other,
+            (Command::SessionCreateWithin { .. }, Reply::Done(false)) => Event::Other,
+            (Command::SessionExpire { id, term }, _) => Event::SessionExpired { id: id.to_string(), term: *term },
+            (Command::LockCallOff { lock, session, asked }, _) => {
+                Event::WaitCancelled { lock: lock.to_string(), session: session.to_string(), asked: *asked }
+            }
+            (Command::LockPass, _) => Event::TimePassed,
+            (Command::Etcd(change), Reply::Etcd(Ok(_))) if let etcd::Change::Expire { timer, .. } = **change => {
+                Event::LeaseExpired(timer.as_u64_pair().1)
+            }
+            _ => tag(&entry)
+                .map_or(Event::Other, |tag| Event::Write(Write { author, is_conflict, ..write(tag, &entry) })),
+        }
+    }
+
+    fn restored(&mut self, id: &str) -> Event {
+        let mut loader = State::loader();
+        let parts = std::mem::take(&mut self.parts).into_iter().filter(|(own, _)| own == id);
+        let backup = parts.into_iter().try_for_each(|(_, part)| unpack(&part, &mut loader));
+        let backup = backup.and_then(|()| loader.finish()).expect("a restored backup can be read");
+        let has_tokens = backup.acl().all_tokens().next().is_some();
+        Event::Restored { entries: backup.entries() as usize, time: backup.log_time().0, has_tokens }
+    }
+}
+
+fn tag(entry: &state::Entry) -> Option<String> {
+    let incarnation = entry.request.map(|id| id.incarnation.to_string()).unwrap_or_default();
+    if let Some(number) = incarnation.strip_prefix(INCARNATION) {
+        return Some(format!("#{}#", number.trim_start_matches('0')));
+    }
+    let marked = |bytes: &[u8]| {
+        let text = std::str::from_utf8(bytes.get(..200).unwrap_or(bytes)).ok()?;
+        let (number, _) = text.split_once("gen-#")?.1.split_once('#')?;
+        Some(format!("#{number}#"))
+    };
+    match &entry.command {
+        Command::KvSet { value, .. }
+        | Command::KvAcquire { value, .. }
+        | Command::KvRelease { value, .. }
+        | Command::KvFenced {
+            verb: state::txn::KvVerb::Set { value, .. } | state::txn::KvVerb::Cas { value, .. },
+            ..
+        } => marked(value),
+        Command::SessionCreate { session, .. } => marked(session.name.as_bytes()),
+        Command::SessionCreateWithin { session, .. } => marked(session.name.as_bytes()),
+        Command::Acl(change) => match &**change {
+            Change::SetToken { token, .. } | Change::SetExtendedToken { token, .. } => {
+                marked(token.description.as_bytes())
+            }
+            Change::DropToken(accessor) => Some(format!("logout {accessor}")),
+            _ => None,
+        },
+        Command::Etcd(change) => match &**change {
+            etcd::Change::Grant { lease, ttl } => Some(format!("grant {lease} {ttl}")),
+            etcd::Change::Revoke(lease) => Some(format!("revoke {lease}")),
+            etcd::Change::Compact(revision) => Some(format!("compact {revision}")),
+            etcd::Change::Txn(txn) => {
+                let written = txn.operations().filter_map(|operation| match operation {
+                    etcd::Op::Put(put) => put.value.as_deref(),
+                    etcd::Op::Delete { range: etcd::KeyRange { end: etcd::End::Before(end), .. }, .. } => {
+                        Some(end.as_bytes())
+                    }
+                    _ => None,
+                });
+                txn.comparisons().map(|compare| compare.range.from.as_bytes()).chain(written).find_map(marked)
+            }
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+fn write(tag: String, entry: &state::Entry) -> Write {
+    let request_id = entry.request.map(|id| format!("{}/{}", id.incarnation, id.sequence));
+    let mut write = Write { tag, request_id, ..Write::default() };
+    match &entry.command {
+        Command::SessionCreate { id, .. } | Command::SessionCreateWithin { id, .. } | Command::QuerySet { id, .. } => {
+            write.id = id.to_string();
+        }
+        Command::Folder(change) if let FolderChange::Commit(commit) = &**change => {
+            write.is_staged = commit.upload.is_some()
+        }
+        Command::Register(registration) => write.resolved = registration.skip_node.into(),
+        Command::Acl(change) => match &**change {
+            Change::SetPolicy { id, .. } => write.id = id.to_string(),
+            Change::SetBindingRule { id, .. } => write.id = id.to_string(),
+            Change::SetRole { id, role, .. } => (write.id, write.resolved) = (id.to_string(), links(&role.grants)),
+            Change::SetToken { accessor, token, .. } | Change::SetExtendedToken { accessor, token, .. } => {
+                (write.id, write.secret) = (accessor.to_string(), token.secret.0.clone());
+                write.resolved = links(&token.grants);
+            }
+            _ => {}
+        },
+        _ => {}
+    }
+    write
+}
+
+fn links(Grants { policies, roles, services, nodes }: &Grants) -> Value {
+    let sorted = |mut names: Vec<String>| {
+        names.sort();
+        names
+    };
+    json!({
+        "Policies": sorted(policies.iter().map(ToString::to_string).collect()),
+        "Roles": sorted(roles.iter().map(ToString::to_string).collect()),
+        "Services": sorted(services.iter().map(|own| own.name.clone()).collect()),
+        "Nodes": sorted(nodes.iter().map(|own| own.name.clone()).collect()),
+    })
+}

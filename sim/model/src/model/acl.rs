@@ -1,0 +1,221 @@
+//! `/v1/acl`: tokens, policies, roles, auth methods, binding rules and logins (docs/access.md).
+//!
+//! Tokens and roles have their links in the field `Links`, which the API does not show.
+
+use serde_json::{Value, json};
+
+use super::rights::Level;
+use super::{Model, Outcome, Rights, Table, Tables, at_once, replace, rows};
+use crate::expected::{Expected, Refusable, ok, require, status};
+use crate::log::Write;
+use crate::request::{Request, list, number, text};
+
+/// The claim `job` of the only JWT that the generator has.
+const JOB: &str = "web";
+
+/// `token`, `policy`, `role`, `auth-method` or `binding-rule`, also for the route of a list.
+fn kind(request: &Request) -> &'static str {
+    match request.route.split('/').nth(3).unwrap_or_default() {
+        "policies" => "policy",
+        "login" | "logout" => "token",
+        other => other.trim_end_matches('s'),
+    }
+}
+
+impl Tables {
+    fn of_kind(&self, kind: &str) -> &Table {
+        match kind {
+            "token" => &self.tokens,
+            "policy" => &self.policies,
+            "role" => &self.roles,
+            "auth-method" => &self.methods,
+            _ => &self.rules,
+        }
+    }
+
+    fn of_kind_mut(&mut self, kind: &str) -> &mut Table {
+        match kind {
+            "token" => &mut self.tokens,
+            "policy" => &mut self.policies,
+            "role" => &mut self.roles,
+            "auth-method" => &mut self.methods,
+            _ => &mut self.rules,
+        }
+    }
+}
+
+fn named<'a>(table: &'a Table, name: &str) -> Option<&'a Value> {
+    rows(table).find(|row| text(&row["Name"]).eq_ignore_ascii_case(name))
+}
+
+/// A row as the API shows it. Links to what was deleted are left out.
+fn shown(model: &Model, row: &Value, with_secret: bool) -> Value {
+    let mut row = row.clone();
+    if !row["Links"].is_null() {
+        let links = row["Links"].take();
+        for (field, table) in [("Policies", &model.tables.policies), ("Roles", &model.tables.roles)] {
+            let linked = list(&links[field]).iter().filter_map(|id| table.get(text(id)));
+            row[field] = linked.map(|own| json!({"ID": own["ID"], "Name": own["Name"]})).collect();
+        }
+        row["ServiceIdentities"] = list(&links["Services"]).iter().map(|name| json!({"ServiceName": name})).collect();
+        row["NodeIdentities"] = list(&links["Nodes"]).iter().map(|name| json!({"NodeName": name})).collect();
+    }
+    if !with_secret && !row["SecretID"].is_null() {
+        row["SecretID"] = "<hidden>".into();
+    }
+    row
+}
+
+pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expected> {
+    if request.route == "/v1/acl/token/self" {
+        return Ok(ok(shown(model, model.token_with(&request.token).ok_or(status(403))?, true)).unordered());
+    }
+    rights.demand("acl", "", Level::Read)?;
+    let (kind, with_secret) = (kind(request), rights.allows("acl", "", Level::Write));
+    let table = model.tables.of_kind(kind);
+    if request.route.ends_with('}') {
+        let by_id = || table.get(&request.name).map(|row| &**row);
+        let row = request.name.strip_prefix("name/").map_or_else(by_id, |name| named(table, name));
+        let row = row.ok_or(status(if kind == "token" { 403 } else { 404 }))?;
+        return Ok(ok(shown(model, row, with_secret)).unordered());
+    }
+    let is_wanted = |row: &&Value| {
+        let links = [("policy", "Policies"), ("role", "Roles"), ("servicename", "Services")];
+        let has = |(parameter, field): (&str, &str)| {
+            request.get(parameter).is_none_or(|wanted| list(&row["Links"][field]).contains(&wanted.into()))
+        };
+        links.into_iter().all(has) && request.get("authmethod").is_none_or(|name| row["AuthMethod"] == name)
+    };
+    let mut found = Vec::from_iter(rows(table).filter(is_wanted).map(|row| shown(model, row, with_secret)));
+    found.iter_mut().filter(|_| kind == "policy").for_each(|policy| policy["Rules"] = Value::Null);
+    Ok(ok(found).shared().unordered())
+}
+
+fn links(policies: Vec<&str>, roles: Vec<&str>, services: Vec<&str>, nodes: Vec<&str>) -> Value {
+    let [policies, roles, services, nodes] = [policies, roles, services, nodes].map(|mut names| {
+        names.sort_unstable();
+        names.dedup();
+        names
+    });
+    json!({"Policies": policies, "Roles": roles, "Services": services, "Nodes": nodes})
+}
+
+/// Returns the links that a token or a role gets.
+pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<Value> {
+    let (tables, body, own) = (&model.tables, &request.body, model.token_with(&request.token));
+    match request.route {
+        "/v1/acl/bootstrap" => return Ok(Value::Null),
+        "/v1/acl/login" => return bind(model, text(&body["AuthMethod"])),
+        "/v1/acl/logout" => return require(own.is_some_and(|own| own["AuthMethod"] != ""), 403).map(|()| Value::Null),
+        _ => rights.demand("acl", "", Level::Write)?,
+    }
+    let resolve = |field: &str, table| -> Refusable<Vec<&str>> {
+        let by_name = |link: &Value| named(table, text(&link["Name"])).map(|row| text(&row["ID"]));
+        list(&body[field]).iter().map(|link| link["ID"].as_str().or(by_name(link)).ok_or(status(500))).collect()
+    };
+    let names = |field: &str, name: &str| list(&body[field]).iter().map(|own| text(&own[name])).collect();
+    let resolved = match (request.method, kind(request)) {
+        ("DELETE", _) => {
+            require(own.is_none_or(|own| own["AccessorID"] != *request.name), 500)?;
+            Value::Null
+        }
+        (_, "token") if let Some(of) = request.name.strip_suffix("/clone") => {
+            let original = tables.tokens.get(of).ok_or(status(403))?;
+            require(original["AuthMethod"] == "", 500)?;
+            original["Links"].clone()
+        }
+        (_, "token" | "role") => {
+            let (policies, roles) = (resolve("Policies", &tables.policies)?, resolve("Roles", &tables.roles)?);
+            links(policies, roles, names("ServiceIdentities", "ServiceName"), names("NodeIdentities", "NodeName"))
+        }
+        (_, "auth-method") => {
+            require(request.name.is_empty() || tables.methods.contains_key(&request.name), 500)?;
+            Value::Null
+        }
+        (_, "binding-rule") => {
+            require(tables.methods.contains_key(text(&body["AuthMethod"])), 500)?;
+            Value::Null
+        }
+        _ => Value::Null,
+    };
+    Ok(resolved)
+}
+
+/// What the rules of an auth method give to a login. A role that does not exist is left out.
+fn bind(model: &Model, method: &str) -> Refusable<Value> {
+    require(model.tables.methods.contains_key(method), 403)?;
+    let selects = |rule: &Value| rule["Selector"] == "" || text(&rule["Selector"]).ends_with(JOB);
+    let names = |kind: &str| {
+        let is_wanted = |rule: &&Value| rule["AuthMethod"] == method && rule["BindType"] == kind && selects(rule);
+        let name = |rule: &Value| text(&rule["BindName"]).replace("${value.job}", JOB);
+        Vec::from_iter(rows(&model.tables.rules).filter(is_wanted).map(name))
+    };
+    let roles =
+        Vec::from_iter(names("role").iter().filter_map(|name| Some(text(&named(&model.tables.roles, name)?["ID"]))));
+    let services = names("service");
+    require(!roles.is_empty() || !services.is_empty(), 403)?;
+    Ok(links(Vec::new(), roles, services.iter().map(String::as_str).collect(), Vec::new()))
+}
+
+pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<Outcome> {
+    let (kind, body, tables) = (kind(request), &request.body, &mut model.tables);
+    // The configuration has made the first token, and no restore forgets that.
+    require(request.route != "/v1/acl/bootstrap", 403)?;
+    if request.route == "/v1/acl/logout" {
+        tables.tokens.remove(write.tag.trim_start_matches("logout ")).ok_or(status(403))?;
+        return Ok(at_once(ok(true)));
+    } else if request.method == "DELETE" {
+        tables.of_kind_mut(kind).remove(&request.name).ok_or(status(404))?;
+        if kind == "auth-method" {
+            tables.rules.retain(|_, rule| rule["AuthMethod"] != *request.name);
+            tables.tokens.retain(|_, token| token["AuthMethod"] != *request.name);
+        }
+        return Ok(at_once(ok(true)));
+    }
+    let is_new = request.name.is_empty() || request.name.ends_with("/clone");
+    let id = match kind {
+        "auth-method" => text(&body["Name"]),
+        _ if is_new => &write.id,
+        _ => &request.name,
+    };
+    let old = tables.of_kind(kind).get(id).cloned();
+    require(kind == "auth-method" || old.is_none() == is_new, 500)?;
+    let mut row = json!({"Description": body["Description"]});
+    let mut copy = |fields: &[&str]| fields.iter().for_each(|field| row[field] = body[field].clone());
+    match kind {
+        "policy" => copy(&["Name", "Rules", "Datacenters"]),
+        "role" => copy(&["Name"]),
+        "auth-method" => copy(&["Name", "Type"]),
+        "binding-rule" => copy(&["AuthMethod", "Selector", "BindType", "BindName"]),
+        _ => {
+            row["SecretID"] = old.as_ref().map_or(json!(write.secret), |old| old["SecretID"].clone());
+            row["AuthMethod"] = text(&old.as_deref().unwrap_or(body)["AuthMethod"]).into();
+        }
+    }
+    if request.route == "/v1/acl/login" {
+        row["Description"] = format!("token created via login: {}", body["Meta"]).into();
+    }
+    if kind != "auth-method" {
+        row[if kind == "token" { "AccessorID" } else { "ID" }] = id.into();
+    }
+    row["Links"] = write.resolved.clone();
+    let exist = |field: &str, table: &Table| list(&row["Links"][field]).iter().all(|id| table.contains_key(text(id)));
+    require(exist("Policies", &tables.policies) && exist("Roles", &tables.roles), 500)?;
+    let method = text(&row["AuthMethod"]);
+    require(method.is_empty() || tables.methods.contains_key(method), 500)?;
+    // The token of a login is local, and the generator would make it global.
+    require(
+        old.is_none_or(|old| old["AuthMethod"] == row["AuthMethod"] && (kind != "token" || method.is_empty())),
+        500,
+    )?;
+    let owner = named(tables.of_kind(kind), text(&row["Name"])).filter(|_| ["policy", "role"].contains(&kind));
+    require(owner.is_none_or(|owner| owner["ID"] == id), 500)?;
+    replace(tables.of_kind_mut(kind), id, row, model.revision);
+
+    // The answer is read after the write.
+    let (id, revision) = (id.to_owned(), model.revision);
+    Ok(Box::new(move |later| {
+        let row = later.tables.of_kind(kind).get(&id).filter(|row| number(&row["ModifyIndex"]) >= revision);
+        Some(row.map_or(status(500), |row| ok(shown(later, row, true)).unordered()))
+    }))
+}

@@ -1,0 +1,193 @@
+//! Changes of the catalog, and the rights that they need. Names are equal if they differ only in case.
+
+use serde_json::{Value, json};
+
+use super::rights::Level;
+use super::{Model, Rights, rows, upsert};
+use crate::expected::{Expected, Refusable, exact, ok, status};
+use crate::log::Write;
+use crate::request::{Request, list, text};
+
+/// The key of a service or a check. With an empty id it is the prefix of all on a node.
+pub fn key(node: &str, id: &str) -> String {
+    format!("{node}\0{id}").to_ascii_lowercase()
+}
+
+/// The node of a registration, as a transaction writes it.
+fn node_of(body: &Value) -> Value {
+    json!({"ID": body["ID"], "Node": body["Node"], "Address": body["Address"], "Meta": body["NodeMeta"]})
+}
+
+fn filled(value: &Value) -> Option<&str> {
+    value.as_str().filter(|text| !text.is_empty())
+}
+
+/// Returns whether a registration leaves its node alone.
+pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<Value> {
+    let (body, name) = (&request.body, text(&request.body["Node"]));
+    if request.route == "/v1/catalog/deregister" {
+        // Whoever may remove a node may remove its parts.
+        let by_part = |denied| match (filled(&body["ServiceID"]), filled(&body["CheckID"])) {
+            (Some(id), _) => {
+                rights.demand("service", text(&model.service(name, id).ok_or(denied)?["Service"]), Level::Write)
+            }
+            (None, Some(id)) => model.authorize_old_check(name, id, rights),
+            (None, None) => Err(denied),
+        };
+        return model.authorize_node("node", name, rights).or_else(by_part).map(|()| Value::Null);
+    }
+    let (node, old) = (node_of(body), model.node(name));
+    let skips = body["SkipNodeUpdate"] == true && old.is_some();
+    let is_same = |old: &Value| {
+        (node["ID"].is_null() || node["ID"] == old["ID"])
+            && node["Address"] == old["Address"]
+            && exact(&node["Meta"]) == old["Meta"]
+    };
+    if !skips && !old.is_some_and(is_same) {
+        model.authorize_new_node(&node, rights)?;
+    }
+    if !body["Service"].is_null() {
+        model.authorize_service(name, &body["Service"], rights)?;
+    }
+    list(&body["Checks"]).iter().try_for_each(|check| model.authorize_check(name, check, &body["Service"], rights))?;
+    Ok(skips.into())
+}
+
+pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<Expected> {
+    let (body, name) = (&request.body, text(&request.body["Node"]));
+    if request.route == "/v1/catalog/deregister" {
+        model.deregister(name, filled(&body["ServiceID"]), filled(&body["CheckID"]));
+        return Ok(ok(true));
+    }
+    if write.resolved == false {
+        model.put_node(&node_of(body));
+    }
+    model.node(name).ok_or(status(500))?;
+    if !body["Service"].is_null() {
+        model.put_service(name, &body["Service"])?;
+    }
+    list(&body["Checks"]).iter().try_for_each(|check| model.put_check(name, check))?;
+    Ok(ok(true))
+}
+
+impl Model {
+    pub(super) fn node(&self, name: &str) -> Option<&Value> {
+        self.tables.nodes.get(&name.to_ascii_lowercase()).map(|row| &**row)
+    }
+
+    pub(super) fn node_with(&self, id: &Value) -> Option<&Value> {
+        rows(&self.tables.nodes).find(|node| filled(id).is_some() && node["ID"] == *id)
+    }
+
+    pub(super) fn service(&self, node: &str, id: &str) -> Option<&Value> {
+        self.tables.services.get(&key(node, id)).map(|row| &**row)
+    }
+
+    pub(super) fn check(&self, node: &str, id: &str) -> Option<&Value> {
+        self.tables.checks.get(&key(node, id)).map(|row| &**row)
+    }
+
+    /// A node that has the id under another name is removed. Without an id, a node keeps the one that it has.
+    pub(super) fn put_node(&mut self, node: &Value) {
+        let name = text(&node["Node"]);
+        if let Some(other) = self.node_with(&node["ID"]).filter(|other| other["Node"] != name).cloned() {
+            self.deregister(text(&other["Node"]), None, None);
+        }
+        let id = filled(&node["ID"]).or(self.node(name).map(|old| text(&old["ID"]))).unwrap_or_default();
+        let row = json!({"ID": id, "Node": name, "Address": node["Address"], "Meta": exact(&node["Meta"])});
+        upsert(&mut self.tables.nodes, name, row, self.revision);
+    }
+
+    pub(super) fn put_service(&mut self, node: &str, service: &Value) -> Refusable<()> {
+        self.node(node).ok_or(status(500))?;
+        let mut row = json!({"Meta": exact(&service["Meta"])});
+        for field in ["ID", "Service", "Tags", "Port", "Address", "Kind"] {
+            row[field] = service[field].clone();
+        }
+        for (field, inner) in [("Proxy", "DestinationServiceName"), ("Connect", "Native")] {
+            row[field] = json!({inner: service[field][inner]});
+        }
+        upsert(&mut self.tables.services, &key(node, text(&service["ID"])), row, self.revision);
+        Ok(())
+    }
+
+    /// A check has the name and the tags that its service has now.
+    pub(super) fn put_check(&mut self, node: &str, check: &Value) -> Refusable<()> {
+        let mut row = json!({"Node": self.node(node).ok_or(status(500))?["Node"]});
+        for field in ["CheckID", "Name", "Status", "Output", "ServiceID"] {
+            row[field] = text(&check[field]).into();
+        }
+        let service = filled(&check["ServiceID"]).map(|id| self.service(node, id).ok_or(status(500))).transpose()?;
+        let service = service.unwrap_or(&Value::Null);
+        (row["ServiceName"], row["ServiceTags"]) = (service["Service"].clone(), service["Tags"].clone());
+        upsert(&mut self.tables.checks, &key(node, text(&check["CheckID"])), row, self.revision);
+        self.end_unhealthy_sessions();
+        Ok(())
+    }
+
+    /// Removes a service with its checks, or else a check, or else the node with all that is on it.
+    pub(super) fn deregister(&mut self, node: &str, service: Option<&str>, check: Option<&str>) {
+        let (tables, on_node) = (&mut self.tables, key(node, ""));
+        match (service, check) {
+            (Some(id), _) => {
+                tables.services.remove(&key(node, id));
+                tables.checks.retain(|key, check| !key.starts_with(&on_node) || check["ServiceID"] != id);
+            }
+            (None, Some(id)) => drop(tables.checks.remove(&key(node, id))),
+            (None, None) => {
+                tables.nodes.remove(&node.to_ascii_lowercase());
+                tables.services.retain(|key, _| !key.starts_with(&on_node));
+                tables.checks.retain(|key, _| !key.starts_with(&on_node));
+            }
+        }
+        self.end_unhealthy_sessions();
+    }
+
+    /// Rules compare names exactly, so the given and the registered spelling both need the right.
+    pub(super) fn authorize_node(&self, resource: &str, name: &str, rights: &Rights) -> Refusable<()> {
+        let mut names = self.node(name).map(|node| text(&node["Node"])).into_iter().chain([name]);
+        names.try_for_each(|name| rights.demand(resource, name, Level::Write))
+    }
+
+    pub(super) fn authorize_new_node(&self, node: &Value, rights: &Rights) -> Refusable<()> {
+        let mut nodes = self.node_with(&node["ID"]).into_iter().chain([node]);
+        nodes.try_for_each(|node| self.authorize_node("node", text(&node["Node"]), rights))
+    }
+
+    /// The right for the service, for the one that it replaces, and for the one whose proxy it is.
+    pub(super) fn authorize_service(&self, node: &str, service: &Value, rights: &Rights) -> Refusable<()> {
+        for name in [&service["Service"], &service["Proxy"]["DestinationServiceName"]].into_iter().filter_map(filled) {
+            let all = rows(&self.tables.services).map(|row| text(&row["Service"]));
+            let mut spellings = Vec::from_iter(all.filter(|own| own.eq_ignore_ascii_case(name)));
+            // A new spelling joins the instances of the others.
+            if spellings.contains(&name) {
+                spellings.clear();
+            }
+            spellings.into_iter().chain([name]).try_for_each(|name| rights.demand("service", name, Level::Write))?;
+        }
+        let old = self.service(node, text(&service["ID"]));
+        old.map_or(Ok(()), |old| rights.demand("service", text(&old["Service"]), Level::Write))
+    }
+
+    /// `beside` is a service that the same request registers.
+    pub(super) fn authorize_check(&self, node: &str, check: &Value, beside: &Value, rights: &Rights) -> Refusable<()> {
+        let (id, owner) = (text(&check["CheckID"]), text(&check["ServiceID"]));
+        if self.check(node, id).is_some() {
+            self.authorize_old_check(node, id, rights)?;
+        }
+        let service = Some(beside).filter(|beside| beside["ID"] == owner).or(self.service(node, owner));
+        self.authorize_owner(node, service, rights)
+    }
+
+    pub(super) fn authorize_old_check(&self, node: &str, id: &str, rights: &Rights) -> Refusable<()> {
+        let service = self.check(node, id).and_then(|check| self.service(node, text(&check["ServiceID"])));
+        self.authorize_owner(node, service, rights)
+    }
+
+    fn authorize_owner(&self, node: &str, service: Option<&Value>, rights: &Rights) -> Refusable<()> {
+        match service {
+            Some(service) => rights.demand("service", text(&service["Service"]), Level::Write),
+            None => self.authorize_node("node", node, rights),
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! Reads of `/v1/catalog` and `/v1/health` (docs/services.md, docs/filters.md).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+
+use super::catalog::key;
+use super::{Model, Rights, array, rows, under};
+use crate::expected::{Expected, Refusable, exact, ok};
+use crate::request::{Request, list, text};
+
+pub struct Instance<'a> {
+    pub node: &'a Value,
+    pub service: &'a Value,
+    /// Those of the node, and then its own.
+    pub checks: Vec<&'a Value>,
+}
+
+impl Instance<'_> {
+    /// Whether it is an instance of this service, or in the mesh its proxy or an instance that needs none.
+    pub fn serves(&self, name: &str, in_mesh: bool) -> bool {
+        let own = match in_mesh {
+            true if self.service["Connect"]["Native"] != true => &self.service["Proxy"]["DestinationServiceName"],
+            _ => &self.service["Service"],
+        };
+        text(own).eq_ignore_ascii_case(name)
+    }
+
+    pub fn has_tag(&self, tag: &str) -> bool {
+        list(&self.service["Tags"]).iter().any(|own| text(own).eq_ignore_ascii_case(tag))
+    }
+
+    pub fn is_seen(&self, rights: &Rights) -> bool {
+        rights.sees("node", text(&self.node["Node"])) && rights.sees("service", text(&self.service["Service"]))
+    }
+
+    pub fn with_health(&self) -> Value {
+        json!({"Node": self.node, "Service": self.service, "Checks": self.checks})
+    }
+
+    fn flat(&self) -> Value {
+        let (node, service) = (self.node, self.service);
+        let mut row = json!({"Node": node["Node"], "ID": node["ID"], "Address": node["Address"]});
+        (row["NodeMeta"], row["ServiceName"]) = (node["Meta"].clone(), service["Service"].clone());
+        for field in ["ID", "Tags", "Port", "Meta", "Address", "Kind"] {
+            row[format!("Service{field}")] = service[field].clone();
+        }
+        (row["CreateIndex"], row["ModifyIndex"]) = (service["CreateIndex"].clone(), service["ModifyIndex"].clone());
+        row
+    }
+}
+
+impl Model {
+    pub(super) fn instances(&self) -> impl Iterator<Item = Instance<'_>> {
+        self.tables.services.iter().filter_map(|(at, service)| {
+            let node = self.node(at.split('\0').next()?)?;
+            let of = |owner: &str| {
+                let is_own = |check: &&Value| check["Node"] == node["Node"] && check["ServiceID"] == owner;
+                Vec::from_iter(rows(&self.tables.checks).filter(is_own))
+            };
+            Some(Instance { node, service, checks: [of(""), of(text(&service["ID"]))].concat() })
+        })
+    }
+}
+
+/// Whether a row passes `filter`, which is `Selector == "text"` or `Selector != "text"`.
+pub fn passes(request: &Request, row: &Value) -> bool {
+    let Some(filter) = request.get("filter") else { return true };
+    let words = Vec::from_iter(filter.split(' '));
+    let found = words[0].split('.').fold(row, |value, field| &value[field]);
+    (text(found) == words[2].trim_matches('"')) == (words[1] == "==")
+}
+
+fn has_meta(request: &Request, node: &Value) -> bool {
+    let pair = request.get("node-meta").and_then(|pair| pair.split_once(':'));
+    pair.is_none_or(|(name, value)| node["Meta"][name] == value)
+}
+
+pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expected> {
+    let (name, tables) = (&*request.name, &model.tables);
+    let selected = |rows: &mut dyn Iterator<Item = Value>| Value::from_iter(rows.filter(|row| passes(request, row)));
+    let instances = || {
+        let is_well = |own: &Instance<'_>| own.checks.iter().all(|check| check["Status"] == "passing");
+        model.instances().filter(move |own| {
+            own.serves(name, request.route.contains("/connect/"))
+                && has_meta(request, own.node)
+                && request.get("tag").is_none_or(|tag| own.has_tag(tag))
+                && (!request.has("passing") || is_well(own))
+                && own.is_seen(rights)
+        })
+    };
+    let on_node = key(name, "");
+    Ok(match request.route {
+        "/v1/catalog/nodes" => {
+            let is_wanted = |node: &&Value| has_meta(request, node) && rights.sees("node", text(&node["Node"]));
+            ok(selected(&mut rows(&tables.nodes).filter(is_wanted).cloned())).shared()
+        }
+        "/v1/catalog/services" => {
+            let mut tags: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+            for own in model.instances().filter(|own| has_meta(request, own.node) && passes(request, &own.flat())) {
+                let name = text(&own.service["Service"]);
+                if rights.sees("service", name) {
+                    tags.entry(name).or_default().extend(list(&own.service["Tags"]).iter().map(text));
+                }
+            }
+            ok(exact(&json!(tags))).shared()
+        }
+        "/v1/catalog/service/{*name}" | "/v1/catalog/connect/{*name}" => {
+            ok(selected(&mut instances().map(|own| own.flat())))
+        }
+        "/v1/health/service/{*service}" | "/v1/health/connect/{*service}" => {
+            ok(selected(&mut instances().map(|own| own.with_health())))
+        }
+        "/v1/health/checks/{*service}" => {
+            ok(selected(&mut instances().flat_map(|own| own.checks).filter(|own| own["ServiceID"] != "").cloned()))
+        }
+        "/v1/health/node/{*node}" => {
+            let checks = under(&tables.checks, &on_node).map(|(_, check)| check);
+            ok(selected(&mut checks.filter(|check| rights.sees_check(check)).cloned()))
+        }
+        "/v1/health/state/{*state}" => {
+            let is_wanted = |check: &&Value| {
+                (name == "any" || check["Status"] == name)
+                    && model.node(text(&check["Node"])).is_some_and(|node| has_meta(request, node))
+                    && rights.sees_check(check)
+            };
+            ok(selected(&mut rows(&tables.checks).filter(is_wanted).cloned())).shared()
+        }
+        route => {
+            let Some(node) = model.node(name).filter(|node| rights.sees("node", text(&node["Node"]))) else {
+                return Ok(ok(json!({"Node": null, "Services": null})));
+            };
+            let services = under(&tables.services, &on_node).map(|(_, service)| service);
+            let services = services.filter(|own| rights.sees("service", text(&own["Service"])) && passes(request, own));
+            let services = match route {
+                "/v1/catalog/node/{*node}" => exact(&services.map(|own| (text(&own["ID"]), own.clone())).collect()),
+                _ => array(services),
+            };
+            ok(json!({"Node": node, "Services": services}))
+        }
+    })
+}

@@ -1,0 +1,209 @@
+//! etcd's keys and leases, through its JSON gateway (docs/etcd.md).
+
+use std::cmp::Ordering;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::{Value, json};
+
+use super::rights::Level;
+use super::{Model, Past, Rights, Table};
+use crate::expected::{Expected, Refusable, ok};
+use crate::request::{Request, list, number, text};
+
+const INVALID_ARGUMENT: u64 = 3;
+const NOT_FOUND: u64 = 5;
+const FAILED_PRECONDITION: u64 = 9;
+const OUT_OF_RANGE: u64 = 11;
+
+fn error(code: u64) -> Expected {
+    Expected { status: if code == NOT_FOUND { 404 } else { 400 }, ..ok(json!({"code": code})) }
+}
+
+fn decoded(value: &Value) -> String {
+    String::from_utf8(BASE64_STANDARD.decode(text(value)).unwrap_or_default()).unwrap_or_default()
+}
+
+/// The first key of a range, and the first one after it.
+pub fn bounds(range: &Value) -> (String, String) {
+    let (from, end) = (decoded(&range["key"]), decoded(&range["range_end"]));
+    let end = if end.is_empty() { format!("{from}\0") } else { end };
+    (from, end)
+}
+
+fn within<'a>(keys: &'a Table, range: &Value) -> Vec<&'a Value> {
+    let (from, end) = bounds(range);
+    keys.iter().filter(|(key, _)| from <= **key && **key < end).map(|(_, row)| &**row).collect()
+}
+
+/// A request as an operation of a transaction.
+fn operation(request: &Request) -> Value {
+    let kind = match request.route {
+        "/v3/kv/range" => "request_range",
+        "/v3/kv/put" => "request_put",
+        "/v3/kv/deleterange" => "request_delete_range",
+        _ => "request_txn",
+    };
+    json!({kind: request.body})
+}
+
+fn parts(operation: &Value) -> (&str, &Value) {
+    let (kind, fields) = operation.as_object().and_then(|one| one.iter().next()).expect("an operation has a kind");
+    (kind.trim_start_matches("request_"), fields)
+}
+
+/// A transaction needs the rights for both of its branches. Only a token with all rights is used for leases.
+fn authorize(operation: &Value, rights: &Rights) -> Refusable<()> {
+    let demand = |range: &Value, level| {
+        let (from, end) = bounds(range);
+        rights.demand("etcd_key", &from, level)?;
+        rights.demand_range("etcd_key", (&from, &end), level)
+    };
+    match parts(operation) {
+        ("range", range) => demand(range, Level::Read),
+        ("txn", txn) => {
+            list(&txn["compare"]).iter().try_for_each(|compare| demand(compare, Level::Read))?;
+            list(&txn["success"]).iter().chain(list(&txn["failure"])).try_for_each(|own| authorize(own, rights))
+        }
+        (_, range) => demand(range, Level::Write),
+    }
+}
+
+pub fn admit(request: &Request, rights: &Rights) -> Refusable<()> {
+    authorize(&operation(request), rights)
+}
+
+pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -> Refusable<Expected> {
+    let (body, tables) = (&request.body, &model.tables);
+    match request.route {
+        "/v3/lease/timetolive" => {
+            let Some(ttl) = tables.leases.get(&number(&body["ID"])) else { return Ok(ok(json!({"TTL": "-1"}))) };
+            let keys = tables.etcd_keys.values().filter(|row| row["lease"] == body["ID"]).map(|row| &row["key"]);
+            Ok(ok(json!({"grantedTTL": ttl, "keys": Vec::from_iter(keys)})))
+        }
+        _ => {
+            authorize(&operation(request), rights)?;
+            let (revision, now) = (number(&body["revision"]), past.last());
+            if revision > now.etcd_revision || revision > 0 && revision < now.compacted.min(now.etcd_revision) {
+                return Err(error(OUT_OF_RANGE));
+            }
+            Ok(ok(range(if revision > 0 { past.at_etcd_revision(revision) } else { model }, body)))
+        }
+    }
+}
+
+/// Filters, then sorts, then limits. The count is that of the whole range.
+fn range(model: &Model, asked: &Value) -> Value {
+    let mut found = within(&model.tables.etcd_keys, asked);
+    let count = found.len();
+    found.retain(|row| {
+        let fits = |field: &str| {
+            let [least, most] = ["min", "max"].map(|bound| number(&asked[format!("{bound}_{field}")]));
+            number(&row[field]) >= least && (most == 0 || number(&row[field]) <= most)
+        };
+        asked["count_only"] != true && fits("mod_revision") && fits("create_revision")
+    });
+    found.sort_by(|one, other| {
+        let order = order(one, other, text(&asked["sort_target"]));
+        if asked["sort_order"] == "DESCEND" { order.reverse() } else { order }
+    });
+    let limit = Some(number(&asked["limit"]) as usize).filter(|limit| *limit > 0).unwrap_or(usize::MAX);
+    let mut kvs = Vec::from_iter(found.iter().take(limit).map(|row| Value::clone(row)));
+    kvs.iter_mut().filter(|_| asked["keys_only"] == true).for_each(|row| row["value"] = Value::Null);
+    json!({"kvs": kvs, "count": count, "more": found.len() > limit})
+}
+
+/// Compares two rows by the target of a sort or of a comparison.
+fn order(one: &Value, other: &Value, target: &str) -> Ordering {
+    let by_number = |field: &str| number(&one[field]).cmp(&number(&other[field]));
+    match target {
+        "VERSION" => by_number("version"),
+        "CREATE" => by_number("create_revision"),
+        "MOD" => by_number("mod_revision"),
+        "LEASE" => by_number("lease"),
+        "VALUE" => decoded(&one["value"]).cmp(&decoded(&other["value"])),
+        _ => decoded(&one["key"]).cmp(&decoded(&other["key"])),
+    }
+}
+
+/// It must hold for all keys of its range. A missing key has 0 in each number, and no value to compare.
+fn holds(keys: &Table, compare: &Value) -> bool {
+    let (found, target) = (within(keys, compare), text(&compare["target"]));
+    let fits = |row: &Value| match (text(&compare["result"]), order(row, compare, target)) {
+        ("GREATER", order) => order.is_gt(),
+        ("LESS", order) => order.is_lt(),
+        ("NOT_EQUAL", order) => order.is_ne(),
+        (_, order) => order.is_eq(),
+    };
+    if found.is_empty() { target != "VALUE" && fits(&Value::Null) } else { found.into_iter().all(fits) }
+}
+
+pub fn write(model: &mut Model, request: &Request) -> Refusable<Expected> {
+    let (id, before) = (number(&request.body["ID"]), model.tables.etcd_keys.clone());
+    let mut answer = match request.route {
+        "/v3/lease/grant" => match model.tables.leases.insert(id, number(&request.body["TTL"])) {
+            Some(_) => return Err(error(FAILED_PRECONDITION)),
+            None => request.body.clone(),
+        },
+        "/v3/kv/compaction" => match number(&request.body["revision"]) {
+            revision if (model.compacted + 1..model.etcd_revision).contains(&revision) => json!({}),
+            _ => return Err(error(OUT_OF_RANGE)),
+        },
+        "/v3/lease/revoke" => model.revoke(id).then(|| json!({})).ok_or(error(NOT_FOUND))?,
+        _ => execute(model, &before, &operation(request))?,
+    };
+    answer["header"] = json!({"revision": model.etcd_revision - u64::from(model.tables.etcd_keys == before)});
+    Ok(ok(answer))
+}
+
+/// All comparisons see the keys `before` the transaction.
+fn execute(model: &mut Model, before: &Table, operation: &Value) -> Refusable<Value> {
+    let (kind, asked) = parts(operation);
+    let (keys, wants_old) = (&mut model.tables.etcd_keys, asked["prev_kv"] == true);
+    match kind {
+        "range" => Ok(range(model, asked)),
+        "put" => {
+            let (key, revision) = (decoded(&asked["key"]), model.etcd_revision);
+            let old = keys.get(&key).map_or(Value::Null, |old| Value::clone(old));
+            let kept = |field: &str| match asked[format!("ignore_{field}")] == true {
+                true if old.is_null() => Err(error(INVALID_ARGUMENT)),
+                true => Ok(old[field].clone()),
+                false => Ok(asked[field].clone()),
+            };
+            let (value, lease) = (kept("value")?, number(&kept("lease")?));
+            if lease != 0 && !model.tables.leases.contains_key(&lease) {
+                return Err(error(NOT_FOUND));
+            }
+            let row = json!({
+                "key": asked["key"],
+                "value": value,
+                "lease": lease,
+                "version": number(&old["version"]) + 1,
+                "create_revision": old["create_revision"].as_u64().unwrap_or(revision),
+                "mod_revision": revision,
+            });
+            keys.insert(key, row.into());
+            Ok(json!({"prev_kv": Some(old).filter(|_| wants_old)}))
+        }
+        "delete_range" => {
+            let old = Vec::from_iter(within(keys, asked).into_iter().cloned());
+            old.iter().for_each(|row| drop(keys.remove(&decoded(&row["key"]))));
+            Ok(json!({"deleted": old.len(), "prev_kvs": Some(old).filter(|_| wants_old)}))
+        }
+        _ => {
+            let succeeded = list(&asked["compare"]).iter().all(|compare| holds(before, compare));
+            let mut responses = Vec::new();
+            for own in list(&asked[if succeeded { "success" } else { "failure" }]) {
+                responses.push(json!({format!("response_{}", parts(own).0): execute(model, before, own)?}));
+            }
+            Ok(json!({"succeeded": succeeded, "responses": responses}))
+        }
+    }
+}
+
+impl Model {
+    /// Ends a lease with its keys. Returns whether it existed.
+    pub(super) fn revoke(&mut self, id: u64) -> bool {
+        self.tables.etcd_keys.retain(|_, row| row["lease"] != id);
+        self.tables.leases.remove(&id).is_some()
+    }
+}

@@ -1,0 +1,227 @@
+//! Rules, versions and expiries: what a folder adds to every write of its keys (C1, C3 to C5).
+//!
+//! `routes.rs` has `/v1/folder` itself.
+
+mod routes;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::{Value, json};
+
+pub use self::routes::{admit, read, write};
+use super::{Model, Past, Table, under};
+use crate::expected::{Refusable, require};
+use crate::request::{Request, list, number, text};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Folders {
+    rules: Table,
+    /// The revision of the last change of a rule.
+    ruled: u64,
+    /// Oldest first.
+    versions: BTreeMap<String, Vec<Arc<Version>>>,
+    /// The revision of the last change of each key, also if it was a deletion.
+    changed: BTreeMap<String, u64>,
+    /// These two by prefix and name.
+    drafts: Table,
+    reports: Table,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct Version {
+    revision: u64,
+    /// Null for a deletion.
+    row: Value,
+    /// What the log must show of its author and message.
+    stamp: Value,
+    is_first: bool,
+}
+
+/// The log times at which keys and reports end. They can change without a revision.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Timers {
+    pub keys: BTreeMap<String, u64>,
+    reports: BTreeMap<String, u64>,
+}
+
+/// What a request does to a key that it names.
+struct KeyWrite<'a> {
+    key: &'a str,
+    is_tree: bool,
+    /// In base64.
+    value: Option<String>,
+    /// The session that takes the lock.
+    locker: Option<&'a str>,
+}
+
+fn key_writes(request: &Request) -> Vec<KeyWrite<'_>> {
+    let plain = KeyWrite { key: &request.name, is_tree: request.has("recurse"), value: None, locker: None };
+    match (request.method, request.route) {
+        ("PUT", "/v1/kv/{*key}") => {
+            let value = Some(BASE64_STANDARD.encode(text(&request.body)));
+            vec![KeyWrite { value, locker: request.get("acquire"), ..plain }]
+        }
+        ("DELETE", "/v1/kv/{*key}") => vec![plain],
+        ("PUT", "/v1/lock/{*key}") => vec![KeyWrite { locker: request.get("session"), ..plain }],
+        (_, "/v1/txn") => Vec::from_iter(list(&request.body).iter().filter_map(|operation| {
+            let (fields, verb) = (&operation["KV"], operation["KV"]["Verb"].as_str()?);
+            let value = ["set", "cas", "lock", "unlock"].contains(&verb).then(|| text(&fields["Value"]).into());
+            let (key, locker) = (text(&fields["Key"]), (verb == "lock").then(|| text(&fields["Session"])));
+            let write = KeyWrite { key, is_tree: verb == "delete-tree", value, locker };
+            Some(write).filter(|write| write.value.is_some() || verb.starts_with("delete"))
+        })),
+        _ => Vec::new(),
+    }
+}
+
+/// A key without its lock and its indexes.
+fn content(row: Option<&Arc<Value>>) -> Value {
+    row.map_or(Value::Null, |row| json!({"Key": row["Key"], "Value": row["Value"], "Flags": row["Flags"]}))
+}
+
+impl Model {
+    /// The rule with the longest prefix, or null.
+    fn rule(&self, key: &str) -> &Value {
+        let mut rules = self.tables.folders.rules.iter().filter(|(prefix, _)| key.starts_with(*prefix));
+        rules.next_back().map_or(&Value::Null, |(_, rule)| rule)
+    }
+
+    fn versions_kept(&self, key: &str) -> usize {
+        number(&self.rule(key)["Versions"]) as usize
+    }
+
+    /// The only schema of the generator demands a number. No key has the ending of a format.
+    fn validate_value(&self, key: &str, value: &str) -> Refusable<()> {
+        let (rule, bytes) = (self.rule(key), BASE64_STANDARD.decode(value).unwrap_or_default());
+        let parsed = serde_json::from_slice::<Value>(&bytes);
+        match (text(&rule["Format"]), text(&rule["Schema"])) {
+            ("auto", _) | ("", "") => Ok(()),
+            (_, schema) => require(parsed.is_ok_and(|value| schema.is_empty() || value.is_number()), 400),
+        }
+    }
+
+    pub(super) fn validate_values(&self, request: &Request) -> Refusable<()> {
+        let validate = |write: &KeyWrite<'_>| Some(self.validate_value(write.key, write.value.as_ref()?));
+        key_writes(request).iter().filter_map(validate).collect()
+    }
+
+    /// The lock of a missing key creates it without a value.
+    pub(super) fn validate_lock(&self, key: &str) -> Refusable<()> {
+        if self.tables.keys.contains_key(key) { Ok(()) } else { self.validate_value(key, "") }
+    }
+
+    fn refuse_reviewed(&self, key: &str) -> Refusable<()> {
+        require(self.rule(key)["Review"] != true, 400)
+    }
+
+    /// Under review, no write may prepare a later change: by an expiry, or by a lock that creates or deletes its key.
+    pub(super) fn review_before(&self, request: &Request) -> Refusable<()> {
+        let deletes = |session: &str| self.tables.sessions.get(session).is_some_and(|row| row["Behavior"] == "delete");
+        let prepares = |write: &&KeyWrite<'_>| {
+            request.has("expire")
+                || write.locker.is_some_and(|id| !self.tables.keys.contains_key(write.key) || deletes(id))
+        };
+        key_writes(request).iter().filter(prepares).try_for_each(|write| self.refuse_reviewed(write.key))
+    }
+
+    /// A write that names a key with a rule changes no value that needs a review.
+    pub(super) fn review_after(&self, request: &Request, before: &Model) -> Refusable<()> {
+        let has_rule = |write: &KeyWrite<'_>| {
+            !self.rule(write.key).is_null() || write.is_tree && under(&self.tables.folders.rules, write.key).count() > 0
+        };
+        let (old, new) = (&before.tables.keys, &self.tables.keys);
+        let mut changed = old.keys().chain(new.keys()).filter(|key| content(old.get(*key)) != content(new.get(*key)));
+        if key_writes(request).iter().any(has_rule) {
+            changed.try_for_each(|key| self.refuse_reviewed(key))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Follows each change of a key. `old` is the row that it had.
+    pub(super) fn track(&mut self, key: &str, old: Option<&Arc<Value>>) {
+        let new = self.tables.keys.get(key);
+        if new != old {
+            self.tables.folders.changed.insert(key.into(), self.revision);
+        }
+        if content(new) != content(old) {
+            self.timers.keys.remove(key);
+            self.record_version(key);
+        }
+    }
+
+    fn record_version(&mut self, key: &str) {
+        let (revision, row) = (self.revision, content(self.tables.keys.get(key)));
+        let versions = self.tables.folders.versions.entry(key.into()).or_default();
+        let replaced = versions.pop_if(|last| last.revision == revision);
+        let is_first = versions.is_empty() && replaced.is_none_or(|replaced| replaced.is_first);
+        versions.push(Version { revision, row, stamp: self.stamp.clone(), is_first }.into());
+        self.trim_versions(key);
+    }
+
+    /// A deleted key keeps as many values as one that exists.
+    fn trim_versions(&mut self, key: &str) {
+        let kept = self.versions_kept(key);
+        let kept = kept + usize::from(kept > 0 && !self.tables.keys.contains_key(key));
+        let all = &mut self.tables.folders.versions;
+        all.get_mut(key).into_iter().for_each(|own| drop(own.drain(..own.len().saturating_sub(kept))));
+        all.retain(|_, own| !own.is_empty());
+    }
+
+    /// The keys at a revision. Beyond the history only versions can answer, which know neither locks nor indexes.
+    pub(super) fn keys_at(&self, prefix: &str, at: u64, past: Past<'_>) -> Refusable<Table> {
+        require(at <= past.last().revision.max(1), 400)?;
+        let (is_versioned, keys) = (self.versions_kept(prefix) > 0, &past.at_revision(at).tables.keys);
+        if at < self.tables.epoch {
+            require(is_versioned, 410)?;
+            let then = |(key, versions): (&String, &Vec<Arc<Version>>)| {
+                let row = &versions.iter().rfind(|version| version.revision <= at)?.row;
+                (!row.is_null()).then(|| (key.clone(), row.clone().into()))
+            };
+            return Ok(self.tables.folders.versions.iter().filter_map(then).collect());
+        }
+        match is_versioned && self.is_beyond_history(at, past) {
+            true => Ok(keys.iter().map(|(key, row)| (key.clone(), content(Some(row)).into())).collect()),
+            false => Ok(keys.clone()),
+        }
+    }
+
+    /// Whether the keys under a prefix have all their versions from a revision on.
+    pub(super) fn versions_reach(&self, prefix: &str, at: u64) -> bool {
+        let Folders { rules, ruled, versions, .. } = &self.tables.folders;
+        let mut prefixes = under(rules, prefix).map(|(own, _)| &**own).chain([prefix]);
+        let mut oldest = versions.iter().filter(|(key, _)| key.starts_with(prefix)).map(|(_, own)| &own[0]);
+        *ruled <= at
+            && prefixes.all(|own| self.versions_kept(own) > 0)
+            && oldest.all(|version| version.is_first || version.revision <= at)
+    }
+
+    pub(super) fn expire(&mut self) {
+        let (now, Timers { keys, reports }) = (self.time, self.timers.clone());
+        for (key, _) in keys.iter().filter(|(_, until)| **until <= now) {
+            self.delete(key, None);
+        }
+        self.tables.folders.reports.retain(|name, _| reports[name] > now);
+        self.timers.reports.retain(|_, until| *until > now);
+    }
+
+    /// The tables are those of `backup` already. A key has the time left that it had at the log time `then`.
+    pub(super) fn restore_folders(&mut self, backup: &Model, then: u64) {
+        let left = |(key, until): (&String, &u64)| (key.clone(), self.time + until.saturating_sub(then));
+        self.timers = Timers { keys: backup.timers.keys.iter().map(left).collect(), ..Timers::default() };
+        backup.tables.keys.iter().for_each(|(key, old)| self.track(key, Some(old)));
+        self.tables.folders.reports.clear();
+        for draft in self.tables.folders.drafts.values_mut().map(Arc::make_mut) {
+            if draft["Folder"] == backup.indexes_under(text(&draft["Prefix"])) {
+                draft["Folder"].as_object_mut().into_iter().flatten().for_each(|(_, own)| *own = self.revision.into());
+            }
+        }
+    }
+
+    /// The index of each key under a prefix.
+    fn indexes_under(&self, prefix: &str) -> Value {
+        under(&self.tables.keys, prefix).map(|(key, row)| (key, row["ModifyIndex"].clone())).collect()
+    }
+}

@@ -1,0 +1,276 @@
+//! `/v1/folder` (docs/keys.md): rules, pushes, drafts, the log and reports.
+
+use std::collections::BTreeMap;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::{Value, json};
+
+use crate::expected::{Expected, Refusable, at_least, ok, require, status};
+use crate::log::Write;
+use crate::model::rights::{Level, prefix_end};
+use crate::model::{Model, Past, Rights, array, rows, under};
+use crate::request::{Request, list, number, text};
+
+/// In milliseconds.
+const REPORT_TTL: u64 = 300_000;
+
+/// The word after `/v1/folder/`.
+fn kind(request: &Request) -> &'static str {
+    request.route.split('/').nth(3).unwrap_or_default()
+}
+
+/// The key of the draft or the report that a request names.
+fn row_key(request: &Request) -> String {
+    let field = if kind(request) == "content" { "Draft" } else { "Host" };
+    let parameter = ["name", "draft", "host"].into_iter().find_map(|name| request.get(name));
+    format!("{}\0{}", request.name, parameter.unwrap_or(text(&request.body[field])))
+}
+
+/// The keys that a push or a draft writes, each with its row, or with null to delete it.
+fn edits(change: &Value) -> impl Iterator<Item = (&str, &Value)> {
+    let deleted = list(&change["Delete"]).iter().map(|key| (text(key), &Value::Null));
+    list(&change["Set"]).iter().map(|row| (text(&row["Key"]), row)).chain(deleted)
+}
+
+impl Model {
+    /// The last change under a prefix. A server may name a later revision.
+    fn last_change(&self, prefix: &str) -> u64 {
+        let changes = self.tables.folders.changed.iter().filter(|(key, _)| key.starts_with(prefix));
+        changes.map(|(_, revision)| *revision).fold(self.tables.epoch, u64::max)
+    }
+
+    /// Null if there is none.
+    fn draft(&self, request: &Request) -> &Value {
+        self.tables.folders.drafts.get(&row_key(request)).map_or(&Value::Null, |draft| draft)
+    }
+
+    fn write_edits(&mut self, prefix: &str, change: &Value) -> Expected {
+        for (key, row) in edits(change) {
+            match row {
+                Value::Null => self.delete(key, None),
+                row => self.set(key, (text(&row["Value"]), number(&row["Flags"])), None),
+            };
+        }
+        ok(json!({"Revision": at_least(self.last_change(prefix))}))
+    }
+}
+
+pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -> Refusable<Expected> {
+    let (prefix, folders) = (&*request.name, &model.tables.folders);
+    let sees = |key: &str| rights.allows("key", key, Level::Read);
+    match (request.method, kind(request)) {
+        ("PUT", _) => {
+            admit(model, request, rights)?;
+            let mut copy = Model { revision: past.last().revision.max(1) + 1, ..model.clone() };
+            let checked = push(&mut copy, request, &Write::default()).map_or_else(|refusal| refusal, |_| status(200));
+            let is_old = request.body["Base"].as_u64().is_some_and(|base| model.is_beyond_history(base, past));
+            Ok(if is_old { checked.or(status(409)) } else { checked })
+        }
+        (_, "rules") => {
+            let is_operator = rights.allows("operator", "", Level::Read);
+            let is_seen = |rule: &&Value| is_operator || rights.allows_some("key", text(&rule["Prefix"]), Level::Read);
+            Ok(ok(array(rows(&folders.rules).filter(is_seen))).shared())
+        }
+        (_, "content") => read_content(model, request, rights, past),
+        (_, "log") => {
+            let mut log: BTreeMap<u64, Value> = BTreeMap::new();
+            for (key, versions) in folders.versions.iter().filter(|(key, _)| key.starts_with(prefix) && sees(key)) {
+                for version in
+                    versions.iter().filter(|own| request.number("before").is_none_or(|end| own.revision < end))
+                {
+                    let entry = log.entry(version.revision).or_insert_with(|| version.stamp.clone());
+                    let own = json!({"Key": key, "Deleted": version.row.is_null()});
+                    entry["Keys"] = list(&entry["Keys"]).iter().cloned().chain([own]).collect();
+                    entry["Revision"] = version.revision.into();
+                }
+            }
+            Ok(ok(Value::from_iter(log.into_values().rev().take(request.number("limit").unwrap_or(100) as usize))))
+        }
+        (_, "drafts") => {
+            let shown = |(_, draft): (_, &Value)| {
+                let mut shown = draft["Stamp"].clone();
+                ["Prefix", "Canary", "Revision"].iter().for_each(|field| shown[field] = draft[field].clone());
+                (shown["Name"], shown["Keys"]) =
+                    (draft["Draft"].clone(), edits(draft).filter(|(key, _)| sees(key)).count().into());
+                (shown["Keys"] != 0 || sees(text(&draft["Prefix"]))).then_some(shown)
+            };
+            Ok(ok(Value::from_iter(under(&folders.drafts, prefix).filter_map(shown))))
+        }
+        _ => {
+            rights.demand("key", prefix, Level::Read)?;
+            let (own, last) = (format!("{prefix}\0"), model.last_change(prefix));
+            // A host that has missed no change is shown at the revision of the folder.
+            let shown = |(_, report): (_, &Value)| {
+                let (mut report, revision) = (report.clone(), number(&report["Revision"]));
+                if report["Draft"] == "" && revision >= last {
+                    report["Revision"] = at_least(revision);
+                }
+                report
+            };
+            Ok(ok(
+                json!({"Revision": at_least(last), "Hosts": Value::from_iter(under(&folders.reports, &own).map(shown))}),
+            ))
+        }
+    }
+}
+
+fn read_content(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -> Refusable<Expected> {
+    let (prefix, tables) = (&*request.name, &model.tables);
+    let sees = |key: &str| rights.allows("key", key, Level::Read);
+    require(rights.allows_some("key", prefix, Level::Read), 403)?;
+    let mut keys =
+        request.number("at").map_or_else(|| Ok(tables.keys.clone()), |at| model.keys_at(prefix, at, past))?;
+    let selects = |draft: &&Value| match text(&draft["Canary"]).split_once(" == ") {
+        Some(("Host", name)) => request.get("host") == Some(name.trim_matches('"')),
+        Some(_) => request.has("host") && request.has("host-meta"),
+        None => false,
+    };
+    let canaries = rows(&tables.folders.drafts).filter(|draft| draft["Prefix"] == prefix).filter(selects);
+    let canary = canaries.max_by_key(|draft| number(&draft["Revision"])).unwrap_or(&Value::Null);
+    let draft = if request.has("draft") { model.draft(request) } else { canary };
+    require(!request.has("draft") || !draft.is_null(), 404)?;
+    for (key, row) in edits(draft) {
+        let row =
+            json!({"Value": row["Value"], "Flags": row["Flags"], "ModifyIndex": draft["Revision"], "Kept": row["Key"]});
+        if row["Kept"].is_null() {
+            keys.remove(key)
+        } else {
+            keys.insert(key.into(), row.into())
+        };
+    }
+    let wanted = request.get("contains").unwrap_or_default().to_ascii_lowercase();
+    let shown = |(key, row): (&String, &Value)| {
+        let value = String::from_utf8(BASE64_STANDARD.decode(text(&row["Value"])).ok()?).ok()?;
+        let mut shown =
+            json!({"Key": key, "Value": row["Value"], "Flags": row["Flags"], "Secret": model.rule(key)["Secret"]});
+        row.get("ModifyIndex").into_iter().for_each(|index| shown["ModifyIndex"] = index.clone());
+        (sees(key) && (key.contains(&wanted) || value.contains(&wanted))).then_some(shown)
+    };
+    let all = Vec::from_iter(under(&keys, prefix).filter_map(shown));
+    let answer = |keys: Vec<&Value>, deleted: Vec<&String>, is_complete: bool| {
+        ok(json!({
+            "Revision": request.number("at").map_or(at_least(model.last_change(prefix)), Value::from),
+            "Rule": if is_complete { model.rule(prefix) } else { &Value::Null },
+            "Draft": draft["Draft"],
+            "DraftRevision": draft["Revision"],
+            "Complete": is_complete,
+            "Keys": keys,
+            "Deleted": deleted,
+        }))
+    };
+    let complete = answer(all.iter().collect(), Vec::new(), true);
+    let Some(since) = request.number("since").filter(|since| draft.is_null() && *since >= tables.epoch) else {
+        return Ok(complete);
+    };
+    let gone = tables.folders.changed.iter().filter(|(key, revision)| **revision > since && !keys.contains_key(*key));
+    let deleted = gone.map(|(key, _)| key).filter(|key| key.starts_with(prefix) && sees(key)).collect();
+    Ok(answer(all.iter().filter(|row| number(&row["ModifyIndex"]) > since).collect(), deleted, false).or(complete))
+}
+
+pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<()> {
+    let (prefix, draft) = (&*request.name, model.draft(request));
+    let authorize = |change: &Value| match edits(change).count() {
+        0 => rights.demand("key", prefix, Level::Write),
+        _ => edits(change).try_for_each(|(key, _)| rights.demand("key", key, Level::Write)),
+    };
+    match (request.method, kind(request)) {
+        (_, "rule") => {
+            rights.demand("operator", "", Level::Write)?;
+            rights.demand_range("key", (prefix, &prefix_end(prefix)), Level::Write)
+        }
+        (_, "report") => rights.demand("key", prefix, Level::Read),
+        ("DELETE", _) => authorize(draft),
+        (_, "draft") => authorize(draft).and_then(|()| validate(model, draft)),
+        _ => {
+            let mut allowed = authorize(&request.body).and(if draft.is_null() { Ok(()) } else { authorize(draft) });
+            let mut rules =
+                under(&model.tables.folders.rules, prefix).map(|(_, rule)| rule).chain([model.rule(prefix)]);
+            if request.body["Canary"] != "" && rules.any(|rule| rule["Review"] == true) {
+                allowed = allowed.and(rights.demand("operator", "", Level::Write));
+            }
+            // A push in parts ends with the first part that is refused.
+            match (allowed, validate(model, &request.body)) {
+                (Err(denied), Err(invalid)) => Err(denied.or(invalid)),
+                (allowed, valid) => allowed.and(valid),
+            }
+        }
+    }
+}
+
+fn validate(model: &Model, change: &Value) -> Refusable<()> {
+    list(&change["Set"]).iter().try_for_each(|row| model.validate_value(text(&row["Key"]), text(&row["Value"])))
+}
+
+pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<Expected> {
+    let (name, folders) = (row_key(request), &mut model.tables.folders);
+    match (request.method, kind(request)) {
+        (_, "rule") => set_rule(model, request),
+        (_, "content") => return push(model, request, write),
+        ("PUT", "draft") => return publish(model, request, write),
+        (_, "draft") => drop(folders.drafts.remove(&name)),
+        ("PUT", _) => {
+            folders.reports.insert(name.clone(), request.body.clone().into());
+            model.timers.reports.insert(name, model.time + REPORT_TTL);
+        }
+        _ => drop((folders.reports.remove(&name), model.timers.reports.remove(&name))),
+    }
+    Ok(ok(true))
+}
+
+fn set_rule(model: &mut Model, request: &Request) {
+    let (prefix, folders) = (&request.name, &mut model.tables.folders);
+    let rule = Some(&request.body).filter(|rule| !rule.is_null());
+    if folders.rules.get(prefix).map(|old| &**old) == rule {
+        return;
+    }
+    folders.rules.remove(prefix);
+    folders.rules.extend(rule.map(|rule| (prefix.clone(), rule.clone().into())));
+    folders.ruled = model.revision;
+    Vec::from_iter(folders.versions.keys().cloned()).iter().for_each(|key| model.trim_versions(key));
+    for key in Vec::from_iter(model.tables.keys.keys().cloned()) {
+        if !model.tables.folders.versions.contains_key(&key) {
+            model.record_version(&key);
+        }
+    }
+}
+
+/// Who tells the authors of a draft apart: the token, or without access control the address.
+fn client(model: &Model, request: &Request, write: &Write) -> Value {
+    if model.setup.management.is_some() { json!(request.token) } else { json!(write.author) }
+}
+
+fn push(model: &mut Model, request: &Request, write: &Write) -> Refusable<Expected> {
+    let (prefix, body, base) = (&*request.name, &request.body, request.body["Base"].as_u64());
+    // A server may also refuse if it has forgotten what happened since the base, or has dropped the parts.
+    let may_conflict = write.is_staged || base.is_some_and(|base| base + model.setup.history < model.revision);
+    require(!(write.is_conflict && may_conflict), 409)?;
+    validate(model, body)?;
+    require(base.is_none_or(|base| (model.last_change(prefix)..model.revision).contains(&base)), 409)?;
+    if body["Message"] != "" {
+        model.stamp["Message"] = body["Message"].clone();
+    }
+    if body["Draft"] == "" {
+        edits(body).try_for_each(|(key, _)| model.refuse_reviewed(key))?;
+        return Ok(model.write_edits(prefix, body));
+    }
+    let mut draft = body.clone();
+    draft["Authors"] =
+        list(&model.draft(request)["Authors"]).iter().cloned().chain([client(model, request, write)]).collect();
+    (draft["Prefix"], draft["Folder"]) = (prefix.into(), model.indexes_under(prefix));
+    (draft["Revision"], draft["Stamp"]) = (model.revision.into(), model.stamp.clone());
+    model.tables.folders.drafts.insert(row_key(request), draft.into());
+    Ok(ok(json!({"Revision": model.revision})))
+}
+
+fn publish(model: &mut Model, request: &Request, write: &Write) -> Refusable<Expected> {
+    let draft = model.tables.folders.drafts.remove(&row_key(request)).ok_or(status(404))?;
+    require(draft["Revision"].as_u64() == request.number("revision"), 409)?;
+    require(draft["Folder"] == model.indexes_under(&request.name), 409)?;
+    if list(&draft["Authors"]).contains(&client(model, request, write)) {
+        require(edits(&draft).all(|(key, _)| model.refuse_reviewed(key).is_ok()), 403)?;
+    }
+    validate(model, &draft)?;
+    // The versions name who wrote the draft, with the messages of both.
+    model.stamp = draft["Stamp"].get("Accessor").map_or(Value::Null, |accessor| json!({"Accessor": accessor}));
+    Ok(model.write_edits(&request.name, &draft))
+}

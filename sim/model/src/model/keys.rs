@@ -1,0 +1,108 @@
+//! `/v1/kv` (docs/keys.md).
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::{Value, json};
+
+use super::rights::{Level, prefix_end};
+use super::{Model, Past, Rights, modify_index, under, upsert};
+use crate::expected::{Expected, Refusable, ok, require, status};
+use crate::request::{Request, millis, text};
+
+/// What a write stores: a value in base64, and flags.
+pub type Content<'a> = (&'a str, u64);
+
+pub fn read(now: &Model, request: &Request, rights: &Rights, past: Past<'_>) -> Refusable<Expected> {
+    let (key, at) = (&request.name, request.number("at"));
+    let then = at.map(|at| now.keys_at(key, at, past)).transpose()?;
+    let (keys, model) = (then.as_ref().unwrap_or(&now.tables.keys), at.map_or(now, |at| past.at_revision(at)));
+    if !request.has("keys") && !request.has("recurse") {
+        rights.demand("key", key, Level::Read)?;
+        let row = keys.get(key).ok_or(status(404))?;
+        let raw = || String::from_utf8(BASE64_STANDARD.decode(text(&row["Value"])).unwrap_or_default()).ok();
+        let body = if request.has("raw") { json!(raw()) } else { json!([**row]) };
+        return Ok(ok(body).fenced(row.get("Session").and(model.tables.fences.get(key).copied())));
+    }
+    let separator = request.get("separator").or(request.get("seperator")).filter(|_| request.has("keys"));
+    let mut found: Vec<(&str, &Value)> = Vec::new();
+    for (name, row) in under(keys, key).filter(|(name, _)| rights.allows("key", name, Level::Read)) {
+        let cut = separator.and_then(|separator| Some(name[key.len()..].find(separator)? + separator.len()));
+        let name = cut.map_or(&**name, |cut| &name[..key.len() + cut]);
+        if name > request.get("start_after").unwrap_or_default() && found.last().is_none_or(|last| last.0 != name) {
+            found.push((name, row));
+        }
+    }
+    require(!found.is_empty(), 404)?;
+    let limit = request.number("limit").map_or(found.len(), |limit| found.len().min(limit as usize));
+    let next = (limit < found.len()).then(|| found[limit - 1].0.into());
+    let shown = found[..limit].iter().map(|(name, row)| if request.has("keys") { json!(name) } else { json!(row) });
+    Ok(Expected { next, ..ok(Value::from_iter(shown)) })
+}
+
+pub fn admit(request: &Request, rights: &Rights) -> Refusable<()> {
+    let key = &request.name;
+    match request.has("recurse") {
+        true => rights.demand_range("key", (key, &prefix_end(key)), Level::Write),
+        false => rights.demand("key", key, Level::Write),
+    }
+}
+
+pub fn write(model: &mut Model, request: &Request) -> Refusable<Expected> {
+    let (key, cas, fence) = (&request.name, request.number("cas"), request.number("fence"));
+    let value = BASE64_STANDARD.encode(text(&request.body));
+    let content = (&*value, request.number("flags").unwrap_or_default());
+    if let Some(lock) = request.get("lock") {
+        require(model.tables.fences.get(lock).copied() == fence, 409)?;
+    }
+    let granted = request.get("acquire").map(|session| model.lock(key, Some(content), session)).transpose()?;
+    let done = match request.get("release") {
+        _ if let Some(fence) = granted => fence.is_some(),
+        Some(session) => model.release(key, Some(content), session, fence),
+        None if request.method == "PUT" => model.set(key, content, cas),
+        None if request.has("recurse") => model.delete_tree(key),
+        None => model.delete(key, cas),
+    };
+    if let Some(life) = request.get("expire").filter(|_| done) {
+        model.timers.keys.insert(key.clone(), model.time + millis(life));
+    }
+    Ok(ok(done).fenced(granted.flatten()))
+}
+
+impl Model {
+    /// Changes a key, or creates it.
+    pub(super) fn update(&mut self, key: &str, content: Option<Content<'_>>, change: impl FnOnce(&mut Value)) {
+        let new = || json!({"Key": key, "Value": "", "Flags": 0, "LockIndex": 0, "Session": ""});
+        let old = self.tables.keys.get(key).cloned();
+        let mut row = old.as_deref().map_or_else(new, Value::clone);
+        if let Some((value, flags)) = content {
+            (row["Value"], row["Flags"]) = (value.into(), flags.into());
+        }
+        change(&mut row);
+        upsert(&mut self.tables.keys, key, row, self.revision);
+        self.track(key, old.as_ref());
+    }
+
+    pub(super) fn set(&mut self, key: &str, content: Content<'_>, cas: Option<u64>) -> bool {
+        let holds = cas.is_none_or(|cas| cas == modify_index(self.tables.keys.get(key)));
+        if holds {
+            self.update(key, Some(content), |_| {});
+            self.timers.keys.remove(key);
+        }
+        holds
+    }
+
+    /// A missing key counts as deleted.
+    pub(super) fn delete(&mut self, key: &str, cas: Option<u64>) -> bool {
+        let index = modify_index(self.tables.keys.get(key));
+        let holds = index == 0 || cas.is_none_or(|cas| cas == index);
+        if holds && let Some(old) = self.tables.keys.remove(key) {
+            self.track(key, Some(&old));
+            self.freed.extend(self.tables.fences.remove(key).map(|_| key.into()));
+        }
+        holds
+    }
+
+    pub(super) fn delete_tree(&mut self, prefix: &str) -> bool {
+        let keys = Vec::from_iter(under(&self.tables.keys, prefix).map(|(key, _)| key.clone()));
+        keys.iter().all(|key| self.delete(key, None))
+    }
+}

@@ -1,0 +1,251 @@
+//! `/v1/session` and `/v1/lock`: sessions, locks, their queues and their delays (docs/locks.md).
+
+use serde_json::{Value, json};
+
+use super::keys::Content;
+use super::rights::Level;
+use super::{Model, Outcome, Rights, array, at_once, replace, rows};
+use crate::expected::{Expected, Refusable, ok, require, status};
+use crate::log::Write;
+use crate::request::{Request, list, millis, number, text};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Waiter {
+    session: String,
+    /// The revisions of its first and of its last request.
+    place: u64,
+    asked: u64,
+    /// In log time.
+    pub until: u64,
+}
+
+pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expected> {
+    let (name, sessions) = (&*request.name, &model.tables.sessions);
+    let listed = |wanted: &dyn Fn(&Value) -> bool| {
+        ok(array(rows(sessions).filter(|row| wanted(row) && rights.sees("session", text(&row["Node"])))))
+    };
+    match request.route {
+        "/v1/session/list" => Ok(listed(&|_| true).shared()),
+        "/v1/session/info/{*id}" => Ok(listed(&|row| row["ID"] == name)),
+        "/v1/session/node/{*node}" => Ok(listed(&|row| text(&row["Node"]).eq_ignore_ascii_case(name))),
+        "/v1/session/renew/{*id}" => {
+            model.authorize_session(name, rights)?;
+            let row = sessions.get(name).filter(|row| model.is_healthy(row)).ok_or(status(404))?;
+            Ok(ok(json!([**row])))
+        }
+        _ => {
+            rights.demand("key", name, Level::Read)?;
+            let queue = model.queue(name).iter().map(|own| json!({"Session": own.session, "Place": own.place}));
+            let (holder, fence) = (model.holder(name), model.tables.fences.get(name));
+            require(holder.is_some() || queue.len() > 0, 404)?;
+            Ok(ok(json!({"Key": name, "Session": holder, "Fence": fence, "Queue": Value::from_iter(queue)})))
+        }
+    }
+}
+
+pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<()> {
+    match request.route {
+        "/v1/session/create" => {
+            model.authorize_node("session", text(&request.body["Node"]), rights)?;
+            let ttl = millis(text(&request.body["TTL"]));
+            require(ttl == 0 || (1_000..=86_400_000).contains(&ttl), 500)?;
+            require(["", "release", "delete"].contains(&text(&request.body["Behavior"])), 500)
+        }
+        "/v1/session/destroy/{*id}" => model.authorize_session(&request.name, rights),
+        _ => {
+            rights.demand("key", &request.name, Level::Write)?;
+            if request.method == "PUT" { model.validate_lock(&request.name) } else { Ok(()) }
+        }
+    }
+}
+
+pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<Outcome> {
+    let (name, session) = (&request.name, request.get("session").unwrap_or_default());
+    let done = match (request.method, request.route) {
+        (_, "/v1/session/create") => return create_session(model, request, write.id.clone()),
+        (_, "/v1/session/destroy/{*id}") => {
+            model.end_session(name);
+            true
+        }
+        ("PUT", _) => return enqueue(model, name, session, request.get("wait").map_or(0, millis)),
+        _ => model.release(name, None, session, request.number("fence")),
+    };
+    Ok(at_once(ok(done)))
+}
+
+fn create_session(model: &mut Model, request: &Request, id: String) -> Refusable<Outcome> {
+    let asked = &request.body;
+    let node = model.node(text(&asked["Node"])).ok_or(status(500))?;
+    let row = json!({
+        "ID": id,
+        "Name": asked["Name"],
+        "Node": node["Node"],
+        "LockDelay": millis(text(&asked["LockDelay"])) * 1_000_000,
+        "Behavior": if asked["Behavior"] == "delete" { "delete" } else { "release" },
+        "TTL": text(&asked["TTL"]),
+        "Exact": request.has("exact"),
+        "NodeChecks": asked["NodeChecks"],
+        "ServiceChecks": asked["ServiceChecks"],
+    });
+    require(model.is_healthy(&row), 500)?;
+    replace(&mut model.tables.sessions, &id, row, model.revision);
+    // Its first lease is a renewal.
+    let is_alive =
+        move |later: &Model, id: &str| later.tables.sessions.get(id).is_some_and(|row| later.is_healthy(row));
+    Ok(Box::new(move |later| Some(if is_alive(later, &id) { ok(json!({"ID": id})) } else { status(500) })))
+}
+
+fn enqueue(model: &mut Model, lock: &str, session: &str, wait: u64) -> Refusable<Outcome> {
+    let granted = |fence: u64| ok(json!({"Fence": fence})).fenced(Some(fence));
+    if let Some(fence) = model.lock(lock, None, session)? {
+        return Ok(at_once(granted(fence)));
+    }
+    require(wait > 0, 423)?;
+    let (asked, until) = (model.revision, model.time + wait);
+    let queue = model.tables.queues.entry(lock.into()).or_default();
+    match queue.iter_mut().find(|own| own.session == session) {
+        Some(own) => (own.asked, own.until) = (asked, until),
+        None => queue.push(Waiter { session: session.into(), place: asked, asked, until }),
+    }
+    model.freed.insert(lock.into());
+    let (lock, session) = (lock.to_owned(), session.to_owned());
+    let place = model.place(&lock, &session);
+    Ok(Box::new(move |later| match later.holder(&lock) {
+        _ if later.place(&lock, &session) == place => None,
+        Some(holder) if holder == session => Some(granted(later.tables.fences[&lock])),
+        _ => Some(status(if later.tables.sessions.contains_key(&session) { 423 } else { 500 })),
+    }))
+}
+
+/// How long the holder of a session's lock may rely on it, in milliseconds.
+pub fn life(session: &Value) -> u64 {
+    millis(text(&session["TTL"])) * if session["Exact"] == true { 1 } else { 2 }
+}
+
+pub fn lock_delay(session: &Value) -> u64 {
+    number(&session["LockDelay"]) / 1_000_000
+}
+
+impl Model {
+    pub(super) fn holder(&self, lock: &str) -> Option<&str> {
+        self.tables.keys.get(lock).map(|row| text(&row["Session"])).filter(|session| !session.is_empty())
+    }
+
+    fn queue(&self, lock: &str) -> &[Waiter] {
+        self.tables.queues.get(lock).map_or(&[], Vec::as_slice)
+    }
+
+    fn place(&self, lock: &str, session: &str) -> Option<u64> {
+        self.queue(lock).iter().find(|own| own.session == session).map(|own| own.place)
+    }
+
+    fn keep_waiters(&mut self, stays: impl Fn(&str, &Waiter) -> bool) {
+        self.tables.queues.retain(|lock, queue| {
+            queue.retain(|waiter| stays(lock, waiter));
+            !queue.is_empty()
+        });
+    }
+
+    pub(super) fn is_delayed(&self, lock: &str) -> bool {
+        self.tables.delays.get(lock).is_some_and(|until| *until > self.time)
+    }
+
+    pub(super) fn delay(&mut self, lock: &str, duration: u64) {
+        let until = self.tables.delays.entry(lock.into()).or_default();
+        *until = (*until).max(self.time + duration);
+    }
+
+    /// Returns the fence, if the session has the lock now. Nobody overtakes a queue.
+    pub(super) fn lock(&mut self, key: &str, content: Option<Content<'_>>, session: &str) -> Refusable<Option<u64>> {
+        require(self.tables.sessions.contains_key(session), 500)?;
+        match self.holder(key) {
+            Some(holder) if holder == session => self.update(key, content, |_| {}),
+            Some(_) => return Ok(None),
+            None if self.is_delayed(key) || self.queue(key).first().is_some_and(|own| own.session != session) => {
+                return Ok(None);
+            }
+            None => {
+                // Its fence would not rise.
+                require(self.granted.insert(key.into()), 500)?;
+                self.update(key, content, |row| {
+                    (row["Session"], row["LockIndex"]) = (session.into(), (number(&row["LockIndex"]) + 1).into());
+                });
+                self.tables.fences.insert(key.into(), self.revision);
+                self.keep_waiters(|lock, waiter| lock != key || waiter.session != session);
+            }
+        }
+        Ok(self.tables.fences.get(key).copied())
+    }
+
+    pub(super) fn release(
+        &mut self,
+        key: &str,
+        content: Option<Content<'_>>,
+        session: &str,
+        fence: Option<u64>,
+    ) -> bool {
+        let holds = self.holder(key) == Some(session) && fence.is_none_or(|fence| fence == self.tables.fences[key]);
+        if holds {
+            self.update(key, content, |row| row["Session"] = "".into());
+            self.tables.fences.remove(key);
+            self.freed.insert(key.into());
+        }
+        holds
+    }
+
+    /// Gives each lock that this entry has freed to its first waiter, unless it is delayed.
+    pub(super) fn hand_over(&mut self) -> Refusable<()> {
+        while let Some(lock) = self.freed.pop_first() {
+            if let Some(first) = self.queue(&lock).first().filter(|_| self.holder(&lock).is_none()).cloned() {
+                self.lock(&lock, None, &first.session)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn cancel_wait(&mut self, lock: &str, session: &str, asked: u64) {
+        self.keep_waiters(|own, waiter| (own, &*waiter.session, waiter.asked) != (lock, session, asked));
+    }
+
+    pub(super) fn pass_time(&mut self) {
+        let now = self.time;
+        self.keep_waiters(|_, waiter| waiter.until > now);
+        self.freed.extend(self.tables.queues.keys().cloned());
+        self.hand_over().expect("no lock was granted yet");
+        self.expire();
+    }
+
+    pub(super) fn end_session(&mut self, id: &str) {
+        let Some(session) = self.tables.sessions.remove(id) else { return };
+        self.keep_waiters(|_, waiter| waiter.session != id);
+        self.tables.queries.retain(|_, query| query["Session"] != id);
+        for key in Vec::from_iter(self.tables.fences.keys().filter(|key| self.holder(key) == Some(id)).cloned()) {
+            match text(&session["Behavior"]) {
+                "delete" => self.delete(&key, None),
+                _ => self.release(&key, None, id, None),
+            };
+            self.delay(&key, lock_delay(&session));
+        }
+    }
+
+    /// Whether the node of a session exists, and none of its checks is missing or critical.
+    fn is_healthy(&self, session: &Value) -> bool {
+        let node = text(&session["Node"]);
+        let of_services = list(&session["ServiceChecks"]).iter().map(|check| &check["ID"]);
+        let passes = |id: &Value| self.check(node, text(id)).is_some_and(|check| check["Status"] != "critical");
+        self.node(node).is_some() && list(&session["NodeChecks"]).iter().chain(of_services).all(passes)
+    }
+
+    /// A session with a TTL outlives its checks until its lease ends (G1.7).
+    pub(super) fn end_unhealthy_sessions(&mut self) {
+        let ends = |row: &&Value| life(row) == 0 && !self.is_healthy(row);
+        for id in Vec::from_iter(rows(&self.tables.sessions).filter(ends).map(|row| row["ID"].clone())) {
+            self.end_session(text(&id));
+        }
+    }
+
+    /// A session that does not exist needs no right.
+    pub(super) fn authorize_session(&self, id: &str, rights: &Rights) -> Refusable<()> {
+        self.tables.sessions.get(id).map_or(Ok(()), |row| self.authorize_node("session", text(&row["Node"]), rights))
+    }
+}

@@ -1,0 +1,279 @@
+//! The reference model: what the manual says that each request does, as plain maps and loops.
+//!
+//! It shares no code with the product. Rows are JSON, as the API shows them. Each file has one family of routes, with up
+//! to three functions: `read`; `admit`, which refuses a write before the log; and `write`, which executes it.
+
+mod acl;
+mod catalog;
+mod config;
+mod discovery;
+mod etcd;
+mod folder;
+mod invalid;
+mod keys;
+mod locks;
+mod queries;
+mod restore;
+mod rights;
+mod txn;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde_json::Value;
+
+pub use self::invalid::{MAX_KEY, MAX_OPERATIONS, MAX_PAGE};
+pub use self::rights::ANONYMOUS;
+use self::rights::Rights;
+use crate::expected::{Expected, Refusable, status};
+use crate::log::{Entry, Event, Write};
+use crate::request::{Answer, Request, Setup};
+
+/// Rows by their keys. Copies of the model share them.
+type Table = BTreeMap<String, Arc<Value>>;
+
+/// The answer to a write. Some are made after the entry, so it depends on a later model. `None` while it is not due.
+pub type Outcome = Box<dyn Fn(&Model) -> Option<Expected>>;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Tables {
+    keys: Table,
+    /// The fence of each key that is locked.
+    fences: BTreeMap<String, u64>,
+    sessions: Table,
+    queues: BTreeMap<String, Vec<locks::Waiter>>,
+    /// The log time until which each lock is delayed.
+    delays: BTreeMap<String, u64>,
+    nodes: Table,
+    /// These two by node and id.
+    services: Table,
+    checks: Table,
+    tokens: Table,
+    policies: Table,
+    roles: Table,
+    methods: Table,
+    rules: Table,
+    queries: Table,
+    /// By kind and name.
+    entries: Table,
+    /// By destination and source.
+    intentions: Table,
+    etcd_keys: Table,
+    /// The TTL of each lease.
+    leases: BTreeMap<u64, u64>,
+    folders: folder::Folders,
+    /// The revision of the last restore.
+    epoch: u64,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Model {
+    pub tables: Tables,
+    pub timers: folder::Timers,
+    setup: Arc<Setup>,
+    /// What the changes of the current entry get: a revision, one of etcd's, and a log time.
+    revision: u64,
+    etcd_revision: u64,
+    time: u64,
+    /// What the log of a folder must show of the current entry's author and message.
+    stamp: Value,
+    /// The oldest of etcd's revisions that could be read before the current entry.
+    compacted: u64,
+    /// The locks that this entry has granted, and those that it has freed and not handed over yet.
+    granted: BTreeSet<String>,
+    freed: BTreeSet<String>,
+}
+
+/// The model after an entry.
+pub struct Moment {
+    pub model: Arc<Model>,
+    pub entry: Entry,
+}
+
+/// All moments up to one. There is at least the empty model.
+#[derive(Clone, Copy)]
+pub struct Past<'a>(pub &'a [Moment]);
+
+impl<'a> Past<'a> {
+    pub fn last(self) -> &'a Entry {
+        &self.0[self.0.len() - 1].entry
+    }
+
+    pub fn at_revision(self, revision: u64) -> &'a Model {
+        &self.0[self.0.partition_point(|moment| moment.entry.revision <= revision).max(1) - 1].model
+    }
+
+    fn at_etcd_revision(self, revision: u64) -> &'a Model {
+        &self.0[self.0.partition_point(|moment| moment.entry.etcd_revision <= revision).max(1) - 1].model
+    }
+}
+
+/// The first segment of a route after its version.
+fn family(request: &Request) -> &'static str {
+    if request.is_etcd() { "etcd" } else { request.route.split('/').nth(2).unwrap_or_default() }
+}
+
+impl Model {
+    pub fn new(setup: &Setup) -> Model {
+        Model { setup: setup.clone().into(), ..Model::default() }
+    }
+
+    /// A copy for executing the entry that follows `last`. The first change has the revision 2.
+    pub fn successor(&self, last: &Entry, entry: &Entry) -> Model {
+        let (revision, etcd_revision) = (last.revision.max(1) + 1, last.etcd_revision + 1);
+        let (time, compacted, (stamp, granted)) = (entry.time, last.compacted, Default::default());
+        Model { revision, etcd_revision, time, compacted, stamp, granted, ..self.clone() }
+    }
+
+    /// Answers a request that changes nothing, with the rights that its token has in `rights`.
+    pub fn read(&self, request: &Request, rights: &Model, past: Past<'_>) -> Expected {
+        let answer = invalid::check(request).and_then(|()| rights.rights(request)).and_then(|rights| {
+            let expected = match family(request) {
+                "kv" => keys::read(self, request, &rights, past),
+                "lock" | "session" => locks::read(self, request, &rights),
+                "txn" => txn::read(self, request, &rights),
+                "catalog" | "health" => discovery::read(self, request, &rights),
+                "acl" => acl::read(self, request, &rights),
+                "query" => queries::read(self, request, &rights),
+                "config" | "connect" => config::read(self, request, &rights),
+                "folder" => folder::read(self, request, &rights, past),
+                "etcd" => etcd::read(self, request, &rights, past),
+                // The log shows what a restore does.
+                _ => Ok(status(200)),
+            }?;
+            Ok(Expected { filtered: expected.status == 200 && request.blocks && rights.has_filtered(), ..expected })
+        });
+        answer.unwrap_or_else(|refusal| refusal)
+    }
+
+    /// Whether a server may answer that it has forgotten an index. A small history keeps at least its revisions.
+    pub fn may_be_forgotten(&self, request: &Request, answer: &Answer, past: Past<'_>) -> bool {
+        let is_lost = |at| self.is_beyond_history(at, past) && !self.versions_reach(&request.name, at);
+        answer.status == 410 && request.number("at").is_some_and(is_lost)
+    }
+
+    fn is_beyond_history(&self, revision: u64, past: Past<'_>) -> bool {
+        revision < self.tables.epoch || revision + self.setup.history < past.last().revision
+    }
+
+    /// The log time at which the next key expires, or the next wait for a lock ends.
+    pub fn next_due(&self) -> Option<u64> {
+        self.tables.queues.values().flatten().map(|waiter| waiter.until).chain(self.timers.keys.values().copied()).min()
+    }
+
+    /// Checks a write as a server does before it proposes an entry. Returns what the server must look up for the
+    /// entry, such as the ids of the policies that a token names.
+    pub fn admit(&self, request: &Request) -> Refusable<Value> {
+        invalid::check(request)?;
+        let rights = self.rights(request)?;
+        match family(request) {
+            "kv" => keys::admit(request, &rights)?,
+            "lock" | "session" => locks::admit(self, request, &rights)?,
+            "txn" => txn::admit(self, request, &rights)?,
+            "catalog" => return catalog::admit(self, request, &rights),
+            "acl" => return acl::admit(self, request, &rights),
+            "query" => queries::admit(self, request, &rights)?,
+            "config" | "connect" => config::admit(request, &rights)?,
+            "folder" => folder::admit(self, request, &rights)?,
+            _ => etcd::admit(request, &rights)?,
+        }
+        self.validate_values(request).map(|()| Value::Null)
+    }
+
+    /// Executes a write. One that is refused changes nothing.
+    pub fn write(&mut self, request: &Request, write: &Write) -> Outcome {
+        let before = self.clone();
+        if ["kv", "folder"].contains(&family(request)) {
+            self.stamp["Message"] = request.tag.clone().into();
+            before
+                .token_with(&request.token)
+                .into_iter()
+                .for_each(|own| self.stamp["Accessor"] = own["AccessorID"].clone());
+        }
+        let mut execute = || -> Refusable<Outcome> {
+            self.validate_values(request).and_then(|()| self.review_before(request))?;
+            let outcome = self.execute(request, write)?;
+            self.hand_over().and_then(|()| self.review_after(request, &before)).map(|()| outcome)
+        };
+        execute().unwrap_or_else(|refusal| {
+            *self = before;
+            at_once(refusal)
+        })
+    }
+
+    fn execute(&mut self, request: &Request, write: &Write) -> Refusable<Outcome> {
+        match family(request) {
+            "kv" => keys::write(self, request).map(at_once),
+            "folder" => folder::write(self, request, write).map(at_once),
+            "lock" | "session" => locks::write(self, request, write),
+            "txn" => txn::write(self, request),
+            "catalog" => catalog::write(self, request, write).map(at_once),
+            "acl" => acl::write(self, request, write),
+            "query" => queries::write(self, request, write).map(at_once),
+            "config" | "connect" => config::write(self, request).map(at_once),
+            _ => etcd::write(self, request).map(at_once),
+        }
+    }
+
+    /// Whether a write can take a revision although all rows end as they were.
+    pub fn may_take_idle_revision(request: &Request) -> bool {
+        ["txn", "connect"].contains(&family(request)) || request.route == "/v3/kv/compaction" || request.has("expire")
+    }
+
+    /// Executes an entry that no client has sent.
+    pub fn happen(&mut self, event: &Event, entry: &Entry, past: Past<'_>) {
+        match event {
+            Event::SessionExpired { id, term } if *term == entry.term => self.end_session(id),
+            Event::LeaseExpired(id) => drop(self.revoke(*id)),
+            Event::WaitCancelled { lock, session, asked } => self.cancel_wait(lock, session, *asked),
+            Event::TimePassed => self.pass_time(),
+            Event::Restored { entries, time, has_tokens } => {
+                self.revision = entry.revision;
+                self.restore(&past.0[*entries].model, *time, *has_tokens);
+            }
+            Event::SessionExpired { .. } | Event::Other | Event::Write(_) => {}
+        }
+        self.hand_over().expect("only a transaction can grant a lock twice");
+    }
+}
+
+fn at_once(expected: Expected) -> Outcome {
+    Box::new(move |_| Some(expected.clone()))
+}
+
+/// Stores a row with its indexes, unless the table has it already.
+fn upsert(table: &mut Table, key: &str, mut row: Value, revision: u64) {
+    let old = table.get(key);
+    for index in ["CreateIndex", "ModifyIndex"] {
+        row[index] = old.map_or(revision.into(), |old| old[index].clone());
+    }
+    if old.is_none_or(|old| **old != row) {
+        row["ModifyIndex"] = revision.into();
+        table.insert(key.into(), row.into());
+    }
+}
+
+/// Stores a row as changed, also if it is the same.
+fn replace(table: &mut Table, key: &str, mut row: Value, revision: u64) {
+    row["CreateIndex"] = table.get(key).map_or(revision.into(), |old| old["CreateIndex"].clone());
+    row["ModifyIndex"] = revision.into();
+    table.insert(key.into(), row.into());
+}
+
+/// The index that a check-and-set compares with. A missing row has 0.
+fn modify_index(row: Option<&Arc<Value>>) -> u64 {
+    row.and_then(|row| row["ModifyIndex"].as_u64()).unwrap_or_default()
+}
+
+fn rows(table: &Table) -> impl Iterator<Item = &Value> {
+    table.values().map(|row| &**row)
+}
+
+/// The rows with a prefix.
+fn under<'a>(table: &'a Table, prefix: &'a str) -> impl Iterator<Item = (&'a String, &'a Value)> {
+    table.iter().filter(move |(key, _)| key.starts_with(prefix)).map(|(key, row)| (key, &**row))
+}
+
+fn array<'a>(rows: impl Iterator<Item = &'a Value>) -> Value {
+    rows.cloned().collect()
+}

@@ -1,0 +1,93 @@
+//! `/v1/query`: prepared queries (docs/services.md).
+
+use serde_json::{Value, json};
+
+use super::rights::Level;
+use super::{Model, Rights, array, rows, upsert};
+use crate::expected::{Expected, Refusable, ok, require, status};
+use crate::log::Write;
+use crate::request::{Request, list, text};
+
+fn is_template(query: &Value) -> bool {
+    query["Template"]["Type"] != ""
+}
+
+/// A query without a name needs no right, because only those who have its id know it.
+fn authorize(query: &Value, rights: &Rights, level: Level) -> Refusable<()> {
+    if query["Name"] == "" { Ok(()) } else { rights.demand("query", text(&query["Name"]), level) }
+}
+
+/// The query with this id or name, or else the template with the longest prefix of the name, filled in.
+fn resolve(model: &Model, asked: &str) -> Refusable<Value> {
+    if let Some(query) = model.tables.queries.get(asked) {
+        return require(!is_template(query), 500).map(|()| Value::clone(query));
+    }
+    let answers =
+        |query: &&Value| query["Name"] == asked || is_template(query) && asked.starts_with(text(&query["Name"]));
+    let found = rows(&model.tables.queries).filter(answers).max_by_key(|query| text(&query["Name"]).len());
+    let mut query = found.ok_or(status(404))?.clone();
+    if is_template(&query) {
+        let suffix = &asked[text(&query["Name"]).len()..];
+        query["Service"]["Service"] = text(&query["Service"]["Service"]).replace("${name.suffix}", suffix).into();
+    }
+    Ok(query)
+}
+
+pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expected> {
+    match request.route {
+        "/v1/query" => {
+            let is_seen = |query: &&Value| match text(&query["Name"]) {
+                "" => rights.allows("acl", "", Level::Write),
+                name => rights.sees("query", name),
+            };
+            Ok(ok(array(rows(&model.tables.queries).filter(is_seen))).shared())
+        }
+        "/v1/query/{id}" => {
+            let query = model.tables.queries.get(&request.name).ok_or(status(404))?;
+            authorize(query, rights, Level::Read).map(|()| ok(json!([**query])))
+        }
+        "/v1/query/{name}/explain" => {
+            let query = resolve(model, &request.name)?;
+            authorize(&query, rights, Level::Read).map(|()| ok(json!({"Query": query})))
+        }
+        _ => {
+            let wanted = &resolve(model, &request.name)?["Service"];
+            let allowed = if wanted["OnlyPassing"] == true { &["passing"][..] } else { &["passing", "warning"] };
+            let is_ignored = |check: &Value| list(&wanted["IgnoreCheckIDs"]).contains(&check["CheckID"]);
+            let found = model.instances().filter(|own| {
+                let fits = |tag: &str| tag.strip_prefix('!').map_or(own.has_tag(tag), |tag| !own.has_tag(tag));
+                own.serves(text(&wanted["Service"]), request.has("connect"))
+                    && list(&wanted["Tags"]).iter().map(text).all(fits)
+                    && own.checks.iter().all(|check| allowed.contains(&text(&check["Status"])) || is_ignored(check))
+                    && own.is_seen(rights)
+            });
+            let mut nodes = Vec::from_iter(found.map(|own| own.with_health()));
+            // Any of them can come first.
+            if let Some(limit) = request.number("limit").filter(|limit| nodes.len() > *limit as usize) {
+                nodes = vec![json!({}); limit as usize];
+            }
+            Ok(ok(json!({"Service": wanted["Service"], "Nodes": nodes})).unordered())
+        }
+    }
+}
+
+pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<()> {
+    let new = Some(&request.body).filter(|body| !body.is_null());
+    let old = model.tables.queries.get(&request.name).map(|query| &**query);
+    old.into_iter().chain(new).try_for_each(|query| authorize(query, rights, Level::Write))
+}
+
+pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<Expected> {
+    let (queries, mut query) = (&mut model.tables.queries, request.body.clone());
+    require(request.method == "POST" || queries.contains_key(&request.name), 500)?;
+    if request.method == "DELETE" {
+        queries.remove(&request.name);
+        return Ok(status(200));
+    }
+    let id = if request.method == "POST" { &write.id } else { &request.name };
+    require(query["Session"] == "" || model.tables.sessions.contains_key(text(&query["Session"])), 500)?;
+    require(query["Name"] == "" || rows(queries).all(|own| own["Name"] != query["Name"] || own["ID"] == **id), 500)?;
+    query["ID"] = json!(id);
+    upsert(queries, id, query, model.revision);
+    Ok(if request.method == "POST" { ok(json!({"ID": id})) } else { status(200) })
+}

@@ -1,0 +1,151 @@
+//! What a token allows (docs/access.md). The default policy is `deny`.
+
+use std::cell::Cell;
+
+use serde_json::{Value, json};
+
+use super::{Model, rows};
+use crate::expected::{Expected, Refusable, status};
+use crate::request::{Request, list, text};
+
+/// The secret of the token for requests without one.
+pub const ANONYMOUS: &str = "anonymous";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Level {
+    Deny,
+    Read,
+    Write,
+}
+
+struct Rule {
+    resource: String,
+    name: String,
+    is_prefix: bool,
+    level: Level,
+}
+
+pub struct Rights {
+    /// `None` for all rights.
+    rules: Option<Vec<Rule>>,
+    refusal: Expected,
+    /// `None` for a request without a token, which is not told what it misses.
+    filtered: Option<Cell<bool>>,
+}
+
+/// Reads one rule, such as `key_prefix "a" { policy = "read" }` or `acl = "read"`.
+fn rule(line: &str) -> Rule {
+    let parts = Vec::from_iter(line.split('"'));
+    let keyword = parts[0].trim_end_matches([' ', '=']);
+    let level = match parts[parts.len() - 2] {
+        "write" => Level::Write,
+        "read" | "list" => Level::Read,
+        _ => Level::Deny,
+    };
+    let name = if parts.len() > 3 { parts[1] } else { "" }.into();
+    Rule { resource: keyword.trim_end_matches("_prefix").into(), name, is_prefix: keyword.ends_with("_prefix"), level }
+}
+
+impl Model {
+    pub(super) fn token_with(&self, secret: &str) -> Option<&Value> {
+        rows(&self.tables.tokens).find(|token| token["SecretID"] == secret)
+    }
+
+    pub(super) fn rights(&self, request: &Request) -> Refusable<Rights> {
+        let etcd = |status, code| Expected { status, body: Some(json!({"code": code})), ..Expected::default() };
+        let (unknown, refusal) =
+            if request.is_etcd() { (etcd(401, 16), etcd(403, 7)) } else { (status(403), status(403)) };
+        let filtered = Some(Cell::new(false)).filter(|_| request.token != ANONYMOUS);
+        let mut rights = Rights { rules: None, refusal, filtered };
+        if self.setup.management.as_ref().is_none_or(|secret| *secret == request.token) {
+            return Ok(rights);
+        }
+        // Nobody gives the anonymous token a right.
+        let anonymous = Some(&Value::Null).filter(|_| request.token == ANONYMOUS);
+        let own = &self.token_with(&request.token).or(anonymous).ok_or(unknown)?["Links"];
+        let roles = list(&own["Roles"]).iter().filter_map(|id| self.tables.roles.get(text(id)));
+        let mut lines = String::new();
+        let everywhere = |resource| format!("{resource}_prefix \"\" {{ policy = \"read\" }}\n");
+        let writes = |resource, name: &str| format!("{resource} \"{name}\" {{ policy = \"write\" }}\n");
+        for links in roles.map(|role| &role["Links"]).chain([own]) {
+            for policy in list(&links["Policies"]).iter().filter_map(|id| self.tables.policies.get(text(id))) {
+                let datacenters = list(&policy["Datacenters"]);
+                if datacenters.is_empty() || datacenters.contains(&"dc1".into()) {
+                    lines += text(&policy["Rules"]);
+                }
+            }
+            for name in list(&links["Services"]).iter().map(text) {
+                let proxy = writes("service", &format!("{name}-sidecar-proxy"));
+                lines.extend([writes("service", name), proxy, everywhere("service"), everywhere("node")]);
+            }
+            for name in list(&links["Nodes"]).iter().map(text) {
+                lines.extend([writes("node", name), everywhere("service")]);
+            }
+        }
+        rights.rules = Some(lines.lines().map(rule).collect());
+        Ok(rights)
+    }
+}
+
+impl Rights {
+    /// An exact rule wins, otherwise the longest prefix. Among equal rules `deny` wins, otherwise the highest level.
+    fn level(&self, resource: &str, name: &str) -> Level {
+        let Some(rules) = &self.rules else { return Level::Write };
+        let applies = |rule: &&Rule| if rule.is_prefix { name.starts_with(&rule.name) } else { name == rule.name };
+        let rank = |rule: &&Rule| (!rule.is_prefix, rule.name.len(), rule.level == Level::Deny, rule.level);
+        match rules.iter().filter(|rule| rule.resource == resource).filter(applies).max_by_key(rank) {
+            Some(rule) => rule.level,
+            None if resource == "etcd_key" && self.allows("acl", "", Level::Write) => Level::Write,
+            None => Level::Deny,
+        }
+    }
+
+    pub fn allows(&self, resource: &str, name: &str, level: Level) -> bool {
+        self.level(resource, name) >= level
+    }
+
+    pub fn demand(&self, resource: &str, name: &str, level: Level) -> Refusable<()> {
+        if self.allows(resource, name, level) { Ok(()) } else { Err(self.refusal.clone()) }
+    }
+
+    /// The right for every possible name from `from` on, and before `end`.
+    pub fn demand_range(&self, resource: &str, range: (&str, &str), level: Level) -> Refusable<()> {
+        self.edges(resource, range).iter().try_for_each(|name| self.demand(resource, name, level))
+    }
+
+    /// Whether any possible name with a prefix has the right.
+    pub fn allows_some(&self, resource: &str, prefix: &str, level: Level) -> bool {
+        self.edges(resource, (prefix, &prefix_end(prefix))).iter().any(|name| self.allows(resource, name, level))
+    }
+
+    /// The names of a range at which a right can change, because a rule begins or ends.
+    fn edges(&self, resource: &str, (from, end): (&str, &str)) -> Vec<String> {
+        let names = self.rules.iter().flatten().filter(|rule| rule.resource == resource).map(|rule| &*rule.name);
+        let edges = names.chain([from]).flat_map(|name| [name.into(), format!("{name}\0"), prefix_end(name)]);
+        edges.filter(|name| (from..end).contains(&&**name)).collect()
+    }
+
+    /// Whether the client sees a row of a list.
+    pub fn sees(&self, resource: &str, name: &str) -> bool {
+        let sees = self.allows(resource, name, Level::Read);
+        self.filtered.iter().filter(|_| !sees).for_each(|filtered| filtered.set(true));
+        sees
+    }
+
+    pub fn sees_check(&self, check: &Value) -> bool {
+        let service = text(&check["ServiceName"]);
+        self.sees("node", text(&check["Node"])) && (service.is_empty() || self.sees("service", service))
+    }
+
+    pub fn has_filtered(&self) -> bool {
+        self.filtered.as_ref().is_some_and(Cell::get)
+    }
+}
+
+/// The first name after all with this prefix. Names are ASCII.
+pub fn prefix_end(prefix: &str) -> String {
+    let mut end = String::from(prefix);
+    let last = end.pop().map_or(char::MAX, |last| char::from(last as u8 + 1));
+    end.push(last);
+    end
+}

@@ -1,0 +1,153 @@
+//! `/v1/txn` (docs/keys.md). Each operation sees those before it, and the answer names every one that has failed.
+
+use serde_json::{Value, json};
+
+use super::rights::{Level, prefix_end};
+use super::{Model, Outcome, Rights, modify_index, under};
+use crate::expected::{Expected, Refusable, ok, require, status};
+use crate::request::{Request, list, number, text};
+
+/// The kind of an operation, its verb, and all its fields.
+fn parts(operation: &Value) -> (&str, &str, &Value) {
+    let (kind, fields) = operation.as_object().and_then(|one| one.iter().next()).expect("an operation has a kind");
+    (kind, text(&fields["Verb"]), fields)
+}
+
+/// Runs `each` on all operations, and refuses the transaction if it fails for any.
+fn for_all(request: &Request, mut each: impl FnMut(&Value) -> Refusable<()>) -> Refusable<()> {
+    let failed = list(&request.body).iter().enumerate().filter(|(_, operation)| each(operation).is_err());
+    let errors = Vec::from_iter(failed.map(|(number, _)| json!({"OpIndex": number})));
+    let body = Some(json!({"Results": null, "Errors": errors}));
+    if errors.is_empty() { Ok(()) } else { Err(Expected { body, ..status(409) }) }
+}
+
+pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<()> {
+    let verdict = authorize(model, request, rights);
+    let could_use = |resource| rights.allows_some(resource, "", Level::Read);
+    if ["key", "node", "service", "session"].into_iter().any(could_use) || request.body.to_string().len() <= 16 << 10 {
+        return verdict;
+    }
+    // A large body is not decoded for a token without any right (docs/access.md), unless the server knows an older one.
+    Err(verdict.err().map_or(status(403), |refusal| status(403).or(refusal)))
+}
+
+fn authorize(model: &Model, request: &Request, rights: &Rights) -> Refusable<()> {
+    for_all(request, |operation| {
+        let (kind, verb, fields) = parts(operation);
+        let (key, node, row) = (text(&fields["Key"]), text(&fields["Node"]), &fields[kind]);
+        match (kind, verb) {
+            (_, "get" | "get-or-empty" | "get-tree") => Ok(()),
+            ("KV", "check-session" | "check-index" | "check-fence") => rights.demand("key", key, Level::Read),
+            ("KV", "delete-tree") => rights.demand_range("key", (key, &prefix_end(key)), Level::Write),
+            ("KV", _) => rights.demand("key", key, Level::Write),
+            ("Session", _) => model.authorize_session(text(&row["ID"]), rights),
+            ("Node", _) => model.authorize_new_node(row, rights),
+            ("Service", "set" | "cas") => model.authorize_service(node, row, rights),
+            ("Service", _) => {
+                let names = model.service(node, text(&row["ID"])).into_iter().chain([row]).map(|own| &own["Service"]);
+                names.into_iter().try_for_each(|name| rights.demand("service", text(name), Level::Write))
+            }
+            (_, "set" | "cas") => model.authorize_check(text(&row["Node"]), row, &Value::Null, rights),
+            _ => model.authorize_old_check(text(&row["Node"]), text(&row["CheckID"]), rights),
+        }
+    })
+}
+
+pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expected> {
+    admit(model, request, rights)?;
+    Ok(shown(&execute(&mut model.clone(), request)?, Some(rights)))
+}
+
+pub fn write(model: &mut Model, request: &Request) -> Refusable<Outcome> {
+    let (results, request) = (execute(model, request)?, request.clone());
+    Ok(Box::new(move |later| Some(shown(&results, later.rights(&request).ok().as_ref()))))
+}
+
+/// A result, with the node that it belongs to.
+type Given = (Value, String);
+
+fn shown(results: &[Given], rights: Option<&Rights>) -> Expected {
+    let is_seen = |(result, node): &&Given| {
+        let (kind, _, row) = parts(result);
+        rights.is_some_and(|rights| match kind {
+            "KV" => rights.sees("key", text(&row["Key"])),
+            "Node" => rights.sees("node", text(&row["Node"])),
+            "Service" => rights.sees("node", node) && rights.sees("service", text(&row["Service"])),
+            _ => rights.sees_check(row),
+        })
+    };
+    let results = Value::from_iter(results.iter().filter(is_seen).map(|(result, _)| result.clone()));
+    ok(json!({"Results": results, "Errors": null}))
+}
+
+fn execute(model: &mut Model, request: &Request) -> Refusable<Vec<Given>> {
+    let mut results = Vec::new();
+    for_all(request, |operation| {
+        let (kind, verb, fields) = parts(operation);
+        let rows = match kind {
+            "KV" => on_key(model, verb, fields)?,
+            "Session" => {
+                model.end_session(text(&fields["Session"]["ID"]));
+                Vec::new()
+            }
+            _ => on_catalog(model, kind, verb, fields)?,
+        };
+        let node = text(&fields["Node"]).to_ascii_lowercase();
+        results.extend(rows.into_iter().map(|row| (json!({kind: row}), node.clone())));
+        model.hand_over()
+    })?;
+    Ok(results)
+}
+
+fn on_key(model: &mut Model, verb: &str, fields: &Value) -> Refusable<Vec<Value>> {
+    let (key, session, index) = (text(&fields["Key"]), text(&fields["Session"]), number(&fields["Index"]));
+    let (content, old) = ((text(&fields["Value"]), number(&fields["Flags"])), model.tables.keys.get(key).cloned());
+    let holds = match verb {
+        "get" => return Ok(vec![Value::clone(&*old.ok_or(status(409))?)]),
+        "get-or-empty" => return Ok(vec![old.map_or(json!({"Key": key, "ModifyIndex": 0}), |old| json!(*old))]),
+        "get-tree" => return Ok(under(&model.tables.keys, key).map(|(_, row)| row.clone()).collect()),
+        "set" => model.set(key, content, None),
+        "cas" => model.set(key, content, Some(index)),
+        "lock" => model.lock(key, Some(content), session)?.is_some(),
+        "unlock" => model.release(key, Some(content), session, Some(index).filter(|fence| *fence > 0)),
+        "delete" => model.delete(key, None),
+        "delete-cas" => model.delete(key, Some(index)),
+        "delete-tree" => model.delete_tree(key),
+        "check-session" => old.is_some_and(|old| old["Session"] == session),
+        "check-index" => old.is_some() && modify_index(old.as_ref()) == index,
+        "check-fence" => model.tables.fences.get(key) == Some(&index),
+        _ => old.is_none(),
+    };
+    require(holds, 409)?;
+    // Only reads return values.
+    let mut row = model.tables.keys.get(key).map(|row| Value::clone(row));
+    row.iter_mut().for_each(|row| row["Value"] = Value::Null);
+    Ok(Vec::from_iter(row))
+}
+
+fn on_catalog(model: &mut Model, kind: &str, verb: &str, fields: &Value) -> Refusable<Vec<Value>> {
+    let row = &fields[kind];
+    let mut node = text(if kind == "Service" { &fields["Node"] } else { &row["Node"] }).to_owned();
+    if let Some(known) = model.node_with(&row["ID"]).filter(|_| kind == "Node" && !["set", "cas"].contains(&verb)) {
+        node = text(&known["Node"]).into();
+    }
+    let id = text(&row[if kind == "Service" { "ID" } else { "CheckID" }]);
+    let find = |model: &Model| match kind {
+        "Node" => model.node(&node).cloned(),
+        "Service" => model.service(&node, id).cloned(),
+        _ => model.check(&node, id).cloned(),
+    };
+    let index = find(model).map_or(0, |old| number(&old["ModifyIndex"]));
+    require(!verb.ends_with("cas") || index == number(&row["ModifyIndex"]) && (index > 0 || verb == "cas"), 409)?;
+    match (verb, kind) {
+        ("get", _) => {}
+        ("set" | "cas", "Node") => model.put_node(row),
+        ("set" | "cas", "Service") => model.put_service(&node, row)?,
+        ("set" | "cas", _) => model.put_check(&node, row)?,
+        _ => {
+            model.deregister(&node, Some(id).filter(|_| kind == "Service"), Some(id).filter(|_| kind == "Check"));
+            return Ok(Vec::new());
+        }
+    }
+    Ok(vec![find(model).ok_or(status(409))?])
+}

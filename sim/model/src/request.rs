@@ -1,0 +1,149 @@
+//! Requests and answers, as the generator makes them and the model reads them.
+
+use std::fmt;
+use std::time::Duration;
+
+use bytes::Bytes;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::Value;
+
+/// All generated names contain this, and no others do. So the model can ignore the data of other clients.
+pub const MARK: &str = "gen-";
+
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'/');
+
+/// What the model must know about a cluster.
+#[derive(Debug, Clone, Default)]
+pub struct Setup {
+    /// The secret of a token with all rights, if there is access control. The default policy is `deny`.
+    pub management: Option<String>,
+    /// Whether the servers speak etcd's protocol.
+    pub etcd: bool,
+    /// `discovery_max_stale`
+    pub discovery_max_stale: Option<Duration>,
+    /// `history.revisions`
+    pub history: u64,
+    /// Whether there are no faults and no other clients. Then no request may fail, and the generator restores backups.
+    pub alone: bool,
+}
+
+/// A request to Consul's API, or to the JSON gateway of etcd's.
+#[derive(Debug, Clone, Default)]
+pub struct Request {
+    pub method: &'static str,
+    /// As in the table of routes, such as `/v1/kv/{*key}`.
+    pub route: &'static str,
+    /// What stands for the braces of the route.
+    pub name: String,
+    pub query: Vec<(&'static str, String)>,
+    /// A string is sent as its bytes.
+    pub body: Value,
+    pub(crate) archive: Bytes,
+    pub(crate) token: String,
+    /// What identifies a write in the log: see [`crate::log`]. `None` for a read.
+    pub(crate) tag: Option<String>,
+    pub(crate) request_id: Option<String>,
+    /// Whether its answer has an index that a blocking query can wait for.
+    pub(crate) blocks: bool,
+    /// Whether the generator has made it invalid in any state.
+    pub(crate) is_invalid: bool,
+}
+
+impl Request {
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
+        self.query.iter().find(|(own, _)| *own == name).map(|(_, value)| &**value)
+    }
+
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.get(name).is_some()
+    }
+
+    pub(crate) fn number(&self, name: &str) -> Option<u64> {
+        self.get(name)?.parse().ok()
+    }
+
+    /// A parameter such as `wait`.
+    pub(crate) fn duration(&self, name: &str) -> Option<Duration> {
+        self.get(name).map(|text| Duration::from_millis(millis(text)))
+    }
+
+    pub(crate) fn is_etcd(&self) -> bool {
+        self.route.starts_with("/v3/")
+    }
+
+    pub(crate) fn path(&self) -> String {
+        let Some((before, rest)) = self.route.split_once('{') else { return self.route.into() };
+        let after = rest.split_once('}').map_or("", |(_, after)| after);
+        format!("{before}{}{after}", utf8_percent_encode(&self.name, ESCAPED))
+    }
+
+    /// The path with the query.
+    pub fn target(&self) -> String {
+        let pair = |(name, value): &(&str, String)| format!("{name}={}", utf8_percent_encode(value, ESCAPED));
+        let query = Vec::from_iter(self.query.iter().map(pair)).join("&");
+        if query.is_empty() { self.path() } else { format!("{}?{query}", self.path()) }
+    }
+}
+
+impl fmt::Display for Request {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.method, self.target())?;
+        if !self.body.is_null() {
+            write!(f, " {:.2000}", self.body.to_string())?;
+        }
+        if self.token.is_empty() { Ok(()) } else { write!(f, " with token {}", self.token) }
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Answer {
+    pub status: u16,
+    /// A string if it is not JSON.
+    pub body: Value,
+    /// `X-Consul-Index`
+    pub index: Option<u64>,
+    /// `X-Quorate-Fence`
+    pub fence: Option<u64>,
+    /// `X-Quorate-Next`
+    pub next: Option<String>,
+    /// `X-Consul-LastContact`
+    pub last_contact: Option<Duration>,
+    /// `X-Quorate-Lease-Ms`
+    pub lease: Option<Duration>,
+    /// `X-Consul-Results-Filtered-By-ACLs`
+    pub filtered: bool,
+}
+
+impl Answer {
+    /// Whether a fault can be the reason for it, or a server that is not upgraded yet.
+    pub fn is_failure(&self) -> bool {
+        let message = self.body.get("message").unwrap_or(&self.body);
+        self.status >= 500 || self.status == 429 || text(message).contains("cluster version")
+    }
+
+    /// Whether it says that a write may have been applied (R3). etcd's protocol has no status for that.
+    pub fn is_unknown(&self, request: &Request) -> bool {
+        self.status == 504 || text(&self.body).starts_with("Unknown outcome") || request.is_etcd() && self.is_failure()
+    }
+}
+
+/// Empty if it is no string.
+pub fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// 0 if it is no number. etcd writes numbers as strings.
+pub fn number(value: &Value) -> u64 {
+    value.as_u64().or_else(|| value.as_str()?.parse().ok()).unwrap_or_default()
+}
+
+/// Empty if it is no array.
+pub fn list(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// A duration as the generator writes it, such as `2s` or `500ms`. 0 for an empty text.
+pub fn millis(text: &str) -> u64 {
+    let (digits, unit) = text.strip_suffix("ms").map_or((text.trim_end_matches('s'), 1_000), |digits| (digits, 1));
+    digits.parse::<u64>().unwrap_or_default() * unit
+}

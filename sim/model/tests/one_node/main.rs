@@ -1,0 +1,128 @@
+//! Generated requests against one real node in memory, without faults. The model must explain every answer.
+//!
+//! `MODEL_SEEDS=100..200 cargo test --test one_node` tries other seeds.
+
+#![allow(clippy::unwrap_used, reason = "a test")]
+
+mod world;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use quorate_model::{Client, Generator, History, NOT_GENERATED, Request, Setup};
+use quorate_node::config::{Config, FlagValue, Flags};
+use quorate_node::http::{parameters, routes};
+use quorate_node::node::{self, OpenCheckpoint};
+use quorate_node::storage::CheckpointStore;
+use quorate_node::storage::checkpoint::MemoryCheckpoint;
+use serde_json::json;
+
+const SEEDS: std::ops::Range<u64> = 1..40;
+/// The seeds behind this one run only until every route has had a success.
+const ALWAYS: u64 = 6;
+const MANAGEMENT: &str = "10000000-0000-4000-8000-000000000001";
+const PORTS: [u16; 2] = [8500, 2379];
+const CLIENTS: usize = 7;
+const WATCHERS: usize = 3;
+/// Of virtual time.
+const DURATION: Duration = Duration::from_secs(30);
+
+/// Three of four seeds have access control.
+fn run(seed: u64) -> (Setup, Arc<History>) {
+    let management = (!seed.is_multiple_of(4)).then(|| MANAGEMENT.into());
+    let setup = Setup { management, etcd: true, history: u64::from(u32::MAX), alone: true, ..Setup::default() };
+    let mut keys = vec![("ports.http", json!(PORTS[0])), ("ports.etcd", json!(PORTS[1]))];
+    keys.extend(["ports.dns", "ports.serf_lan", "ports.serf_wan"].map(|key| (key, json!(-1))));
+    if setup.management.is_some() {
+        keys.extend([("acl.enabled", json!(true)), ("acl.default_policy", json!("deny"))]);
+        keys.push(("acl.tokens.initial_management", json!(MANAGEMENT)));
+    }
+    let scalars = keys.into_iter().map(|(key, value)| FlagValue { flag: "-test", key, value }).collect();
+
+    let (runtime, world) = world::world(seed);
+    let clock = world.clock.clone();
+    let history = Arc::new(History::new(move || Duration::from_nanos(clock.now().0)));
+    let generator = Arc::new(Generator::new(&setup, || world.entropy.u64()));
+    runtime.block_on(world.enter(Box::pin(async {
+        let config = Config::load(&world, &Flags { dev: true, scalars, ..Flags::default() }).await.unwrap();
+        let open: OpenCheckpoint =
+            Box::new(|_, _| Box::pin(async { Ok(Arc::new(MemoryCheckpoint::default()) as Arc<dyn CheckpointStore>) }));
+        let node = node::start_observed(world.clone(), config, open, vec![history.clone()]).await.unwrap();
+        world.sleep(Duration::from_secs(5)).await;
+        let end = world.clock.now() + DURATION;
+        let play = async |number| {
+            let mut client = Client::new(world.clone(), generator.clone(), history.clone(), number < WATCHERS);
+            while world.clock.now() < end {
+                client.step(PORTS.map(world::address), &|_| true).await;
+                // Requests of the same moment race with each other.
+                world.sleep(Duration::from_millis(world.entropy.below(3) * 50)).await;
+            }
+        };
+        join_all((0..CLIENTS).map(play)).await;
+        node.shutdown().await;
+    })));
+    (setup, history)
+}
+
+#[test]
+fn the_model_explains_every_answer_and_the_generator_uses_the_whole_api() {
+    let asked = std::env::var("MODEL_SEEDS").ok();
+    let seeds = asked.as_deref().and_then(|seeds| seeds.split_once(".."));
+    let (mut requests, mut wrong) = (Vec::new(), Vec::new());
+    for seed in seeds.map_or(SEEDS, |(from, to)| from.parse().unwrap()..to.parse().unwrap()) {
+        if seeds.is_none() && seed > ALWAYS && missing(&requests).is_empty() {
+            break;
+        }
+        let (setup, history) = run(seed);
+        let violations = history.check(&setup);
+        wrong.extend(violations.iter().take(3).map(|one| format!("seed {seed} at {:?}: {}", one.at, one.text)));
+        requests.extend(history.requests());
+    }
+    assert!(wrong.is_empty(), "\n{}", wrong.join("\n\n"));
+    println!("{} answers", requests.len());
+    if seeds.is_none() {
+        assert_eq!(missing(&requests), Vec::<String>::new(), "generate these, or add them to NOT_GENERATED");
+    }
+}
+
+/// The routes, parameters and verbs that no successful request had, and that are not listed with a reason.
+fn missing(requests: &[(Request, u16)]) -> Vec<String> {
+    let mut used = BTreeSet::new();
+    for (request, _) in requests.iter().filter(|(_, status)| *status == 200) {
+        let route = format!("{} {}", request.method, request.route);
+        used.extend(request.query.iter().flat_map(|(name, _)| [format!("{route}?{name}"), format!("?{name}")]));
+        for (kind, fields) in request.body.as_array().into_iter().flatten().flat_map(|one| one.as_object().unwrap()) {
+            used.insert(format!("{kind} {}", fields["Verb"].as_str().unwrap()));
+        }
+        used.insert(route);
+    }
+    let mut all = verbs();
+    let is_shared = |name| parameters::FRESH.iter().chain(parameters::WAIT).any(|own| own.name == name);
+    for route in routes::all().filter(|route| route.path != "/") {
+        let name = format!("{} {}", route.method, route.path);
+        let declared = route.parameters.iter().copied().flatten();
+        all.extend(declared.map(|own| format!("{}?{}", if is_shared(own.name) { "" } else { &name }, own.name)));
+        all.push(name);
+    }
+    for (start, _) in NOT_GENERATED {
+        assert!(all.iter().any(|name| name.contains(start)), "{start} is listed, and does not exist");
+    }
+    all.retain(|name| !used.contains(name) && NOT_GENERATED.iter().all(|(start, _)| !name.contains(start)));
+    all
+}
+
+/// The verbs of transactions, from the manual.
+fn verbs() -> Vec<String> {
+    let table = include_str!("../../../../docs/keys.md").lines().skip_while(|line| !line.starts_with("| verb |"));
+    let cells = table.take_while(|line| line.starts_with('|')).filter_map(|line| line.split('|').nth(1));
+    let mut verbs =
+        Vec::from_iter(cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).map(|verb| format!("KV {verb}")));
+    assert!(verbs.len() > 10, "docs/keys.md has no table of verbs");
+    for kind in ["Node", "Service", "Check"] {
+        verbs.extend(["set", "cas", "get", "delete", "delete-cas"].map(|verb| format!("{kind} {verb}")));
+    }
+    verbs.push("Session delete".into());
+    verbs
+}

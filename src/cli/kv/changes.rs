@@ -1,0 +1,182 @@
+//! The difference between two states of a folder, and how it is printed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Write};
+
+use clap::Args;
+use quorate_api::text;
+use similar::{ChangeTag, TextDiff};
+
+use super::printable;
+use crate::api::folder::{Content, Entry, Push, Rule, Set};
+use crate::client::http::Http;
+use crate::client::kv::ReadOptions;
+use crate::limits;
+
+pub struct Value {
+    pub bytes: Vec<u8>,
+    pub flags: u64,
+    pub secret: bool,
+}
+
+/// By their keys without the prefix of the folder.
+pub type Values = BTreeMap<String, Value>;
+
+pub fn values(prefix: &str, content: &Content) -> Values {
+    let named = content.keys.iter().filter_map(|entry| Some((entry.key.strip_prefix(prefix)?.to_owned(), entry)));
+    let value = |entry: &Entry| Value { bytes: entry.value.clone(), flags: entry.flags, secret: entry.secret };
+    named.map(|(name, entry)| (name, value(entry))).collect()
+}
+
+/// An empty key that ends with a slash. Tools create one to show an empty folder, and no file corresponds to it.
+pub fn is_marker(name: &str, value: &[u8]) -> bool {
+    value.is_empty() && (name.is_empty() || name.ends_with('/'))
+}
+
+/// How much of a difference is printed.
+#[derive(Args)]
+pub struct Detail {
+    /// Print only the names of the keys that differ
+    #[arg(long)]
+    brief: bool,
+    /// Also print the values that a rule makes secret
+    #[arg(long)]
+    show_secrets: bool,
+}
+
+struct Difference<'a> {
+    key: String,
+    old: Option<&'a Value>,
+    new: Option<&'a Value>,
+}
+
+pub struct Changes<'a>(Vec<Difference<'a>>);
+
+impl<'a> Changes<'a> {
+    pub fn between(prefix: &str, old: &'a Values, new: &'a Values) -> Changes<'a> {
+        let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
+        let stored = |value: Option<&'a Value>| value.map(|value| (&value.bytes, value.flags));
+        let all = names.into_iter().map(|name| (name, old.get(name), new.get(name)));
+        let differing = all.filter(|(_, old, new)| stored(*old) != stored(*new));
+        Changes(differing.map(|(name, old, new)| Difference { key: format!("{prefix}{name}"), old, new }).collect())
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Leaves out the deletions, and returns their number.
+    pub fn drop_deletions(&mut self) -> usize {
+        let before = self.0.len();
+        self.0.retain(|difference| difference.new.is_some());
+        before - self.0.len()
+    }
+
+    /// The request that turns the old state into the new one.
+    pub fn request(&self) -> Push {
+        let mut change = Push::default();
+        for Difference { key, new, .. } in &self.0 {
+            match new {
+                Some(new) => change.set.push(Set { key: key.clone(), value: new.bytes.clone(), flags: new.flags }),
+                None => change.delete.push(key.clone()),
+            }
+        }
+        change
+    }
+
+    /// Prints a unified diff, and a line with the totals.
+    pub fn print(&self, out: &mut dyn Write, detail: &Detail, secrets: &Secrets) -> io::Result<()> {
+        let mut out = io::BufWriter::new(out);
+        let (mut added, mut changed, mut deleted) = (0, 0, 0);
+        for Difference { key, old, new } in &self.0 {
+            let (verb, count) = match (old, new) {
+                (None, _) => ("added", &mut added),
+                (_, None) => ("deleted", &mut deleted),
+                _ => ("changed", &mut changed),
+            };
+            *count += 1;
+            writeln!(out, "{verb} {}", printable(key))?;
+            if detail.brief {
+                continue;
+            }
+            let flags = |value: &Option<&Value>| value.map_or(0, |value| value.flags);
+            if new.is_some() && flags(old) != flags(new) {
+                writeln!(out, "  flags: {} -> {}", flags(old), flags(new))?;
+            }
+            let secret = old.iter().chain(new).any(|value| value.secret) || secrets.covers(key);
+            if secret && !detail.show_secrets {
+                writeln!(out, "  (secret; -show-secrets prints it)")?;
+            } else {
+                lines(&mut out, old.map_or(&[], |value| &value.bytes), new.map_or(&[], |value| &value.bytes))?;
+            }
+        }
+        match self.is_empty() {
+            true => writeln!(out, "No differences.")?,
+            false => writeln!(out, "{added} added, {changed} changed, {deleted} deleted.")?,
+        }
+        out.flush()
+    }
+}
+
+/// The text of a value, and the name of its encoding. The code page of other bytes is not known, so they are escaped.
+fn decoded(bytes: &[u8]) -> Option<(String, &'static str)> {
+    let escaped = || {
+        let chunks = bytes.utf8_chunks().map(|chunk| format!("{}{}", chunk.valid(), chunk.invalid().escape_ascii()));
+        (String::from_iter(chunks), "a code page")
+    };
+    let encoding = match bytes {
+        [0xff, 0xfe, ..] => "UTF-16LE",
+        [0xfe, 0xff, ..] => "UTF-16BE",
+        [0xef, 0xbb, 0xbf, ..] => "UTF-8 with a byte order mark",
+        _ => "UTF-8",
+    };
+    Some(text::decode(bytes).map_or_else(|_| escaped(), |text| (text, encoding)))
+        .filter(|(text, _)| !text.contains('\0'))
+}
+
+fn lines(out: &mut dyn Write, old: &[u8], new: &[u8]) -> io::Result<()> {
+    let (Some((before, was)), Some((after, is))) = (decoded(old), decoded(new)) else {
+        return writeln!(out, "  (not text: {} -> {} bytes)", old.len(), new.len());
+    };
+    if was != is && !old.is_empty() && !new.is_empty() {
+        writeln!(out, "  encoding: {was} -> {is}")?;
+    }
+    // A carriage return is shown only if some line lacks it.
+    let is_crlf = |text: &str| text.matches('\n').count() == text.matches("\r\n").count();
+    let end = if is_crlf(&before) && is_crlf(&after) { "\r\n" } else { "\n" };
+    let diff = TextDiff::configure().timeout(limits::DIFF_TIME).diff_lines(before.as_str(), after.as_str());
+    // Most small values end without a line break. It is worth a note only if that has changed.
+    let ends_differ = !before.is_empty() && !after.is_empty() && before.ends_with('\n') != after.ends_with('\n');
+    for hunk in diff.unified_diff().iter_hunks() {
+        writeln!(out, "  {}", hunk.header())?;
+        for line in hunk.iter_changes() {
+            let sign = match line.tag() {
+                ChangeTag::Equal => ' ',
+                ChangeTag::Delete => '-',
+                ChangeTag::Insert => '+',
+            };
+            writeln!(out, "  {sign}{}", printable(line.value().strip_suffix(end).unwrap_or(line.value())))?;
+            if ends_differ && line.missing_newline() {
+                writeln!(out, "  \\ No newline at end of file")?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Knows which keys are secret, also those that do not exist yet.
+pub struct Secrets(Vec<Rule>);
+
+impl Secrets {
+    pub async fn read(http: &Http, content: &Content, options: &ReadOptions) -> anyhow::Result<Secrets> {
+        let mut rules = http.folder_rules(options).await?.data;
+        // The list can lack the rule of a folder above, which the token may not read.
+        rules.extend(content.rule.clone());
+        Ok(Secrets(rules))
+    }
+
+    fn covers(&self, key: &str) -> bool {
+        let rules = self.0.iter().filter(|rule| key.starts_with(&rule.prefix));
+        rules.max_by_key(|rule| rule.prefix.len()).is_some_and(|rule| rule.secret)
+    }
+}

@@ -1,0 +1,92 @@
+//! `quorate kv diff`.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::bail;
+use clap::{ArgGroup, Args};
+
+use super::changes::{Changes, Detail, Secrets, is_marker, values};
+use super::{directory, folder};
+use crate::cli::context::Context;
+use crate::cli::http_flags::HttpFlags;
+use crate::client::folder::Selection;
+use crate::client::kv::ReadOptions;
+
+/// Compares a folder with its past, a draft, another folder or a directory
+///
+/// Lines with - are in PREFIX, as it is now or as it was at -from. Lines with + are on the other side.
+#[derive(Args)]
+#[command(group(ArgGroup::new("sides").required(true).multiple(true)))]
+#[command(after_help = "Examples:\n  \
+    quorate kv diff -from=812 app/                 what has changed since revision 812\n  \
+    quorate kv diff -from=812 -to=815 app/\n  \
+    quorate kv diff -draft=pool-size app/          what this draft would change\n  \
+    quorate kv diff -to-prefix=staging/app/ app/\n  \
+    quorate kv diff -to-datacenter=dc2 app/\n  \
+    quorate kv diff -dir=./config app/             what `push -prune` would change")]
+pub struct Diff {
+    /// Take PREFIX as it was at this revision
+    #[arg(long, value_name = "REVISION", group = "sides")]
+    from: Option<u64>,
+    /// Compare with this revision
+    #[arg(long, value_name = "REVISION", group = "sides")]
+    to: Option<u64>,
+    /// Compare with this folder
+    #[arg(long, value_name = "PREFIX", group = "sides")]
+    to_prefix: Option<String>,
+    /// Compare with the folder in this datacenter
+    #[arg(long, value_name = "NAME", group = "sides")]
+    to_datacenter: Option<String>,
+    /// Compare with this draft
+    #[arg(long, value_name = "NAME", group = "sides", conflicts_with = "to")]
+    draft: Option<String>,
+    /// Compare with the files of this directory
+    #[arg(long, group = "sides", conflicts_with_all = ["to", "to_prefix", "to_datacenter", "draft"])]
+    dir: Option<PathBuf>,
+    /// Exit with 2 if there are differences
+    #[arg(long)]
+    exit_code: bool,
+    #[command(flatten)]
+    detail: Detail,
+    /// The folder
+    prefix: String,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+const DIFFERENT: u8 = 2;
+
+pub async fn run(cx: &mut Context, diff: Diff) -> anyhow::Result<ExitCode> {
+    let (client, options) = (diff.http.client(cx).await?, diff.http.read_options());
+    let prefix = folder(&diff.prefix);
+    let base =
+        client.folder_content(&prefix, &Selection { at: diff.from, ..Selection::default() }, &options).await?.data;
+    let mut old = values(&prefix, &base);
+    let new = match &diff.dir {
+        Some(dir) => {
+            old.retain(|name, value| !is_marker(name, &value.bytes));
+            directory::read(cx, dir, &old).await?
+        }
+        None => {
+            let other = diff.to_prefix.as_deref().map_or(prefix.clone(), folder);
+            let selection = Selection { at: diff.to, draft: diff.draft.clone(), ..Selection::default() };
+            let datacenter = diff.to_datacenter.or(options.datacenter.clone());
+            let options = ReadOptions { datacenter, ..options.clone() };
+            let content = client.folder_content(&other, &selection, &options).await?.data;
+            if let Some(draft) = &diff.draft {
+                writeln!(cx.out, "Draft {draft:?} has revision {}.", content.draft_revision)?;
+            }
+            values(&other, &content)
+        }
+    };
+    if old.is_empty() && new.is_empty() {
+        bail!(
+            "neither side has a key under {prefix:?}: name a folder, or see the changes of one key with kv log -patch"
+        );
+    }
+    let changes = Changes::between(&prefix, &old, &new);
+    let secrets = Secrets::read(&client, &base, &options).await?;
+    changes.print(&mut cx.out, &diff.detail, &secrets)?;
+    Ok(if diff.exit_code && !changes.is_empty() { DIFFERENT.into() } else { ExitCode::SUCCESS })
+}

@@ -1,0 +1,60 @@
+//! Reads the files of a directory, for `kv push` and `kv diff`.
+
+use std::io::ErrorKind;
+use std::path::Path;
+
+use anyhow::{Context as _, bail};
+
+use super::changes::{Value, Values};
+use super::sync::RESERVED;
+use crate::cli::context::Context;
+use crate::limits;
+use crate::world::FileType;
+
+/// These belong to version control, at any depth.
+const LEFT_OUT: [&str; 3] = [".git", ".hg", ".svn"];
+
+/// All files below `root`. A file has the flags of its key in `folder`, because it cannot have its own.
+///
+/// Links are followed only inside `root`. Otherwise a link in a repository could publish any file of this machine.
+pub async fn read(cx: &Context, root: &Path, folder: &Values) -> anyhow::Result<Values> {
+    let disk = &cx.world.disk;
+    let unreadable = |path: &Path| format!("cannot read {}", path.display());
+    let inside = disk.canonicalize(root).await.with_context(|| unreadable(root))?;
+    let (mut values, mut dirs) = (Values::new(), vec![String::new()]);
+    let (mut entries, mut bytes) = (0, 0);
+    while let Some(dir) = dirs.pop() {
+        let listed = disk.list(&root.join(&dir)).await.with_context(|| unreadable(&root.join(&dir)))?;
+        for name in listed.iter().filter(|name| !LEFT_OUT.contains(&name.as_str())).map(|name| format!("{dir}{name}")) {
+            if name.starts_with(RESERVED) {
+                continue;
+            }
+            let path = root.join(&name);
+            let target = match disk.canonicalize(&path).await {
+                Err(error) if error.kind() == ErrorKind::NotFound && name.contains(char::REPLACEMENT_CHARACTER) => {
+                    bail!("the name of {} is not UTF-8, so it cannot be a key: rename it", path.display())
+                }
+                target => target.with_context(|| unreadable(&path))?,
+            };
+            if !target.starts_with(&inside) {
+                bail!("the link {} leaves {}: copy its target there, or remove it", path.display(), root.display());
+            }
+            match disk.file_type(&target).await.with_context(|| unreadable(&path))? {
+                FileType::Dir => dirs.push(format!("{name}/")),
+                FileType::File => {
+                    let content = cx.file(&path).await?;
+                    bytes += content.len();
+                    let flags = folder.get(&name).map_or(0, |value| value.flags);
+                    values.insert(name, Value { bytes: content, flags, secret: false });
+                }
+                _ => bail!("{} is neither a file nor a directory: remove it", path.display()),
+            }
+            entries += 1;
+            if entries > limits::DIRECTORY_ENTRIES || bytes > limits::MAX_INPUT {
+                let (most, size) = (limits::DIRECTORY_ENTRIES, limits::MAX_INPUT / limits::MIB);
+                bail!("{} has more than {most} entries or {size} MiB: name a smaller directory", root.display());
+            }
+        }
+    }
+    Ok(values)
+}

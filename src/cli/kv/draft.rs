@@ -1,0 +1,121 @@
+//! `quorate kv draft …`. `kv push -draft` creates one.
+
+use std::process::ExitCode;
+
+use anyhow::{Context as _, bail};
+use clap::{Args, Subcommand};
+
+use super::changes::{Changes, Detail, Secrets, values};
+use super::rollout::{Target, Wait};
+use super::{folder, printable};
+use crate::cli::context::Context;
+use crate::cli::http_flags::HttpFlags;
+use crate::cli::table;
+use crate::client::folder::Selection;
+
+#[derive(Subcommand)]
+#[command(after_help = "Examples:\n  \
+    quorate kv push -draft=pool-size ./config app/\n  \
+    quorate kv draft list\n  \
+    quorate kv diff -draft=pool-size app/\n  \
+    quorate kv draft publish app/ pool-size")]
+pub enum Drafts {
+    /// Deletes a draft, and brings its canaries back
+    Discard(Discard),
+    /// Lists drafts
+    List(List),
+    /// Publishes a draft as one revision
+    Publish(Publish),
+}
+
+#[derive(Args)]
+#[command(after_help = "Examples:\n  quorate kv draft discard app/ pool-size")]
+pub struct Discard {
+    /// The folder
+    prefix: String,
+    /// The name of the draft
+    name: String,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+#[derive(Args)]
+#[command(after_help = "Examples:\n  quorate kv draft list\n  quorate kv draft list app/")]
+pub struct List {
+    /// The folder [default: all]
+    #[arg(default_value = "", hide_default_value = true)]
+    prefix: String,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+#[derive(Args)]
+#[command(after_help = "Examples:\n  \
+    quorate kv draft publish -wait app/ pool-size\n  \
+    quorate kv draft publish -revision=815 app/ pool-size    only if it is the one that was reviewed")]
+pub struct Publish {
+    /// Publish only if the draft still has this revision, which `kv diff -draft` has printed
+    #[arg(long)]
+    revision: Option<u64>,
+    #[command(flatten)]
+    wait: Wait,
+    #[command(flatten)]
+    detail: Detail,
+    /// The folder
+    prefix: String,
+    /// The name of the draft
+    name: String,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+pub async fn run(cx: &mut Context, drafts: Drafts) -> anyhow::Result<ExitCode> {
+    match drafts {
+        Drafts::Discard(command) => discard(cx, command).await,
+        Drafts::List(command) => list(cx, command).await,
+        Drafts::Publish(command) => publish(cx, command).await,
+    }
+}
+
+async fn discard(cx: &mut Context, discard: Discard) -> anyhow::Result<ExitCode> {
+    let (client, prefix, name) = (discard.http.client(cx).await?, folder(&discard.prefix), discard.name);
+    // A mistyped name must not look as if the canaries were back.
+    let drafts = client.folder_drafts(&prefix, &discard.http.read_options()).await?.data;
+    let found = drafts.iter().find(|draft| draft.prefix == prefix && draft.name == name);
+    found.with_context(|| format!("{prefix:?} has no draft {name:?}: see kv draft list"))?;
+    client.folder_discard(&prefix, &name).await?;
+    writeln!(cx.out, "Success! Discarded the draft {name:?} of {prefix}")?;
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn list(cx: &mut Context, list: List) -> anyhow::Result<ExitCode> {
+    let client = list.http.client(cx).await?;
+    let head = ["Prefix", "Name", "Revision", "Base", "Keys", "Time", "Author", "Canary", "Message"];
+    let mut rows = vec![head.map(String::from).to_vec()];
+    for draft in client.folder_drafts(&folder(&list.prefix), &list.http.read_options()).await?.data {
+        let [revision, base, keys] = [draft.revision, draft.base, draft.keys].map(|number| number.to_string());
+        let author = super::author(&draft.author, &draft.accessor);
+        let cells = [draft.prefix, draft.name, revision, base, keys, draft.time, author, draft.canary, draft.message];
+        rows.push(cells.map(|cell| if cell.is_empty() { "-".into() } else { printable(&cell) }).to_vec());
+    }
+    write!(cx.out, "{}", table::columns(&rows))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn publish(cx: &mut Context, publish: Publish) -> anyhow::Result<ExitCode> {
+    let (client, options) = (publish.http.client(cx).await?, publish.http.read_options());
+    let (prefix, name) = (folder(&publish.prefix), publish.name);
+    let now = client.folder_content(&prefix, &Selection::default(), &options).await?.data;
+    let selection = Selection { draft: Some(name.clone()), ..Selection::default() };
+    let drafted = client.folder_content(&prefix, &selection, &options).await?.data;
+    let reviewed = drafted.draft_revision;
+    if let Some(other) = publish.revision.filter(|other| *other != reviewed) {
+        bail!("the draft has revision {reviewed}, and not {other}: review it again with kv diff -draft");
+    }
+    let (old, new) = (values(&prefix, &now), values(&prefix, &drafted));
+    let secrets = Secrets::read(&client, &now, &options).await?;
+    Changes::between(&prefix, &old, &new).print(&mut cx.out, &publish.detail, &secrets)?;
+    let revision = super::busy(cx, "publishing", client.folder_publish(&prefix, &name, reviewed)).await?;
+    writeln!(cx.out, "Success! Published revision {revision} of {prefix}")?;
+    publish.wait.run(cx, &client, &prefix, &Target::published(revision)).await
+}

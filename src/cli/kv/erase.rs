@@ -1,0 +1,54 @@
+//! `quorate kv erase`.
+
+use std::process::ExitCode;
+
+use anyhow::bail;
+use bytes::Bytes;
+use clap::Args;
+
+use crate::cli::context::Context;
+use crate::cli::http_flags::HttpFlags;
+
+/// Erases a leaked value from all versions, drafts and the history
+///
+/// It erases each old value that contains the text. Write a new value first, because the current one is never erased.
+/// Backups that were saved earlier still have it.
+#[derive(Args)]
+#[command(after_help = "Examples:\n  \
+    quorate kv erase app/db.yaml -             reads the text from standard input\n  \
+    quorate kv erase -recurse app/ @leaked     from all keys below app/\n  \
+    quorate kv erase -all app/password         all old values of this key")]
+pub struct Erase {
+    /// Erase all old values, whatever they contain
+    #[arg(long, conflicts_with = "text")]
+    all: bool,
+    /// Erase from every key that begins with KEY
+    #[arg(long)]
+    recurse: bool,
+    /// The key, or the prefix for -recurse
+    key: String,
+    /// The leaked text, @FILE, or - for standard input; a line break at its end does not count
+    #[arg(required_unless_present = "all")]
+    text: Option<String>,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+pub async fn run(cx: &mut Context, erase: Erase) -> anyhow::Result<ExitCode> {
+    let key = super::key(&erase.key);
+    if key.is_empty() && !erase.recurse {
+        bail!("Missing KEY argument");
+    }
+    let text = cx.data(erase.text.as_deref().unwrap_or("")).await?;
+    // `echo` and editors add the line break. With it, a value that has the text in the middle of a line would stay.
+    let leaked = text.strip_suffix(b"\r\n").or_else(|| text.strip_suffix(b"\n")).unwrap_or(&text);
+    if leaked.is_empty() && !erase.all {
+        bail!("TEXT is empty: give the leaked text, or use -all");
+    }
+    let client = erase.http.client(cx).await?;
+    match client.folder_erase(key, erase.recurse, Bytes::copy_from_slice(leaked)).await? {
+        0 => writeln!(cx.out, "Nothing to erase: no old value matches")?,
+        erased => writeln!(cx.out, "Success! Old values erased: {erased}")?,
+    }
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,102 @@
+//! `quorate kv log`.
+
+use std::process::ExitCode;
+
+use clap::Args;
+
+use super::changes::{Changes, Detail, Secrets, values};
+use super::printable;
+use crate::api::folder::LogEntry;
+use crate::cli::context::Context;
+use crate::cli::http_flags::HttpFlags;
+use crate::client::folder::Selection;
+use crate::client::http::Http;
+
+/// Lists who has changed the keys with a prefix, when and why
+///
+/// Only keys under a rule with versions have a log: see `kv rule set`.
+#[derive(Args)]
+#[command(after_help = "Examples:\n  \
+    quorate kv log app/\n  \
+    quorate kv log -patch -limit=3 app/db.yaml    with the lines that have changed\n  \
+    quorate kv log -before=812 app/               older changes")]
+pub struct Log {
+    /// The number of revisions
+    #[arg(long, default_value_t = 20, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..))]
+    limit: u64,
+    /// Only revisions below this one
+    #[arg(long, value_name = "REVISION")]
+    before: Option<u64>,
+    /// Also print the lines that have changed
+    #[arg(long)]
+    patch: bool,
+    #[command(flatten)]
+    detail: Detail,
+    /// A folder, a key, or any other prefix
+    #[arg(default_value = "", hide_default_value = true)]
+    prefix: String,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+const GONE: u16 = 410;
+
+pub async fn run(cx: &mut Context, log: Log) -> anyhow::Result<ExitCode> {
+    let (client, options) = (log.http.client(cx).await?, log.http.read_options());
+    let prefix = super::key(&log.prefix);
+    let (mut left, mut before) = (log.limit, log.before);
+    // The server bounds a page.
+    while left > 0 {
+        let entries = client.folder_log(prefix, left, before, &options).await?.data;
+        let Some(last) = entries.last() else { break };
+        before = Some(last.revision);
+        left = left.saturating_sub(entries.len() as u64);
+        for entry in &entries {
+            head(cx, entry)?;
+            if !(log.patch && patch(cx, &client, &log, entry.revision).await?) {
+                keys(cx, entry)?;
+            }
+            writeln!(cx.out)?;
+        }
+    }
+    if before.is_none() {
+        writeln!(cx.err, "No versions under {prefix:?}. A rule keeps them: quorate kv rule set PREFIX")?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn head(cx: &mut Context, entry: &LogEntry) -> std::io::Result<()> {
+    let author = super::author(&entry.author, &entry.accessor);
+    writeln!(cx.out, "{}", format!("revision {}  {}  {author}", entry.revision, printable(&entry.time)).trim_end())?;
+    entry.message.lines().try_for_each(|line| writeln!(cx.out, "    {}", printable(line)))
+}
+
+fn keys(cx: &mut Context, entry: &LogEntry) -> std::io::Result<()> {
+    for key in &entry.keys {
+        let verb = if key.deleted { "deleted" } else { "wrote" };
+        writeln!(cx.out, "{verb} {}{}", printable(&key.key), if key.erased { " (erased)" } else { "" })?;
+    }
+    Ok(())
+}
+
+/// Returns whether there was a difference to print.
+async fn patch(cx: &mut Context, client: &Http, log: &Log, revision: u64) -> anyhow::Result<bool> {
+    let (prefix, options) = (super::key(&log.prefix), log.http.read_options());
+    let mut sides = Vec::new();
+    for at in [revision.saturating_sub(1), revision] {
+        match client.folder_content(prefix, &Selection { at: Some(at), ..Selection::default() }, &options).await {
+            Err(error) if error.http_status() == Some(GONE) => {
+                writeln!(cx.out, "(no patch, because the values at revision {at} are gone)")?;
+                return Ok(false);
+            }
+            content => sides.push(content?.data),
+        }
+    }
+    let (old, new) = (values(prefix, &sides[0]), values(prefix, &sides[1]));
+    let changes = Changes::between(prefix, &old, &new);
+    if !changes.is_empty() {
+        let secrets = Secrets::read(client, &sides[1], &options).await?;
+        changes.print(&mut cx.out, &log.detail, &secrets)?;
+    }
+    Ok(!changes.is_empty())
+}

@@ -1,0 +1,176 @@
+//! `quorate kv push` and `quorate kv rollback`. Both print a difference, and then write it as one revision.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::bail;
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+
+use super::changes::{Changes, Detail, Secrets, is_marker, values};
+use super::rollout::{Target, Wait};
+use super::{directory, folder};
+use crate::api::folder::{self as api, Content};
+use crate::cli::context::Context;
+use crate::cli::http_flags::HttpFlags;
+use crate::client::folder::Selection;
+use crate::client::http::Http;
+
+/// Writes the files of a directory to a folder, as one revision
+///
+/// It prints what differs, and writes only that. If somebody changes the folder in between, or if a file breaks the
+/// folder's rule, nothing is written. Directories of version control are left out.
+#[derive(Args)]
+#[command(after_help = "Examples:\n  \
+    quorate kv push -dry-run ./config app/\n  \
+    quorate kv push -prune -message='a larger pool' -wait ./config app/\n  \
+    quorate kv push -draft=pool-size ./config app/    for a review\n  \
+    quorate kv push -draft=pool-size -canary='Host == \"web-1\"' -wait ./config app/")]
+pub struct Push {
+    /// Delete the keys that have no file
+    #[arg(long)]
+    prune: bool,
+    #[command(flatten)]
+    submit: Submit,
+    /// The directory
+    dir: PathBuf,
+    /// The folder
+    prefix: String,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+/// Returns a folder to an earlier revision, as one new revision
+///
+/// It prints what differs, and writes only that. Keys that were created later are deleted. If somebody changes the
+/// folder in between, nothing is written.
+#[derive(Args)]
+#[command(after_help = "Examples:\n  \
+    quorate kv rollback -to=812 -dry-run app/\n  \
+    quorate kv rollback -to=812 -message='the pool was too large' -wait app/\n  \
+    quorate kv rollback -to=812 -only=db.yaml app/    only app/db.yaml")]
+pub struct Rollback {
+    /// A revision from `kv log`
+    #[arg(long, value_name = "REVISION")]
+    to: u64,
+    /// Only this key, without the prefix; can be repeated
+    #[arg(long, value_name = "NAME")]
+    only: Vec<String>,
+    #[command(flatten)]
+    submit: Submit,
+    /// The folder
+    prefix: String,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+#[derive(Args)]
+struct Submit {
+    /// Why; `kv log` shows it
+    #[arg(long, value_name = "TEXT")]
+    message: Option<String>,
+    /// Print the difference and check the values, but write nothing
+    #[arg(long, conflicts_with = "wait")]
+    dry_run: bool,
+    /// Write only if the folder still has this revision, which -dry-run has printed
+    #[arg(long, value_name = "REVISION")]
+    base: Option<u64>,
+    /// Store the change under this name, and do not publish it
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    draft: Option<String>,
+    /// Give the draft to the hosts that this filter selects by Host and Meta
+    #[arg(long, value_name = "FILTER", requires = "draft", value_parser = NonEmptyStringValueParser::new())]
+    canary: Option<String>,
+    #[command(flatten)]
+    wait: Wait,
+    #[command(flatten)]
+    detail: Detail,
+}
+
+pub async fn push(cx: &mut Context, push: Push) -> anyhow::Result<ExitCode> {
+    let (client, prefix) = (push.http.client(cx).await?, folder(&push.prefix));
+    let now = push.submit.base(&client, &prefix, &push.http).await?;
+    let mut old = values(&prefix, &now);
+    old.retain(|name, value| !is_marker(name, &value.bytes));
+    let new = directory::read(cx, &push.dir, &old).await?;
+    if new.is_empty() {
+        bail!("{} has no files: to empty a folder, use kv delete -recurse", push.dir.display());
+    }
+    let mut changes = Changes::between(&prefix, &old, &new);
+    let kept = if push.prune { 0 } else { changes.drop_deletions() };
+    if kept > 0 {
+        writeln!(cx.err, "Keys without a file stay: {kept}. -prune deletes them.")?;
+    }
+    push.submit.run(cx, &client, &push.http, &prefix, &now, &changes).await
+}
+
+pub async fn rollback(cx: &mut Context, mut rollback: Rollback) -> anyhow::Result<ExitCode> {
+    let (client, prefix, to) = (rollback.http.client(cx).await?, folder(&rollback.prefix), rollback.to);
+    let now = rollback.submit.base(&client, &prefix, &rollback.http).await?;
+    let past = Selection { at: Some(to), ..Selection::default() };
+    let then = client.folder_content(&prefix, &past, &rollback.http.read_options()).await?.data;
+    let (mut old, mut new) = (values(&prefix, &now), values(&prefix, &then));
+    if old.is_empty() && new.is_empty() {
+        bail!("there is no key under {prefix:?}, now or at revision {to}: name a folder, and one key of it with -only");
+    }
+    if let Some(name) = rollback.only.iter().find(|name| !old.contains_key(*name) && !new.contains_key(*name)) {
+        bail!("-only: there is no key {:?}, now or at revision {to}", format!("{prefix}{name}"));
+    }
+    if !rollback.only.is_empty() {
+        old.retain(|name, _| rollback.only.contains(name));
+        new.retain(|name, _| rollback.only.contains(name));
+    }
+    rollback.submit.message.get_or_insert_with(|| format!("Roll back to revision {to}"));
+    rollback.submit.run(cx, &client, &rollback.http, &prefix, &now, &Changes::between(&prefix, &old, &new)).await
+}
+
+impl Submit {
+    /// The folder as it is now.
+    async fn base(&self, client: &Http, prefix: &str, http: &HttpFlags) -> anyhow::Result<Content> {
+        if self.wait.wait && self.draft.is_some() && self.canary.is_none() {
+            bail!("no host applies a draft without -canary, so -wait would never end");
+        }
+        let now = client.folder_content(prefix, &Selection::default(), &http.read_options()).await?.data;
+        match self.base {
+            Some(base) if base != now.revision => {
+                bail!("the folder has revision {}, and not {base}: see what has changed with kv log", now.revision)
+            }
+            _ => Ok(now),
+        }
+    }
+
+    async fn run(
+        self,
+        cx: &mut Context,
+        client: &Http,
+        http: &HttpFlags,
+        prefix: &str,
+        now: &Content,
+        changes: &Changes<'_>,
+    ) -> anyhow::Result<ExitCode> {
+        let secrets = Secrets::read(client, now, &http.read_options()).await?;
+        changes.print(&mut cx.out, &self.detail, &secrets)?;
+        if changes.is_empty() {
+            if let Some(draft) = self.draft.filter(|_| !self.dry_run) {
+                bail!("the draft {draft:?} would change nothing, so it was not stored");
+            }
+            // A job that is repeated still learns whether the hosts have the folder.
+            return self.wait.run(cx, client, prefix, &Target::published(now.revision)).await;
+        }
+        let change = api::Push {
+            base: Some(now.revision),
+            message: self.message.unwrap_or_default(),
+            draft: self.draft.unwrap_or_default(),
+            canary: self.canary.unwrap_or_default(),
+            dry_run: self.dry_run,
+            ..changes.request()
+        };
+        let revision = super::busy(cx, "writing", client.folder_push(prefix, &change)).await?;
+        match (change.dry_run, &change.draft) {
+            (true, _) => writeln!(cx.out, "Valid, and not written. The folder has revision {}.", now.revision)?,
+            (_, draft) if draft.is_empty() => writeln!(cx.out, "Success! Published revision {revision} of {prefix}")?,
+            (_, draft) => writeln!(cx.out, "Success! Stored the draft {draft:?} of {prefix} as revision {revision}")?,
+        }
+        self.wait.run(cx, client, prefix, &Target { revision, draft: change.draft, canary: change.canary }).await
+    }
+}

@@ -1,0 +1,205 @@
+//! Which hosts have applied a revision: `quorate kv status`, and `-wait` of the commands that publish.
+
+use std::process::ExitCode;
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use quorate_api::filter::{self, Filter};
+
+use super::{folder, printable};
+use crate::api::duration::GoDuration;
+use crate::api::folder::{Draft, Host, HostStatus};
+use crate::cli::context::Context;
+use crate::cli::http_flags::HttpFlags;
+use crate::cli::table;
+use crate::client::http::Http;
+use crate::client::kv::ReadOptions;
+use crate::limits;
+
+/// Says which hosts have applied which revision of a folder
+#[derive(Args)]
+#[command(after_help = "Examples:\n  \
+    quorate kv status app/\n  \
+    quorate kv status -wait app/            until all hosts have the newest revision\n  \
+    quorate kv status -forget=web-3 app/    for a host that is gone\n\n\
+    Exits with 2 if a host has failed.")]
+pub struct Status {
+    /// First delete the report of this host
+    #[arg(long, value_name = "HOST")]
+    forget: Option<String>,
+    #[command(flatten)]
+    wait: Wait,
+    /// The folder
+    prefix: String,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+#[derive(Args)]
+pub struct Wait {
+    /// Wait until all hosts have applied it; exit with 2 as soon as one has failed
+    #[arg(long)]
+    pub wait: bool,
+    /// Wait for at least this many hosts, also if fewer have reported so far [default: 1]
+    #[arg(long, requires = "wait", value_name = "NUMBER")]
+    hosts: Option<usize>,
+    /// How long to wait [default: 5m]
+    #[arg(long, requires = "wait", value_name = "DURATION")]
+    timeout: Option<GoDuration>,
+}
+
+/// What the hosts should apply.
+pub struct Target {
+    pub revision: u64,
+    /// Empty for a published revision.
+    pub draft: String,
+    pub canary: String,
+}
+
+const FAILED: u8 = 2;
+
+pub async fn status(cx: &mut Context, status: Status) -> anyhow::Result<ExitCode> {
+    let (client, options, prefix) = (status.http.client(cx).await?, status.http.read_options(), folder(&status.prefix));
+    if let Some(host) = &status.forget {
+        client.folder_forget(&prefix, host).await?;
+    }
+    let found = client.folder_status(&prefix, &options).await?.data;
+    let target = Target::published(found.revision);
+    if status.wait.wait {
+        return status.wait.run(cx, &client, &prefix, &target).await;
+    }
+    if found.hosts.is_empty() {
+        writeln!(cx.out, "No host reports on {prefix}, which has revision {}. Hosts run kv sync.", found.revision)?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let progress = target.progress(&found.hosts, &[]);
+    let failed = Vec::from_iter(found.hosts.iter().filter(|host| !host.error.is_empty()));
+    writeln!(cx.out, "{}\n", Progress { failed: failed.clone(), ..progress }.summary(&target, 0))?;
+    let mut rows = vec![["Host", "Revision", "Draft", "State", "Reported"].map(String::from).to_vec()];
+    for host in &found.hosts {
+        let state = match host {
+            _ if !host.error.is_empty() => "failed",
+            _ if !host.draft.is_empty() => "canary",
+            _ if host.revision < found.revision => "behind",
+            _ => "applied",
+        };
+        let draft = if host.draft.is_empty() { "-" } else { &host.draft };
+        rows.push([&host.host, &host.revision.to_string(), draft, state, &host.time].map(printable).to_vec());
+    }
+    write!(cx.out, "{}", table::columns(&rows))?;
+    Ok(if failed.is_empty() { ExitCode::SUCCESS } else { FAILED.into() })
+}
+
+impl Wait {
+    /// Returns at once without `-wait`.
+    pub async fn run(&self, cx: &mut Context, http: &Http, prefix: &str, target: &Target) -> anyhow::Result<ExitCode> {
+        if !self.wait {
+            return Ok(ExitCode::SUCCESS);
+        }
+        let timeout = self.timeout.map_or(limits::ROLLOUT_TIMEOUT, |timeout| timeout.to_std().unwrap_or_default());
+        let (deadline, least) = (cx.world.clock.now() + timeout, self.hosts.unwrap_or(1));
+        let (mut options, mut printed) = (ReadOptions::default(), String::new());
+        loop {
+            let left = deadline.since(cx.world.clock.now());
+            options.wait = Some(left.clamp(limits::ROLLOUT_POLL, limits::ROLLOUT_QUERY));
+            let read = async {
+                let status = http.folder_status(prefix, &options).await?;
+                let mut drafts = Vec::new();
+                if !target.draft.is_empty() || status.data.hosts.iter().any(|host| !host.draft.is_empty()) {
+                    drafts = http.folder_drafts(prefix, &ReadOptions::default()).await?.data;
+                }
+                Ok::<_, crate::error::Error>((status, drafts))
+            };
+            let (line, missing) = match read.await {
+                Ok((status, mut drafts)) => {
+                    options.index = status.index;
+                    drafts.retain(|draft| draft.prefix == prefix);
+                    if !target.draft.is_empty() && !drafts.iter().any(|draft| draft.revision == target.revision) {
+                        bail!("somebody has published, replaced or discarded the draft {:?}", target.draft);
+                    }
+                    let progress = target.progress(&status.data.hosts, &drafts);
+                    let summary = progress.summary(target, least);
+                    if !progress.failed.is_empty() || (progress.waiting.is_empty() && progress.applied >= least) {
+                        writeln!(cx.out, "{summary}")?;
+                        return Ok(if progress.failed.is_empty() { ExitCode::SUCCESS } else { FAILED.into() });
+                    }
+                    (summary, some(progress.waiting.iter().map(|host| printable(&host.host)), ", "))
+                }
+                Err(error) if error.may_pass() => (error.to_string(), String::new()),
+                Err(error) => return Err(error).context("cannot read the reports of the hosts"),
+            };
+            if left.is_zero() {
+                let missing =
+                    if missing.is_empty() { "is kv sync running?".into() } else { format!("missing: {missing}") };
+                bail!(
+                    "revision {} stays, but the wait has ended after {timeout:?}: {line}; {missing}",
+                    target.revision
+                );
+            }
+            if line != printed {
+                writeln!(cx.err, "Waiting: {line}")?;
+                printed = line;
+            }
+            // Each report wakes the query, and its response has all hosts.
+            cx.world.sleep(limits::ROLLOUT_POLL).await;
+        }
+    }
+}
+
+#[derive(Default)]
+struct Progress<'a> {
+    applied: usize,
+    waiting: Vec<&'a HostStatus>,
+    failed: Vec<&'a HostStatus>,
+}
+
+impl Target {
+    pub fn published(revision: u64) -> Target {
+        Target { revision, draft: String::new(), canary: String::new() }
+    }
+
+    /// The canaries of other `drafts` do not count, because their reports name no published revision.
+    fn progress<'a>(&self, hosts: &'a [HostStatus], drafts: &[Draft]) -> Progress<'a> {
+        // A report has no Meta. So a canary that is chosen by it is known only once it has reported.
+        let by_name = filter::paths(&self.canary).iter().all(|path| path == "Host");
+        let canary = Filter::<Host>::parse(&self.canary).ok().filter(|_| by_name);
+        let selects = |host: &HostStatus| {
+            canary.as_ref().is_some_and(|canary| canary.wants(&Host { host: host.host.clone(), ..Host::default() }))
+        };
+        let mut progress = Progress::default();
+        for host in hosts {
+            let elsewhere = host.draft != self.draft && drafts.iter().any(|draft| draft.name == host.draft);
+            match host.draft == self.draft && host.revision >= self.revision {
+                true if host.error.is_empty() => progress.applied += 1,
+                true => progress.failed.push(host),
+                false if !elsewhere && selects(host) => progress.waiting.push(host),
+                false => {}
+            }
+        }
+        progress
+    }
+}
+
+impl Progress<'_> {
+    /// Such as `12 of 14 hosts have 812; web-3 failed: …`.
+    fn summary(&self, target: &Target, least: usize) -> String {
+        let behind = self.waiting.iter().filter(|host| !self.failed.iter().any(|failed| failed.host == host.host));
+        let all = (self.applied + self.failed.len() + behind.count()).max(least);
+        let mut text = match &*target.draft {
+            "" => format!("{} of {all} hosts have {}", self.applied, target.revision),
+            draft => format!("{} of {all} canaries have the draft {draft:?}", self.applied),
+        };
+        if !self.failed.is_empty() {
+            let failures = self.failed.iter().map(|host| printable(&format!("{} failed: {}", host.host, host.error)));
+            text = format!("{text}; {}", some(failures, "; "));
+        }
+        text
+    }
+}
+
+/// Joins the first items, and counts the others.
+fn some(items: impl ExactSizeIterator<Item = String>, separator: &str) -> String {
+    let more = items.len().saturating_sub(limits::ROLLOUT_NAMES);
+    let named = items.take(limits::ROLLOUT_NAMES).chain((more > 0).then(|| format!("and {more} more")));
+    Vec::from_iter(named).join(separator)
+}

@@ -1,0 +1,364 @@
+//! A directory whose files change all at once.
+//!
+//! ```text
+//! DIR/app.json   -> ..data/app.json
+//! DIR/..data     -> ..gen-812-3fa9c1d2
+//! DIR/..gen-812-3fa9c1d2/app.json     a generation: the files of one revision
+//! DIR/..gen-812-3fa9c1d2.json         its manifest: which of them we wrote
+//! ```
+//!
+//! One rename of `..data` switches all files. Everything before it is invisible, and [`Directory::tidy`] repeats
+//! everything after it. So the process can die at any point. Only files that a manifest names are ever deleted.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, bail};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use serde::{Deserialize, Serialize};
+
+use super::names::{self, RESERVED};
+use crate::limits;
+use crate::world::{FileType, Lock, OpenMode, World};
+
+const DATA: &str = "..data";
+/// Becomes [`DATA`] by a rename.
+const NEXT: &str = "..next";
+const LOCK: &str = "..lock";
+/// Names the generation and the command that has succeeded with it.
+const APPLIED: &str = "..applied";
+const GENERATION: &str = "..gen-";
+const MANIFEST: &str = ".json";
+
+pub struct File<'a> {
+    pub bytes: &'a [u8],
+    /// Whether only the owner may read it.
+    pub private: bool,
+}
+
+/// By their names below the directory, with `/` between the parts.
+pub type Files<'a> = BTreeMap<String, File<'a>>;
+
+#[derive(Serialize, Deserialize)]
+struct Manifest {
+    prefix: String,
+    revision: u64,
+    /// The generation before. It stays, because a program may still be reading it.
+    previous: Option<String>,
+    /// Whether each file is private.
+    files: BTreeMap<String, bool>,
+}
+
+struct Generation {
+    name: String,
+    manifest: Manifest,
+}
+
+pub struct Directory {
+    world: World,
+    root: PathBuf,
+    prefix: String,
+    _lock: Box<dyn Lock>,
+}
+
+impl Directory {
+    /// Creates and locks the directory, and finishes what a killed process has begun.
+    pub async fn open(world: &World, root: &Path, prefix: &str) -> anyhow::Result<Directory> {
+        world.disk.create_shared_dir_all(root).await.with_context(|| failed("create", root))?;
+        let root = world.disk.canonicalize(root).await.with_context(|| failed("read", root))?;
+        let lock = match world.disk.lock(&root.join(LOCK)).await {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                bail!("another kv sync writes to {}: stop it, or use another directory", root.display())
+            }
+            lock => lock.with_context(|| failed("lock", &root))?,
+        };
+        let directory = Directory { world: world.clone(), root, prefix: prefix.into(), _lock: lock };
+        if let Some(other) = directory.current().await?.map(|now| now.manifest.prefix).filter(|other| other != prefix) {
+            bail!("{} has the files of {other:?}: use another directory, or remove it", directory.root.display());
+        }
+        directory.tidy().await?;
+        Ok(directory)
+    }
+
+    /// The revision at which the files last changed. `None` before the first one.
+    pub async fn revision(&self) -> anyhow::Result<Option<u64>> {
+        Ok(self.current().await?.map(|now| now.manifest.revision))
+    }
+
+    /// Makes the directory show these files, and returns the path of their generation. After an error it shows either
+    /// these or the former ones.
+    pub async fn show(&self, revision: u64, files: &Files<'_>) -> anyhow::Result<PathBuf> {
+        names::check(&self.prefix, files.keys())?;
+        let tops = files.keys().map(|name| names::top(name)).collect::<BTreeSet<_>>();
+        for top in tops {
+            let path = self.root.join(top);
+            if self.file_type(&path).await?.is_some() && !self.is_our_link(top).await {
+                bail!("{} was not written by kv sync, and a key needs its name: move it away", path.display());
+            }
+        }
+        let current = self.current().await?;
+        let unchanged = self.unchanged(current.as_ref(), files).await;
+        let name = match &current {
+            Some(now) if unchanged.len() == files.len() && now.manifest.files.len() == files.len() => now.name.clone(),
+            _ => match self.switch(current.as_ref(), revision, files, &unchanged).await {
+                Ok(name) => name,
+                Err(error) => {
+                    // Frees the space of the unfinished generation. The first error is the cause.
+                    let _ = self.tidy().await;
+                    return Err(error);
+                }
+            },
+        };
+        self.tidy().await?;
+        Ok(self.root.join(name))
+    }
+
+    /// Whether this command has succeeded with this generation, also in an earlier process.
+    pub async fn is_applied(&self, generation: &Path, command: &[String]) -> bool {
+        let stored = self.world.disk.read_all(&self.root.join(APPLIED), limits::MAX_INPUT).await;
+        stored.is_ok_and(|stored| stored == applied(generation, command))
+    }
+
+    pub async fn set_applied(&self, generation: &Path, command: &[String]) -> anyhow::Result<()> {
+        // A torn file equals nothing, so the command runs again.
+        let path = self.root.join(APPLIED);
+        self.remove(&path).await?;
+        self.write(&path, applied(generation, command), true).await
+    }
+
+    async fn current(&self) -> anyhow::Result<Option<Generation>> {
+        let data = self.root.join(DATA);
+        if self.file_type(&data).await?.is_none() {
+            return Ok(None);
+        }
+        let target = self.world.disk.read_link(&data).await.unwrap_or_default();
+        let name = target.to_string_lossy().into_owned();
+        match self.manifest(&name).await? {
+            Some(manifest) => Ok(Some(Generation { name, manifest })),
+            None => bail!("{} was not written by kv sync: use another directory, or remove it", data.display()),
+        }
+    }
+
+    /// `None` if it is missing or torn.
+    async fn manifest(&self, generation: &str) -> anyhow::Result<Option<Manifest>> {
+        let path = self.root.join(format!("{generation}{MANIFEST}"));
+        let bytes = found(self.world.disk.read_all(&path, limits::MAX_INPUT).await);
+        let bytes = bytes.with_context(|| failed("read", &path))?;
+        let manifest = bytes.and_then(|bytes| serde_json::from_slice::<Manifest>(&bytes).ok());
+        Ok(manifest.filter(|manifest| names::check("", manifest.files.keys()).is_ok()))
+    }
+
+    /// The files that the current generation has already. Their bytes are compared, so that an edit is undone.
+    async fn unchanged(&self, current: Option<&Generation>, files: &Files<'_>) -> BTreeSet<String> {
+        let mut unchanged = BTreeSet::new();
+        let Some(now) = current else { return unchanged };
+        for (name, file) in files.iter().filter(|(name, file)| now.manifest.files.get(*name) == Some(&file.private)) {
+            let stored = self.world.disk.read_all(&self.root.join(&now.name).join(name), file.bytes.len()).await;
+            if stored.is_ok_and(|stored| stored == file.bytes) {
+                unchanged.insert(name.clone());
+            }
+        }
+        unchanged
+    }
+
+    async fn switch(
+        &self,
+        current: Option<&Generation>,
+        revision: u64,
+        files: &Files<'_>,
+        unchanged: &BTreeSet<String>,
+    ) -> anyhow::Result<String> {
+        if let Some(now) = current {
+            let (entries, _) = self.walk(&now.name).await?;
+            let mut foreign = entries.iter().filter(|name| !now.manifest.files.contains_key(*name));
+            if let Some(name) = foreign.find(|name| names::collides(name, files)) {
+                let path = self.root.join(name);
+                bail!("{} was not written by kv sync, and a key needs its name: move it away", path.display());
+            }
+        }
+        let disk = &self.world.disk;
+        let name = format!("{GENERATION}{revision}-{:08x}", self.world.entropy.u64() >> 32);
+        let manifest = Manifest {
+            prefix: self.prefix.clone(),
+            revision,
+            previous: current.map(|now| now.name.clone()),
+            files: files.iter().map(|(name, file)| (name.clone(), file.private)).collect(),
+        };
+        // The manifest comes first. Without it, the files of a killed process would count as foreign.
+        self.write(&self.root.join(format!("{name}{MANIFEST}")), serde_json::to_vec(&manifest)?, false).await?;
+        self.sync_dir(&self.root).await?;
+
+        let (new, old) = (self.root.join(&name), current.map(|now| self.root.join(&now.name)));
+        let parents = files.keys().flat_map(|name| names::parents(name)).chain([""]).collect::<BTreeSet<_>>();
+        for dir in parents.iter().map(|parent| new.join(parent)) {
+            disk.create_shared_dir_all(&dir).await.with_context(|| failed("create", &dir))?;
+        }
+        let mut writes = Vec::with_capacity(files.len());
+        for (name, file) in files {
+            let same = old.as_ref().filter(|_| unchanged.contains(name)).map(|old| old.join(name));
+            writes.push(self.link_or_write(same, new.join(name), file));
+        }
+        // All writes end before an error is returned, so that none follows the removal of the generation.
+        let written: Vec<_> = stream::iter(writes).buffer_unordered(limits::SYNC_WRITES).collect().await;
+        written.into_iter().collect::<anyhow::Result<()>>()?;
+        let syncs: Vec<_> = parents.iter().map(|parent| self.sync_dir(new.join(parent))).collect();
+        stream::iter(syncs).buffer_unordered(limits::SYNC_WRITES).try_collect::<()>().await?;
+
+        // The links of new names lead nowhere until the switch.
+        self.link_names(&name).await?;
+        let (next, data) = (self.root.join(NEXT), self.root.join(DATA));
+        self.remove(&next).await?;
+        disk.symlink(Path::new(&name), &next, FileType::Dir).await.with_context(|| failed("create the link", &next))?;
+        self.sync_dir(&self.root).await?;
+        disk.rename(&next, &data).await.with_context(|| failed("replace", &data))?;
+        self.sync_dir(&self.root).await?;
+        Ok(name)
+    }
+
+    /// An unchanged file keeps its inode and its time, if the file system has hard links.
+    async fn link_or_write(&self, same: Option<PathBuf>, path: PathBuf, file: &File<'_>) -> anyhow::Result<()> {
+        match same {
+            Some(same) if self.world.disk.hard_link(&same, &path).await.is_ok() => Ok(()),
+            _ => self.write(&path, file.bytes.to_vec(), file.private).await,
+        }
+    }
+
+    /// Removes old generations and the links of deleted names.
+    async fn tidy(&self) -> anyhow::Result<()> {
+        let current = self.current().await?;
+        let listed = self.world.disk.list(&self.root).await.with_context(|| failed("read", &self.root))?;
+        let generations = listed.iter().filter_map(|name| name.strip_suffix(MANIFEST));
+        for name in generations.filter(|name| name.starts_with(GENERATION)) {
+            if current.as_ref().is_none_or(|now| now.name != name) {
+                self.retire(name, current.as_ref()).await?;
+            }
+        }
+        let shown = match &current {
+            Some(now) => self.link_names(&now.name).await?,
+            None => BTreeSet::new(),
+        };
+        for name in listed.iter().filter(|name| !name.starts_with(RESERVED) && !shown.contains(*name)) {
+            if self.is_our_link(name).await {
+                self.remove(&self.root.join(name)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Moves the foreign files of a generation to the current one. Then removes it, unless it is the previous one.
+    async fn retire(&self, name: &str, current: Option<&Generation>) -> anyhow::Result<()> {
+        let (disk, old) = (&self.world.disk, self.root.join(name));
+        let written = self.manifest(name).await?.map(|manifest| manifest.files).unwrap_or_default();
+        let stays = current.is_some_and(|now| now.manifest.previous.as_deref() == Some(name));
+        let (entries, dirs) = self.walk(name).await?;
+        for entry in &entries {
+            match (written.contains_key(entry), current) {
+                (true, _) if !stays => self.remove(&old.join(entry)).await?,
+                // If the name is taken, the file stays where it is.
+                (false, Some(now)) => drop(self.adopt(&old.join(entry), &self.root.join(&now.name).join(entry)).await),
+                _ => {}
+            }
+        }
+        if stays {
+            return Ok(());
+        }
+        for dir in dirs.iter().rev() {
+            // Fails if a foreign file is left.
+            let _ = disk.remove_dir(&old.join(dir)).await;
+        }
+        if self.file_type(&old).await?.is_none() {
+            self.remove(&self.root.join(format!("{name}{MANIFEST}"))).await?;
+        }
+        Ok(())
+    }
+
+    async fn adopt(&self, from: &Path, to: &Path) -> io::Result<()> {
+        let disk = &self.world.disk;
+        if found(disk.file_type(to).await)?.is_some() {
+            return Err(ErrorKind::AlreadyExists.into());
+        }
+        disk.create_shared_dir_all(to.parent().unwrap_or(to)).await?;
+        disk.rename(from, to).await
+    }
+
+    /// Gives each name at the top of a generation its link, unless the name is taken. Returns all these names.
+    async fn link_names(&self, generation: &str) -> anyhow::Result<BTreeSet<String>> {
+        let (disk, dir) = (&self.world.disk, self.root.join(generation));
+        let names = found(disk.list(&dir).await).with_context(|| failed("read", &dir))?.unwrap_or_default();
+        let taken = BTreeSet::from_iter(disk.list(&self.root).await.with_context(|| failed("read", &self.root))?);
+        for name in names.iter().filter(|name| !taken.contains(*name)) {
+            let Some(file_type) = self.file_type(&dir.join(name)).await? else { continue };
+            let link = self.root.join(name);
+            let linked = disk.symlink(&Path::new(DATA).join(name), &link, file_type).await;
+            linked.with_context(|| failed("create the link", &link))?;
+        }
+        Ok(BTreeSet::from_iter(names))
+    }
+
+    async fn is_our_link(&self, name: &str) -> bool {
+        self.world.disk.read_link(&self.root.join(name)).await.is_ok_and(|target| target == Path::new(DATA).join(name))
+    }
+
+    /// The names in a generation: all but directories, and the directories with parents first. It follows no link.
+    async fn walk(&self, generation: &str) -> anyhow::Result<(Vec<String>, Vec<String>)> {
+        let (top, mut entries, mut dirs) = (self.root.join(generation), Vec::new(), vec![String::new()]);
+        let mut next = 0;
+        while let Some(dir) = dirs.get(next).cloned() {
+            let path = top.join(&dir);
+            let listed = found(self.world.disk.list(&path).await).with_context(|| failed("read", &path))?;
+            for name in listed.unwrap_or_default() {
+                match self.file_type(&path.join(&name)).await? {
+                    Some(FileType::Dir) => dirs.push(format!("{dir}{name}/")),
+                    Some(_) => entries.push(format!("{dir}{name}")),
+                    None => {}
+                }
+            }
+            next += 1;
+        }
+        Ok((entries, dirs))
+    }
+
+    async fn write(&self, path: &Path, bytes: Vec<u8>, private: bool) -> anyhow::Result<()> {
+        let disk = &self.world.disk;
+        let written = async {
+            let file =
+                if private { disk.open(path, OpenMode::Create).await? } else { disk.create_shared(path).await? };
+            file.write_at(0, bytes).await?;
+            file.sync().await
+        };
+        written.await.with_context(|| failed("write", path))
+    }
+
+    /// Removes a file or a link, if it exists.
+    async fn remove(&self, path: &Path) -> anyhow::Result<()> {
+        match found(self.world.disk.remove(path).await) {
+            // Windows removes a link to a directory as a directory.
+            Err(error) if self.world.disk.remove_dir(path).await.is_err() => Err(error).context(failed("remove", path)),
+            _ => Ok(()),
+        }
+    }
+
+    async fn sync_dir(&self, dir: impl AsRef<Path>) -> anyhow::Result<()> {
+        self.world.disk.sync_dir(dir.as_ref()).await.with_context(|| failed("sync", dir.as_ref()))
+    }
+
+    async fn file_type(&self, path: &Path) -> anyhow::Result<Option<FileType>> {
+        found(self.world.disk.file_type(path).await).with_context(|| failed("read", path))
+    }
+}
+
+fn applied(generation: &Path, command: &[String]) -> Vec<u8> {
+    format!("{:?} {command:?}\n", generation.file_name().unwrap_or_default()).into_bytes()
+}
+
+fn found<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
+    match outcome {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        outcome => outcome.map(Some),
+    }
+}
+
+fn failed(verb: &str, path: &Path) -> String {
+    format!("cannot {verb} {}", path.display())
+}

@@ -1,0 +1,205 @@
+//! `quorate kv sync`: whole revisions, foreign files, outages, and kills.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::process::{Child, Command};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::json;
+
+use super::{Desk, has};
+use crate::support::{Agent, wait_until};
+
+/// Is killed when it is dropped. Its output is in the file `log`.
+struct Running(Child);
+
+impl Running {
+    fn start(desk: &Desk, line: &str) -> Running {
+        let log = File::create(desk.path("log")).unwrap();
+        Running(desk.command(line).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap())
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+type Files = BTreeMap<String, String>;
+
+/// What a program can open below a directory.
+fn visible(dir: &Path) -> Files {
+    let mut files = Files::new();
+    for name in names(dir).into_iter().filter(|name| !name.starts_with("..")) {
+        let path = dir.join(&name);
+        match fs::read_to_string(&path) {
+            Ok(text) => drop(files.insert(name, text)),
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            Err(_) => files.extend(visible(&path).into_iter().map(|(below, text)| (format!("{name}/{below}"), text))),
+        }
+    }
+    files
+}
+
+fn names(dir: &Path) -> Vec<String> {
+    fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
+}
+
+/// Each round changes files, keeps one, adds and deletes one, and turns a file into a directory or back.
+fn round(number: usize) -> Files {
+    let shape = if number.is_multiple_of(2) { "shape" } else { "shape/inside" };
+    let changing = (0..6).map(|n| format!("dir{}/file{n}", n % 2)).chain([format!("only{number}"), shape.into()]);
+    changing.map(|name| (name, number.to_string())).chain([("same".into(), "same".into())]).collect()
+}
+
+fn push(desk: &Desk, old: &Files, new: &Files) {
+    let set = new.iter().map(|(name, text)| json!({"Key": format!("app/{name}"), "Value": STANDARD.encode(text)}));
+    let delete = old.keys().filter(|name| !new.contains_key(*name)).map(|name| format!("app/{name}"));
+    let body = json!({"Set": Vec::from_iter(set), "Delete": Vec::from_iter(delete)});
+    let response = desk.agent.put("/v1/folder/content/app/", body.to_string());
+    assert_eq!(response.status, 200, "{}", response.text());
+}
+
+/// Changes with each step of a switch: all names below a directory, and the targets of links.
+fn layout(dir: &Path) -> String {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    let entry = |entry: fs::DirEntry| match entry.file_type().is_ok_and(|found| found.is_dir()) {
+        true => format!("{:?}({})", entry.file_name(), layout(&entry.path())),
+        false => format!("{:?}{:?}", entry.file_name(), fs::read_link(entry.path()).ok()),
+    };
+    entries.map(entry).collect()
+}
+
+#[test]
+fn a_sync_that_is_killed_at_any_point_leaves_one_whole_revision() {
+    let desk = Desk::new();
+    let out = desk.path("out");
+    let (mut before, mut after) = (0, 0);
+    push(&desk, &Files::new(), &round(0));
+    desk.kv("sync -once app out");
+    desk.write("out/dir0/foreign", "mine");
+    let own = |mut files: Files| {
+        files.remove("dir0/foreign");
+        files
+    };
+    // Each round lets the process change the directory once more than the one before.
+    for number in 1..=48 {
+        let (old, new) = (round(number - 1), round(number));
+        push(&desk, &old, &new);
+        let (mut seen, mut steps) = (layout(&out), 0);
+        let mut running = Running::start(&desk, "sync -once app out");
+        while steps < number && running.0.try_wait().unwrap().is_none() {
+            let now = layout(&out);
+            steps += usize::from(now != seen);
+            seen = now;
+        }
+        drop(running);
+        let left = own(visible(&out));
+        assert!(left == old || left == new, "a mix after {steps} steps: {left:?}");
+        *(if left == old { &mut before } else { &mut after }) += 1;
+
+        desk.kv("sync -once app out");
+        assert_eq!(own(visible(&out)), new);
+        assert_eq!(desk.read("out/dir0/foreign").as_deref(), Some("mine"));
+        let names = names(&out);
+        assert_eq!(names.iter().filter(|name| name.starts_with("..gen-")).count(), 4, "two generations: {names:?}");
+        assert_eq!(names.iter().filter(|name| name.starts_with("only")).count(), 1, "{names:?}");
+    }
+    assert!(before > 0 && after > 0, "{before} kills before the switch, and {after} after it");
+}
+
+#[test]
+fn foreign_files_stay_and_no_key_leaves_the_directory() {
+    let desk = Desk::new();
+    desk.write("out/mine", "mine");
+    desk.kv("put app/sub/a 1");
+    desk.kv("put app/empty/");
+    desk.kv("sync -once -host=h app out");
+    desk.write("out/sub/mine", "mine");
+    let good = visible(&desk.path("out"));
+    for (name, why) in [
+        ("../escaped", "is not the name of a file"),
+        ("..data", "belong to kv sync"),
+        ("sub/a/b", "its directory is the key"),
+        ("mine", "was not written by kv sync"),
+        ("sub/mine", "was not written by kv sync"),
+    ] {
+        let bad = Files::from([(name.into(), "x".into())]);
+        push(&desk, &Files::new(), &bad);
+        has(&desk.exits(1, "sync -once -host=h app out"), why);
+        has(&desk.exits(2, "status app"), why);
+        assert_eq!(visible(&desk.path("out")), good);
+        push(&desk, &bad, &Files::new());
+    }
+    has(&desk.exits(1, "sync -once other out"), "has the files of \"app/\"");
+    desk.kv("delete -recurse app/");
+    desk.kv("sync -once app out");
+    assert_eq!(Vec::from_iter(visible(&desk.path("out")).into_keys()), ["mine", "sub/mine"]);
+}
+
+#[test]
+fn the_command_runs_until_it_has_succeeded_once_for_these_files() {
+    let desk = Desk::new();
+    let sync = "sync -once app out echo_run_>>runs;_cat_out/a;_test_-e_ready";
+    desk.kv("put app/a quoted");
+    has(&desk.exits(1, sync), "the command exited with 1: quoted");
+    desk.write("ready", "");
+    desk.kv(sync);
+    desk.kv(sync);
+    assert_eq!(desk.read("runs").unwrap(), "run\nrun\n");
+    desk.write("out/a", "edited");
+    desk.kv(sync);
+    assert_eq!(desk.read("out/a").unwrap(), "quoted");
+    has(&desk.exits(1, "sync -once -command-timeout=10ms app out sleep 600"), "was killed after 10ms");
+
+    desk.kv("rule set -secret app/");
+    fs::remove_file(desk.path("ready")).unwrap();
+    desk.exits(1, sync);
+    assert_eq!(fs::metadata(desk.path("out/a")).unwrap().mode() & 0o077, 0);
+    let status = desk.exits(2, "status app");
+    assert!(!status.contains("quoted"), "{status}");
+}
+
+#[test]
+fn the_last_files_stay_without_a_cluster_and_with_an_empty_one() {
+    let mut desk = Desk::new();
+    let logged = |desk: &Desk, text: &str| wait_until(text, || desk.read("log").unwrap().contains(text));
+    // A new cluster must not reach this revision by its start alone.
+    for value in 0..30 {
+        desk.agent.put("/v1/kv/app/a", value.to_string());
+    }
+    let mut running = Running::start(&desk, "sync -host=h app out");
+    desk.kv("status -wait app");
+    has(&desk.exits(1, "sync -once app out"), "another kv sync");
+    desk.kv("put app/b 2");
+    desk.kv("status -wait app");
+    let good = Files::from([("a".into(), "29".into()), ("b".into(), "2".into())]);
+    assert_eq!(visible(&desk.path("out")), good);
+
+    desk.agent.kill();
+    logged(&desk, "the files stay");
+    drop(running);
+    has(&desk.exits(2, "sync -once app out"), "the files of revision");
+    desk.exits(1, "sync -once app fresh");
+    running = Running::start(&desk, "sync -host=h app out");
+    logged(&desk, "the files stay");
+
+    let port = desk.agent.http.port();
+    desk.agent = Agent::spawn_on(&["agent".into(), "-dev".into(), format!("-http-port={port}")], port);
+    logged(&desk, "this cluster has never had the folder");
+    assert_eq!(visible(&desk.path("out")), good);
+    desk.kv("put app/c 3");
+    wait_until("the new folder", || desk.read("out/c").is_some());
+    desk.kv("status -wait app");
+    assert_eq!(visible(&desk.path("out")), Files::from([("c".into(), "3".into())]));
+
+    assert!(Command::new("kill").arg(running.0.id().to_string()).status().unwrap().success());
+    assert!(running.0.wait().unwrap().success());
+    has(&desk.kv("status app"), "No host reports");
+}
