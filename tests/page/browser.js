@@ -1,5 +1,6 @@
 // Controls Chromium through its own protocol, and does what a user does. Needs only Node.
 
+import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -172,7 +173,8 @@ class Page {
     return until(`a button or a link ${name}`, () =>
       this.run(`(() => {
         const named = (element) => [element.getAttribute('aria-label'), element.innerText, element.textContent, element.placeholder];
-        const all = [...document.querySelectorAll('a, button, input, textarea, select, summary, label')];
+        const within = document.querySelector('dialog[open]') ?? document;
+        const all = [...within.querySelectorAll('a, button, input, textarea, select, summary, label')];
         const fits = (text) => text?.replace(/\\s+/g, ' ').trim();
         const wanted = ${JSON.stringify(name)};
         const there = all.filter((element) => !element.disabled && element.checkVisibility());
@@ -188,21 +190,28 @@ class Page {
   }
 
   async click(name) {
+    await this.#settled();
     const place = await this.#place(name);
     for (const type of ['mousePressed', 'mouseReleased']) {
       await this.call('Input.dispatchMouseEvent', { type, ...place, button: 'left', clickCount: 1 });
     }
   }
 
+  /** The page hears of a closed dialog only with the next frame, which no person can beat. */
+  #settled() {
+    return until('the end of a dialog', () => this.run('!document.querySelector("dialog:not([open])")').catch(() => false));
+  }
+
   /** Waits for a field, focuses it, and selects its text. */
   async focus(field) {
+    await this.#settled();
     const look = `(() => {
       const field = document.querySelector(${JSON.stringify(field)});
       field?.focus();
       field?.select();
       return Boolean(field);
     })()`;
-    await until(`a field ${field}`, () => this.run(look));
+    await until(`a field ${field}`, () => this.run(look).catch(() => false));
   }
 
   /** Types text into the focused element. */
@@ -221,6 +230,23 @@ class Page {
       modifiers,
     });
     await this.call('Input.dispatchKeyEvent', { type: 'keyUp', key, windowsVirtualKeyCode: code, modifiers });
+  }
+
+  /** Signs in, and waits for the page that has the token. */
+  async signIn(secret) {
+    await this.focus('input[type=password]');
+    await this.type(secret);
+    await this.press('Enter');
+    await this.sees(/Signed in:|已登录：/);
+  }
+
+  /** Fails if something on the page is wider than a small phone. */
+  async fitsAPhone(place) {
+    await this.call('Emulation.setDeviceMetricsOverride', { width: 360, height: 700, deviceScaleFactor: 2, mobile: true });
+    const wide = await this.run(`[...document.querySelectorAll('main *')]
+      .filter((element) => element.getBoundingClientRect().right > 361 && !element.closest('code, pre, .editor, .difference'))
+      .map((element) => element.outerHTML.slice(0, 80))`);
+    assert.deepEqual(wide, [], place);
   }
 
   async picture(path, { whole = false } = {}) {

@@ -82,7 +82,7 @@ test('quick: the page has no command that these tests do not run', () => {
       const commands = code.matchAll(/(?:(?<=[`'"]|: )quorate |commandLine\([`'])([a-z][a-z -]*[a-z])|[`'"](curl|dig) /g);
       return [...commands].map(([, own, other]) => own ?? other);
     });
-  assert.deepEqual(found.sort(), ['curl', 'dig', 'kv get', 'lock', 'lock -n', 'members -wan', 'operator raft remove-peer']);
+  assert.deepEqual(found.sort(), ['curl', 'dig', 'kv get', 'kv rule set -versions', 'lock', 'lock -n', 'maint', 'members -wan', 'operator raft remove-peer']);
 });
 
 test('quick: "Take it" waits for the lock that is shown, whatever its name and datacenter', async () => {
@@ -183,6 +183,33 @@ test('quick: the commands for a service and for a key find them', async () => {
   await at(east, '?dc=west#/key/..', async (page) => assert.equal(await run(await offer(page, 'kv get'), east), 'dots'));
 });
 
+test('quick: the command that a developer is offered sets the rule', async () => {
+  const closed = await Agent.closed('10000000-0000-4000-8000-000000000001');
+  const folder = "it's $HOME/";
+  try {
+    const { SecretID } = await closed.put('/v1/acl/token', {});
+    await at(closed, `#/keys/${encodeURIComponent(folder)}?show=rule`, async (page) => {
+      await page.signIn(SecretID);
+      await run(`env CONSUL_HTTP_TOKEN=${closed.token} ${await offer(page, 'kv rule set')}`, closed);
+    });
+    assert.deepEqual((await closed.get('/v1/folder/rules')).map(({ Prefix, Versions }) => [Prefix, Versions]), [[folder, 50]]);
+  } finally {
+    await closed.stop();
+  }
+});
+
+test('quick: the commands for an instance of another agent start and end its maintenance', async () => {
+  await west.put('/v1/agent/service/register', { Name: 'cart', ID: "it's $HOME" });
+  await at(east, '?dc=west#/services/cart', async (page) => {
+    await page.sees('1 passing');
+    await page.run('document.querySelector(".instance").click()');
+    await run(await offer(page, '-enable'), west);
+    await page.sees('1 critical');
+    await run(await offer(page, '-disable'), west);
+    await page.sees('1 passing');
+  });
+});
+
 test('quick: the overview names settings that differ, and its commands show and remove lost servers', async () => {
   const gossip = '-hcl={"gossip_lan":{"probe_interval":"300ms","probe_timeout":"200ms"},"autopilot":{"cleanup_dead_servers":false}}';
   const servers = await Agent.cluster(3, gossip);
@@ -192,8 +219,15 @@ test('quick: the overview names settings that differ, and its commands show and 
     await third.kill();
     third.flags.push('-hcl=acl { enabled = true default_policy = "allow" }');
     await third.start();
-    await at(first, '#/', (page) => page.sees('服务器的 acl.enabled 设置不一致', 'n3 = true'), { language: 'zh' });
+    // One server turns on access control for all, so the page begins with the sign-in.
+    await until('access control', async () => (await fetch(`${first.url}/v1/acl/token/self`)).status === 403);
+    const chinese = async (page) => {
+      await page.click('不使用令牌继续');
+      await page.sees('服务器的 acl.enabled 设置不一致', 'n3 = true');
+    };
+    await at(first, '#/', chinese, { language: 'zh' });
     await at(first, '#/', async (page) => {
+      await page.click('Go on without a token');
       await page.sees('The servers differ in acl.enabled', 'n1 = false, n2 = false, n3 = true');
       await third.kill();
       await run(await offer(page, 'remove-peer'), first);

@@ -37,6 +37,12 @@ async function at(place, what, options) {
   }
 }
 
+/** Answers the question before a key is saved. */
+async function agree(page) {
+  await page.sees('Save this change?');
+  await page.press('Enter');
+}
+
 test('quick: the overview says what is wrong, newest first', () =>
   at('', async (page) => {
     await page.sees(
@@ -66,9 +72,7 @@ test('quick: who signs in sees what the token may see, and nothing after signing
     const look = async (page) => {
       await page.sees('Sign in');
       await page.seesNo('hello');
-      await page.click('Sign in');
-      await page.type(token);
-      await page.press('Enter');
+      await page.signIn(token);
       await page.sees('Signed in: Initial Management Token', 'hello');
       await page.click('Sign out');
       await page.sees('Sign in');
@@ -85,18 +89,15 @@ test('quick: who signs in sees what the token may see, and nothing after signing
 test('quick: who manages access makes a policy and a token that may do no more', async () => {
   const token = '10000000-0000-4000-8000-000000000001';
   const closed = await Agent.closed(token);
-  const signIn = async (page, secret) => {
-    await page.click('Sign in');
-    await page.type(secret);
-    await page.press('Enter');
-  };
   const sure = (page) => page.run('document.querySelector("dialog[open] .danger").click()');
   try {
     await closed.put('/v1/kv/web/a', 'for the shop');
     await closed.put('/v1/kv/secret', 'for nobody');
     const look = async (page) => {
+      await page.click('Go on without a token');
       await page.sees('You may not do or see this', 'acl:read');
-      await signIn(page, token);
+      await page.click('Sign in');
+      await page.signIn(token);
       await page.sees('global-management', 'builtin/global-read-only', '1 token');
 
       await page.click('New policy');
@@ -136,14 +137,14 @@ test('quick: who manages access makes a policy and a token that may do no more',
       assert.ok(!(await page.text()).includes(made.SecretID), 'a secret is shown once');
 
       await page.click('Sign out');
-      await signIn(page, made.SecretID);
+      await page.signIn(made.SecretID);
       await page.sees('Signed in: the web shop', 'You may not do or see this');
       await page.click('Keys');
       await page.sees('web/', '1 here');
       await page.seesNo('secret');
       await page.click('Sign out');
       await page.sees('Sign in');
-      await signIn(page, token);
+      await page.signIn(token);
 
       await page.click('Access');
       await page.click('Policies');
@@ -212,6 +213,7 @@ test('quick: a key is changed, and a change of somebody else is not overwritten 
     };
     await rewrite('{"mine": 1}');
     await page.click('Save');
+    await agree(page);
     await page.sees('Saved.');
     assert.equal(await agent.value('shop/config.json'), '{"mine": 1}');
     await until('the saved value to be what is there', () =>
@@ -228,6 +230,7 @@ test('quick: a key is changed, and a change of somebody else is not overwritten 
     );
     assert.equal(await agent.value('shop/config.json'), '{"theirs": 2}');
     await page.click('Save mine over it');
+    await agree(page);
     await page.seesNo('Somebody else');
     await until('mine to be there', async () => (await agent.value('shop/config.json')) === '{"mine": 2}');
 
@@ -308,7 +311,7 @@ test('quick: intentions are listed by precedence, checked, made, changed and del
       );
       await check(page, 'web', 'admin');
       await page.sees('web may not connect to admin.');
-      await fitsAPhone(page, 'intentions');
+      await page.fitsAPhone('intentions');
       await page.call('Emulation.clearDeviceMetricsOverride');
 
       // A new description keeps the permissions, and an action replaces them.
@@ -345,7 +348,7 @@ test('quick: intentions are listed by precedence, checked, made, changed and del
       await enter(page, { Description: 'mine' });
       await own.put(exact('api', 'db'), { Action: 'deny', Description: 'orders leak' });
       await page.sees('Somebody else has changed this since', 'orders leak');
-      await fitsAPhone(page, 'an intention');
+      await page.fitsAPhone('an intention');
       await page.call('Emulation.clearDeviceMetricsOverride');
       assert.equal(await page.run('document.querySelector("form .first").disabled'), true);
       await page.click('Drop mine');
@@ -382,9 +385,7 @@ test('intentions with a token that may only read those of one service', async ()
     await closed.put('/v1/acl/policy', { Name: 'db', Rules: 'service "db" { policy = "read" }' });
     const { SecretID } = await closed.put('/v1/acl/token', { Policies: [{ Name: 'db' }] });
     const look = async (page) => {
-      await page.click('Sign in');
-      await page.type(SecretID);
-      await page.press('Enter');
+      await page.signIn(SecretID);
       await page.sees('1 here Allow web → db precedence 9 Deny The default');
       await page.click('web → db');
       await page.click('Deny');
@@ -419,6 +420,7 @@ test('quick: another datacenter is chosen, changed, and lost', async () => {
     await page.focus('textarea');
     await page.type('new');
     await page.click('Save');
+    await agree(page);
     await page.sees('Saved.', /motd × 3 B/);
     assert.deepEqual([await east.value('motd'), await west.value('motd')], ['of east', 'new']);
     await page.click('Delete');
@@ -433,7 +435,7 @@ test('quick: another datacenter is chosen, changed, and lost', async () => {
 
     await page.click('Overview');
     await page.sees(/Servers passing west-1 leads/, /east 1 of 1 server round trip/, /<b>global\/ from east lag \d/);
-    await fitsAPhone(page, 'two datacenters');
+    await page.fitsAPhone('two datacenters');
     await page.call('Emulation.clearDeviceMetricsOverride');
     await page.click('from east');
     await page.sees('Read-only: the keys under <b>global/ are copied from east.');
@@ -469,11 +471,10 @@ test("quick: etcd's keys are any bytes, come in pages, stay true, and need a rig
   const shows = (page, text) =>
     until(text, async () => (await page.run('document.querySelector("textarea")?.value')) === text);
   const look = async (page) => {
+    await page.click('Go on without a token');
     await page.sees('You may not do or see this', 'etcd_key_prefix ""');
     await page.click('Sign in');
-    await page.focus('input[type=password]');
-    await page.type(token);
-    await page.press('Enter');
+    await page.signIn(token);
     await page.sees('at revision 1', 'never compacted', 'ports { etcd = 2379 }');
 
     // The first page ends with a key that is no UTF-8.
@@ -679,23 +680,10 @@ test('few connections wait, none in a hidden tab, and a save goes first', async 
   await page.focus('textarea');
   await page.type('# seen\n');
   await page.click('Save');
+  await agree(page);
   await until('the save', async () => (await agent.value('shop/rates.yaml')) === '# seen\n');
   for (const one of pages) await one.close();
 });
-
-/** Fails if something on the page is wider than a small phone. */
-async function fitsAPhone(page, place) {
-  await page.call('Emulation.setDeviceMetricsOverride', {
-    width: 360,
-    height: 700,
-    deviceScaleFactor: 2,
-    mobile: true,
-  });
-  const wide = await page.run(`[...document.querySelectorAll('main *')]
-    .filter((element) => element.getBoundingClientRect().right > 361 && !element.closest('code, pre, .editor, .difference'))
-    .map((element) => element.outerHTML.slice(0, 80))`);
-  assert.deepEqual(wide, [], place);
-}
 
 test('every view fits a phone', async () => {
   const places = [
@@ -714,7 +702,7 @@ test('every view fits a phone', async () => {
       await page.sees('There is no such page');
       await page.run(`location.hash = ${JSON.stringify(`#/${place}`)}`);
       await until(place, () => page.run('document.querySelector("main :is(li, textarea, .empty)") !== null'));
-      await fitsAPhone(page, place);
+      await page.fitsAPhone(place);
       await page.run('location.hash = "#/nowhere"');
     }
   });
@@ -760,7 +748,7 @@ test('access control: changes of others, rights that only read, what is built in
         await page.run(`location.hash = ${JSON.stringify(`#/${place}`)}`);
         await page.sees('Access');
         await until(place, () => page.run('document.querySelector("main :is(.rows, form)") !== null'));
-        await fitsAPhone(page, place);
+        await page.fitsAPhone(place);
         const waits = [...page.open.values()].filter((url) => url.includes('index='));
         assert.ok(waits.length <= 2, `${place}: ${waits}`);
       }
@@ -824,7 +812,7 @@ test('a server dies while one looks, and so does the agent itself', async () => 
         await page.sees('Everything works', '3 servers agree', 'One of them may fail');
         await third.kill();
         await page.sees('n3 does not answer', 'cannot lose another server', 'quorate operator raft remove-peer -id=');
-        await fitsAPhone(page, 'a server that does not answer');
+        await page.fitsAPhone('a server that does not answer');
         await second.kill();
         await page.sees('The cluster has no leader', 'Nothing can be written until 2 servers run');
         await Promise.all([second.start(), third.start()]);

@@ -17,6 +17,8 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; f
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'; trusted-types 'none'";
 
+pub const OFF: &str = "The web page is off: start the agent with -ui, or set ui_config.enabled";
+
 /// Answers a request for the page, or returns `None` if the path is outside of it.
 pub async fn get(ui: &Ui, head: &Parts) -> Option<Response> {
     if ![Method::GET, Method::HEAD].contains(&head.method) {
@@ -29,6 +31,10 @@ pub async fn get(ui: &Ui, head: &Parts) -> Option<Response> {
     let name = path.strip_prefix(ui.path())?;
     match ui.file(if name.is_empty() { "index.html" } else { name }).await {
         Some(file) => Some(sent(&head.headers, file)),
+        None if name.is_empty() => Some(reply::text(
+            StatusCode::NOT_FOUND,
+            "ui_config.dir has no readable index.html: correct it, or replace it by ui_config.enabled for the built-in page",
+        )),
         None => Some(to(&format!("{}#/{name}", ui.path()))),
     }
 }

@@ -21,17 +21,27 @@ export class Unanswered extends Error {}
 
 /** The agent has answered with an error. */
 export class Refused extends Error {
-  constructor(response, text) {
+  constructor(response, text, method = 'GET') {
     super(text || `${response.status} ${response.statusText}`);
     this.status = response.status;
     this.headers = response.headers;
+    this.method = method;
   }
 }
 
-/** Reads an answer: its JSON, its headers, and the index for the next wait. A missing key has an index, too. */
+/** Reads JSON. Flags have 64 bits, so those that a number would round become texts. */
+export function parse(text) {
+  return JSON.parse(text.replaceAll(/([{,]\s*"[Ff]lags"\s*:\s*)(\d{16,})/g, '$1"$2"'));
+}
+
+/**
+ * Reads an answer: its JSON, its headers, the index for the next wait, and whether it lacks something that the token may
+ * not see. A missing key has an index, too.
+ */
 export async function read(response) {
   const index = Number(response.headers.get('X-Consul-Index'));
-  return { data: response.status === 404 ? null : await response.json(), headers: response.headers, index };
+  const filtered = response.headers.has('X-Consul-Results-Filtered-By-ACLs');
+  return { data: response.status === 404 ? null : parse(await response.text()), headers: response.headers, index, filtered };
 }
 
 /** Sends a short request. */
@@ -44,12 +54,12 @@ export async function getLocal(path) {
   return read(await send(path, { dc: '' }));
 }
 
-/** Sends a request for an action of the user. It cancels all waiting requests first. */
-export async function act(method, path, body) {
+/** Sends a request for an action of the user. It cancels all waiting requests first. `message` says why a key changes. */
+export async function act(method, path, body, message) {
   acting += 1;
   waits.forEach((wait) => wait.abort());
   try {
-    return await send(path, { method, body });
+    return await send(path, { method, body, message });
   } finally {
     acting -= 1;
     settle();
@@ -98,8 +108,9 @@ document.addEventListener('visibilitychange', () => {
   else waits.forEach((wait) => wait.abort());
 });
 
-async function send(path, { signal, dc = datacenter, ...request }) {
+async function send(path, { signal, dc = datacenter, message, ...request }) {
   const headers = token.value ? { 'X-Consul-Token': token.value } : {};
+  if (message) headers['X-Quorate-Message'] = encodeURIComponent(message);
   let response;
   try {
     response = await fetch(query(path, { dc }), { ...request, headers, signal, cache: 'no-store' });
@@ -110,7 +121,7 @@ async function send(path, { signal, dc = datacenter, ...request }) {
   }
   lost.value = null;
   if (response.ok || (response.status === 404 && response.headers.has('X-Consul-Index'))) return response;
-  throw new Refused(response, (await response.text()).trim());
+  throw new Refused(response, (await response.text()).trim(), request.method);
 }
 
 /** The path of a key. Slashes are escaped, because a browser would turn `a/../b` into `b`. */

@@ -6,7 +6,7 @@
 import { Access } from './access.js';
 import { leaderless, lost } from './api.js';
 import { Changes } from './changes.js';
-import { agent, cluster, datacenters, unreachable, useDatacenter, watchCluster } from './cluster.js';
+import { agent, cluster, datacenters, unknown, unreachable, useDatacenter, watchCluster } from './cluster.js';
 import { Etcd } from './etcd.js';
 import { html, render, useEffect, useErrorBoundary, useRef } from './html.js';
 import { Intentions } from './intentions.js';
@@ -16,11 +16,12 @@ import { Node, Nodes } from './nodes.js';
 import { Overview } from './overview.js';
 import { Said, State } from './parts.js';
 import { datacenter, link, linkIn, place } from './place.js';
+import { watchRules } from './rules.js';
 import { Service, Services } from './services.js';
 import { remembered, useShared } from './shared.js';
 import { LANGUAGES, language, t } from './texts.js';
 import { clock, watchTime } from './time.js';
-import { Token, bearer } from './token.js';
+import { SignIn, Token, bearer, useSignIn } from './token.js';
 
 const VIEWS = {
   overview: Overview,
@@ -58,7 +59,8 @@ function Page() {
   const at = useShared(place);
   const tongue = useShared(language);
   const main = useRef();
-  const View = VIEWS[at.view];
+  const signingIn = useSignIn();
+  const View = signingIn ? SignIn : VIEWS[at.view];
   const group = Object.keys(MENU).find((name) => MENU[name].includes(at.view));
 
   useEffect(() => {
@@ -210,6 +212,12 @@ addEventListener('keydown', (event) => {
   }
 });
 
+// A token that may not see the cluster begins with the keys.
+for (const { listeners } of [unknown, bearer]) {
+  listeners.add(() => unknown.value?.status === 403 && bearer.value && /^#?\/?$/.test(location.hash) && location.replace(link('keys')));
+}
+
 watchCluster();
 watchTime();
+watchRules();
 render(html`<${Page} />`, document.body);

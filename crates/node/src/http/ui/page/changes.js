@@ -6,6 +6,7 @@ import { arrows } from './list.js';
 import { sleep } from './live.js';
 import { Search, Trouble } from './parts.js';
 import { link, refine } from './place.js';
+import { MASK, useMasked } from './rules.js';
 import { t } from './texts.js';
 import { When, bytes as size } from './time.js';
 
@@ -41,14 +42,16 @@ export function Changes({ search }) {
             <span class="change-kind">${!is ? t('change.deleted') : was ? t('change.set') : t('change.created')}</span>
             <span class="mono name">${key}</span>
             <span class="faint end"><${When} index=${index} /></span>
-            <span class="mono change-value">
-              ${was && html`<del>${before}</del>`} ${is && html`<ins>${after}</ins>`}
-            </span>
+            <${Values} name=${key}>${was && html`<del>${before}</del>`} ${is && html`<ins>${after}</ins>`}<//>
           </a>
         </li>`,
       )}
     </ul>
   `;
+}
+
+function Values({ name, children }) {
+  return html`<span class="mono change-value">${useMasked(name) ? MASK : children}</span>`;
 }
 
 /** Reads the stream. If it ends, continues after the last change. */

@@ -23,6 +23,9 @@ export const unreachable = shared(undefined);
 /** The `Links` and `Replicas` of the chosen datacenter. Null if they are not known. */
 export const federation = shared(null);
 
+/** Whether the token has a right of operators. Undefined until it is known. */
+export const operates = shared(undefined);
+
 /** The datacenter of the agent. A token may lack the right to ask the agent, and the list needs a server. */
 const home = () => datacenters.value[0] ?? agent.value?.Config.Datacenter;
 
@@ -45,9 +48,11 @@ export function watchCluster() {
   repeat(PAUSE, async () => {
     try {
       federation.value = (await get('/v1/operator/datacenters')).data;
+      operates.value = true;
     } catch (error) {
       // Without `operator:read`, the page shows no links.
       if (error instanceof Refused) federation.value = null;
+      if (error.status === 403) operates.value = false;
     }
   });
   repeat(PAUSE, async () => {
@@ -59,6 +64,8 @@ export function watchCluster() {
         // The old state of its servers would say that everything works.
         [unreachable.value, cluster.value, leaderless.value] = [asked.reason, null, false];
       }
+      // A token that may not see the servers needs to know this, too.
+      if (asked.status === 'fulfilled') leaderless.value = !asked.value.data;
       for (const { status, reason } of [asked, self]) if (status === 'rejected') throw reason;
       const leader = asked.value.data;
       // Without a leader, the agent lists the servers that it knows.
@@ -68,7 +75,6 @@ export function watchCluster() {
         get(query('/v1/operator/raft/configuration', { stale: !leader })),
       ]);
       cluster.value = { ...together(here ?? membersElsewhere(health), raft, leader), conflicts: health?.SettingConflicts ?? [] };
-      leaderless.value = !leader;
       unknown.value = undefined;
     } catch (error) {
       unknown.value = error;

@@ -1,10 +1,10 @@
-// The commands that the page offers for a lock or a key. `tests/page/commands.js` runs them.
+// The commands that the page offers for a lock, a key or an instance. `tests/page/commands.js` runs them.
 
-/** The flags by which clients recognize the keys of a lock and of a semaphore, rounded as `JSON.parse` rounds them. */
-const LOCK_FLAGS = Number(0x2ddccbc058a50c18n);
-const SEMAPHORE_FLAGS = Number(0xe0f69a2baa414de0n);
+/** The flags by which clients recognize the keys of a lock and of a semaphore, as the page reads them. */
+const LOCK_FLAGS = String(0x2ddccbc058a50c18n);
+const SEMAPHORE_FLAGS = String(0xe0f69a2baa414de0n);
 
-/** @typedef {{ Key: string, Flags: number, Value: string | null, Session?: string }} Entry */
+/** @typedef {{ Key: string, Flags: number | string, Value: string | null, Session?: string }} Entry */
 
 /**
  * One word for a shell.
@@ -23,6 +23,15 @@ function quoted(word) {
 export function commandLine(command, datacenter, ...operands) {
   const end = operands[0].startsWith('-') ? ['--'] : [];
   return ['quorate', command, `-datacenter=${quoted(datacenter)}`, ...end, ...operands.map(quoted)].join(' ');
+}
+
+/**
+ * The command that starts or ends the maintenance of an instance, on its node.
+ * @param {string} id
+ * @param {boolean} enable
+ */
+export function maintenanceCommand(id, enable) {
+  return `quorate maint ${enable ? '-enable' : '-disable'} -service=${quoted(id)}`;
 }
 
 /**

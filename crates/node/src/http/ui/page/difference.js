@@ -12,10 +12,10 @@ const AROUND = 3;
 
 /**
  * Pairs the lines of both texts: `{ left, right }`, each with its number from 1. A line without a partner has undefined
- * on the other side.
+ * on the other side. An undefined text has no lines.
  */
 export function compare(before, after) {
-  const [a, b] = [before.split('\n'), after.split('\n')];
+  const [a, b] = [before?.split('\n') ?? [], after?.split('\n') ?? []];
   let start = 0;
   while (start < a.length && start < b.length && a[start] === b[start]) start += 1;
   let end = 0;

@@ -22,8 +22,8 @@ export function opened(entry) {
 /**
  * Writes a value if the key still has this index. 0 means that the key must not exist. Returns whether it was written.
  */
-export async function write(key, body, cas, flags = 0) {
-  const answer = await act('PUT', query(keyPath('/v1/kv/', key), { cas, flags: flags || undefined }), body);
+export async function write(key, body, cas, flags = 0, message = '') {
+  const answer = await act('PUT', query(keyPath('/v1/kv/', key), { cas, flags: flags || undefined }), body, message);
   return answer.json();
 }
 
@@ -31,9 +31,9 @@ export async function write(key, body, cas, flags = 0) {
  * Writes a value if the key still has the text `base`. Its index can have changed without the text, because the lock
  * has a new holder, or because this page has just saved it. Returns whether the value was written.
  */
-export async function replace(key, body, { index, base }, flags) {
+export async function replace(key, body, { index, base }, flags, message) {
   for (let at = index; ;) {
-    if (await write(key, body, at, flags)) return true;
+    if (await write(key, body, at, flags, message)) return true;
     const now = (await get(keyPath('/v1/kv/', key))).data?.[0];
     if (!now || now.ModifyIndex === at || opened(now).text !== base) return false;
     at = now.ModifyIndex;

@@ -1,55 +1,107 @@
-// The keys: one folder at a time, a search through everything below it, and the open key next to the list.
+// The keys: one folder at a time, a search through everything below it, and the open key next to the list. A folder also
+// has a history, drafts, a rollout and a rule, each with its own file.
 
 import { act, get, keyPath, query } from './api.js';
 import { useReplica } from './cluster.js';
 import { folderOf } from './entry.js';
+import { Found } from './found.js';
 import { html, useEffect, useState } from './html.js';
 import { LongList } from './list.js';
-import { Question, Search, say } from './parts.js';
+import { Log } from './log.js';
+import { Choices, Field, Question, Search, say } from './parts.js';
 import { go, link, refine } from './place.js';
+import { Drafts } from './review.js';
+import { Rollout } from './rollout.js';
+import { FolderRule } from './rule.js';
+import { Unversioned, useRule } from './rules.js';
 import { t } from './texts.js';
 import { When, bytes, number } from './time.js';
+import { Export, Import } from './transfer.js';
 import { NewKey, Replicated, Value } from './value.js';
 
+/** The sides of a folder, by `show` in the address. `frame` draws a list, and what is open next to it. */
+const SIDES = {
+  keys: List,
+  history: Log,
+  drafts: Drafts,
+  rollout: ({ folder, frame }) => frame(html`<${Rollout} folder=${folder} />`),
+  rule: ({ folder, frame }) => frame(html`<${FolderRule} folder=${folder} />`),
+};
+
 export function Keys({ view, name, search }) {
-  const [asking, setAsking] = useState(false);
-  const [total, setTotal] = useState(0);
   const open = view === 'key';
-  const { contains } = search;
   // A key that was opened from a search stays next to the results.
   const folder = open ? (search.in ?? folderOf(name)) : name;
+  const side = !open && Object.hasOwn(SIDES, search.show) ? search.show : 'keys';
   const replica = useReplica(folder);
-  const found = contains ? { contains, in: folder } : {};
-  return html`
-    <div class="pair ${open || search.new ? 'open' : ''}">
-      <div class="pair-list">
-        ${!open && !search.new ? html`<h1 tabindex="-1">${t('keys')}</h1>` : html`<p class="title">${t('keys')}</p>`}
-        <${Path} folder=${folder} />
-        <${Search}
-          value=${contains ?? ''}
-          label=${folder ? t('keys.search.in', { folder }) : t('keys.search')}
-          onSearch=${(text) => (open ? go('keys', folder, { contains: text }) : refine({ contains: text }))}
-        />
-        ${!open && !search.new && html`<${Replicated} replica=${replica} view="keys" name=${folder} />`}
-        <p class="buttons">
-          ${!replica && html`<a class="button" href=${link('keys', folder, { new: 'yes' })}>${t('new')}</a>`}
-          <span class="end faint">${total > 0 && t('here', { n: number(total) })}</span>
-          ${folder && total > 0 && !contains && !replica && html`<button type="button" class="quiet bad" onClick=${() => setAsking(true)}>${t('delete.folder')}</button>`}
-        </p>
-        <${LongList}
+  // Most keys at the top are no configuration, so the list says nothing about their versions.
+  const advises = !replica && (side === 'history' || (side === 'keys' && folder !== ''));
+  const frame = (list, detail) => html`<div class="pair ${detail ? 'open' : ''}">
+    <div class="pair-list">
+      ${detail ? html`<p class="title">${t('keys')}</p>` : html`<h1 tabindex="-1">${t('keys')}</h1>`}
+      <${Path} folder=${folder} to=${(prefix) => link('keys', prefix, { show: side !== 'keys' && side })} />
+      <nav class="choices sides" aria-label=${t('show')}>
+        ${Object.keys(SIDES).map(
+          (one) => html`<a href=${link('keys', folder, { show: one !== 'keys' && one })} aria-current=${one === side ? 'page' : undefined}>${t(`side.${one}`)}</a>`,
+        )}
+      </nav>
+      ${advises && !detail && html`<${Unversioned} folder=${folder} />`}
+      ${list}
+    </div>
+    ${detail && html`<div class="pair-detail">${detail}</div>`}
+  </div>`;
+  // The list of keys stays, so that the search field keeps the focus.
+  return html`<${SIDES[side]} key=${side === 'keys' ? '' : folder} folder=${folder} name=${open ? name : undefined} search=${search} frame=${frame} />`;
+}
+
+/** `name` is the open key. */
+function List({ folder, name, search, frame }) {
+  const [asking, setAsking] = useState(false);
+  const [total, setTotal] = useState(0);
+  const open = name !== undefined;
+  const { contains, values } = search;
+  const replica = useReplica(folder);
+  const found = contains ? { contains, values, in: folder } : {};
+  const find = (change) => (open ? go('keys', folder, { contains, values, ...change }) : refine(change));
+  const detail = open
+    ? html`<${Value} key=${name} name=${name} search=${search} />`
+    : search.new
+      ? html`<${NewKey} key=${folder} folder=${folder} wished=${search.wished} />`
+      : search.import && html`<${Import} key=${folder} folder=${folder} />`;
+  const list = html`
+    <${Search} value=${contains ?? ''} label=${folder ? t('keys.search.in', { folder }) : t('keys.search')} onSearch=${(text) => find({ contains: text })} />
+    ${!detail && html`<${Replicated} replica=${replica} view="keys" name=${folder} />`}
+    <div class="buttons">
+      ${!replica && html`<a class="button" href=${link('keys', folder, { new: 'yes' })}>${t('new')}</a>`}
+      ${!replica && !detail && html`<a class="button quiet" href=${link('keys', folder, { import: 'yes' })}>${t('import')}</a>`}
+      ${total > 0 && !contains && !detail && html`<${Export} folder=${folder} />`}
+      <span class="end faint">${total > 0 && !(contains && values) && t('here', { n: number(total) })}</span>
+      ${folder && total > 0 && !contains && !replica && html`<button type="button" class="quiet bad" onClick=${() => setAsking(true)}>${t('delete.folder')}</button>`}
+    </div>
+    ${contains &&
+    html`<${Choices}
+      label=${t('keys.search')}
+      value=${Boolean(values)}
+      options=${[
+        [false, t('search.names')],
+        [true, t('search.values')],
+      ]}
+      onChoose=${(chosen) => find({ values: chosen && 'yes' })}
+    />`}
+    ${contains && values
+      ? html`<${Found} folder=${folder} found=${found} current=${name} />`
+      : html`<${LongList}
           path=${query('/v1/summary/keys', { prefix: folder, separator: contains ? '' : '/', contains })}
           kind="low"
           label=${t('keys')}
           empty=${contains ? t('nothing.found') : t('keys.none')}
+          unseen=${!contains && t('keys.unseen')}
           onAnswer=${(answer) => setTotal(answer.Total)}
-          row=${(key) => html`<${Row} of=${key} folder=${folder} found=${found} current=${open && key.Key === name} />`}
-        />
-      </div>
-      ${open && html`<div class="pair-detail"><${Value} key=${name} name=${name} search=${search} /></div>`}
-      ${search.new && !open && html`<div class="pair-detail"><${NewKey} key=${folder} folder=${folder} wished=${search.wished} /></div>`}
-    </div>
+          row=${(key) => html`<${Row} of=${key} folder=${folder} found=${found} current=${key.Key === name} />`}
+        />`}
     ${asking && html`<${DeleteFolder} folder=${folder} onEnd=${() => setAsking(false)} />`}
   `;
+  return frame(list, detail);
 }
 
 /** Links to a folder and all folders above it. `to` gives an address, and `named` leaves out folders without a name. */
@@ -73,15 +125,18 @@ function Row({ of: { Key, Folder, Size, Session, ModifyIndex }, folder, found, c
 
 function DeleteFolder({ folder, onEnd }) {
   const [total, setTotal] = useState();
+  const [message, setMessage] = useState('');
+  const versioned = useRule(folder)?.Versions > 0;
   useEffect(() => {
     get(query('/v1/summary/keys', { prefix: folder, limit: 1 })).then(({ data }) => setTotal(data.Total));
   }, []);
   const yes = async () => {
-    await act('DELETE', `${keyPath('/v1/kv/', folder)}?recurse`);
+    await act('DELETE', `${keyPath('/v1/kv/', folder)}?recurse`, undefined, message);
     say(t('deleted', { name: folder }));
     go('keys', folderOf(folder.slice(0, -1)));
   };
   return html`<${Question} title=${t('delete.title', { name: folder })} word=${folder} action=${t('delete')} onYes=${yes} onNo=${onEnd}>
-    <p>${total === undefined ? '…' : t('delete.folder.text', { n: total, folder })}</p>
+    <p>${total === undefined ? '…' : t(versioned ? 'delete.folder.kept' : 'delete.folder.text', { n: total, folder })}</p>
+    ${versioned && html`<${Field} name="message" label=${t('message')} value=${message} onType=${setMessage} />`}
   <//>`;
 }

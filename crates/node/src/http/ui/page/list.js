@@ -14,9 +14,9 @@ const MOST = 300_000;
 /**
  * `path` answers `{ Total, Failing, Rows }` and accepts `offset` and `limit`. `row` draws a row as a link. The
  * stylesheet has its height as `--row` for this `kind` of list. `wait` is the longest time until the list shows a
- * change that does not end a blocking query.
+ * change that does not end a blocking query. `unseen` replaces `empty` if there are rows that the token may not see.
  */
-export function LongList({ path, wait, row, empty, label, onAnswer, failing, kind = '' }) {
+export function LongList({ path, wait, row, empty, unseen, label, onAnswer, failing, kind = '' }) {
   const list = useRef();
   const [part, setPart] = useState();
   const live = useLive(part && query(path, { offset: part.offset, limit: part.limit }), wait);
@@ -46,7 +46,7 @@ export function LongList({ path, wait, row, empty, label, onAnswer, failing, kin
 
   return html`
     <${Trouble} error=${error} />
-    ${data && !total && html`<p class="empty">${empty}</p>`}
+    ${data && !total && html`<p class="empty">${(live.filtered && unseen) || empty}</p>`}
     <ul
       ref=${list}
       class="long ${kind}"

@@ -1,6 +1,6 @@
 // Keeps data current with blocking queries: the first answer comes at once, and the next ones after each change.
 
-import { calm, hold, leaderless, query } from './api.js';
+import { calm, get, hold, leaderless, query } from './api.js';
 import { useEffect, useState } from './html.js';
 import { useShared } from './shared.js';
 
@@ -24,6 +24,36 @@ export function useLive(path, wait = '60s') {
     return () => leave.abort();
   }, [path, wait, stale]);
   return state;
+}
+
+/** The result of a task as `data`, or its `error`. It runs again when one of `marks` changes, and has none meanwhile. */
+export function useTask(task, marks) {
+  const [state, setState] = useState({});
+  const mark = JSON.stringify(marks);
+  useEffect(() => {
+    let current = true;
+    task().then(
+      (data) => current && setState({ data, mark }),
+      (error) => current && setState({ error, mark }),
+    );
+    return () => (current = false);
+  }, [mark]);
+  return state.mark === mark ? state : {};
+}
+
+/** The answer of a path, read once, and again if `mark` changes. */
+export function useOnce(path, mark) {
+  const [state, setState] = useState({});
+  useEffect(() => {
+    if (!path) return undefined;
+    const leave = new AbortController();
+    get(query(path, { stale: leaderless.value }), leave.signal).then(
+      ({ data }) => setState({ data, path }),
+      (error) => leave.signal.aborted || setState({ error, path }),
+    );
+    return () => leave.abort();
+  }, [path, mark]);
+  return state.path === path ? state : {};
 }
 
 async function follow(path, wait, signal, tell) {

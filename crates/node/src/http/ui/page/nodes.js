@@ -20,6 +20,7 @@ export function Nodes({ search }) {
       failing=${search.failing}
       label=${t('nodes')}
       empty=${t('nothing.found')}
+      unseen=${!search.contains && !search.failing && t('nodes.unseen')}
       onAnswer=${setCounts}
       row=${({ Node, Address, Status, Instances: instances }) => html`<a class="row" href=${link('nodes', Node)}>
         <${State} of=${Status} hidden />

@@ -26,6 +26,11 @@ export function Overview() {
   const cut = useShared(unreachable);
   const { Links = [], Replicas = [] } = useShared(federation) ?? {};
   const others = html`<${Datacenters} links=${Links} /><${Copies} replicas=${Replicas} />`;
+  if (!servers && reason?.status === 403) {
+    return html`<h1 tabindex="-1">${t('overview')}</h1>
+      <p class="empty">${t('overview.unseen')}</p>
+      ${data && html`<${Counts} of=${data} />`}`;
+  }
   if (!servers) return html`<h1 tabindex="-1">${t('overview')}</h1>${!cut && html`<${Trouble} error=${reason} />${others}`}`;
   const concerns = [...concernsOf(servers), ...concernsBetween(Links, Replicas)];
   return html`

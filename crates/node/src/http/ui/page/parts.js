@@ -1,7 +1,7 @@
 // Small components that several views use.
 
 import { Refused, Unanswered } from './api.js';
-import { html, useEffect, useRef, useState } from './html.js';
+import { html, useEffect, useLayoutEffect, useRef, useState } from './html.js';
 import { shared, useShared } from './shared.js';
 import { t } from './texts.js';
 
@@ -33,11 +33,11 @@ export function Instances({ of: { Passing, Warning, Critical } }) {
   return html`<span class=${Passing === all ? '' : 'loud'}>${text}</span>`;
 }
 
-/** The error of a request. */
+/** The error of a request. That a token may not see something is no fault, so it is not red. */
 export function Trouble({ error }) {
   if (!error || error instanceof Unanswered) return null;
   const title = error.status === 403 ? t('trouble.right') : error instanceof Refused && t('trouble.refused');
-  return html`<p class="trouble" role="alert">${title && html`<strong>${title}</strong>`} ${error.message}</p>`;
+  return html`<p class=${error.status === 403 && error.method === 'GET' ? 'notice' : 'trouble'} role="alert">${title && html`<strong>${title}</strong>`} ${error.message}</p>`;
 }
 
 /** A line of text with a button to copy it. */
@@ -117,13 +117,24 @@ export function Choices({ label, value, options, onChoose }) {
   </div>`;
 }
 
-/** Asks before an action that cannot be undone. If there is a `word`, the user must type it first. */
-export function Question({ title, children, action, word, onYes, onNo }) {
+/** A line to type in, with its label. */
+export function Field({ label, onType, ...input }) {
+  return html`<label class="wide">${label}<input autocomplete="off" spellcheck=${false} ...${input} onInput=${(event) => onType(event.target.value)} /></label>`;
+}
+
+/** A checkbox with its label. */
+export function Tick({ label, checked, onChange }) {
+  return html`<label class="tick"><input type="checkbox" checked=${checked} onChange=${(event) => onChange(event.target.checked)} />${label}</label>`;
+}
+
+/** Asks before an action. It is dangerous, unless it is `gentle`. If there is a `word`, the user must type it first. */
+export function Question({ title, children, action, word, gentle, wide, disabled, onYes, onNo }) {
   const dialog = useRef();
   const [typed, setTyped] = useState('');
   const [error, setError] = useState();
   const [busy, setBusy] = useState(false);
-  useEffect(() => dialog.current.showModal(), []);
+  // At once, so that nothing is typed into the field behind it.
+  useLayoutEffect(() => dialog.current.showModal(), []);
   const yes = async (event) => {
     event.preventDefault();
     setBusy(true);
@@ -135,7 +146,7 @@ export function Question({ title, children, action, word, onYes, onNo }) {
       setBusy(false);
     }
   };
-  return html`<dialog ref=${dialog} aria-labelledby="question" onClose=${onNo} onKeyDown=${(event) => event.stopPropagation()}>
+  return html`<dialog ref=${dialog} class=${wide ? 'broad' : ''} aria-labelledby="question" onClose=${onNo} onKeyDown=${(event) => event.stopPropagation()}>
     <form onSubmit=${yes}>
       <h2 id="question">${title}</h2>
       ${children}
@@ -146,7 +157,7 @@ export function Question({ title, children, action, word, onYes, onNo }) {
       </label>`}
       <${Trouble} error=${error} />
       <p class="buttons">
-        <button type="submit" class="danger" disabled=${busy || (word !== undefined && typed !== word)}>${action}</button>
+        <button type="submit" class=${gentle ? 'first' : 'danger'} autofocus=${wide} disabled=${busy || disabled || (word !== undefined && typed !== word)}>${action}</button>
         <button type="button" onClick=${() => dialog.current.close()}>${t('cancel')}</button>
       </p>
     </form>

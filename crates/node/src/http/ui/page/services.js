@@ -5,6 +5,7 @@ import { agent } from './cluster.js';
 import { html, useState } from './html.js';
 import { LongList, arrows } from './list.js';
 import { useLive } from './live.js';
+import { Maintenance } from './maintenance.js';
 import { Choices, Copy, Grow, Instances, Search, State, Trouble, worst } from './parts.js';
 import { datacenter, link, refine } from './place.js';
 import { useShared } from './shared.js';
@@ -45,6 +46,7 @@ export function Services({ search }) {
       failing=${search.failing}
       label=${t('services')}
       empty=${search.contains || search.failing ? t('nothing.found') : t('services.none')}
+      unseen=${!search.contains && !search.failing && t('services.unseen')}
       onAnswer=${setCounts}
       row=${({ Name, Status, Instances: instances, Tags }) => html`<a class="row" href=${link('services', Name)}>
         <${State} of=${Status} hidden />
@@ -128,6 +130,7 @@ function Instance({ of: { Node, Service: service, Checks, state } }) {
       <${CheckList} of=${Checks} />
       <${Pairs} of=${service.Meta} />
       <p><a href=${link('nodes', Node.Node)}>${t('node.see', { node: Node.Node })}</a></p>
+      <${Maintenance} node=${Node.Node} id=${service.ID} checks=${Checks} />
     </div>`}
   </li>`;
 }

@@ -1,5 +1,5 @@
-// Times and numbers for people. The store has indexes but no times. The agent remembers when it had reached which
-// index.
+// Times and numbers for people. The store has times only for versions under a rule. For the rest, the agent remembers
+// when it had reached which index.
 
 import { get } from './api.js';
 import { html } from './html.js';
@@ -49,16 +49,21 @@ function timeOf(index) {
   return { time: list[low]?.Time ?? Date.now(), early: low === 0 };
 }
 
-/** Shows the time of an index. */
-export function When({ index }) {
+/** Shows the time of an index, or `time` if the server has stored one. `otherwise` stands for an unknown time. */
+export function When({ index, time, otherwise = null }) {
   useShared(moments);
-  const found = timeOf(index);
-  if (!found) return null;
+  const found = Date.parse(time) > 0 ? { time: Date.parse(time) } : timeOf(index);
+  if (!found) return otherwise;
   const date = new Date(found.time);
-  const text = found.early ? t('time.before', { time: clock(date) }) : ago(found.time);
+  const text = found.early ? t('time.before', { time: clock(date) }) : time ? dated(date) : ago(found.time);
   return html`<time datetime=${date.toISOString()} title=${`${date.toLocaleString(language.value)} · ${t('index', { index })}`}
     >${text}</time
   >`;
+}
+
+/** A stored time is exact, and can be years ago. */
+function dated(date) {
+  return date.toLocaleString(language.value, { dateStyle: 'medium', timeStyle: 'short' });
 }
 
 const UNITS = [

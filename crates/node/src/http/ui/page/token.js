@@ -2,51 +2,65 @@
 
 import { nameOf } from './acl.js';
 import { get, token } from './api.js';
-import { html, useEffect, useRef, useState } from './html.js';
-import { Trouble } from './parts.js';
-import { shared, useShared } from './shared.js';
+import { html, useEffect, useRef } from './html.js';
+import { remembered, shared, useShared } from './shared.js';
 import { t } from './texts.js';
 
 /** The token that is signed in with, or null. Undefined without access control. */
 export const bearer = shared(undefined);
 
+/** Set if the user wants to go on without a token. */
+const guest = remembered('guest', '', () => sessionStorage);
+/** Why the agent has refused the token. */
+const refusal = shared(null);
+
 /** Everything that is shown depends on the rights, so all of it is asked for anew. */
 export function become(secret) {
   token.value = secret;
+  guest.value = '';
   location.reload();
+}
+
+/** Whether the sign-in stands in the place of every view. */
+export function useSignIn() {
+  const [own, goesOn] = [useShared(bearer), useShared(guest)];
+  return own === null && (!goesOn || token.value !== '');
 }
 
 export function Token() {
   const own = useShared(bearer);
-  const [error, setError] = useState(null);
-  const dialog = useRef();
-  const secret = useRef();
+  const signingIn = useSignIn();
   useEffect(() => {
     const refused = (failure) => {
+      refusal.value = failure;
       // 401 is the answer of an agent that asks for no tokens.
       if (failure.status === 403) bearer.value = null;
-      setError(failure);
     };
     get('/v1/acl/token/self').then(({ data }) => (bearer.value = data), refused);
   }, []);
 
-  if (own === undefined) return null;
-  if (own) {
-    return html`<p class="faint">${t('token.own', { name: nameOf(own) })}</p>
-      <button type="button" class="quiet" onClick=${() => become('')}>${t('token.out')}</button>`;
-  }
-  const known = token.value !== '';
-  return html`<button type="button" class="quiet" onClick=${() => dialog.current.showModal()}>${t('token.in')}</button>
-    <dialog ref=${dialog}>
-      <form method="dialog" onSubmit=${() => become(secret.current.value.trim())}>
-        <h2>${t('token.in')}</h2>
-        <p>${t('token.lead')}</p>
-        <label>${t('token.secret')}<input ref=${secret} type="password" autocomplete="current-password" required /></label>
-        ${known && html`<${Trouble} error=${error} />`}
-        <p class="buttons">
-          <button type="submit">${t('token.in')}</button>
-          <button type="button" onClick=${() => dialog.current.close()}>${t('cancel')}</button>
-        </p>
-      </form>
-    </dialog>`;
+  if (own === undefined || signingIn) return null;
+  if (!own) return html`<button type="button" class="quiet" onClick=${() => (guest.value = '')}>${t('token.in')}</button>`;
+  return html`<p class="faint">${t('token.own', { name: nameOf(own) })}</p>
+    <button type="button" class="quiet" onClick=${() => become('')}>${t('token.out')}</button>`;
+}
+
+export function SignIn() {
+  const secret = useRef();
+  useEffect(() => secret.current.focus(), []);
+  const without = () => {
+    const refused = token.value !== '';
+    [token.value, guest.value] = ['', 'yes'];
+    if (refused) location.reload();
+  };
+  return html`<form class="sign-in" onSubmit=${(event) => (event.preventDefault(), become(secret.current.value.trim()))}>
+    <h1 tabindex="-1">${t('token.in')}</h1>
+    <p class="empty">${t('token.lead')}</p>
+    <label class="wide">${t('token.secret')}<input ref=${secret} type="password" autocomplete="current-password" required /></label>
+    ${token.value !== '' && html`<p class="trouble" role="alert"><strong>${t('trouble.refused')}</strong> ${refusal.value?.message}</p>`}
+    <p class="buttons">
+      <button type="submit" class="first">${t('token.in')}</button>
+      <button type="button" class="quiet" onClick=${without}>${t('token.without')}</button>
+    </p>
+  </form>`;
 }

@@ -9,12 +9,16 @@ import { Conflict } from './difference.js';
 import { useDraft } from './drafts.js';
 import { Editor } from './editor.js';
 import { folderOf, opened, replace, restored, write } from './entry.js';
+import { entryOf } from './folder.js';
 import { html, useEffect, useMemo, useState } from './html.js';
-import { useLive } from './live.js';
+import { useLive, useOnce } from './live.js';
 import { Choices, Copy, Question, Trouble, say } from './parts.js';
 import { go, link, linkIn, refine } from './place.js';
+import { Proposal } from './proposal.js';
+import { Secret, Unversioned, reveal, useRule } from './rules.js';
+import { useShared } from './shared.js';
 import { t } from './texts.js';
-import { When, bytes as size } from './time.js';
+import { When, bytes as size, moments } from './time.js';
 import { Versions } from './versions.js';
 
 /** The number of bytes to show of a value that is not text. */
@@ -26,8 +30,12 @@ export function Value({ name, search }) {
   const value = useMemo(() => opened(entry), [entry?.ModifyIndex]);
   const replica = useReplica(name);
   const { shown } = useDatacenter();
+  const versioned = useRule(name)?.Versions > 0;
+  // Without `agent:read`, only the versions have times.
+  const dated = useShared(moments).length > 0;
+  const last = useOnce((versioned || !dated) && `${keyPath('/v1/versions/', name)}?limit=1`, entry?.ModifyIndex).data?.Rows[0];
   const history = Boolean(search.history);
-  const close = link('keys', search.contains ? (search.in ?? '') : folderOf(name), { contains: search.contains });
+  const close = link('keys', search.contains ? (search.in ?? '') : folderOf(name), { contains: search.contains, values: search.values });
 
   // Browsers remove these two names from every address.
   if (name === '.' || name === '..') {
@@ -45,7 +53,8 @@ export function Value({ name, search }) {
     ${entry &&
     html`<p class="lead small">
       <span>${size(value.bytes.length)}</span>
-      <span>${t('changed')} <${When} index=${entry.ModifyIndex} /></span>
+      ${(last?.Time || dated) && html`<span>${t('changed')} <${When} index=${entry.ModifyIndex} time=${last?.Time} /></span>`}
+      ${last?.Author && html`<span>${last.Author}</span>`}
       <span>${t('index', { index: entry.ModifyIndex })}</span>
       ${entry.Flags > 0 && html`<span>${t('flags', { flags: entry.Flags })}</span>`}
       ${entry.Session && html`<a href=${link('locks', name)}>${t('key.held')}</a>`}
@@ -61,6 +70,7 @@ export function Value({ name, search }) {
       onChoose=${(chosen) => refine({ history: chosen && 'yes', version: '' })}
     />
     <${Trouble} error=${live.error} />
+    ${history && !replica && !versioned && html`<${Unversioned} folder=${folderOf(name)} />`}
     ${live.data !== undefined &&
       (history
         ? html`<${Versions} name=${name} entry=${entry} search=${search} fixed=${Boolean(replica)} />`
@@ -83,6 +93,7 @@ function Change({ name, entry, value, fixed }) {
   const [draft, keep] = useDraft(`key/${name}`);
   const [error, setError] = useState();
   const [asking, setAsking] = useState(false);
+  const [proposed, setProposed] = useState();
   const text = draft?.text ?? value.text;
   const [language, setLanguage] = useState(() => languageOf(name, text ?? ''));
 
@@ -103,52 +114,55 @@ function Change({ name, entry, value, fixed }) {
     const seen = draft?.saved ? { index: draft.index, base: draft.text } : (draft ?? { index, base: value.text });
     keep(typed === seen.base && !others ? undefined : { ...seen, text: typed });
   };
-  const save = async ({ index, base }) => {
+  const propose = (body, write) => setProposed({ changes: [{ key: name, before: entry, after: entryOf(name, body, entry?.Flags) }], write });
+  const save = (seen) => {
     if (!draft || draft.saved) return;
-    const sent = draft.text;
-    setError(undefined);
-    try {
-      const body = value.windows ? sent.replaceAll('\n', '\r\n') : sent;
+    const [{ index, base }, sent] = [seen, draft.text];
+    const body = value.windows ? sent.replaceAll('\n', '\r\n') : sent;
+    propose(body, async (message) => {
       // If another user was faster, the new value will arrive in a moment.
-      if (!(await replace(name, body, { index, base }, entry?.Flags))) return;
-      // More may have been typed meanwhile.
-      keep(({ text } = draft) => (text === sent ? { index, base, text, saved: true } : { index, base: sent, text }));
+      if (!(await replace(name, body, { index, base }, entry?.Flags, message))) return;
+      keep({ index, base, text: sent, saved: true });
       say(t('saved'));
-    } catch (failure) {
-      setError(failure);
-    }
+    });
   };
-  const upload = async (event) => {
-    const [file] = event.target.files;
+  const upload = async ({ target }) => {
+    const [file] = target.files;
     if (!file) return;
     setError(undefined);
     try {
-      const done = await write(name, file, index, entry?.Flags);
-      if (done) say(t('saved'));
-      else setError(new Error(t('key.changed')));
+      const bytes = new Uint8Array(await file.arrayBuffer());
+      propose(bytes, async (message) => {
+        if (!(await write(name, bytes, index, entry?.Flags, message))) throw new Error(t('key.changed'));
+        say(t('saved'));
+      });
     } catch (failure) {
       setError(failure);
     }
+    // The same file can be chosen again.
+    target.value = '';
   };
 
   return html`
-    ${others &&
-    html`<${Conflict}
-      title=${entry ? t('conflict') : t('conflict.deleted')}
-      theirs=${entry && value.text}
-      yours=${draft.text}
-      onTake=${() => keep(undefined)}
-      onOverwrite=${() => save({ index, base: value.text })}
-    />`}
-    ${text === undefined
-      ? html`<${Hex} bytes=${value.bytes} />`
-      : html`<${Editor}
-        text=${text}
-        language=${language}
-        label=${t('value.of', { name })}
-        onType=${fixed ? undefined : type}
-        onSave=${() => !others && save(draft)}
+    <${Secret} name=${name}>
+      ${others &&
+      html`<${Conflict}
+        title=${entry ? t('conflict') : t('conflict.deleted')}
+        theirs=${entry && value.text}
+        yours=${draft.text}
+        onTake=${() => keep(undefined)}
+        onOverwrite=${() => save({ index, base: value.text })}
       />`}
+      ${text === undefined
+        ? html`<${Hex} bytes=${value.bytes} />`
+        : html`<${Editor}
+          text=${text}
+          language=${language}
+          label=${t('value.of', { name })}
+          onType=${fixed ? undefined : type}
+          onSave=${() => !others && save(draft)}
+        />`}
+    <//>
     ${value.mixed && html`<p class="mistake">${t('value.mixed')}</p>`}
     <${Trouble} error=${error} />
     <div class="buttons">
@@ -172,6 +186,15 @@ function Change({ name, entry, value, fixed }) {
         ${!fixed && html`<button type="button" class="quiet bad" onClick=${() => setAsking(true)}>${t('delete')}</button>`}
       </span>
     </div>
+    ${proposed &&
+    html`<${Proposal}
+      ...${proposed}
+      title=${t('save.title')}
+      action=${t('save')}
+      folder=${folderOf(name)}
+      onDone=${(drafted) => drafted && keep(undefined)}
+      onEnd=${() => setProposed(undefined)}
+    />`}
     ${asking && html`<${Delete} name=${name} entry=${entry} bytes=${value.bytes} onDone=${() => keep(undefined)} onEnd=${() => setAsking(false)} />`}
   `;
 }
@@ -198,8 +221,9 @@ export function download(name, bytes) {
 }
 
 function Delete({ name, entry, bytes, onDone, onEnd }) {
-  const yes = async () => {
-    const answer = await act('DELETE', query(keyPath('/v1/kv/', name), { cas: entry.ModifyIndex }));
+  const rule = useRule(name);
+  const yes = async (message) => {
+    const answer = await act('DELETE', query(keyPath('/v1/kv/', name), { cas: entry.ModifyIndex }), undefined, message);
     if (!(await answer.json())) throw new Error(t('key.changed'));
     onDone();
     go('keys', folderOf(name));
@@ -209,9 +233,10 @@ function Delete({ name, entry, bytes, onDone, onEnd }) {
     };
     say(t('deleted', { name }), { label: t('undo'), run });
   };
-  return html`<${Question} title=${t('delete.title', { name })} action=${t('delete')} onYes=${yes} onNo=${onEnd}>
-    <p>${entry.Session ? t('delete.held') : t('delete.text')}</p>
-  <//>`;
+  const words = { title: t('delete.title', { name }), action: t('delete') };
+  const text = html`<p>${entry?.Session ? t('delete.held') : t('delete.text')}</p>`;
+  if (rule === null) return html`<${Question} ...${words} onYes=${yes} onNo=${onEnd}>${text}<//>`;
+  return html`<${Proposal} ...${words} folder=${folderOf(name)} changes=${[{ key: name, before: entry }]} write=${yes} onEnd=${onEnd}>${text}<//>`;
 }
 
 /** The form for a new key. */
@@ -220,17 +245,20 @@ export function NewKey({ folder, wished }) {
   const [text, setText] = useState('');
   const [error, setError] = useState();
   const replica = useReplica(name);
-  const create = async (event) => {
+  const rule = useRule(name);
+  const [proposed, setProposed] = useState(false);
+  const put = async (message) => {
+    if (!(await write(name, text, 0, 0, message))) throw Object.assign(new Error(t('new.taken')), { taken: name });
+    say(t('saved'));
+    go('key', name);
+  };
+  const create = (event) => {
     event?.preventDefault();
     setError(undefined);
-    try {
-      if (await write(name, text, 0)) {
-        say(t('saved'));
-        go('key', name);
-      } else setError(Object.assign(new Error(t('new.taken')), { taken: name }));
-    } catch (failure) {
-      setError(failure);
-    }
+    reveal(name);
+    // Without a rule there is no message to ask for, and the whole change is on the screen.
+    if (rule !== null) setProposed(true);
+    else put().catch(setError);
   };
   return html`
     <header class="detail-head">
@@ -248,5 +276,14 @@ export function NewKey({ folder, wished }) {
       ${error?.taken && html`<p><a href=${link('key', error.taken)}>${t('new.see')}</a></p>`}
       <p class="buttons"><button type="submit" class="first" disabled=${Boolean(replica) || name === '' || name === '.' || name === '..'}>${t('create')}</button></p>
     </form>
+    ${proposed &&
+    html`<${Proposal}
+      title=${t('new')}
+      action=${t('create')}
+      folder=${folderOf(name)}
+      changes=${[{ key: name, after: entryOf(name, text) }]}
+      write=${put}
+      onEnd=${() => setProposed(false)}
+    />`}
   `;
 }

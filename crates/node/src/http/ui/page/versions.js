@@ -1,44 +1,35 @@
 // The history of a key: all stored versions. Compares two of them, and restores old ones.
 
-import { get, keyPath, leaderless, query } from './api.js';
+import { keyPath } from './api.js';
 import { Difference } from './difference.js';
-import { opened, restored, write } from './entry.js';
-import { html, useEffect, useState } from './html.js';
+import { folderOf, opened, restored, write } from './entry.js';
+import { html, useState } from './html.js';
 import { arrows } from './list.js';
+import { useOnce } from './live.js';
 import { Choices, Trouble, say } from './parts.js';
 import { refine } from './place.js';
+import { Proposal } from './proposal.js';
+import { Secret, useRule } from './rules.js';
 import { t } from './texts.js';
 import { When, bytes as size, number } from './time.js';
 
 /** The largest number of versions in the list. */
 const MOST = 500;
 
-/** The answer of a path, read once, and again if `mark` changes. */
-function useOnce(path, mark) {
-  const [state, setState] = useState({});
-  useEffect(() => {
-    if (!path) return undefined;
-    const leave = new AbortController();
-    get(query(path, { stale: leaderless.value }), leave.signal).then(
-      ({ data }) => setState({ data, path }),
-      (error) => leave.signal.aborted || setState({ error, path }),
-    );
-    return () => leave.abort();
-  }, [path, mark]);
-  return state.path === path ? state : {};
-}
-
 export function Versions({ name, entry, search, fixed }) {
   const list = useOnce(keyPath('/v1/versions/', name) + `?limit=${MOST}`, entry?.ModifyIndex);
   const [against, setAgainst] = useState('now');
+  const [proposed, setProposed] = useState();
+  const rule = useRule(name);
   const rows = list.data?.Rows ?? [];
+  const readable = (one) => one?.Exists && !one.Erased;
   const chosen = rows.findIndex((one, place) =>
     // Without a choice, the newest version that differs from the current one.
-    search.version ? String(one.ModifyIndex) === search.version : one.Exists && (place > 0 || !entry),
+    search.version ? String(one.ModifyIndex) === search.version : readable(one) && (place > 0 || !entry),
   );
   const version = rows[chosen];
   const before = rows.slice(chosen + 1).find((one) => one.Exists);
-  const at = (one) => one && one.Exists && `${keyPath('/v1/kv/', name)}?at=${one.Index}`;
+  const at = (one) => readable(one) && `${keyPath('/v1/kv/', name)}?at=${one.Index}`;
   const then = useOnce(at(version));
   const other = useOnce(against === 'before' ? at(before) : undefined);
   if (!list.data) return html`<${Trouble} error=${list.error} />`;
@@ -47,7 +38,14 @@ export function Versions({ name, entry, search, fixed }) {
 
   const restore = async () => {
     const [old] = then.data;
-    say(await restored(write(name, opened(old).bytes, entry?.ModifyIndex ?? 0, old.Flags)));
+    const put = (message) => write(name, opened(old).bytes, entry?.ModifyIndex ?? 0, old.Flags, message);
+    const insist = async (message) => {
+      if (!(await put(message))) throw new Error(t('key.changed'));
+      say(t('restored'));
+    };
+    // Without a rule there is no message to ask for, and the difference is on the screen.
+    if (rule !== null) setProposed({ changes: [{ key: name, before: entry, after: old }], write: insist });
+    else say(await restored(put()));
   };
   const text = (one) =>
     one ? (opened(one).text ?? t('value.binary.short', { size: size(opened(one).bytes.length) })) : '';
@@ -60,18 +58,18 @@ export function Versions({ name, entry, search, fixed }) {
             <button
               type="button"
               aria-current=${place === chosen ? 'true' : undefined}
-              disabled=${!one.Exists}
+              disabled=${!readable(one)}
               onClick=${() => refine({ version: String(one.ModifyIndex) })}
             >
-              <${When} index=${one.ModifyIndex} />
-              <span class="faint">${meaning(one, rows[place + 1], place === 0 && entry)}</span>
+              <${When} index=${one.ModifyIndex} time=${one.Time} otherwise=${html`<span>${t('revision', { n: one.ModifyIndex })}</span>`} />
+              <span class="faint">${[meaning(one, rows[place + 1], place === 0 && entry), one.Author, one.Message].filter(Boolean).join(' · ')}</span>
             </button>
           </li>`,
         )}
         ${list.data.Total > rows.length && html`<li class="more">${t('history.more', { n: number(list.data.Total - rows.length) })}</li>`}
       </ol>
       <div class="version">
-        ${version?.Exists &&
+        ${readable(version) &&
         html`
           <div class="narrow">
             <${Choices}
@@ -85,21 +83,27 @@ export function Versions({ name, entry, search, fixed }) {
             />
             <button type="button" class="first end" disabled=${fixed || !then.data || (chosen === 0 && entry)} onClick=${restore}>${t('restore')}</button>
           </div>
+          ${against === 'before' && before?.Erased && html`<p class="empty">${t('log.gone')}</p>`}
           <${Trouble} error=${then.error ?? other.error} />
-          ${then.data &&
+          <${Secret} name=${name}>
+            ${then.data &&
             (against === 'now'
               ? html`<${Difference} before=${old} after=${text(entry)} titles=${[t('version.then'), entry ? t('version.now') : t('version.gone')]} />`
               : (!before || other.data) &&
                 html`<${Difference} before=${text(other.data?.[0])} after=${old} titles=${[t('version.before'), t('version.then')]} />`)}
+          <//>
         `}
       </div>
     </div>
+    ${proposed &&
+    html`<${Proposal} ...${proposed} title=${t('restore')} action=${t('save')} folder=${folderOf(name)} onEnd=${() => setProposed(undefined)} />`}
   `;
 }
 
 /** A short description of a version: its size, and what has changed about the lock. */
 function meaning(version, before, now) {
   if (!version.Exists) return t('version.deleted');
+  if (version.Erased) return t('version.erased');
   const parts = [size(version.Size)];
   if (now) parts.push(t('version.current'));
   if (before?.Exists && version.Session !== before.Session)

@@ -1,0 +1,123 @@
+// The history of a folder: who changed what and why, and the way back to any revision.
+
+import { changesBetween, content, folderPath } from './folder.js';
+import { html, useState } from './html.js';
+import { arrows } from './list.js';
+import { useLive, useTask } from './live.js';
+import { Choices, Trouble } from './parts.js';
+import { go, link } from './place.js';
+import { Differences, Proposal } from './proposal.js';
+import { useRule } from './rules.js';
+import { t } from './texts.js';
+import { When } from './time.js';
+
+/**
+ * @typedef {{ Revision: number, Time: string, Author: string, Accessor: string, Message: string,
+ *   Keys: { Key: string, Deleted: boolean, Erased: boolean }[] }} Commit
+ * @typedef {{ before?: string, revision?: string }} Search
+ */
+
+/** The number of revisions on a page. */
+const PAGE = 50;
+/** The number of keys that a row names. */
+const NAMED = 5;
+
+/**
+ * The list, and the open revision for the place next to it.
+ * @param {{ folder: string, search: Search, frame: (list: unknown, detail: unknown) => unknown }} properties
+ */
+export function Log({ folder, search: { before, revision }, frame }) {
+  const { data, error } = useLive(folderPath('log', folder, { limit: PAGE, before }));
+  /** @type {Commit[]} */
+  const commits = data ?? [];
+  const to = (/** @type {Search} */ change) => link('keys', folder, { show: 'history', before, ...change });
+  const list = html`
+    <${Trouble} error=${error} />
+    ${data && !commits.length && html`<p class="empty">${t('log.none')}</p>`}
+    <ol class="rows notes" aria-label=${t('history')} onKeyDown=${arrows}>
+      ${commits.map((one) => {
+        const names = one.Keys.slice(0, NAMED).map(({ Key }) => Key.slice(folder.length) || Key);
+        const more = one.Keys.length > NAMED ? ` ${t('more.n', { n: one.Keys.length - NAMED })}` : '';
+        return html`<li key=${one.Revision}>
+          <a href=${to({ revision: String(one.Revision) })} aria-current=${String(one.Revision) === revision ? 'true' : undefined}>
+            <strong class="name">${one.Message || t('revision', { n: one.Revision })}</strong>
+            <span class="faint when"><${When} index=${one.Revision} time=${one.Time} /></span>
+            <span class="faint mono name">${names.join(', ')}${more}</span>
+            <span class="faint when">${one.Author}</span>
+          </a>
+        </li>`;
+      })}
+    </ol>
+    <p class="buttons">
+      ${before && html`<a class="button" href=${to({ before: '' })}>${t('etcd.first')}</a>`}
+      ${commits.length === PAGE && html`<a class="button" href=${to({ before: String(commits.at(-1).Revision) })}>${t('etcd.next')}</a>`}
+    </p>
+  `;
+  const commit = commits.find((one) => String(one.Revision) === revision);
+  const newest = commits[0]?.Revision;
+  return frame(list, revision && html`<${Revision} key=${revision} folder=${folder} at=${Number(revision)} commit=${commit} newest=${newest} close=${to({})} />`);
+}
+
+/** @param {{ folder: string, at: number, commit?: Commit, newest?: number, close: string }} properties */
+function Revision({ folder, at, commit, newest, close }) {
+  const [against, setAgainst] = useState('before');
+  const [rollback, setRollback] = useState();
+  const [failure, setFailure] = useState();
+  const rule = useRule(folder);
+  const { data: changes, error } = useTask(async () => {
+    const [then, other] = await Promise.all([content(folder, { at }), content(folder, against === 'now' ? {} : { at: at - 1 })]);
+    return against === 'now' ? changesBetween(then.Keys, other.Keys) : changesBetween(other.Keys, then.Keys);
+  }, [against, against === 'now' && newest]);
+  const propose = async () => {
+    setFailure(undefined);
+    const [now, then] = await Promise.all([content(folder), content(folder, { at })]);
+    setRollback({ base: now.Revision, changes: changesBetween(now.Keys, then.Keys) });
+  };
+  const titles = against === 'now' ? [t('version.then'), t('version.now')] : [t('version.before'), t('version.then')];
+  return html`
+    <header class="detail-head">
+      <h1 tabindex="-1">${t('revision', { n: at })}</h1>
+      <a class="close" href=${close} aria-label=${t('close')}>×</a>
+    </header>
+    ${commit && html`<${Authored} of=${commit} />`}
+    <div class="narrow">
+      <${Choices}
+        label=${t('compare')}
+        value=${against}
+        options=${[
+          ['before', t('compare.before')],
+          ['now', t('compare.now')],
+        ]}
+        onChoose=${setAgainst}
+      />
+      <button type="button" class="first end" onClick=${() => propose().catch(setFailure)}>${t('rollback')}</button>
+    </div>
+    ${commit?.Keys.some(({ Erased }) => Erased) && html`<p class="notice">${t('log.erased')}</p>`}
+    ${error?.status === 410 ? html`<p class="empty">${t('log.gone')}</p>` : html`<${Trouble} error=${error} />`}
+    <${Trouble} error=${failure} />
+    ${changes && html`<${Differences} changes=${changes} titles=${titles} />`}
+    ${rollback &&
+    html`<${Proposal}
+      ...${rollback}
+      title=${t('rollback.title', { n: at })}
+      action=${t('rollback.yes')}
+      folder=${folder}
+      message=${rule?.Versions > 0 ? t('rollback.message', { n: at }) : ''}
+      onDone=${(/** @type {boolean} */ drafted) => drafted || go('keys', folder, { show: 'history' })}
+      onEnd=${() => setRollback(undefined)}
+    />`}
+  `;
+}
+
+/**
+ * Who made a revision or a draft, when and why.
+ * @param {{ of: { Revision: number, Time: string, Author: string, Accessor: string, Message: string } }} properties
+ */
+export function Authored({ of: { Revision: index, Time, Author, Accessor, Message } }) {
+  return html`<p class="lead small">
+      <${When} index=${index} time=${Time} />
+      ${Author && html`<span>${Author}</span>`}
+      ${Accessor && html`<span title=${Accessor}>${t('one.tokens')} ${Accessor.slice(0, 8)}</span>`}
+    </p>
+    ${Message && html`<p class="message">${Message}</p>`}`;
+}

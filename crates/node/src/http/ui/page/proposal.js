@@ -1,0 +1,112 @@
+// Changes of keys before they are written: their differences, a message, and the choice to store them as a draft.
+
+import { Difference } from './difference.js';
+import { opened } from './entry.js';
+import { addToDraft, folderPath, push } from './folder.js';
+import { html, useMemo, useState } from './html.js';
+import { useOnce } from './live.js';
+import { Field, Grow, Question, Tick, say } from './parts.js';
+import { go } from './place.js';
+import { Secret, Unversioned, useRule } from './rules.js';
+import { t } from './texts.js';
+import { bytes, number } from './time.js';
+
+/**
+ * @typedef {import('./folder.js').Change} Change
+ * @typedef {import('./folder.js').Draft} Draft
+ */
+
+/**
+ * With `base`, the changes are written as one revision of a folder that is still at this revision. Otherwise `write`
+ * writes the change of one key. `onDone` is told whether they went into a draft.
+ *
+ * @param {{ title: string, action: string, folder: string, changes: Change[], base?: number, message?: string,
+ *   write?: (message: string) => Promise<unknown>, onDone?: (drafted: boolean) => void, onEnd: () => void,
+ *   children?: unknown }} properties
+ */
+export function Proposal({ title, action, folder, changes, base, message: first = '', write, onDone, onEnd, children }) {
+  const rule = useRule(write ? changes[0].key : folder);
+  // The changes of single keys meet in the drafts of their rule.
+  const home = write && rule ? rule.Prefix : folder;
+  const [message, setMessage] = useState(first);
+  const [wished, setWished] = useState(false);
+  const [name, setName] = useState('');
+  const [typed, setTyped] = useState();
+  const drafted = wished || Boolean(rule?.Review);
+  /** @type {Draft[]} */
+  const drafts = useOnce(drafted && folderPath('drafts', home)).data?.filter((/** @type {Draft} */ one) => one.Prefix === home) ?? [];
+  const old = drafts.find((one) => one.Name === name);
+  const canary = typed ?? old?.Canary ?? '';
+
+  const yes = async () => {
+    if (drafted) await addToDraft(home, changes, { Message: message, Draft: name, Canary: canary });
+    else if (write) await write(message);
+    else {
+      await push(folder, changes, { Base: base, Message: message });
+      say(t('saved'));
+    }
+    onDone?.(drafted);
+    if (!drafted) return;
+    say(t('draft.stored', { name }));
+    go('keys', home, { show: 'drafts', draft: name });
+  };
+  return html`<${Question} wide gentle title=${title} action=${drafted ? t('draft.store') : action} disabled=${!changes.length} onYes=${yes} onNo=${onEnd}>
+    ${children}
+    <${Differences} changes=${changes} titles=${[t('version.now'), t('version.after')]} />
+    ${drafted || rule?.Versions > 0
+      ? html`<${Field} name="message" label=${t('message')} value=${message} onType=${setMessage} autofocus />`
+      : html`<${Unversioned} folder=${folder} />`}
+    ${rule?.Review ? html`<p class="notice">${t('draft.needed')}</p>` : html`<${Tick} label=${t('draft.wish')} checked=${wished} onChange=${setWished} />`}
+    ${drafted &&
+    html`<div class="fields">
+        <${Field} name="draft" label=${t('draft.name')} value=${name} onType=${setName} list="drafts" required />
+        <${Canary} value=${canary} onType=${setTyped} />
+      </div>
+      <datalist id="drafts">${drafts.map((one) => html`<option value=${one.Name} />`)}</datalist>
+      ${old && html`<p class="faint" role="status">${t('draft.adds', { author: old.Author || old.Accessor })}</p>`}`}
+  <//>`;
+}
+
+/** @param {{ value: string, onType: (text: string) => void }} properties */
+export function Canary({ value, onType }) {
+  return html`<${Field} name="canary" class="mono" label=${t('canary.filter')} placeholder='Host == "web-1"' value=${value} onType=${onType} />`;
+}
+
+/** @param {{ changes: Change[], titles: string[] }} properties */
+export function Differences({ changes, titles }) {
+  if (!changes.length) return html`<p class="empty">${t('differences.none')}</p>`;
+  const count = (/** @type {string} */ kind) => number(changes.filter((change) => kindOf(change) === kind).length);
+  return html`
+    ${changes.length > 1 && html`<p class="lead small">${t('differences', { created: count('created'), set: count('set'), deleted: count('deleted') })}</p>`}
+    <ul class="differences">
+      <${Grow} items=${changes} step=${20}>${(/** @type {Change} */ change) => html`<${One} key=${change.key} change=${change} titles=${titles} />`}<//>
+    </ul>
+  `;
+}
+
+/** @param {Change} change */
+function kindOf({ before, after }) {
+  return !after ? 'deleted' : before ? 'set' : 'created';
+}
+
+/** @param {{ change: Change, titles: string[] }} properties */
+function One({ change, titles }) {
+  const { key, before, after } = change;
+  const [old, now] = useMemo(() => [before, after].map(textOf), [before, after]);
+  const both = before && after;
+  return html`<li>
+    <p><span class="mono">${key}</span> <span class="faint">${t(`change.${kindOf(change)}`)}</span></p>
+    <${Secret} name=${key} secret=${before?.Secret || after?.Secret}>
+      <${Difference} before=${old} after=${now} titles=${titles} />
+      ${both && old === now && (before.Value ?? '') !== (after.Value ?? '') && html`<p class="faint">${t('differences.unseen')}</p>`}
+    <//>
+    ${both && String(before.Flags) !== String(after.Flags) && html`<p class="faint">${t('flags', { flags: `${before.Flags} → ${after.Flags}` })}</p>`}
+  </li>`;
+}
+
+/** @param {import('./folder.js').Entry} [entry] */
+function textOf(entry) {
+  if (!entry) return undefined;
+  const value = opened(entry);
+  return value.text ?? t('value.binary.short', { size: bytes(value.bytes.length) });
+}

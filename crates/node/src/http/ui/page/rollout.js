@@ -1,0 +1,65 @@
+// Which host has which revision of a folder, as the hosts have reported it.
+
+import { folderPath } from './folder.js';
+import { html } from './html.js';
+import { useLive } from './live.js';
+import { Grow, State, Trouble } from './parts.js';
+import { link } from './place.js';
+import { t } from './texts.js';
+import { When } from './time.js';
+
+/**
+ * @typedef {{ Host: string, Revision: number, Draft: string, Error: string, Time: string }} Host
+ * @typedef {import('./folder.js').Draft} Draft
+ */
+
+const ORDER = ['critical', 'warning', 'passing'];
+
+/** @param {{ folder: string }} properties */
+export function Rollout({ folder }) {
+  const { data, error } = useLive(folderPath('status', folder));
+  const { data: drafts } = useLive(folderPath('drafts', folder));
+  if (!data?.Hosts.length) return html`<${Trouble} error=${error} />${data && html`<p class="empty">${t('rollout.none')}</p>`}`;
+  /** @type {{ Hosts: Host[], Revision: number }} */
+  const { Hosts: hosts, Revision: revision } = data;
+  const n = hosts.filter((host) => !host.Error && !host.Draft && host.Revision >= revision).length;
+  const failed = hosts.filter((host) => host.Error).length;
+  const tried = hosts.filter((host) => host.Draft).length;
+  const own = drafts?.filter((/** @type {Draft} */ one) => one.Prefix === folder) ?? [];
+  return html`<section aria-labelledby="rollout">
+    <h2 id="rollout" role="status">${t('rollout.state', { n, all: hosts.length, revision })}</h2>
+    <p class="lead">
+      ${failed > 0 && html`<span class="count"><${State} of="critical" hidden />${t('rollout.failed', { n: failed })}</span>`}
+      ${tried > 0 && html`<span>${t('rollout.canaries', { n: tried })}</span>`}
+    </p>
+    <${Trouble} error=${error} />
+    <${Hosts} hosts=${hosts} revision=${revision} drafts=${own} />
+  </section>`;
+}
+
+/**
+ * Hosts with what they have applied. Those that have failed come first, then those that are behind.
+ * @param {{ hosts: Host[], revision: number, drafts: Draft[] }} properties
+ */
+export function Hosts({ hosts, revision, drafts }) {
+  const judged = hosts.map((host) => {
+    const draft = drafts.find((one) => one.Name === host.Draft);
+    const current = host.Draft ? host.Revision === draft?.Revision : host.Revision >= revision;
+    return { host, draft, current, state: host.Error ? 'critical' : current ? 'passing' : 'warning' };
+  });
+  const sorted = ORDER.flatMap((state) => judged.filter((one) => one.state === state));
+  const row = (/** @type {(typeof judged)[0]} */ { host, draft, current, state }) => {
+    const what = host.Draft ? t('draft.named', { name: host.Draft }) : t('revision', { n: host.Revision });
+    return html`<li key=${host.Host}>
+      <${State} of=${state} hidden />
+      <strong class="name">${host.Host}</strong>
+      <span class="name">
+        ${draft ? html`<a href=${link('keys', draft.Prefix, { show: 'drafts', draft: draft.Name })}>${what}</a>` : what}
+        <span class="faint"> · ${host.Error ? t('host.failed') : current ? t('host.applied') : t('host.behind')}</span>
+      </span>
+      <span class="faint when"><${When} index=${host.Revision} time=${host.Time} /></span>
+      ${host.Error && html`<pre tabindex="0">${host.Error}</pre>`}
+    </li>`;
+  };
+  return html`<ul class="rows hosts"><${Grow} items=${sorted}>${row}<//></ul>`;
+}

@@ -1,0 +1,90 @@
+// The form for the rule of a folder.
+
+import { act } from './api.js';
+import { operates, useDatacenter } from './cluster.js';
+import { commandLine } from './commands.js';
+import { Editor } from './editor.js';
+import { folderPath } from './folder.js';
+import { html, useState } from './html.js';
+import { Copy, Question, Tick, Trouble, say } from './parts.js';
+import { link } from './place.js';
+import { loadRules, useRule } from './rules.js';
+import { useShared } from './shared.js';
+import { t } from './texts.js';
+
+/** @typedef {import('./rules.js').Rule} Rule */
+
+/** What the page offers for a folder without a rule. */
+const OFFER = { Versions: 50, Format: '', Schema: '', Secret: false, Review: false };
+const FORMATS = ['json', 'yaml', 'toml', 'properties', 'csv'];
+
+/** @param {{ folder: string }} properties */
+export function FolderRule({ folder }) {
+  const rule = useRule(folder);
+  const fixed = useShared(operates) === false;
+  const { shown } = useDatacenter();
+  if (rule === undefined) return null;
+  return html`<div class="rule">
+    ${!rule && html`<p class="empty">${t('rule.none')}</p>`}
+    ${rule &&
+    rule.Prefix !== folder &&
+    html`<p class="notice">${t('rule.above')} <a class="mono" href=${link('keys', rule.Prefix, { show: 'rule' })}>${rule.Prefix || t('keys.all')}</a></p>`}
+    ${fixed && html`<p class="notice">${t('rule.right')}</p>`}
+    ${fixed && !rule
+      ? shown && html`<${Copy} text=${commandLine(`kv rule set -versions=${OFFER.Versions}`, shown, folder)} />`
+      : html`<${Form} key=${JSON.stringify(rule)} folder=${folder} rule=${rule} fixed=${fixed} />`}
+  </div>`;
+}
+
+/** @param {{ folder: string, rule: Rule | null, fixed: boolean }} properties */
+function Form({ folder, rule, fixed }) {
+  const [now, setNow] = useState({ ...OFFER, ...rule, Prefix: folder });
+  const [error, setError] = useState();
+  const [asking, setAsking] = useState('');
+  const set = (/** @type {Partial<Rule>} */ change) => setNow({ ...now, ...change });
+  const send = async (/** @type {string} */ method, /** @type {string} */ body) => {
+    await act(method, folderPath('rule', folder), body);
+    say(t('saved'));
+    await loadRules();
+  };
+  const save = () => send('PUT', JSON.stringify(now));
+  const submit = (/** @type {Event} */ event) => {
+    event.preventDefault();
+    setError(undefined);
+    if (now.Versions < (rule?.Versions ?? 0)) setAsking('fewer');
+    else save().catch(setError);
+  };
+  return html`<form onSubmit=${submit}>
+      <fieldset disabled=${fixed}>
+        <label class="wide">
+          ${t('rule.versions')}
+          <input name="Versions" type="number" min="0" required defaultValue=${now.Versions} onInput=${({ target }) => set({ Versions: Number(target.value) })} />
+        </label>
+        <label class="wide">
+          ${t('rule.format')}
+          <select name="Format" value=${now.Format} onChange=${({ target }) => set({ Format: target.value })}>
+            <option value="">${t('rule.format.none')}</option>
+            <option value="auto">${t('rule.format.auto')}</option>
+            ${FORMATS.map((one) => html`<option value=${one}>${one === 'properties' ? one : one.toUpperCase()}</option>`)}
+          </select>
+        </label>
+        <${Tick} label=${t('rule.secret')} checked=${now.Secret} onChange=${(Secret) => set({ Secret })} />
+        <${Tick} label=${t('rule.review')} checked=${now.Review} onChange=${(Review) => set({ Review })} />
+      </fieldset>
+      ${(!fixed || now.Schema) &&
+      html`<p class="label">${t('rule.schema')}</p>
+        <${Editor} text=${now.Schema} language="json" label=${t('rule.schema')} onType=${fixed ? undefined : (Schema) => set({ Schema })} />`}
+      <${Trouble} error=${error} />
+      ${!fixed &&
+      html`<p class="buttons">
+        <button type="submit" class="first">${t('rule.set')}</button>
+        ${rule?.Prefix === folder && html`<button type="button" class="quiet bad end" onClick=${() => setAsking('remove')}>${t('rule.remove')}</button>`}
+      </p>`}
+    </form>
+    ${asking === 'fewer' &&
+    html`<${Question} title=${t('rule.fewer')} action=${t('rule.set')} onYes=${save} onNo=${() => setAsking('')}><p>${t('rule.fewer.text')}</p><//>`}
+    ${asking === 'remove' &&
+    html`<${Question} title=${t('rule.remove.title')} action=${t('rule.remove')} onYes=${() => send('DELETE', undefined)} onNo=${() => setAsking('')}>
+      <p>${t('rule.remove.text')}</p>
+    <//>`}`;
+}

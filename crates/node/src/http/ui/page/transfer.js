@@ -1,0 +1,129 @@
+// Export and import of a folder, in the JSON of the commands `kv export` and `kv import`.
+
+import { parse } from './api.js';
+import { folderOf } from './entry.js';
+import { changesBetween, content, stringify } from './folder.js';
+import { html, useState } from './html.js';
+import { Field, Question, Tick, Trouble, say } from './parts.js';
+import { go, link } from './place.js';
+import { Proposal } from './proposal.js';
+import { t } from './texts.js';
+import { download } from './value.js';
+
+/** @typedef {import('./folder.js').Entry} Entry */
+
+/** @param {{ folder: string }} properties */
+export function Export({ folder }) {
+  const [waiting, setWaiting] = useState();
+  const save = (/** @type {Entry[]} */ keys) => {
+    const rows = keys.map(({ Key, Flags, Value }) => ({ key: Key, flags: Flags, value: Value ?? '' }));
+    download(`${folder.split('/').filter(Boolean).join('-') || 'keys'}.json`, `${stringify(rows, '\t')}\n`);
+  };
+  const begin = async () => {
+    const { Keys } = await content(folder);
+    if (Keys.some((one) => one.Secret)) setWaiting(Keys);
+    else save(Keys);
+  };
+  return html`<button type="button" class="quiet" onClick=${() => begin().catch((error) => say(error.message))}>${t('export')}</button>
+    ${waiting &&
+    html`<${Question} title=${t('export.secret')} action=${t('download')} onYes=${() => save(waiting)} onNo=${() => setWaiting(undefined)}>
+      <p>${t('export.secret.text')}</p>
+    <//>`}`;
+}
+
+/**
+ * The keys of a file. As the command does, this also takes the names of the HTTP API.
+ * @param {string} text
+ * @returns {Entry[]}
+ */
+function entriesOf(text) {
+  let rows;
+  try {
+    rows = parse(text);
+  } catch {
+    // The message of the browser quotes the file, which can have secrets.
+  }
+  if (!Array.isArray(rows) || !rows.length) throw new Error(t('import.format'));
+  const names = new Set();
+  return rows.map((row, at) => {
+    const [Key, Flags, value] = [row?.key ?? row?.Key, row?.flags ?? row?.Flags ?? 0, row?.value ?? row?.Value ?? ''];
+    const wrong = new Error(t('import.entry', { n: at + 1 }));
+    if (typeof Key !== 'string' || !Key || typeof value !== 'string' || !/^\d+$/.test(String(Flags))) throw wrong;
+    if (names.has(Key)) throw new Error(t('import.twice', { name: Key }));
+    names.add(Key);
+    try {
+      return { Key, Flags, Value: btoa(atob(value)) };
+    } catch {
+      throw wrong;
+    }
+  });
+}
+
+/**
+ * The longest folder that has all keys.
+ * @param {Entry[]} entries
+ */
+function commonFolder(entries) {
+  let folder = folderOf(entries[0].Key);
+  for (const { Key } of entries) while (!Key.startsWith(folder)) folder = folderOf(folder.slice(0, -1));
+  return folder;
+}
+
+/** @param {{ folder: string }} properties */
+export function Import({ folder }) {
+  const [entries, setEntries] = useState();
+  const [from, setFrom] = useState('');
+  const [prune, setPrune] = useState(false);
+  const [error, setError] = useState();
+  const [proposal, setProposal] = useState();
+  const choose = async (/** @type {File | undefined} */ file) => {
+    setError(undefined);
+    setEntries(undefined);
+    if (!file) return;
+    const found = entriesOf(await file.text());
+    const common = commonFolder(found);
+    setFrom(common.startsWith(folder) ? folder : common);
+    setEntries(found);
+  };
+  const moved = (/** @type {Entry} */ entry) => ({ ...entry, Key: folder + entry.Key.slice(from.length) });
+  const outside = entries?.find((/** @type {Entry} */ { Key }) => !Key.startsWith(from));
+  const compare = async () => {
+    setError(undefined);
+    const now = await content(folder);
+    const changes = changesBetween(now.Keys, entries.map(moved)).filter(({ after }) => after || prune);
+    setProposal({ base: now.Revision, changes });
+  };
+  return html`
+    <header class="detail-head">
+      <h1 tabindex="-1">${t('import')}</h1>
+      <a class="close" href=${link('keys', folder)} aria-label=${t('close')}>×</a>
+    </header>
+    <p class="empty">${t('import.lead')}</p>
+    <form onSubmit=${(/** @type {Event} */ event) => (event.preventDefault(), compare().catch(setError))}>
+      <p class="buttons">
+        <label class="button">
+          ${t('import.file')}
+          <input type="file" class="unseen" accept=".json,application/json" onChange=${({ target }) => choose(target.files[0]).catch(setError).finally(() => (target.value = ''))} />
+        </label>
+        ${entries && html`<span class="faint">${t('keys.n', { n: entries.length })}</span>`}
+      </p>
+      ${entries &&
+      html`<${Field} name="from" class="mono" label=${t('import.from')} value=${from} onType=${setFrom} />
+        ${outside
+          ? html`<p class="mistake">${t('import.outside', { name: outside.Key })}</p>`
+          : html`<p class="mono faint message">${entries[0].Key} → ${moved(entries[0]).Key}</p>`}
+        <${Tick} label=${t('import.prune')} checked=${prune} onChange=${setPrune} />`}
+      <${Trouble} error=${error} />
+      <p class="buttons"><button type="submit" class="first" disabled=${!entries || Boolean(outside)}>${t('import.compare')}</button></p>
+    </form>
+    ${proposal &&
+    html`<${Proposal}
+      ...${proposal}
+      title=${t('import.title', { name: folder || t('keys.all') })}
+      action=${t('import')}
+      folder=${folder}
+      onDone=${(/** @type {boolean} */ drafted) => drafted || go('keys', folder)}
+      onEnd=${() => setProposal(undefined)}
+    />`}
+  `;
+}

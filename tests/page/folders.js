@@ -1,0 +1,467 @@
+// Folders as a configuration centre, used with tokens that have only rights for keys. Also signing in, and maintenance.
+
+import assert from 'node:assert/strict';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+
+import { Agent } from './agent.js';
+import { Browser, until } from './browser.js';
+
+const EVIL = '<img src=x onerror="window.hacked=1">';
+/** A number of JavaScript would round these flags. */
+const FLAGS = '18446744073709551557';
+
+let browser;
+let home;
+/** The same agent with three tokens. */
+let operator;
+let developer;
+let reviewer;
+
+before(async () => {
+  home = mkdtempSync(join(tmpdir(), 'quorate-page-'));
+  [browser, operator] = await Promise.all([Browser.start(), Agent.closed('10000000-0000-4000-8000-000000000001')]);
+  await browser.call('Browser.setDownloadBehavior', { behavior: 'allow', downloadPath: home });
+  await operator.put('/v1/acl/policy', { Name: 'shop', Rules: 'key_prefix "shop/" { policy = "write" }' });
+  const holder = async (Description) => {
+    const { SecretID } = await operator.put('/v1/acl/token', { Description, Policies: [{ Name: 'shop' }] });
+    return Object.assign(Object.create(operator), { token: SecretID });
+  };
+  [developer, reviewer] = [await holder('developer'), await holder('reviewer')];
+});
+after(async () => {
+  await Promise.all([browser?.close(), operator?.stop()]);
+  rmSync(home, { recursive: true });
+});
+
+/** Signs in at a view and runs `what` there. Its second argument chooses between an English and a Chinese text. */
+async function at(user, place, what, language = 'en') {
+  const page = await browser.open(`${user.url}/ui/#/${place}`, { language });
+  try {
+    await page.signIn(user.token);
+    await what(page, (en, zh) => (language === 'en' ? en : zh));
+    assert.deepEqual(page.complaints, []);
+    assert.equal(await page.run('window.hacked ?? document.querySelector("img")'), null);
+  } catch (error) {
+    await picture(page, `failed-${place}`);
+    throw error;
+  } finally {
+    await page.close();
+  }
+}
+
+async function picture(page, name) {
+  if (process.env.PICTURES) await page.picture(`${process.env.PICTURES}/${name.replaceAll(/\W+/g, '-')}.png`);
+}
+
+async function enter(page, field, text) {
+  await page.focus(field);
+  await page.type(text);
+}
+
+const visit = (page, place) => page.run(`location.hash = ${JSON.stringify(`#/${place}`)}`);
+const red = (page) => page.run('[...document.querySelectorAll(".trouble")].map((one) => one.innerText)');
+const rule = (folder, fields) => operator.put(`/v1/folder/rule/${folder}`, { Versions: 10, ...fields });
+const log = (folder) => operator.get(`/v1/folder/log/${folder}`);
+const report = (folder, fields) => developer.put(`/v1/folder/report/${folder}`, fields);
+
+/** Writes keys as one revision, and returns it. */
+async function push(folder, values, fields) {
+  const rows = Object.entries(values).map(([name, value]) => ({ Key: folder + name, Value: btoa(value) }));
+  return (await developer.put(`/v1/folder/content/${folder}`, { Set: rows, ...fields })).Revision;
+}
+
+async function values(folder) {
+  const { Keys } = await operator.get(`/v1/folder/content/${folder}`);
+  return Object.fromEntries(Keys.map(({ Key, Value }) => [Key.slice(folder.length), atob(Value ?? '')]));
+}
+
+for (const [quick, language] of [['quick: ', 'en'], ['', 'zh']]) {
+  test(`${quick}a developer saves with a message, reads the log, and rolls back (${language})`, async () => {
+    const folder = `shop/save-${language}/`;
+    const first = { 'app.json': '{\n  "vat": 19,\n  "currency": "EUR"\n}\n', motd: 'open' };
+    await rule(folder, { Format: 'auto' });
+    const revision = await push(folder, first, { Message: 'the first settings' });
+    const story = async (page, w) => {
+      await page.sees(w('all keys', '所有键'), 'shop/');
+      await visit(page, `key/${folder}app.json`);
+      await enter(page, 'textarea', '{\n  "vat": }');
+      await page.click(w('Save', '保存'));
+      await page.sees(w('Save this change?', '保存此修改？'));
+      await page.click(w('Save', '保存'));
+      await page.sees(new RegExp(`${w('The agent refuses:', '代理拒绝：')}.*app.json.*line 2`));
+      await page.click(w('Cancel', '取消'));
+
+      await enter(page, 'textarea', first['app.json'].replace('19', '7'));
+      await page.press('s', 2);
+      await page.sees('2 "vat": 19, 2 "vat": 7,');
+      await enter(page, '[name=message]', `减税 100% ${EVIL}`);
+      await picture(page, `save-${language}`);
+      assert.deepEqual(await values(folder), first, 'nothing is written before the answer');
+      await page.press('Enter');
+      await page.sees(w('Saved.', '已保存。'));
+      const [{ Author, Message }] = await log(folder);
+      assert.deepEqual([Author, Message], ['developer', `减税 100% ${EVIL}`]);
+      await page.click(w('History', '历史'));
+      await page.sees(/20\d\d.* developer · 减税 100% <img/, /20\d\d.* developer · the first settings/);
+      await picture(page, `versions-${language}`);
+
+      await push(folder, { extra: 'new' }, { Message: 'no more greeting', Delete: [`${folder}motd`] });
+      await page.click(w('Log', '记录'));
+      await page.click('no more greeting');
+      await page.sees(w('1 created, 0 changed, 1 deleted', '新建 1 个，修改 0 个，删除 1 个'));
+      await picture(page, `log-${language}`);
+      await page.click('the first settings');
+      await page.sees(w(`Revision ${revision} ×`, `修订 ${revision} ×`));
+      await page.click(w('Roll back to this', '回滚到此修订'));
+      await page.sees(w('1 created, 1 changed, 1 deleted', '新建 1 个，修改 1 个，删除 1 个'));
+      await push(folder, { late: 'unseen' });
+      await page.click(w('Roll back', '回滚'));
+      await page.sees(w('The agent refuses:', '代理拒绝：'));
+      assert.equal((await values(folder)).late, 'unseen');
+      await page.click(w('Cancel', '取消'));
+      await page.click(w('Roll back to this', '回滚到此修订'));
+      await page.sees(w('1 created, 1 changed, 2 deleted', '新建 1 个，修改 1 个，删除 2 个'));
+      await page.click(w('Roll back', '回滚'));
+      await page.seesNo(w('Cancel', '取消'));
+      assert.deepEqual(await values(folder), first);
+      assert.equal((await log(folder))[0].Keys.length, 4, 'a rollback is one revision');
+    };
+    await at(developer, '', story, language);
+  });
+
+  test(`${quick}a draft goes to a canary, and another token publishes it (${language})`, async () => {
+    const folder = `shop/review-${language}/`;
+    const first = { limit: '5', mode: 'slow' };
+    const revision = await push(folder, first);
+    await rule(folder, { Review: true });
+    for (const Host of ['web-1', 'web-2', 'web-3']) await report(folder, { Host, Revision: revision });
+    const write = async (page, w) => {
+      for (const [key, text] of [['limit', '50'], ['mode', 'fast']]) {
+        await visit(page, `key/${folder}${key}`);
+        await enter(page, 'textarea', text);
+        await page.click(w('Save', '保存'));
+        await page.sees(w('This folder needs a review', '此文件夹需要审核'));
+        await enter(page, '[name=draft]', 'faster');
+        if (key === 'limit') await enter(page, '[name=message]', 'for the sale');
+        else await page.sees(w('This draft exists, by developer', '此草稿已存在，作者是 developer'));
+        await picture(page, `store-${language}`);
+        await page.click(w('Store the draft', '保存草稿'));
+        await page.sees(w('another token must publish it', '必须由另一个令牌发布'));
+      }
+      await page.sees(w('0 created, 2 changed', '新建 0 个，修改 2 个'), 'for the sale');
+      assert.equal(await page.run('document.querySelector(".pair-detail .first").disabled'), true);
+    };
+    await at(developer, 'keys', write, language);
+    const choose = async (page, w) => {
+      await page.click('faster');
+      await page.click(w('Choose canaries', '选择灰度主机'));
+      await enter(page, '[name=canary]', 'Host == "web-1"');
+      await page.press('Enter');
+      await page.sees(w('No host has reported this draft yet.', '还没有主机报告此草稿。'));
+    };
+    await at(operator, `keys/${folder}?show=drafts`, choose, language);
+    assert.deepEqual(await values(folder), first);
+    const tried = await developer.get(`/v1/folder/content/${folder}?host=web-1`);
+    assert.deepEqual(tried.Keys.map(({ Value }) => atob(Value)), ['50', 'fast']);
+
+    const review = async (page, w) => {
+      await page.click('faster');
+      await report(folder, { Host: 'web-1', Revision: tried.DraftRevision, Draft: 'faster' });
+      await page.sees(w('web-1 Draft faster · applied', 'web-1 草稿 faster · 已应用'), '1 slow 1 fast');
+      await picture(page, `draft-${language}`);
+      await page.click(w('Publish', '发布'));
+      await page.sees(w('2 keys change in one revision', '2 个键会在同一个修订中变更'));
+      await page.click(w('Publish', '发布'));
+      await page.sees(w('0 of 3 hosts have revision', '0/3 台主机已应用'));
+      assert.deepEqual(await values(folder), { limit: '50', mode: 'fast' });
+      const [{ Revision }] = await log(folder);
+      for (const Host of ['web-1', 'web-2']) await report(folder, { Host, Revision });
+      await report(folder, { Host: 'web-3', Revision, Error: `reload failed: ${EVIL}` });
+      await page.sees(w(`2 of 3 hosts have revision ${Revision}`, `2/3 台主机已应用修订 ${Revision}`), /web-3 .* reload failed: <img.* web-1/);
+      await picture(page, `rollout-${language}`);
+      assert.deepEqual(await red(page), []);
+    };
+    await at(reviewer, `keys/${folder}?show=drafts`, review, language);
+  });
+
+  test(`${quick}secret values are in no view until somebody asks (${language})`, async () => {
+    const folder = `shop/secret-${language}/`;
+    await rule(folder, { Secret: true });
+    await push(folder, { password: 'hunter1' });
+    const revision = await push(folder, { password: 'hunter2' });
+    await push(folder, { password: 'hunter3' }, { Draft: 'next', Base: revision });
+    const look = async (page, w) => {
+      const shown = () => page.run('/hunter\\d/.test(document.body.textContent + document.querySelector("textarea")?.value)');
+      for (const [place, asks] of [
+        [`key/${folder}password`, true],
+        [`keys/${folder}?show=history&revision=${revision}`, true],
+        [`key/${folder}password?history=yes`, true],
+        [`keys/${folder}?show=drafts&draft=next`, true],
+        [`keys/${folder}?contains=hunt&values=yes`, false],
+        [`changes?prefix=${folder}`, false],
+      ]) {
+        await page.sees(w('There is no such page', '没有这个页面'));
+        await visit(page, place);
+        await page.sees('••••••••');
+        assert.equal(await shown(), false, place);
+        if (asks) {
+          await picture(page, `secret-${language}`);
+          await page.click(w('Show it', '显示'));
+          await until(`the value in ${place}`, shown);
+        }
+        await visit(page, 'nowhere');
+      }
+    };
+    await at(developer, 'nowhere', look, language);
+  });
+
+  test(`a developer gets no red error and no wrong "none yet", and is told how to keep versions (${language})`, async () => {
+    const folder = `shop/plain-${language}/`;
+    for (const value of ['one', 'two']) await developer.put(`/v1/kv/${folder}motd`, value);
+    const look = async (page, w) => {
+      for (const [place, text] of [
+        ['overview', w('This is what your token may see', '以下是你的令牌有权查看的内容')],
+        ['services', w('Your token may see no services.', '你的令牌无权查看任何服务。')],
+        ['nodes', w('Your token may see no nodes.', '你的令牌无权查看任何节点。')],
+        ['etcd', 'etcd_key_prefix'],
+        ['tokens', 'acl:read'],
+        [`keys/${folder}`, w('This folder keeps no versions', '此文件夹不保留版本')],
+        [`key/${folder}motd?history=yes`, /20\d\d.* 3 B .*20\d\d.* 3 B/],
+      ]) {
+        await visit(page, place);
+        await page.sees(text);
+        assert.deepEqual(await red(page), [], place);
+        await picture(page, `developer-${place}`);
+      }
+      await page.click(w('Keep versions', '保留版本'));
+      await page.sees('operator:write', `kv rule set -versions=50 -datacenter=dc1 ${folder}`);
+      await picture(page, `offer-${language}`);
+    };
+    await at(developer, 'keys', look, language);
+  });
+}
+
+test('without a token the page begins with the sign-in, and a wrong token stays there', async () => {
+  const page = await browser.open(`${operator.url}/ui/`);
+  try {
+    await page.sees('Secret of a token');
+    assert.deepEqual(await red(page), []);
+    await picture(page, 'sign-in');
+    await enter(page, 'input[type=password]', '10000000-0000-4000-8000-00000000dead');
+    await page.press('Enter');
+    await page.sees('Secret of a token', 'ACL not found');
+    await page.click('Go on without a token');
+    await page.sees('This is what your token may see');
+    await page.click('Sign in');
+    await page.signIn(operator.token);
+    await page.sees('Everything works');
+  } finally {
+    await page.close();
+  }
+});
+
+test('a token for a part of a folder gets the mask and the review of the rule above it', async () => {
+  await push('shop/wide/', { 'db/password': 'hunter1', other: 'x' });
+  await rule('shop/wide/', { Secret: true, Review: true });
+  await operator.put('/v1/acl/policy', { Name: 'db', Rules: 'key_prefix "shop/wide/db/" { policy = "write" }' });
+  const { SecretID } = await operator.put('/v1/acl/token', { Policies: [{ Name: 'db' }] });
+  await at({ url: operator.url, token: SecretID }, 'key/shop/wide/db/password', async (page) => {
+    await page.sees('This value is secret.');
+    await page.click('Show it');
+    await enter(page, 'textarea', 'hunter2');
+    await page.click('Save');
+    await enter(page, '[name=draft]', 'rotate');
+    await page.press('Enter');
+    await page.sees('another token must publish it', 'shop/wide/db/password changed');
+    assert.deepEqual(await red(page), []);
+  });
+});
+
+test('an operator takes the offer of a rule, and removes it', async () => {
+  const folder = 'shop/offer/';
+  await push(folder, { 'a.json': '{}' });
+  const own = async () => (await operator.get('/v1/folder/rules')).find(({ Prefix }) => Prefix === folder);
+  await at(operator, `keys/${folder}`, async (page) => {
+    await page.click('Keep versions');
+    await page.click('Secret: mask the values until somebody asks for them');
+    await enter(page, 'textarea', '{"type": "object"}');
+    await page.run(`Object.assign(document.querySelector('[name=Format]'), { value: 'auto' }).dispatchEvent(new Event('change'))`);
+    await page.click('Set the rule');
+    await page.sees('Remove the rule');
+    await picture(page, 'rule');
+    assert.deepEqual(await own(), { Prefix: folder, Versions: 50, Format: 'auto', Schema: '{"type": "object"}', Secret: true, Review: false });
+    await enter(page, '[name=Versions]', '2');
+    await page.press('Enter');
+    await page.sees('Keep fewer versions?');
+    await page.click('Cancel');
+    await page.click('Remove the rule');
+    await page.sees('Remove this rule?');
+    await page.click('Remove the rule');
+    await page.sees('This folder has no rule.');
+    assert.equal(await own(), undefined);
+  });
+});
+
+test('a folder is searched by value, exported, and imported into another with its bytes and flags', async () => {
+  const binary = String.fromCharCode(0, 255, 13, 10);
+  await push('shop/test/', { 'db.yaml': `port: 5432\nhost: db.(old) ${EVIL}\n`, binary, empty: '' });
+  await developer.put(`/v1/kv/shop/test/flagged?flags=${FLAGS}`, 'x');
+  await rule('shop/live/');
+  await push('shop/live/', { 'db.yaml': 'port: 1\n', obsolete: 'x' });
+  const choose = async (page, path) => {
+    await page.sees('Choose a file');
+    const { result } = await page.call('Runtime.evaluate', { expression: 'document.querySelector("input[type=file]")' });
+    await page.call('DOM.setFileInputFiles', { files: [path], objectId: result.objectId });
+  };
+  await at(developer, 'keys/shop/test/', async (page) => {
+    await page.click('Export');
+    const file = join(home, 'shop-test.json');
+    await until('the export', () => existsSync(file));
+    assert.match(readFileSync(file, 'utf8'), new RegExp(`"key": "shop/test/flagged",\\s+"flags": ${FLAGS},\\s+"value": "eA=="`));
+
+    await enter(page, '[data-search]', 'db.(old)');
+    await page.sees('Nothing found.');
+    await page.click('Also in values');
+    await page.sees(`db.yaml host: db.(old) ${EVIL}`);
+    await picture(page, 'found');
+
+    await visit(page, 'keys/shop/live/');
+    await page.click('Import');
+    for (const [text, refusal] of [
+      ['{"a": 1}', 'This file is no export'],
+      ['[{"key": "a", "value": "eA=="}, {"key": "b", "value": "?"}]', 'Entry 2 of the file'],
+      ['[{"key": "a"}, {"Key": "a"}]', 'The file has a twice'],
+    ]) {
+      writeFileSync(join(home, 'wrong.json'), text);
+      await choose(page, join(home, 'wrong.json'));
+      await page.sees(refusal);
+    }
+    await choose(page, file);
+    await page.sees('shop/test/binary → shop/live/binary');
+    await picture(page, 'import');
+    await page.click('Show the differences');
+    await page.sees('3 created, 1 changed, 0 deleted');
+    await page.click('Cancel');
+    await page.click('Delete the keys of this folder that the file lacks');
+    await page.click('Show the differences');
+    await page.sees('3 created, 1 changed, 1 deleted');
+    await picture(page, 'import-differences');
+    await page.click('Import');
+    await page.sees('Saved.');
+    assert.deepEqual(await values('shop/live/'), await values('shop/test/'));
+    assert.equal((await log('shop/live/'))[0].Keys.length, 5, 'an import is one revision');
+
+    await visit(page, 'key/shop/live/flagged');
+    await enter(page, 'textarea', 'y');
+    await page.click('Save');
+    await page.sees('Save this change?');
+    await page.click('Save');
+    await until('the value', async () => (await values('shop/live/')).flagged === 'y');
+    await page.sees(`flags ${FLAGS}`);
+  });
+});
+
+test('a draft that is older than its folder is stored again before it is published, and one is discarded', async () => {
+  const folder = 'shop/old/';
+  const Base = await push(folder, { a: '1', b: '1' });
+  await push(folder, { a: '2' }, { Base, Draft: 'mine' });
+  await push(folder, { a: '3' }, { Base, Draft: 'bad' });
+  await at(developer, `keys/${folder}?show=drafts&draft=bad`, async (page) => {
+    await page.click('Discard the draft');
+    await page.sees('Discard bad?');
+    await page.click('Discard the draft');
+    await page.sees('bad is discarded.');
+    await page.click('mine');
+    await page.sees('1 1 1 2');
+    await push(folder, { b: '2' });
+    await page.sees('The folder has changed since this draft was stored.');
+    assert.equal(await page.run('document.querySelector(".pair-detail .first").disabled'), true);
+    await page.click('Store it again');
+    await page.click('Store the draft');
+    await page.sees('Choose canaries');
+    await page.click('Publish');
+    await page.sees('Publish mine?');
+    await page.click('Publish');
+    await page.sees('mine is published');
+    assert.deepEqual(await values(folder), { a: '2', b: '2' });
+    assert.deepEqual(await operator.get(`/v1/folder/drafts/${folder}`), []);
+  });
+});
+
+test('under a rule, creating, deleting and restoring a key ask for a message', async () => {
+  const folder = 'shop/single/';
+  await rule(folder);
+  const answer = async (page, message) => {
+    await enter(page, '[name=message]', message);
+    await page.press('Enter');
+    await until(message, async () => (await log(folder))[0]?.Message === message);
+  };
+  await at(developer, `keys/${folder}?new=yes&wished=${folder}k`, async (page) => {
+    await enter(page, 'textarea', 'kept');
+    await page.click('Create');
+    await answer(page, 'created');
+    await page.click('Delete');
+    await answer(page, 'deleted');
+    await page.sees('No keys yet.');
+    await visit(page, `key/${folder}k?history=yes`);
+    await page.click('Restore this version');
+    await answer(page, 'restored');
+    assert.deepEqual(await values(folder), { k: 'kept' });
+  });
+});
+
+test('the sides of a folder fit a phone, and wait on two connections at most', async () => {
+  const folder = 'shop/phone/';
+  await rule(folder);
+  const revision = await push(folder, { ['long-'.repeat(20)]: 'x' }, { Message: 'why'.repeat(40) });
+  await push(folder, { b: 'y' }, { Base: revision, Draft: 'next', Canary: 'Host == "web-1"' });
+  await report(folder, { Host: 'host-'.repeat(12), Revision: revision, Error: 'failed'.repeat(30) });
+  await at(operator, 'nowhere', async (page) => {
+    for (const [search, text] of [
+      ['show=history', 'whywhy'],
+      [`show=history&revision=${revision}`, 'created'],
+      ['show=drafts&draft=next', 'created'],
+      ['show=rollout', 'failedfailed'],
+      ['show=rule', 'Set the rule'],
+      ['import=yes', 'Choose a file'],
+      ['contains=x&values=yes', 'long-'],
+    ]) {
+      await page.sees('There is no such page');
+      await visit(page, `keys/${folder}?${search}`);
+      await page.sees(text);
+      await page.fitsAPhone(search);
+      await picture(page, `phone-${search}`);
+      const waits = [...page.open.values()].filter((url) => url.includes('index='));
+      assert.ok(waits.length <= 2, `${search}: ${waits}`);
+      await visit(page, 'nowhere');
+    }
+  });
+});
+
+test('an instance of this agent, and one of a node without an agent, go into maintenance and back', async () => {
+  await operator.put('/v1/agent/service/register', { Name: 'cart', ID: 'cart/1?' });
+  await operator.put('/v1/catalog/register', { Node: 'outside', Address: '127.0.0.1', Service: { Service: 'mail', ID: 'cart/1?' } });
+  await at(operator, 'overview', async (page) => {
+    await page.sees('agent n1');
+    for (const service of ['cart', 'mail']) {
+      const passing = async () => (await operator.get(`/v1/health/service/${service}?passing`)).length;
+      await visit(page, `services/${service}`);
+      await page.sees(`/v1/health/service/${service}`, '1 passing');
+      await page.run('document.querySelector(".instance").click()');
+      await page.click('Start maintenance');
+      await enter(page, '[name=reason]', `new disk ${EVIL}`);
+      await page.press('Enter');
+      await page.sees('1 critical', `new disk ${EVIL}`);
+      await picture(page, 'maintenance');
+      assert.equal(await passing(), 0);
+      await page.click('End maintenance');
+      await page.sees('Programs find this instance again');
+      await page.click('End maintenance');
+      await page.sees('1 passing');
+      assert.equal(await passing(), 1);
+    }
+  });
+});
