@@ -45,8 +45,16 @@ const SPAN: Duration = Duration::from_secs(60);
 
 /// Faults that this engine cannot make: it cannot reach the tasks and the checkpoint of a real process, and
 /// the kernel keeps its connections.
-const IMPOSSIBLE: &[Kind] =
-    &[Kind::Slow, Kind::Late, Kind::Checkpoint, Kind::Reset, Kind::Joint, Kind::Checkpointed, Kind::Installing];
+const IMPOSSIBLE: &[Kind] = &[
+    Kind::Call,
+    Kind::Slow,
+    Kind::Late,
+    Kind::Checkpoint,
+    Kind::Reset,
+    Kind::Joint,
+    Kind::Checkpointed,
+    Kind::Installing,
+];
 
 /// Faults after which a checkpoint may fail.
 const BAD_DISKS: &[Kind] = &[Kind::Eio, Kind::Fsync, Kind::Full, Kind::Rot, Kind::Misdirect];

@@ -53,6 +53,8 @@ pub struct Node {
     pub ip: IpAddr,
     /// How all nodes are set up.
     pub setup: Setup,
+    /// All servers write the entries that they apply into the same one.
+    pub history: Arc<quorate_model::History>,
     place: usize,
     /// Where all nodes are, as the operator would write it into their configuration.
     places: Arc<Mutex<Vec<Place>>>,
@@ -119,6 +121,7 @@ impl Node {
     /// Nodes with empty data directories. Servers that do not found the cluster do not run yet.
     pub fn all(machines: &[Arc<Machine>], ips: &[IpAddr], setup: &Setup) -> Vec<Arc<Self>> {
         let places = Arc::new(Mutex::new(ips.iter().map(|ip| Place { ip: *ip, moves: 0 }).collect()));
+        let history = Arc::new(quorate_model::History::new(crate::trace::now));
         let nodes = machines.iter().zip(ips).enumerate().map(|(place, (machine, ip))| {
             machine.disk.prepare(Path::new(DATA));
             Arc::new(Node {
@@ -126,6 +129,7 @@ impl Node {
                 ip: *ip,
                 place,
                 setup: setup.clone(),
+                history: history.clone(),
                 places: Arc::clone(&places),
                 enlisted: AtomicBool::new(place < setup.founders || place >= setup.servers),
                 old: AtomicBool::new(place < setup.old_servers),
@@ -294,7 +298,7 @@ async fn life(own: Arc<Node>, world: World, time: Arc<dyn Time>) -> Result<Exit>
         let own = own.clone();
         move |world, _| Box::pin(open_checkpoint(own, world, time))
     });
-    let mut node = quorate::node::start_with(world.clone(), config, open).await?;
+    let mut node = quorate::node::start_observed(world.clone(), config, open, vec![own.history.clone()]).await?;
     event!("ready", "{} {}", own.machine.name, node.node_id());
     *hold(&own.id) = Some(node.node_id());
     own.serves();

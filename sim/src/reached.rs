@@ -44,12 +44,9 @@ situations! {
     KeyRotation "the gossip key is changed under faults";
     LongOutage "an outage outlasts tombstones, request ids and caches";
     Bystander "a node keeps its session while another one fails";
-    EqualQueries "equal blocking queries wait at one client agent";
     OldCachedAnswer "a cache answers without a server";
-    SettledWakeUp "a blocking query wakes long after the last fault";
     WaitOverSnapshot "a blocking query spans a snapshot";
     WaitOverRestore "a blocking query spans a restore";
-    RevokedToken "a deleted or emptied token is used";
     ExpiredToken "a token expires";
     StreamOvertaken "a reader falls behind the history";
     EtcdCompacted "an etcd watch resumes at a compacted revision";

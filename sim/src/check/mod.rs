@@ -38,6 +38,7 @@ pub const CHECKERS: &[Checker] = &[
         "liveness",
         "in calm all servers agree within 60 s, answer, grant every lock, wake every watcher, and let go of what they held",
     ),
+    ("audit", "in calm, the data is what the clients were told"),
     (
         "contradiction",
         "what one client or one line of a log can tell: A1, A2, A4, L6, L8, L9, L12, L13, L17, L19, N5, N6, R1, R4, R7",

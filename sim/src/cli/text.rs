@@ -13,13 +13,18 @@ pub fn drawn(engine: &str, scene: &Scene) -> String {
     let mut text = String::new();
     let mut line = |name: &str, words: String| text += &format!("{name:<10} {words}\n");
     line("seed", format!("{seed}, on {engine} in steps of {} ms", tick.as_millis()));
-    let mut nodes = vec![count(*founders, "server")];
-    nodes.extend((*spare > 0).then(|| format!("{spare} more that may join")));
-    nodes.extend((*agents > 0).then(|| count(*agents, "client agent")));
-    line(
-        "cluster",
-        format!("{}, named n1, n2, …; clients on {}, named s1, …", nodes.join(", "), count(scene.sites, "host")),
-    );
+    let named = |before: usize, number: usize, noun: &str| match number {
+        0 => None,
+        1 => Some(format!("{} (n{})", count(number, noun), before + 1)),
+        _ => Some(format!("{} (n{} to n{})", count(number, noun), before + 1, before + number)),
+    };
+    let nodes = [
+        named(0, *founders, "server"),
+        named(*founders, *spare, "spare server"),
+        named(scene.servers(), *agents, "client agent"),
+    ];
+    let nodes = Vec::from_iter(nodes.into_iter().flatten()).join(", ");
+    line("cluster", format!("{nodes}; clients on {}, named s1, …", count(scene.sites, "host")));
     line("features", if scene.features.is_empty() { "none".into() } else { scene.features.join(", ") });
     if let Some(scenario) = scene.scenario {
         line("scenario", format!("{}: {}", scenario.name, scenario.about));

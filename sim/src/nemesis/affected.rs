@@ -14,7 +14,7 @@ impl Fault {
             Kind::Loss | Kind::Clock | Kind::Transfer | Kind::Restore | Kind::Grow => BTreeSet::new(),
             Kind::Trickle | Kind::Freeze => BTreeSet::new(),
             Kind::Latency | Kind::Outage => (0..size.nodes).collect(),
-            Kind::Hold if decides_alone(self.place) => (0..size.nodes).collect(),
+            Kind::Hold | Kind::Call if decides_alone(self.place) => (0..size.nodes).collect(),
             Kind::Delay if 2 * self.time() <= super::ROUND_TRIP => BTreeSet::new(),
             Kind::Partition | Kind::Delay | Kind::Bandwidth => {
                 let ends: BTreeSet<usize> = (0..size.nodes).filter(|node| !self.cut_from(*node).is_empty()).collect();

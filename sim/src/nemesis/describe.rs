@@ -17,6 +17,7 @@ impl fmt::Display for Fault {
             Kind::Pause => format!("the process of {node} is paused"),
             Kind::Slow => format!("tasks of {node} stall by up to {ms} ms"),
             Kind::Late => format!("new tasks of {node} start up to {ms} ms late"),
+            Kind::Call => format!("{percent} % of the calls of {node} fail or are late, and its timeouts shrink"),
             Kind::Partition => partition(&self.cuts),
             Kind::Latency => format!("messages take up to {ms} ms"),
             Kind::Delay => format!("messages take {ms} ms longer: {}", links(&self.cuts, ["with", "to", "from"])),

@@ -80,6 +80,8 @@ pub enum Kind {
     Restore,
     /// New tasks of a node wait before they begin, as on busy threads
     Late,
+    /// Single calls of a node to others fail, or their responses are lost or late, and its long timeouts shrink
+    Call,
     /// Datagrams are lost
     Loss,
     /// A server's data directory is put back from a copy that was made a while ago
@@ -124,6 +126,11 @@ struct Spec {
 }
 
 impl Kind {
+    /// Whether it has a duration, however short.
+    pub fn lasts(self) -> bool {
+        self.spec().longest > 1
+    }
+
     fn spec(self) -> Spec {
         use Target::{ClientAgent, Everyone, Node, Server, Site};
         let spec = |target, longest, sizes| Spec { target, longest, sizes };
@@ -140,6 +147,8 @@ impl Kind {
             Kind::Stuck | Kind::Full => spec(Node, 8_000, (0, 0)),
             Kind::Slow => spec(Node, 8_000, (2, 40)),
             Kind::Late => spec(Node, 8_000, (10, 400)),
+            // Of a thousand calls, so many fail.
+            Kind::Call => spec(Node, 12_000, (20, 400)),
             Kind::Sync => spec(Node, 8_000, (20, 2_000)),
             Kind::Reset | Kind::Fsync => spec(Node, 1, (0, 0)),
             Kind::Eio => spec(Node, 1_000, (5, 500)),

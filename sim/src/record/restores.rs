@@ -4,10 +4,13 @@
 //! ([`Restores::rename`]), which the revision tells: all that a restore brings in has the revision of the restore.
 //!
 //! What a restore ends, sessions and locks, ends at some moment between its request and its answer. Whoever complains of such
-//! an end asks [`Restores::since`] first.
+//! an end asks [`Restores::since`] first. Everything else comes from the backup, so only a value that the backup has is
+//! excused: [`Restores::explains`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
+
+use quorate::state::State;
 
 use super::history::{Found, OperationId};
 
@@ -26,6 +29,8 @@ pub struct Attempt {
     pub ended: Option<Duration>,
     /// Its revision, if it came true.
     pub revision: Option<u64>,
+    /// The backup. A recovery has none: it keeps all rows, and only ends what a restore ends.
+    pub backup: Option<State>,
     /// What it makes of the registers.
     pub content: Content,
     /// The writes that stand for it in the history.
@@ -64,14 +69,21 @@ impl Restores {
         self.attempts.iter().filter(|attempt| attempt.revision.is_some()).count()
     }
 
-    /// Whether anything that was so at a moment may have been replaced since.
+    /// Whether a restore may have come true since a moment.
     pub fn since(&self, moment: Duration) -> bool {
-        self.horizon() > moment
+        self.after(moment).next().is_some()
     }
 
-    /// Nothing that was so before this time need still be so.
-    pub fn horizon(&self) -> Duration {
-        self.attempts.iter().map(|attempt| attempt.ended.unwrap_or(Duration::MAX)).max().unwrap_or_default()
+    /// Whether a backup that `has` what a client was shown may have been restored since a moment.
+    pub fn explains(&self, moment: Duration, has: impl Fn(&State) -> bool) -> bool {
+        self.after(moment).filter_map(|attempt| attempt.backup.as_ref()).any(has)
+    }
+
+    fn after(&self, moment: Duration) -> impl Iterator<Item = &Attempt> {
+        self.attempts.iter().filter(move |attempt| {
+            let has_happened = attempt.revision.is_some() || attempt.backup.is_none();
+            attempt.ended.is_none_or(|ended| ended > moment && has_happened)
+        })
     }
 
     /// How many restores have ended; `None` while one may come true at any time.
@@ -117,7 +129,7 @@ mod tests {
     fn attempt(ended: Option<u64>, revision: Option<u64>) -> Attempt {
         let content = BTreeMap::from([("k0".to_owned(), Some(found(7, 5)))]);
         let (sent, ended) = (Duration::from_secs(1), ended.map(Duration::from_secs));
-        Attempt { sent, ended, revision, content, writes: Vec::new() }
+        Attempt { sent, ended, revision, backup: Some(State::default()), content, writes: Vec::new() }
     }
 
     #[test]
@@ -144,5 +156,17 @@ mod tests {
         restores.begin(attempt(None, None));
         assert!(restores.since(Duration::from_secs(100)) && restores.may_be(10));
         assert_eq!((restores.generation(), restores.count()), (None, 1));
+    }
+
+    #[test]
+    fn a_restore_explains_only_what_its_backup_has() {
+        let mut restores = Restores::default();
+        restores.begin(attempt(Some(2), None));
+        assert!(!restores.since(Duration::ZERO) && !restores.explains(Duration::ZERO, |_| true), "it has failed");
+        restores.begin(Attempt { backup: None, ..attempt(Some(3), None) });
+        assert!(restores.since(Duration::ZERO) && !restores.explains(Duration::ZERO, |_| true), "a recovery");
+        restores.begin(attempt(Some(4), Some(9)));
+        let explains = |seconds, has| restores.explains(Duration::from_secs(seconds), |_| has);
+        assert_eq!([explains(3, true), explains(3, false), explains(4, true)], [true, false, false]);
     }
 }

@@ -67,7 +67,7 @@ pub struct Happening {
 
 impl Happening {
     fn words(&self) -> String {
-        let lasts = self.until.map(|until| until.saturating_sub(self.at)).filter(|lasts| lasts.as_millis() > 1);
+        let lasts = self.until.map(|until| until.saturating_sub(self.at));
         format!("{}{}", self.what, lasts.map(|lasts| format!(" for {:.3} s", lasts.as_secs_f64())).unwrap_or_default())
     }
 }
@@ -334,7 +334,7 @@ impl Cluster {
             // It has happened when it is done: `carry_out`.
             return;
         }
-        self.note(now, Some(until), fault.to_string());
+        self.note(now, fault.kind.lasts().then_some(until), fault.to_string());
         self.happens(fault);
         if until.saturating_sub(now) > limits::TOMBSTONE_TTL && fault.kind != Kind::Freeze {
             reached::note(Situation::LongOutage);
@@ -387,6 +387,7 @@ impl Cluster {
         match fault.kind {
             Kind::Pause => node().machine.gate.set_paused(on),
             Kind::Slow => node().machine.gate.set_slow(time),
+            Kind::Call => node().machine.failing_calls.store(size as u64, std::sync::atomic::Ordering::Relaxed),
             Kind::Late => node().machine.gate.set_late(time),
             Kind::Sync => disk(&|faults| faults.slow_sync = time.unwrap_or_default()),
             Kind::Stuck | Kind::Brownout => disk(&|faults| faults.stuck = on),

@@ -9,7 +9,7 @@ pub mod cluster;
 pub mod engine;
 mod observer;
 pub mod probe;
-mod servers;
+mod rest;
 pub mod stage;
 mod warnings;
 
@@ -159,7 +159,7 @@ fn report(stage: Stage, trace: (u64, u64)) -> Report {
     let mut alarms = Vec::new();
     let now = Some(stage.ended);
     alarms.extend(stage.violation.map(|text| Alarm { checker: "process", text, at: now }));
-    alarms.extend(observations.violation.map(|text| Alarm { checker: "liveness", text, at: now }));
+    alarms.extend(observations.violation.map(|text| Alarm { checker: audit_or_liveness(&text), text, at: now }));
     alarms.extend(std::mem::take(&mut *hold(&stage.shared.contradictions)));
     alarms.extend(checks.violations().map(|(checker, violation)| {
         let last = violation.proof.iter().map(|operation| operation.end.unwrap_or(operation.start)).max();
@@ -186,6 +186,12 @@ fn report(stage: Stage, trace: (u64, u64)) -> Report {
         seen,
         scene: stage.scene,
     }
+}
+
+/// An audit that has waited in vain begins its complaint with the time. All others have seen something that must not be.
+fn audit_or_liveness(text: &str) -> &'static str {
+    let has_waited = text.strip_prefix("after ").unwrap_or(text).starts_with(|first: char| first.is_ascii_digit());
+    if has_waited { "liveness" } else { "audit" }
 }
 
 /// A run that the engine could not finish.

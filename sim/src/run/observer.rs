@@ -4,7 +4,7 @@
 //! What it saw is for `check::raft`. The one thing it decides itself is liveness: within [`TOGETHER`] of calm all servers
 //! answer, name one leader, and have the same state.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,12 +13,13 @@ use hyper::Method;
 use quorate::world::{Instant, World};
 use serde::Deserialize;
 
+use super::rest;
 use crate::event;
 use crate::node::Node;
 use crate::record::views::NodeView;
 use crate::trace;
 use crate::workload::http::{Http, Reply};
-use crate::workload::{Calm, Client, Phase, Shared, Workload};
+use crate::workload::{Calm, Client, Phase, Shared, Workload, datacenters, misconfigured};
 use crate::world::hold;
 
 /// Between two looks.
@@ -51,12 +52,21 @@ const TASKS_FOR_WAN: (usize, usize) = (20, 3);
 /// How long servers may take to let go of what clients left behind.
 const LET_GO: Duration = Duration::from_secs(10);
 
+/// The audits of these workloads cause faults of their own, which can repair what the storm has left wrong.
+const DISTURBING: [&str; 6] = ["members", "bystanders", "minority", misconfigured::NAME, "backups", datacenters::NAME];
+
 /// Looks until calm has brought all servers together, or should have; then audits what the run left behind.
 pub async fn observe(client: Client, nodes: Vec<Arc<Node>>, workloads: Vec<Arc<dyn Workload>>) {
     let (world, shared) = (&client.world, &client.shared);
     let servers: Vec<Arc<Node>> = nodes.iter().filter(|node| node.is_server()).cloned().collect();
-    let verdict = match come_together(world, shared, &servers).await {
-        Ok(()) => audit(&client, &nodes, &workloads).await,
+    let mut services = BTreeSet::new();
+    let together = tokio::select! {
+        biased;
+        together = come_together(world, shared, &servers) => together,
+        () = rest::fill_caches(&client, &mut services) => unreachable!("it goes on until it is dropped"),
+    };
+    let verdict = match together {
+        Ok(()) => audit(&client, &workloads, &services).await,
         apart => apart,
     };
     shared.enter(Phase::Quiet);
@@ -118,14 +128,17 @@ fn all_vote(view: &NodeView, shared: &Shared, servers: &[Arc<Node>]) {
 }
 
 /// What the run left behind must be what its history says, and everybody who waits must be served.
-async fn audit(client: &Client, nodes: &[Arc<Node>], workloads: &[Arc<dyn Workload>]) -> Result<(), String> {
-    let enlisted = nodes.iter().filter(|node| node.enlisted());
-    let calm = Calm::new(client, enlisted.clone().map(|node| node.http_addr()).collect());
-    let servers: Vec<_> = enlisted.filter(|node| node.is_server()).collect();
-    for workload in workloads {
+async fn audit(client: &Client, workloads: &[Arc<dyn Workload>], services: &BTreeSet<String>) -> Result<(), String> {
+    let enlisted = client.shared.hosts.iter().filter(|node| node.enlisted());
+    let calm = Calm::new(client, enlisted.map(|node| node.http_addr()).collect());
+    let first = workloads.iter().position(|workload| DISTURBING.contains(&workload.about().name));
+    for (place, workload) in workloads.iter().enumerate() {
+        if Some(place) == first {
+            rest::audit(&calm, services).await?;
+        }
         workload.audit(&calm).await?;
     }
-    super::servers::audit(&calm, &servers).await
+    rest::audit(&calm, services).await
 }
 
 /// Once all clients have hung up, nodes have nothing left but what they always have: no connection, no wait, no task.

@@ -62,7 +62,7 @@ pub type Start = (IpAddr, Vec<(Arc<Machine>, Play)>);
 impl Stage {
     /// Sets a scene up on hosts with these addresses, in the order of [`Scene::hosts`].
     pub fn set(mut scene: Scene, ips: &[IpAddr]) -> Self {
-        let registers = scene.the::<Registers>().names();
+        let registers = scene.find::<Registers>().map(|registers| registers.names()).unwrap_or_default();
         let machine = |name: &str| Machine::new(scene.seed, name, scene.small_portions);
         let machines: Vec<Arc<Machine>> = scene.hosts()[..scene.nodes()].iter().map(|name| machine(name)).collect();
         // Up to ρ = 1 % either way.

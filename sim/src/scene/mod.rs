@@ -7,6 +7,7 @@ pub mod features;
 pub mod lasting;
 mod patterns;
 pub mod scenario;
+mod shapes;
 
 use std::any::{Any, type_name};
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +34,7 @@ const WITH_SCENARIO: u64 = 550;
 /// Of a thousand workloads that such a scenario does not name, so many play all the same.
 const BESIDE_SCENARIO: u64 = 350;
 /// These always do.
-const ALWAYS: [&str; 3] = ["locks", "bystanders", "minority"];
+const ALWAYS: [&str; 4] = ["generated", "locks", "bystanders", "minority"];
 /// These play whenever their features are on.
 const OF_FEATURES: [&str; 4] = [datacenters::NAME, majority::NAME, quota::NAME, misconfigured::NAME];
 
@@ -313,9 +314,13 @@ impl Scene {
     /// # Panics
     /// If it is in no list, or the run has begun: a bug in the caller.
     pub fn the<W: Workload>(&mut self) -> &mut W {
+        self.find().unwrap_or_else(|| panic!("no {} can be changed", type_name::<W>()))
+    }
+
+    /// The same, if it plays.
+    pub fn find<W: Workload>(&mut self) -> Option<&mut W> {
         let all = self.workloads.iter_mut().filter_map(Arc::get_mut);
-        let mut found = all.filter_map(|workload| (workload as &mut dyn Any).downcast_mut());
-        found.next().unwrap_or_else(|| panic!("no {} can be changed", type_name::<W>()))
+        all.filter_map(|workload| (workload as &mut dyn Any).downcast_mut()).next()
     }
 
     /// The site of a client.

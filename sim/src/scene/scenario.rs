@@ -7,20 +7,21 @@ use std::time::Duration;
 
 use quorate::limits;
 
+use super::shapes::{crowd, generated_alone, real_processes};
 use super::{Scene, lasting, patterns};
 use crate::nemesis::Kind;
 use crate::rng::Rng;
 use crate::workload::counters::Counters;
 use crate::workload::crowd::Crowd;
 use crate::workload::datacenters::{Datacenters, Procedures};
+use crate::workload::freshness::Freshness;
+use crate::workload::generated::Generated;
 use crate::workload::locks::Locks;
 use crate::workload::members::Members;
 use crate::workload::readers::Readers;
 use crate::workload::registers::Registers;
 use crate::workload::rights::Rights;
 use crate::workload::services::Services;
-use crate::workload::stale::Stale;
-use crate::workload::tenants::Tenants;
 use crate::workload::watchers::Watchers;
 
 /// A kind of run.
@@ -50,19 +51,7 @@ pub struct Scenario {
 const ALL: &[&str] = &[];
 
 /// The workloads that need nothing but HTTP and DNS of real processes.
-const REAL: &[&str] = &[
-    "registers",
-    "locks",
-    "watchers",
-    "readers",
-    "counters",
-    "tenants",
-    "services",
-    "members",
-    "stale",
-    "queries",
-    "lists",
-];
+const REAL: &[&str] = &["registers", "locks", "watchers", "readers", "counters", "services", "members", "freshness"];
 
 /// The faults happen as they were drawn.
 const AS_DRAWN: fn(&mut Scene) = |_| {};
@@ -84,31 +73,6 @@ const HEALTHY_MAJORITY: &str = "healthy-majority";
 
 /// Who plays where many nodes gossip: as few others as possible.
 const CROWD: &[&str] = &["registers", "crowd"];
-
-/// So many nodes gossip, on a few hosts: an engine looks at each pair of hosts in every step.
-fn crowd(scene: &mut Scene, nodes: u32) {
-    let crowd = scene.the::<Crowd>();
-    (crowd.nodes, crowd.mortal) = (nodes, false);
-    let registers = scene.the::<Registers>();
-    (registers.clients, registers.padding) = (1, 0);
-    (scene.spare, scene.sites, scene.headquarters) = (0, 8, false);
-    scene.tick = Duration::from_millis(10);
-}
-
-/// A cluster and clients that one machine can run in real time.
-fn real_processes(scene: &mut Scene) {
-    (scene.agents, scene.the::<Members>().clients) = (1, 1);
-    scene.the::<Registers>().padding = 0;
-    scene.the::<Counters>().clients = 3;
-    scene.the::<Readers>().clients = 2;
-    scene.the::<Tenants>().clients = 1;
-    scene.small_portions = false;
-    let services = scene.the::<Services>();
-    (services.programs, services.watchers) = (2, 1);
-    // fjall needs more time for a checkpoint than the simulated store.
-    scene.setup.checkpoint_every = scene.setup.checkpoint_every.max(Duration::from_secs(1));
-    (scene.spare, scene.jitter, scene.latency) = (0, 0, Duration::from_millis(5));
-}
 
 /// All of them.
 pub const SCENARIOS: &[Scenario] = &[
@@ -178,9 +142,9 @@ pub const SCENARIOS: &[Scenario] = &[
         nodes: Some(3),
         features: &[],
         faults: &[Kind::Transfer, Kind::Stuck, Kind::Sync, Kind::Brownout, Kind::Slow, Kind::Restart],
-        only: &["registers", "stale"],
+        only: &["registers", "freshness"],
         shape: |scene| {
-            scene.the::<Stale>().clients = 6;
+            scene.the::<Freshness>().clients = 10;
             let registers = scene.the::<Registers>();
             (registers.clients, registers.padding) = (1, 0);
             (scene.spare, scene.latency) = (0, Duration::from_millis(5));
@@ -398,10 +362,9 @@ pub const SCENARIOS: &[Scenario] = &[
             Kind::Restore,
             Kind::Replace,
         ],
-        only: &["registers", "services"],
+        only: &["registers", "services", "freshness"],
         shape: |scene| {
-            let services = scene.the::<Services>();
-            (services.programs, services.watchers) = (4, 2);
+            scene.the::<Services>().programs = 4;
             let registers = scene.the::<Registers>();
             (registers.clients, registers.padding) = (1, 0);
             scene.spare = 0;
@@ -434,8 +397,7 @@ pub const SCENARIOS: &[Scenario] = &[
         only: &["registers", "locks", "services", "members"],
         shape: |scene| {
             scene.the::<Members>().clients = 1;
-            let services = scene.the::<Services>();
-            (services.programs, services.watchers) = (4, 1);
+            scene.the::<Services>().programs = 4;
             scene.the::<Locks>().lockers = 2;
             let registers = scene.the::<Registers>();
             (registers.clients, registers.padding) = (3, 0);
@@ -498,7 +460,7 @@ pub const SCENARIOS: &[Scenario] = &[
         nodes: None,
         features: &["agents"],
         faults: &[Kind::Power, Kind::Kill, Kind::Pause, Kind::Hold, Kind::Partition],
-        only: &["registers", "locks", "answers", "services", "members", "bystanders"],
+        only: &["registers", "locks", "freshness", "services", "members", "bystanders"],
         shape: |scene| {
             let registers = scene.the::<Registers>();
             (registers.clients, registers.padding) = (2, 0);
@@ -522,6 +484,17 @@ pub const SCENARIOS: &[Scenario] = &[
         },
         aim: patterns::long_outage,
         weight: 4,
+    },
+    Scenario {
+        name: "model",
+        about: "only generated requests, on one server without faults: the model must explain every failure, too",
+        nodes: Some(1),
+        features: &["acl"],
+        faults: &[],
+        only: &["generated"],
+        shape: generated_alone,
+        aim: AS_DRAWN,
+        weight: 0,
     },
     Scenario {
         name: "crowd",
@@ -675,6 +648,7 @@ pub const SCENARIOS: &[Scenario] = &[
             Kind::Pause,
             Kind::Slow,
             Kind::Late,
+            Kind::Call,
             Kind::Partition,
             Kind::Hold,
             Kind::Latency,
@@ -684,10 +658,10 @@ pub const SCENARIOS: &[Scenario] = &[
             Kind::Clock,
             Kind::Transfer,
         ],
-        only: &["registers", "rights"],
+        only: &["generated", "registers", "rights", "minority"],
         shape: |scene| {
-            let rights = scene.the::<Rights>();
-            (rights.keepers, rights.guests) = (2, 6);
+            scene.the::<Rights>().clients = 3;
+            scene.the::<Generated>().pause = 20;
             let registers = scene.the::<Registers>();
             (registers.clients, registers.padding) = (1, 0);
             scene.spare = 0;

@@ -1,26 +1,26 @@
 //! A restore gives the whole saved state, in every table (R4), and so does a recovery from the loss of servers.
 //!
-//! In the storm a client saves backups, which must be readable. In calm it writes a row into each table, saves a backup,
-//! changes each row, and restores the backup while queries wait for the rows. Then every node must show the saved rows.
+//! In the storm a client saves backups, which must be readable. In calm it reads all tables, saves a backup, changes
+//! some rows, and restores the backup while queries wait for the tables. Then every node must show the saved rows.
 
 mod recovery;
 mod tables;
 
-use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::join_all;
 use hyper::Method;
 use quorate::archive;
-use quorate::state::FACTS_VERSION;
+use quorate::state::{FACTS_VERSION, State};
 use serde_json::Value;
 
-use self::tables::{LEFT_OUT, OF_VERSION_8, TABLES, Table};
+use self::tables::{TABLES, Table};
 use super::http::{Http, Reply};
 use super::semaphores::Semaphore;
-use super::{About, Calm, Client, Workload};
+use super::{About, Calm, Client, Workload, rows};
 use crate::record::restores::Attempt;
 use crate::rng::Rng;
 use crate::trace;
@@ -78,30 +78,27 @@ impl Workload for Backups {
     }
 
     async fn audit(&self, calm: &Calm) -> Result<(), String> {
-        let mut tables: Vec<&Table> =
-            TABLES.iter().filter(|table| calm.shared.setup.access || !table.kind.starts_with("ACL")).collect();
         let (mut client, retry) = (calm.client(), calm.retry(PATIENCE * 2));
         while retry.again(client.put("/v1/kv/backups/ready", Value::Null).await).await? {}
         let version = client.version().await?;
-        if version < 8 {
-            tables.retain(|table| !OF_VERSION_8.contains(&table.kind));
+        let is_there = |table: &&Table| {
+            table.version <= version && (calm.shared.setup.access || !table.path.starts_with("/v1/acl"))
+        };
+        let tables: Vec<&Table> = TABLES.iter().filter(is_there).collect();
+        for table in &tables {
+            table.write(calm, &mut client, 0).await?;
         }
         let mut saved = Vec::new();
         for table in &tables {
-            saved.push(table.create(calm, &mut client).await?);
+            saved.push(table.read(&mut client).await?);
         }
-        let (backup, kinds) = save(&mut client, "").await?;
-        if let Some(kind) =
-            kinds.iter().find(|kind| !LEFT_OUT.contains(kind) && tables.iter().all(|it| it.kind != **kind))
-        {
-            return Err(format!("a backup has rows of the kind {kind}, and backups/tables.rs does not compare them"));
-        }
-        for (table, row) in tables.iter().zip(&saved).rev() {
-            table.change(calm, &mut client, row).await?;
+        let (backup, state) = save(&mut client, "").await?;
+        for table in &tables {
+            table.write(calm, &mut client, 1).await?;
         }
         let semaphore = Semaphore { prefix: "restored", limit: 1 };
         semaphore.try_acquire(&mut client).await?.ok_or("a free slot is not granted")?;
-        restore(calm, &mut client, backup.clone(), &tables).await?;
+        restore(calm, &mut client, (backup.clone(), state), &tables).await?;
         if version >= FACTS_VERSION && semaphore.try_acquire(&mut client).await?.is_some() {
             return Err("G1: after a restore, a slot is granted that its holder still relies on".into());
         }
@@ -126,15 +123,13 @@ impl Workload for Backups {
     }
 }
 
-/// A backup, and the kinds of its rows.
-pub(super) async fn save(client: &mut Client, mode: &str) -> Result<(Bytes, BTreeSet<&'static str>), String> {
+/// A backup, and the state in it.
+pub(super) async fn save(client: &mut Client, mode: &str) -> Result<(Bytes, State), String> {
     let reply = client.send(Method::GET, &format!("/v1/snapshot{mode}"), "", PATIENCE).await;
     let Reply::Answer { status: 200, body, .. } = reply else { return Err(format!("a backup is answered {reply:?}")) };
     let archive = archive::read(&mut &body[..]).map_err(|why| format!("a backup cannot be read: {why}"));
     let archive = archive.inspect_err(|why| client.shared.contradict("R4", why.clone()))?;
-    let mut kinds = BTreeSet::new();
-    archive.state.rows(&mut |row| kinds.extend([row.kind()]));
-    Ok((body, kinds))
+    Ok((body, archive.state))
 }
 
 /// Restores a backup after all other clients have ended.
@@ -146,18 +141,32 @@ pub(super) async fn restore_into(client: &mut Client, backup: Bytes) -> Result<(
 }
 
 /// Tells the other clients that all content is about to be replaced; returns the number of the attempt.
-fn announce(calm: &Calm) -> usize {
+fn announce(calm: &Calm, backup: Option<State>) -> usize {
     let (content, writes) = Default::default();
-    hold(&calm.shared.restores).begin(Attempt { sent: trace::now(), ended: None, revision: None, content, writes })
+    hold(&calm.shared.restores).begin(Attempt {
+        sent: trace::now(),
+        ended: None,
+        revision: None,
+        backup,
+        content,
+        writes,
+    })
 }
 
 /// Restores a backup while a blocking query waits for each table, at any node. All must wake up (R8).
-async fn restore(calm: &Calm, client: &mut Client, backup: Bytes, tables: &[&Table]) -> Result<(), String> {
+async fn restore(
+    calm: &Calm,
+    client: &mut Client,
+    (backup, state): (Bytes, State),
+    tables: &[&Table],
+) -> Result<(), String> {
     let mut waits = Vec::new();
-    for path in tables.iter().filter(|table| table.blocks).map(|table| table.path) {
+    for path in tables.iter().map(|table| table.path) {
         let mut line = Http::new(&calm.world, *client.rng.pick(&calm.nodes));
-        let Reply::Answer { status: 200, index, .. } = line.send(Method::GET, path, None, "", PATIENCE).await else {
-            continue;
+        // Not every route can block. A table that stays empty need not wake anybody.
+        let index = match line.send(Method::GET, path, None, "", PATIENCE).await {
+            Reply::Answer { status: 200, index: index @ 1.., body, .. } if body.trim_ascii() != b"[]" => index,
+            _ => continue,
         };
         let wait = async move {
             match line.send(Method::GET, &format!("{path}&index={index}&wait=5m"), None, "", PATIENCE * 2).await {
@@ -168,7 +177,7 @@ async fn restore(calm: &Calm, client: &mut Client, backup: Bytes, tables: &[&Tab
         waits.push((path, calm.world.spawn(wait)));
     }
     client.pause(50, 500).await;
-    let attempt = announce(calm);
+    let attempt = announce(calm, Some(state));
     let reply = client.send(Method::PUT, "/v1/snapshot", backup, PATIENCE).await;
     let Reply::Answer { status: 200, index, .. } = reply else {
         return Err(format!("a restore is answered {reply:?}"));
@@ -184,14 +193,15 @@ async fn restore(calm: &Calm, client: &mut Client, backup: Bytes, tables: &[&Tab
 }
 
 /// Within this time every node shows these rows.
-async fn compare(calm: &Calm, tables: &[&Table], saved: &[Value], time: Duration) -> Result<(), String> {
-    let retry = calm.retry(time);
-    for node in &calm.nodes {
-        let mut client = calm.client_of(*node);
+async fn compare(calm: &Calm, tables: &[&Table], saved: &[Vec<Value>], time: Duration) -> Result<(), String> {
+    let at_nodes = calm.nodes.iter().map(|node| async move {
+        let (mut client, retry) = (calm.client_of(*node), calm.retry(time));
         for (table, saved) in tables.iter().zip(saved) {
-            let same = |row: Value| (row == *saved).then_some(()).ok_or(format!("{node} has {row}, and not {saved}"));
-            while retry.again(table.read(&mut client).await.and_then(same)).await? {}
+            let what = format!("{} at {node}", table.path);
+            let is_saved = |found: Vec<Value>| rows::compare(&what, &found, saved, rows::INDEXES);
+            while retry.again(table.read(&mut client).await.and_then(is_saved)).await? {}
         }
-    }
-    Ok(())
+        Ok(())
+    });
+    join_all(at_nodes).await.into_iter().collect()
 }

@@ -136,13 +136,6 @@ impl Client {
             self.pause(300, 1_000).await;
         }
     }
-
-    /// Waits until no backup is being restored.
-    pub async fn await_restores(&self) {
-        while self.shared.restored_since(crate::trace::now()) {
-            self.world.sleep(AGAIN).await;
-        }
-    }
 }
 
 /// Calm, for those who audit: nothing goes wrong any more, and all servers agree.

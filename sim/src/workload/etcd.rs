@@ -1,7 +1,7 @@
-//! Clients of etcd's API, through its JSON gateway: writers, watchers, and a holder of leases (E1 to E4).
+//! Clients of etcd's API, through its JSON gateway: writers, watchers, and a holder of leases (E2 to E4).
 //!
-//! All keys of the key space belong to this workload, so every revision but that of a restore has an event for a watch
-//! of all keys. What any client learns about a revision goes into one [`Ledger`], which refuses a second opinion.
+//! Every revision but that of a restore has an event for a watch of all keys. What any client learns about a revision
+//! goes into one [`Ledger`], which refuses a second opinion. The model judges reads and transactions (E1).
 
 mod ledger;
 mod watcher;
@@ -15,9 +15,10 @@ use async_trait::async_trait;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::Method;
+use quorate::state::State;
 use serde_json::{Value, json};
 
-use self::ledger::{Event, Ledger, Wrong};
+use self::ledger::{Event, Ledger};
 use super::{About, Calm, Client, Workload};
 use crate::node::{ETCD, Setup};
 use crate::reached::{self, Situation};
@@ -111,13 +112,11 @@ impl Etcd {
             if !client.goes_on() {
                 return;
             }
-            let done = match client.rng.below(10) {
-                0..6 => self.write(&mut client, round).await,
-                6..9 => self.read(&mut client).await,
-                _ => {
-                    let revision = hold(&self.ledger).newest().saturating_sub(client.rng.below(3));
-                    call(&mut client, "kv/compaction", json!({"revision": revision})).await.map(drop)
-                }
+            let done = if client.rng.chance(860) {
+                self.write(&mut client, round).await
+            } else {
+                let revision = hold(&self.ledger).newest().saturating_sub(client.rng.below(3));
+                call(&mut client, "kv/compaction", json!({"revision": revision})).await.map(drop)
             };
             if done.is_err() || client.rng.chance(200) {
                 client.turn();
@@ -138,31 +137,15 @@ impl Etcd {
             Some(value) => json!({"request_put": {"key": encode(key), "value": encode(value)}}),
             None => json!({"request_delete_range": {"key": encode(key)}}),
         };
-        let (began, before) = (trace::now(), hold(&self.ledger).last_seen());
         let answer = call(client, "kv/txn", json!({"success": Vec::from_iter(events.iter().map(operation))})).await?;
         let mut responses = list(&answer["responses"]);
         events.retain(|(_, value)| {
             let deleted = responses.next().is_some_and(|done| number(&done["response_delete_range"]["deleted"]) > 0);
             value.is_some() || deleted
         });
-        let (revision, has_changed) = (revision(&answer), !events.is_empty());
-        report(client, before.precedes(revision, has_changed));
-        if has_changed {
-            report(client, hold(&self.ledger).note(revision, events, began));
+        if !events.is_empty() {
+            report(client, "E2", hold(&self.ledger).note(revision(&answer), events));
         }
-        Ok(())
-    }
-
-    /// Reads all keys, now or a few revisions ago.
-    async fn read(&self, client: &mut Client) -> Result<(), String> {
-        let (began, before) = (trace::now(), hold(&self.ledger).last_seen());
-        let old =
-            Some(before.revision.saturating_sub(client.rng.below(4))).filter(|old| *old > 0 && client.rng.chance(400));
-        let answer = call(client, "kv/range", json!({"key": ALL, "range_end": ALL, "revision": old})).await?;
-        report(client, before.precedes(revision(&answer), false));
-        let rows = list(&answer["kvs"])
-            .map(|row| (decode(&row["key"]), (number(&row["mod_revision"]), decode(&row["value"]))));
-        report(client, hold(&self.ledger).judge_read(old.unwrap_or(revision(&answer)), &rows.collect(), began));
         Ok(())
     }
 }
@@ -172,7 +155,8 @@ async fn hold_lease(client: &mut Client) -> Result<(), String> {
     let (ttl, began) = (client.rng.between(2, 4), trace::now());
     let id = call(client, "lease/grant", json!({"TTL": ttl})).await?["ID"].clone();
     // A server's clock can be 1 % fast.
-    let (life, key) = (Duration::from_secs(ttl).mul_f64(0.98), encode(&format!("{LEASED}/{}", number(&id))));
+    let (life, name) = (Duration::from_secs(ttl).mul_f64(0.98), format!("{LEASED}/{}", number(&id)));
+    let (key, lacks_key) = (encode(&name), |backup: &State| backup.etcd().get(&name.as_str().into()).is_none());
     call(client, "kv/put", json!({"key": key, "value": key, "lease": id})).await?;
     let (mut renewed, mut renewals) = (began, client.rng.below(6));
     while client.shared.storms() {
@@ -192,9 +176,9 @@ async fn hold_lease(client: &mut Client) -> Result<(), String> {
         };
         match is_alive {
             Ok((true, since)) => renewed = since,
-            Ok((false, _)) if trace::now() < renewed + life => {
+            Ok((false, _)) if trace::now() < renewed + life && !client.shared.restore_explains(began, lacks_key) => {
                 let sentence = format!("lease {id} with a TTL of {ttl} s is gone, and was renewed at {renewed:?}");
-                client.shared.contradict_since(began, "E4", sentence);
+                client.shared.contradict("E4", sentence);
                 break;
             }
             Ok((false, _)) => {
@@ -228,13 +212,9 @@ async fn call(client: &mut Client, path: &str, request: Value) -> Result<Value, 
     client.call(Method::POST, &format!("/v3/{path}"), request).await
 }
 
-fn report(client: &Client, verdict: Result<(), Wrong>) {
-    if let Err(Wrong { guarantee, since, sentence }) = verdict {
-        client.shared.contradict_since(
-            since,
-            guarantee,
-            format!("{} at {}: {sentence}", client.player, client.http.server()),
-        );
+fn report(client: &Client, guarantee: &'static str, verdict: Result<(), String>) {
+    if let Err(sentence) = verdict {
+        client.shared.contradict(guarantee, format!("{} at {}: {sentence}", client.player, client.http.server()));
     }
 }
 

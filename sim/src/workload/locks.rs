@@ -287,9 +287,10 @@ impl Locker<'_> {
         if let Some(node) = node
             && !shared.machines.is_forgotten_since(node.ip(), session.born)
             && !shared.machines.is_shadowed_since(node.ip(), session.born)
+            && !shared.restored_since(session.born)
         {
             let sentence = format!("{} cannot renew its session, although {node} is no lost node", self.client.player);
-            shared.contradict_since(session.born, "L6", sentence);
+            shared.contradict("L6", sentence);
         }
     }
 
@@ -297,11 +298,12 @@ impl Locker<'_> {
     fn lost(&mut self, how: &str) {
         if self.is_leased()
             && let Some(session) = self.session.take()
+            && !self.client.shared.restored_since(session.born)
         {
             let (now, left) = (self.true_time(self.now()), session.until.since(self.now()));
             let text =
                 format!("{}: {how}, at {now:?}, with {left:?} of its lease left: {}", self.client.player, session.id);
-            self.client.shared.contradict_since(session.born, "L6", text);
+            self.client.shared.contradict("L6", text);
         }
         self.session = None;
     }
@@ -336,9 +338,10 @@ impl Locker<'_> {
             Reply::Answer { status: 423, .. } => {
                 // A server's clock may run fast. A request that was given up can arrive late, and end the wait (G6).
                 let waited = trace::now() - sent;
-                if clean && waited < wait.mul_f64(0.99) && self.is_leased() {
+                let is_alive = self.is_leased() && !self.client.shared.restored_since(session.born);
+                if clean && waited < wait.mul_f64(0.99) && is_alive {
                     let sentence = format!("{} waited {waited:?} of {wait:?} for {lock}", self.client.player);
-                    self.client.shared.contradict_since(session.born, "L11", sentence);
+                    self.client.shared.contradict("L11", sentence);
                 }
             }
             Reply::Answer { status: 200, .. } => {}
@@ -507,12 +510,13 @@ impl Locker<'_> {
         else {
             return self.client.turn();
         };
-        let own = status == 200 && shown == Some(fence) && holder(&body).as_deref() == Some(&session.id);
-        if matches!(status, 200 | 404) && !own && self.is_leased() {
+        let is_holder = status == 200 && holder(&body).as_deref() == Some(&session.id);
+        let is_right = if is_holder { shown == Some(fence) } else { self.client.shared.restored_since(session.born) };
+        if matches!(status, 200 | 404) && !is_right && self.is_leased() {
             let body = String::from_utf8_lossy(&body);
             let sentence =
                 format!("{} holds {lock} under {fence}, and reads {status} {shown:?} {body}", self.client.player);
-            self.client.shared.contradict_since(session.born, "L19", sentence);
+            self.client.shared.contradict("L19", sentence);
         }
     }
 

@@ -1,7 +1,7 @@
-//! The service mesh: intentions that change, and a root that rotates (M1 to M3).
+//! The service mesh: a root that rotates, and the caches of certificates and decisions (M1 to M3).
 //!
-//! Once the change of an intention is acknowledged, every node checks by it. A node gives no certificate to an unknown
-//! token, also from its cache. In calm, a rotation reaches the certificates and the cached decisions of every node.
+//! A node gives no certificate to an unknown token, also from its cache. In calm, a rotation and the change of an
+//! intention reach the certificates and the cached decisions of every node. The model judges `intention check`.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -13,7 +13,6 @@ use serde_json::{Value, json};
 use super::{About, Calm, Client, Workload};
 use crate::node::Setup;
 use crate::rng::Rng;
-use crate::trace;
 
 const LEAF: &str = "/v1/agent/connect/ca/leaf/shop";
 /// The time in which a change reaches every node in calm.
@@ -23,7 +22,7 @@ const SOON: Duration = Duration::from_secs(20);
 #[derive(Debug, Default)]
 pub struct Mesh {
     clients: u32,
-    decisions: AtomicU64,
+    certificates: AtomicU64,
 }
 
 #[async_trait]
@@ -54,12 +53,12 @@ impl Workload for Mesh {
             if !client.goes_on() {
                 return;
             }
-            self.decisions.fetch_add(decide(&mut client, round).await.is_ok().into(), Ordering::Relaxed);
+            client.turn();
             if round == 3 {
                 let _ = client.call(Method::POST, "/v1/connect/ca/rotate", Value::Null).await;
             }
             asks_cache(&client, ["roots", "roots for an unknown token"]);
-            let _ = client.get::<Value>(LEAF).await;
+            self.certificates.fetch_add(client.get::<Value>(LEAF).await.is_ok().into(), Ordering::Relaxed);
             if client.shared.setup.access && client.get::<Value>(&format!("{LEAF}?token=unknown")).await.is_ok() {
                 client
                     .shared
@@ -90,7 +89,7 @@ impl Workload for Mesh {
     }
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
-        vec![("intentions", self.decisions.load(Ordering::Relaxed))]
+        vec![("certificates", self.certificates.load(Ordering::Relaxed))]
     }
 }
 
@@ -103,22 +102,6 @@ fn asks_cache(client: &Client, questions: [&str; 2]) {
     for question in questions {
         client.shared.asks_cache(&client.machine.name, client.http.server(), question);
     }
-}
-
-/// Each round has its own source, because a write without an answer can come late.
-async fn decide(client: &mut Client, round: u32) -> Result<(), String> {
-    let (pair, began) = (format!("source=shop-{round}&destination=till"), trace::now());
-    for is_allowed in [true, false] {
-        client.put(&format!("/v1/connect/intentions/exact?{pair}"), json!({"Action": action(is_allowed)})).await?;
-        client.turn();
-        let found: Value = client.get(&format!("/v1/connect/intentions/check?{pair}")).await?;
-        if found["Allowed"] != is_allowed {
-            let sentence =
-                format!("{} answers {found} after an intention to {}", client.http.server(), action(is_allowed));
-            client.shared.contradict_since(began, "M1", sentence);
-        }
-    }
-    Ok(())
 }
 
 /// Whether a node has a certificate of the active root, and decides by the newest intention.

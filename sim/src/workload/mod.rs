@@ -6,7 +6,6 @@
 //!
 //! The operator, who changes the cluster, is no workload: every run has one.
 
-pub mod answers;
 pub mod backups;
 pub mod bystanders;
 pub mod client;
@@ -17,11 +16,11 @@ pub mod dns;
 pub mod errands;
 pub mod etcd;
 pub mod events;
+pub mod freshness;
+pub mod generated;
 pub mod http;
 pub mod keyring;
-pub mod lists;
 pub mod locks;
-pub mod logins;
 pub mod machines;
 pub mod majority;
 pub mod members;
@@ -30,16 +29,14 @@ pub mod minority;
 pub mod misconfigured;
 pub mod operator;
 pub mod outsiders;
-pub mod queries;
 pub mod quota;
 pub mod readers;
 pub mod registers;
 pub mod rights;
+pub mod rows;
 pub mod semaphores;
 pub mod services;
 pub mod shared;
-pub mod stale;
-pub mod tenants;
 pub mod tokens;
 pub mod watchers;
 
@@ -62,31 +59,27 @@ pub type Drawn = fn(u64) -> Arc<dyn Workload>;
 
 /// All workloads. Their clients are numbered, and their audits run, in this order.
 pub const WORKLOADS: &[Drawn] = &[
+    draw::<generated::Generated>,
     draw::<quota::Quota>,
     draw::<registers::Registers>,
-    draw::<answers::Answers>,
     draw::<locks::Locks>,
     draw::<watchers::Watchers>,
     draw::<readers::Readers>,
     draw::<counters::Counters>,
-    draw::<tenants::Tenants>,
     draw::<tokens::Tokens>,
     draw::<services::Services>,
+    draw::<freshness::Freshness>,
     draw::<keyring::Keyring>,
     draw::<events::Events>,
     draw::<members::Members>,
     draw::<crowd::Crowd>,
-    draw::<stale::Stale>,
     draw::<rights::Rights>,
-    draw::<queries::Queries>,
-    draw::<lists::Lists>,
     draw::<outsiders::Outsiders>,
     draw::<bystanders::Bystanders>,
     draw::<minority::Minority>,
     draw::<semaphores::Semaphores>,
     draw::<misconfigured::Misconfigured>,
     draw::<backups::Backups>,
-    draw::<logins::Logins>,
     draw::<mesh::Mesh>,
     draw::<etcd::Etcd>,
     draw::<datacenters::Datacenters>,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use hyper::Method;
-use quorate::state::{FACTS_VERSION, QUOTA_EXCEEDED};
+use quorate::state::{FACTS_VERSION, QUOTA_EXCEEDED, State};
 use serde_json::{Value, json};
 
 use super::semaphores::Semaphore;
@@ -21,7 +21,7 @@ pub const NAME: &str = "quota";
 /// More than the catalog of a run takes.
 const QUOTA: usize = 60_000;
 /// It fills the quota alone, whatever other clients delete.
-const FILLER: &str = "/v1/kv/quota/filler";
+const FILLER: &str = "quota/filler";
 const CLUSTER: &str = "/v1/operator/cluster";
 /// How soon in calm every node reaches a server, and has synced.
 const SOON: Duration = Duration::from_secs(40);
@@ -67,8 +67,10 @@ impl Workload for Quota {
             let until = trace::now() + Duration::from_millis(client.rng.between(2_000, 8_000));
             while trace::now() < until && client.goes_on() {
                 client.turn();
-                if add_key(&mut client).await.is_ok() && client.shared.storms() {
-                    client.shared.contradict_since(began, NAME, "a key is added above the quota".into());
+                let is_added = add_key(&mut client).await.is_ok() && client.shared.storms();
+                let has_room = |backup: &State| backup.kv().get(FILLER.as_bytes()).is_none();
+                if is_added && !client.shared.restore_explains(began, has_room) {
+                    client.shared.contradict(NAME, "a key is added above the quota".into());
                 }
                 client.pause(100, 600).await;
             }
@@ -123,7 +125,7 @@ async fn set_quota(client: &mut Client, bytes: usize) -> Result<(), String> {
 }
 
 async fn fill(client: &mut Client) -> Result<(), String> {
-    client.put(FILLER, json!("x".repeat(QUOTA))).await?;
+    client.put(&format!("/v1/kv/{FILLER}"), json!("x".repeat(QUOTA))).await?;
     set_quota(client, QUOTA).await
 }
 

@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use hyper::Method;
 use uuid::Uuid;
 
-pub use self::kind::{Ask, Put, entries};
+pub use self::kind::{Ask, Put};
 use super::http::Reply;
 use super::{About, Calm, Client, Workload};
 use crate::check::{self, Checker, Report};
@@ -25,7 +25,6 @@ use crate::record::player::Player;
 use crate::record::register::{Kind, LIST};
 use crate::record::timeline::{Ink, Mark, Row};
 use crate::rng::Rng;
-use crate::trace;
 use crate::world::hold;
 
 /// How long a patient client waits for an answer: longer than a server may take.
@@ -223,8 +222,8 @@ pub struct Clerk {
     waits: u64,
     doomed: u64,
     transactions: u64,
-    /// A read of a key to be repeated later, as of its index: when it was sent, and what it found.
-    past: Option<(Duration, String, Outcome)>,
+    /// A read of a key to be repeated later, as of its index, and what it found.
+    past: Option<(String, Outcome)>,
 }
 
 impl Clerk {
@@ -317,21 +316,21 @@ impl Clerk {
 
     /// Repeats an earlier read as of its index: it must find the same, whatever was written since.
     async fn read_the_past(&mut self) {
-        let Some((sent, key, then)) = self.past.take() else { return };
+        let Some((key, then)) = self.past.take() else { return };
         let Outcome::Read { found, index } = then else { return };
         let path = format!("/v1/kv/{key}?at={index}");
         let reply = self.client.http.send(Method::GET, &path, None, String::new(), PATIENCE).await;
-        // The history may have forgotten this index.
+        // The history may have forgotten this index, and a restore clears it.
         if let Ok(Outcome::Read { found: now, .. }) = Kind::Key.read(&reply)
             && now != found
         {
             let sentence = format!("{} read {found:?} of {key} at {index}, and later {now:?}", self.client.player);
-            self.client.shared.contradict_since(sent, "R5", sentence);
+            self.client.shared.contradict("R5", sentence);
         }
     }
 
     async fn read(&mut self, key: &str, patience: Duration) -> Outcome {
-        let (kind, sent) = (Kind::of(key), trace::now());
+        let kind = Kind::of(key);
         if self.client.rng.chance(PASTS) {
             self.read_the_past().await;
         }
@@ -352,7 +351,7 @@ impl Clerk {
         });
         if let Outcome::Read { found, index } = outcome {
             if kind == Kind::Key && self.past.is_none() {
-                self.past = Some((sent, key.into(), outcome));
+                self.past = Some((key.into(), outcome));
             }
             self.seen.insert(key.into(), (found.map_or(0, |found| found.modify_index), index));
         }

@@ -2,12 +2,11 @@
 //!
 //! A program owns its instances: it does one thing after the other, and gives an instance up once a change of it has no answer. So
 //! the [`Ledger`] knows what a reader must be shown (S1, S2), by HTTP from any server and by DNS. In calm the agents must know what
-//! they have acknowledged (S3), the catalog must be what they know (S4), names must lead to the same instances, and who watches a
-//! service must learn of the last of many changes (S5).
+//! they have acknowledged (S3). The observer compares the catalog and DNS with them (S4).
 
 mod ledger;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -15,15 +14,15 @@ use std::time::Duration;
 use async_trait::async_trait;
 use hyper::Method;
 use quorate::api::catalog::{Check, ServiceEntry};
+use quorate::state::State;
 use quorate::state::catalog::Status;
 use serde_json::{Value, json};
 
-use self::ledger::{Found, Glimpse, Known, Ledger, Look, Shape};
+use self::ledger::{Found, Glimpse, Known, Ledger, Look, Shape, Wrong};
 use super::http::{Http, Reply};
 use super::{About, Calm, Client, Shared, Workload, dns};
 use crate::event;
 use crate::node::Setup;
-use crate::record::player::Player;
 use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;
@@ -42,18 +41,8 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 const SILENT: Duration = Duration::from_secs(10);
 /// How long a restored backup may show again what agents know better (S4).
 const REPAIRED: Duration = Duration::from_secs(10);
-/// How soon in calm the catalog has what an agent has, and nothing else.
-const EQUAL: Duration = Duration::from_secs(30);
-/// How soon in calm names lead to all instances, and watchers know a change.
-const SOON: Duration = Duration::from_secs(3);
-/// How long what was asked in the storm may keep a watcher from asking in calm.
-const ASKED: Duration = Duration::from_secs(10);
-/// How long a query waits in calm: far longer than [`SOON`], so that only a wake-up is soon.
-const LONG: Duration = Duration::from_secs(30);
-/// Changes in a row while somebody watches.
-const BURST: u32 = 12;
-/// Between two looks in calm.
-const AGAIN: Duration = Duration::from_millis(200);
+/// How soon in calm every agent answers.
+const SOON: Duration = Duration::from_secs(30);
 /// Ports of the first program; each has so many of its own.
 const PORTS: u16 = 10_000;
 const PORTS_EACH: u16 = 2_000;
@@ -63,24 +52,12 @@ const PORTS_EACH: u16 = 2_000;
 pub struct Services {
     /// Programs that register.
     pub programs: u32,
-    /// Clients that watch a service each.
-    pub watchers: u32,
     /// Services that they share.
     pub services: u64,
     /// Whether name servers ask the leader before they answer; then names are judged in the storm, too.
     pub fresh_names: bool,
     ledger: Mutex<Ledger>,
-    watched: Mutex<Watched>,
     counts: Mutex<Counts>,
-}
-
-/// What watchers are told, and what they saw.
-#[derive(Debug, Default)]
-struct Watched {
-    /// In calm, the nodes to watch at: until then watchers rest.
-    at: Option<Vec<SocketAddr>>,
-    /// What each saw last in calm, and of what.
-    seen: BTreeMap<Player, (String, Option<BTreeSet<u16>>)>,
 }
 
 #[derive(Debug, Default)]
@@ -94,15 +71,11 @@ struct Counts {
 impl Workload for Services {
     fn draw(seed: u64) -> Self {
         let mut rng = Rng::named(seed, "services");
-        let plays = rng.chance(500);
-        let (programs, watchers) = (rng.between(1, 4) as u32, rng.between(0, 2) as u32);
         Services {
-            programs: if plays { programs } else { 0 },
-            watchers: if plays { watchers } else { 0 },
+            programs: if rng.chance(500) { rng.between(1, 4) as u32 } else { 0 },
             services: rng.between(1, 2),
             fresh_names: rng.chance(700),
             ledger: Mutex::default(),
-            watched: Mutex::default(),
             counts: Mutex::default(),
         }
     }
@@ -113,7 +86,7 @@ impl Workload for Services {
     }
 
     fn clients(&self) -> u32 {
-        self.programs + self.watchers
+        self.programs
     }
 
     fn drawn(&self) -> String {
@@ -126,10 +99,6 @@ impl Workload for Services {
     }
 
     async fn play(&self, mut client: Client) {
-        client.turn();
-        if client.player.nth > self.programs {
-            return self.follow(client).await;
-        }
         let agent = *client.rng.pick(&client.nodes);
         let reader = Http::new(&client.world, agent);
         let mut program = Program { client, of: self, agent, reader, reads: agent, lives: 0 };
@@ -145,13 +114,8 @@ impl Workload for Services {
         }
         calm.world.sleep(SILENT).await;
         for server in &calm.nodes {
-            let (mut auditor, retry) = (calm.client_of(*server), calm.retry(EQUAL));
-            while retry.again(self.equal(&mut auditor).await).await? {}
-        }
-        self.wake(calm).await?;
-        for server in &calm.nodes {
             let (mut auditor, retry) = (calm.client_of(*server), calm.retry(SOON));
-            while retry.again(self.resolved(&mut auditor).await).await? {}
+            while retry.again(self.is_kept(&mut auditor).await).await? {}
         }
         Ok(())
     }
@@ -319,7 +283,7 @@ impl Program<'_> {
             }
             _ => {
                 let reply = self.reader.send(Method::GET, &path(service, look), None, "", READ).await;
-                found(&reply).map(|(_, found)| found)
+                found(&reply)
             }
         };
         let Some(found) = found else { return self.turn() };
@@ -404,9 +368,9 @@ fn path(service: &str, look: Look) -> String {
     format!("/v1/health/service/{service}?leader{}", if look == Look::Passing { "&passing" } else { "" })
 }
 
-/// The index of an answer, and the instances in it.
-fn found(reply: &Reply) -> Option<(u64, Found)> {
-    let Reply::Answer { status: 200, index, body, .. } = reply else { return None };
+/// The instances in an answer.
+fn found(reply: &Reply) -> Option<Found> {
+    let Reply::Answer { status: 200, body, .. } = reply else { return None };
     let entries: Vec<ServiceEntry> = serde_json::from_slice(body).ok()?;
     let shape = |entry: &ServiceEntry| {
         let own = entry.checks.iter().filter(|check| !check.service_id.is_empty());
@@ -417,84 +381,27 @@ fn found(reply: &Reply) -> Option<(u64, Found)> {
         let version = entry.service.tags.first()?.parse().ok()?;
         Some(Shape { status: own.filter_map(status).max()?, version })
     };
-    Some((*index, entries.iter().map(|entry| (entry.service.port, shape(entry))).collect()))
+    Some(entries.iter().map(|entry| (entry.service.port, shape(entry))).collect())
 }
 
 impl Services {
     /// Says what cannot be in an answer that has just come.
     fn judge(&self, shared: &Shared, glimpse: &Glimpse, look: Look, found: &Found) {
         for wrong in hold(&self.ledger).judge(glimpse, look, found, trace::now()) {
-            if !shared.machines.is_forgotten_since(wrong.agent, wrong.since) {
-                let sentence = format!("{}, since {:.3} s", wrong.sentence, wrong.since.as_secs_f64());
-                shared.contradict_since(wrong.since.saturating_sub(REPAIRED), wrong.promise, sentence);
+            if !shared.machines.is_forgotten_since(wrong.agent, wrong.since) && !is_restored(shared, &wrong) {
+                shared
+                    .contradict(wrong.promise, format!("{}, since {:.3} s", wrong.sentence, wrong.since.as_secs_f64()));
             }
         }
     }
 
-    /// Follows a service until all is quiet.
-    async fn follow(&self, mut client: Client) {
-        let service = format!("web{}", client.rng.below(self.services));
-        let (player, mut index, mut rested) = (client.player, 0, false);
-        hold(&self.watched).seen.insert(player, (service.clone(), None));
-        loop {
-            let calm = !client.shared.storms();
-            let at = hold(&self.watched).at.clone();
-            match (calm, at) {
-                (false, _) => {}
-                (true, Some(at)) => client.nodes = at,
-                (true, None) => {
-                    client.world.sleep(AGAIN).await;
-                    continue;
-                }
-            }
-            if calm && !rested {
-                // What was last asked in the storm may never be answered.
-                (rested, index) = (true, 0);
-                client.turn();
-            }
-            let wait = if calm { LONG } else { Duration::from_millis(client.rng.between(100, 3_000)) };
-            let path = format!("{}&index={index}&wait={}ms", path(&service, Look::Passing), wait.as_millis());
-            let glimpse = hold(&self.ledger).glimpse(&service);
-            let reply = client.send(Method::GET, &path, "", wait * 2).await;
-            let Some((now, found)) = found(&reply) else {
-                client.turn();
-                client.pause(50, 300).await;
-                continue;
-            };
-            event!("watched", "{service} {:?} at {now}", found.keys());
-            if now < index {
-                let sentence = format!("{player} watching {service}: the index went back from {index} to {now}");
-                client.shared.contradict("R4", sentence);
-            }
-            index = now;
-            self.judge(&client.shared, &glimpse, Look::Passing, &found);
-            if calm {
-                hold(&self.watched).seen.insert(player, (service.clone(), Some(found.into_keys().collect())));
-            }
-        }
-    }
-
-    /// The agent of a server knows what it has acknowledged, and the catalog has that and nothing else.
-    async fn equal(&self, auditor: &mut Client) -> Result<(), String> {
-        let own: Value = auditor.get("/v1/agent/self").await?;
-        let node = own["Config"]["NodeName"].as_str().unwrap_or_default().to_owned();
-        let own: BTreeMap<String, Value> = auditor.get("/v1/agent/services").await?;
-        let services = own.iter().map(|(id, service)| (id.clone(), part(service))).collect();
-        let there: Value = auditor.get(&format!("/v1/catalog/node-services/{node}")).await?;
-        let there = there["Services"].as_array().cloned().unwrap_or_default();
-        let there = there.iter().map(|service| (service["ID"].as_str().unwrap_or_default().to_owned(), part(service)));
-        compare(&node, "service", &services, there.filter(|(id, _)| id != "consul").collect())?;
-
-        // What a check prints is told later.
-        let plain = |check: Check| Check { output: String::new(), create_index: 0, modify_index: 0, ..check };
-        let own: BTreeMap<String, Check> = auditor.get("/v1/agent/checks").await?;
-        let checks: BTreeMap<String, Check> = own.into_iter().map(|(id, check)| (id, plain(check))).collect();
-        let there: Vec<Check> = auditor.get(&format!("/v1/health/node/{node}")).await?;
-        let there = there.into_iter().filter(|check| check.check_id != "serfHealth");
-        compare(&node, "check", &checks, there.map(|check| (check.check_id.clone(), plain(check))).collect())?;
-
+    /// An agent knows what it has acknowledged.
+    async fn is_kept(&self, auditor: &mut Client) -> Result<(), String> {
+        let services: BTreeMap<String, Value> = auditor.get("/v1/agent/services").await?;
+        let checks: BTreeMap<String, Check> = auditor.get("/v1/agent/checks").await?;
+        let node = auditor.http.server();
         let ledger = hold(&self.ledger);
-        for (port, entry) in ledger.entries().filter(|(_, entry)| entry.agent == auditor.http.server().ip()) {
+        for (port, entry) in ledger.entries().filter(|(_, entry)| entry.agent == node.ip()) {
             let Some(known) = entry.kept else { continue };
             if auditor.shared.machines.lost_since(entry.agent, known.since) {
                 continue;
@@ -515,105 +422,21 @@ impl Services {
         }
         Ok(())
     }
-
-    /// Who watches a service knows the last of many changes soon.
-    async fn wake(&self, calm: &Calm) -> Result<(), String> {
-        let watchers: Vec<(Player, String)> =
-            hold(&self.watched).seen.iter().map(|(watcher, (service, _))| (*watcher, service.clone())).collect();
-        hold(&self.watched).at = Some(calm.nodes.clone());
-        calm.until(ASKED, || {
-            let watched = hold(&self.watched);
-            let late = watched.seen.iter().find(|(_, (_, seen))| seen.is_none());
-            late.map_or(Ok(()), |(watcher, (name, _))| {
-                Err(format!("{watcher} watching {name} is not answered in calm"))
-            })
-        })
-        .await?;
-        for (number, (watcher, service)) in (0..).zip(watchers) {
-            let mut client = calm.client();
-            let port = PORTS - 1 - number;
-            let mut instance = Instance {
-                service: service.clone(),
-                id: format!("last-{port}"),
-                port,
-                ttl: DAY,
-                until: DAY,
-                check: 0,
-                version: 0,
-                status: Status::Passing,
-                first: Status::Passing,
-                maintained: false,
-                taken: false,
-            };
-            let mut registered = false;
-            for turn in 0..BURST {
-                // In the end it is well, and half of the time taken back then.
-                let change = match (BURST - turn, client.rng.below(3)) {
-                    (BURST, _) => Change::Register,
-                    (3, _) if instance.maintained => Change::Maintain(false),
-                    (2 | 3, _) => Change::Report(Status::Passing),
-                    (1, _) if client.rng.chance(500) => Change::Deregister,
-                    (_, 0) => Change::Maintain(!instance.maintained),
-                    (_, 1) => Change::Report(Status::Passing),
-                    _ => Change::Report(Status::Critical),
-                };
-                let (path, body) = instance.request(change);
-                let Reply::Answer { status: 200, .. } = client.send(Method::PUT, &path, body, PATIENCE).await else {
-                    return Err(format!("{change:?} of {} is not done in calm", instance.id));
-                };
-                instance.changed(change, trace::now());
-                registered = change != Change::Deregister;
-            }
-            let reply = client.send(Method::GET, &path(&service, Look::Passing), "", READ).await;
-            let (_, last) = found(&reply).ok_or("a service is not read in calm")?;
-            let well = registered && instance.shape().status == Status::Passing;
-            if last.contains_key(&port) != well {
-                return Err(format!("S2: {} is well: {well}, and found are {last:?}", instance.id));
-            }
-            let last: BTreeSet<u16> = last.into_keys().collect();
-            calm.until(SOON, || match hold(&self.watched).seen.get(&watcher) {
-                Some((_, Some(seen))) if *seen == last => Ok(()),
-                seen => Err(format!("S5: {watcher} watching {service} saw {seen:?}, and does not learn of {last:?}")),
-            })
-            .await?;
-        }
-        Ok(())
-    }
-
-    /// Names lead to the instances that are not critical.
-    async fn resolved(&self, auditor: &mut Client) -> Result<(), String> {
-        for service in (0..self.services).map(|number| format!("web{number}")) {
-            let entries: Vec<ServiceEntry> = auditor.get(&path(&service, Look::All)).await?;
-            let well = |entry: &&ServiceEntry| entry.checks.iter().all(|check| check.status != "critical");
-            let wanted: BTreeSet<u16> = entries.iter().filter(well).map(|entry| entry.service.port).collect();
-            let found = dns::ports(&auditor.world, auditor.http.server(), &service, &mut auditor.rng).await;
-            if found.as_ref() != Some(&wanted) {
-                return Err(format!(
-                    "S5: {service} is {found:?} by DNS at {}, and not {wanted:?}",
-                    auditor.http.server()
-                ));
-            }
-        }
-        Ok(())
-    }
 }
 
-/// What agent and catalog say of an instance in the same words.
-fn part(service: &Value) -> Value {
-    let same = ["Service", "Tags", "Port", "Address", "Weights", "EnableTagOverride"];
-    same.into_iter().map(|field| (field.to_owned(), service[field].clone())).collect()
-}
-
-fn compare<T: PartialEq + std::fmt::Debug>(
-    node: &str,
-    what: &str,
-    agent: &BTreeMap<String, T>,
-    catalog: BTreeMap<String, T>,
-) -> Result<(), String> {
-    let ids: BTreeSet<&String> = agent.keys().chain(catalog.keys()).collect();
-    let differs = ids.into_iter().find(|id| agent.get(*id) != catalog.get(*id));
-    differs.map_or(Ok(()), |id| {
-        let (own, there) = (agent.get(id), catalog.get(id));
-        Err(format!("S4: {what} {id} of {node} is {own:?} to its agent, and {there:?} in the catalog"))
+/// Whether a restored backup explains what was found. Its agent has yet to repair the catalog then (S4).
+fn is_restored(shared: &Shared, Wrong { agent, port, since, certain, found, .. }: &Wrong) -> bool {
+    let Some(node) = shared.hosts.iter().find(|node| node.ip == *agent) else { return false };
+    shared.restore_explains(since.saturating_sub(REPAIRED), |backup: &State| {
+        let saved = backup.catalog().service(&node.machine.name, &format!("web-{port}"));
+        match (certain, found) {
+            (_, None) => saved.is_none(),
+            (None, Some(_)) => saved.is_some(),
+            (Some(certain), Some(Some(found))) if certain.version != found.version => {
+                saved.is_some_and(|row| row.service.tags == [found.version.to_string()])
+            }
+            // The checks of any backup, mixed with those that the agent has sent since, can give another status.
+            _ => true,
+        }
     })
 }

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quorate::state::State;
 use serde_json::Value;
 use tokio::sync::Notify;
 
@@ -110,9 +111,14 @@ impl Shared {
         hold(&self.cached).len()
     }
 
-    /// Whether a backup may have been restored since a moment.
+    /// Whether a backup may have been restored since a moment. That ends every session, whatever the backup has.
     pub fn restored_since(&self, moment: Duration) -> bool {
         hold(&self.restores).since(moment)
+    }
+
+    /// Whether a backup that `has` what a client was shown may have been restored since a moment.
+    pub fn restore_explains(&self, moment: Duration, has: impl Fn(&State) -> bool) -> bool {
+        hold(&self.restores).explains(moment, has)
     }
 
     /// Something cannot be.
@@ -120,13 +126,6 @@ impl Shared {
         crate::event!("wrong", "{invariant} {sentence}");
         let (text, at) = (format!("{invariant}: {sentence}"), Some(trace::now()));
         hold(&self.contradictions).push(Alarm { checker: "contradiction", text, at });
-    }
-
-    /// Something cannot be that was otherwise at an earlier moment, unless a backup was restored since.
-    pub fn contradict_since(&self, moment: Duration, invariant: &'static str, sentence: String) {
-        if !self.restored_since(moment) {
-            self.contradict(invariant, sentence);
-        }
     }
 
     /// A fault lasts until this time.

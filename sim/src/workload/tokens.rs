@@ -146,7 +146,8 @@ async fn use_expiring_token(mut client: Client) {
     let Ok((_, secret)) = create(&mut client, body).await else { return };
     // Log time can run fast.
     let (valid_until, expired_from) = (born + life.mul_f64(0.98) - SKEW, trace::now() + life + SKEW);
-    client.http.token = secret;
+    client.http.token = secret.clone();
+    let is_undone = || shared.restore_explains(born, |backup| backup.acl().borne(&secret).is_none());
     loop {
         client.pause(300, 2_000).await;
         client.turn();
@@ -164,8 +165,8 @@ async fn use_expiring_token(mut client: Client) {
         match status {
             200 if sent > expired_from => shared.contradict("A3", wrong),
             403 if sent > expired_from => reached::note(Situation::ExpiredToken),
-            403 if trace::now() < valid_until && path.ends_with("token/self") => {
-                shared.contradict_since(born, "A1", wrong);
+            403 if trace::now() < valid_until && path.ends_with("token/self") && !is_undone() => {
+                shared.contradict("A1", wrong)
             }
             _ => {}
         }

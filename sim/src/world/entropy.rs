@@ -1,8 +1,10 @@
 //! Randomness of one process: the same bytes for the same seed, machine and start.
 
-use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use quorate::world::Entropy;
+use quorate::world::{CallFault, Entropy};
 
 use super::hold;
 use crate::rng::Rng;
@@ -11,18 +13,35 @@ use crate::rng::Rng;
 pub struct SimEntropy {
     rng: Mutex<Rng>,
     small_portions: bool,
+    /// Of a thousand.
+    failing_calls: Arc<AtomicU64>,
 }
 
 impl SimEntropy {
     /// The bytes of a stream.
-    pub fn new(rng: Rng, small_portions: bool) -> Self {
-        SimEntropy { rng: Mutex::new(rng), small_portions }
+    pub fn new(rng: Rng, small_portions: bool, failing_calls: Arc<AtomicU64>) -> Self {
+        SimEntropy { rng: Mutex::new(rng), small_portions, failing_calls }
     }
 }
 
 impl Entropy for SimEntropy {
     fn fill(&self, buffer: &mut [u8]) {
         hold(&self.rng).fill(buffer);
+    }
+
+    fn timeout(&self, longest: Duration) -> Duration {
+        if self.failing_calls.load(Ordering::Relaxed) > 0 { longest / 16 } else { longest }
+    }
+
+    /// A quarter of the kinds fail in every second call, so that rare calls fail, too, while heartbeats arrive.
+    fn call_fault(&self, kind: u8) -> Option<CallFault> {
+        let share = Some(self.failing_calls.load(Ordering::Relaxed)).filter(|share| *share > 0)?;
+        let mut rng = hold(&self.rng);
+        rng.chance(if (u64::from(kind) + share).is_multiple_of(4) { 500 } else { share }).then(|| match rng.below(4) {
+            0 => CallFault::RequestLost,
+            1 => CallFault::ResponseDelayed(rng.within(Duration::from_secs(3))),
+            _ => CallFault::ResponseLost,
+        })
     }
 
     /// The square root suits counts and bytes alike: 64 messages become 1 to 8, and 1 MiB becomes 128 to 1,024 bytes.

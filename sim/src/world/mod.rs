@@ -14,7 +14,7 @@ pub mod primitives;
 pub mod spawn;
 pub mod wires;
 
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate::world::World;
@@ -39,6 +39,8 @@ pub struct Machine {
     pub gate: Arc<Gate>,
     /// How its clocks are wrong.
     pub drift: Arc<Drift>,
+    /// Of a thousand calls to other nodes, so many fail.
+    pub failing_calls: Arc<AtomicU64>,
     seed: u64,
     small_portions: bool,
     boots: AtomicU32,
@@ -60,6 +62,7 @@ impl Machine {
             checkpoint: Arc::new(Platter::new(stream("checkpoint"))),
             gate: Arc::new(Gate::new(name, stream("gate"))),
             drift: Arc::default(),
+            failing_calls: Arc::default(),
             seed,
             small_portions,
             boots: AtomicU32::new(0),
@@ -95,7 +98,7 @@ impl Machine {
             clock: Arc::new(SimClock::new(engine.time.clone(), self.drift.clone())),
             net: engine.net,
             disk: Arc::new(self.disk.mount(engine.time.clone())),
-            entropy: Arc::new(SimEntropy::new(entropy, self.small_portions)),
+            entropy: Arc::new(SimEntropy::new(entropy, self.small_portions, self.failing_calls.clone())),
             spawn: Arc::new(SimSpawn::new(self.gate.clone(), engine.time.clone(), engine.spawn)),
         }
     }

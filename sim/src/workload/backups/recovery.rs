@@ -37,7 +37,7 @@ pub async fn recover(calm: &Calm) -> Result<bool, String> {
     let peers: Value = peers.map(|server| json!({"id": server.id, "address": server.address})).collect();
     let before = lock(&mut client).await?.ok_or("a free lock is not granted")?;
 
-    let attempt = announce(calm);
+    let attempt = announce(calm, None);
     let servers = || shared.hosts.iter().filter(|host| host.is_server() && host.enlisted());
     servers().for_each(|host| shared.machines.switch(host.ip, Switch::Off));
     for host in survivors {

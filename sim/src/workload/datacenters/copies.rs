@@ -11,14 +11,15 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hyper::Method;
+use quorate::state::State;
 use serde_json::{Value, json};
 
-use super::SOON;
 use super::host::Settings;
+use super::{HOME, SOON};
 use crate::reached::{self, Situation};
 use crate::trace;
 use crate::workload::http::Reply;
-use crate::workload::{Calm, Client};
+use crate::workload::{Calm, Client, rows};
 use crate::world::hold;
 
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -26,11 +27,22 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const TOKEN_TTL: Duration = Duration::from_millis(3_100);
 /// A copy that is older has been cut off.
 const OLD: Duration = Duration::from_secs(5);
+/// What a secondary datacenter copies from the primary one.
+const REPLICATED: [&str; 6] = [
+    "/v1/acl/policies",
+    "/v1/acl/roles",
+    "/v1/acl/tokens",
+    "/v1/config/service-intentions",
+    "/v1/config/service-defaults",
+    "/v1/config/service-router",
+];
 
 #[derive(Debug, Default)]
 pub struct Copies {
     /// By source: when each version was acknowledged.
     versions: Mutex<BTreeMap<String, Vec<(Duration, u64)>>>,
+    /// By source and version: when it was first sent. After a restore, the same versions are written again.
+    first_sent: Mutex<BTreeMap<(String, u64), Duration>>,
     /// The secrets of the tokens, and when their deletion was acknowledged.
     tokens: Mutex<Vec<(String, Option<Duration>)>>,
     compared: AtomicU64,
@@ -59,16 +71,13 @@ pub async fn version(client: &mut Client, source: &str) -> Result<Option<(u64, u
     }
 }
 
-/// Writes the next version, and returns it.
-async fn advance(client: &mut Client, source: &str) -> Option<u64> {
-    let (last, index) = version(client, source).await.ok()?.unwrap_or_default();
-    let value = STANDARD.encode(vec![7; *client.rng.pick(&[1, 1, 100, 3_000])]);
-    let transaction = json!([
-        {"KV": {"Verb": "cas", "Key": format!("{source}/n"), "Flags": last + 1, "Index": index}},
-        {"KV": {"Verb": "set", "Key": format!("{source}/{}", last + 1), "Value": value}},
-        {"KV": {"Verb": "delete", "Key": format!("{source}/{}", last.saturating_sub(1))}},
-    ]);
-    client.put("/v1/txn", transaction).await.ok().map(|_| last + 1)
+/// Whether a list is the same in both datacenters, but for what belongs to each: indexes, local tokens, and secrets,
+/// of which a copy may have only digests.
+async fn compare(source: &mut Client, copy: &mut Client, path: &str) -> Result<(), String> {
+    let global = |rows: Vec<Value>| Vec::from_iter(rows.into_iter().filter(|row| row["Local"] != true));
+    let (original, copied) = (global(rows::read(source, path).await?), global(rows::read(copy, path).await?));
+    let what = format!("D3: the copy of {path} at {}", copy.http.server());
+    rows::compare(&what, &copied, &original, &[rows::INDEXES, &["SecretID"]].concat())
 }
 
 /// The moment up to which a server says that its copy is complete.
@@ -108,9 +117,22 @@ impl Copies {
         self.compared.load(Ordering::Relaxed)
     }
 
+    /// Writes the next version, and returns it.
+    async fn advance(&self, client: &mut Client, source: &str) -> Option<u64> {
+        let (last, index) = version(client, source).await.ok()?.unwrap_or_default();
+        let value = STANDARD.encode(vec![7; *client.rng.pick(&[1, 1, 100, 3_000])]);
+        let transaction = json!([
+            {"KV": {"Verb": "cas", "Key": format!("{source}/n"), "Flags": last + 1, "Index": index}},
+            {"KV": {"Verb": "set", "Key": format!("{source}/{}", last + 1), "Value": value}},
+            {"KV": {"Verb": "delete", "Key": format!("{source}/{}", last.saturating_sub(1))}},
+        ]);
+        hold(&self.first_sent).entry((source.into(), last + 1)).or_insert(trace::now());
+        client.put("/v1/txn", transaction).await.ok().map(|_| last + 1)
+    }
+
     pub async fn write(&self, mut client: Client, source: &str) {
         while client.goes_on() {
-            match advance(&mut client, source).await {
+            match self.advance(&mut client, source).await {
                 Some(version) => hold(&self.versions).entry(source.into()).or_default().push((trace::now(), version)),
                 None => client.turn(),
             }
@@ -132,11 +154,18 @@ impl Copies {
             };
             self.compared.fetch_add(1, Ordering::Relaxed);
             let written = hold(&self.versions).get(source).cloned().unwrap_or_default();
-            let due = written.iter().filter(|(at, _)| Some(*at) < complete).map(|(_, version)| *version).max();
-            if version < seen.max(due.unwrap_or(0)) {
+            let due = written.iter().rfind(|(at, _)| Some(*at) < complete).map(|(_, version)| *version);
+            let least = seen.max(due.unwrap_or(0));
+            let since = hold(&self.first_sent).get(&(source.into(), least)).copied().unwrap_or_default();
+            // Only dc1 restores backups in the storm. Its own keys go on from there, and its copies jump to their source.
+            let has_version = |backup: &State| {
+                let saved = backup.kv().get(format!("{source}/n").as_bytes()).map_or(0, |row| row.flags);
+                saved == version || (source == HOME && saved < version)
+            };
+            if version < least && !client.shared.restore_explains(since, has_version) {
                 let why =
                     format!("the copy of {source} has version {version}, had {seen}, and its lag promises {due:?}");
-                client.shared.contradict_since(Duration::ZERO, "D3", why);
+                client.shared.contradict("D3", why);
             }
             seen = version;
             if client.rng.chance(50) && client.put(&format!("/v1/kv/{source}/stray"), Value::Null).await.is_ok() {
@@ -170,36 +199,31 @@ impl Copies {
             let strict = !settings.token_replication && settings.down_policy == "deny";
             let known =
                 complete_until(&mut client, false).await.max(trace::now().checked_sub(TOKEN_TTL).filter(|_| strict));
-            if works(&mut client, secret).await == Some(true) && deleted.is_some_and(|deleted| Some(deleted) < known) {
+            if works(&mut client, secret).await == Some(true)
+                && deleted.is_some_and(|deleted| Some(deleted) < known)
+                && !client.shared.restore_explains(Duration::ZERO, |backup| backup.acl().borne(secret).is_some())
+            {
                 let why =
                     format!("a token that was deleted at {deleted:?} works, in a copy that claims to be of {known:?}");
-                client.shared.contradict_since(Duration::ZERO, "D4", why);
+                client.shared.contradict("D4", why);
             }
         }
     }
 
-    /// A new version reaches the copy.
+    /// A new version reaches the copy, and then it has the keys of its source and no others.
     pub async fn audit(
         &self,
         calm: &Calm,
         (source, mut there): (&str, Client),
         mut here: Client,
     ) -> Result<(), String> {
-        let written = advance(&mut there, source).await.ok_or(format!("{source} takes no write in calm"))?;
-        let retry = calm.retry(SOON);
-        loop {
-            let copied =
-                version(&mut here, source).await.map_err(|why| format!("D3: {why}"))?.map(|(version, _)| version);
-            let outcome = (copied == Some(written))
-                .then_some(())
-                .ok_or(format!("D3: the copy of {source} has {copied:?}, and not {written}"));
-            if !retry.again(outcome).await? {
-                return Ok(());
-            }
-        }
+        self.advance(&mut there, source).await.ok_or(format!("{source} takes no write in calm"))?;
+        let (path, retry) = (format!("/v1/kv/{source}/?recurse"), calm.retry(SOON));
+        while retry.again(compare(&mut there, &mut here, &path).await).await? {}
+        Ok(())
     }
 
-    /// Once a secondary datacenter is up to date, it has no token that the primary lacks, and follows changes at once.
+    /// Once a secondary datacenter is up to date, it has the rows of the primary and no others, and follows changes at once.
     pub async fn audit_tokens(&self, calm: &Calm, mut there: Client) -> Result<(), String> {
         if !calm.shared.setup.access {
             return Ok(());
@@ -207,6 +231,9 @@ impl Copies {
         let (began, retry, mut home) = (trace::now(), calm.retry(SOON), calm.client());
         let behind = || "D4: the copy of the tokens does not catch up".to_string();
         while retry.again(complete_until(&mut there, false).await.filter(|at| *at > began).ok_or_else(behind)).await? {}
+        for path in REPLICATED {
+            while retry.again(compare(&mut home, &mut there, path).await).await? {}
+        }
         let secrets: Vec<String> = hold(&self.tokens).iter().map(|(secret, _)| secret.clone()).collect();
         for secret in secrets.iter().rev().take(20) {
             if works(&mut there, secret).await != works(&mut home, secret).await {

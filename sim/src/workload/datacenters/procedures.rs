@@ -150,6 +150,11 @@ impl Operator<'_> {
                 self.await_token(datacenter, secret, from_backup || lost != HOME).await?;
             }
         }
+        // The tokens of the agents are lost with the data.
+        for node in calm.nodes.iter().filter(|_| secret.is_some() && lost == HOME && !from_backup) {
+            let (mut client, retry) = (calm.client_of(*node), calm.retry(SOON));
+            while retry.again(client.put("/v1/agent/token/agent", json!({"Token": ""})).await).await? {}
+        }
         reached::note(if from_backup { Situation::RebuildFromBackup } else { Situation::EmptyRebuild });
         Ok(())
     }
@@ -208,7 +213,8 @@ impl Operator<'_> {
 
     /// New servers of dc1 know no other datacenter, so the operator joins them.
     async fn connect(&self) -> Result<(), String> {
-        let (join, retry) = (format!("/v1/agent/join/{}?wan=1", self.calm.nodes[0].ip()), self.calm.retry(SOON * 2));
+        let server = self.servers().next().ok_or("dc1 has no server")?.rpc_addr();
+        let (join, retry) = (format!("/v1/agent/join/{server}?wan=1"), self.calm.retry(SOON * 2));
         for (datacenter, address) in self.addresses {
             while retry.again(connect(self.calm, datacenter, *address).await).await? {
                 let _ = self.client(datacenter).put(&join, Value::Null).await;

@@ -5,12 +5,13 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use hyper::Method;
+use quorate::state::State;
 use serde_json::{Value, json};
 
 use super::HOME;
 use crate::trace;
 use crate::workload::http::Reply;
-use crate::workload::{Calm, Client};
+use crate::workload::{Calm, Client, Shared};
 use crate::world::hold;
 
 /// Longer than two hops take to give up.
@@ -20,12 +21,20 @@ const PATIENCE: Duration = Duration::from_secs(20);
 pub struct Visits(Mutex<Vec<Write>>);
 
 /// A write with a certain outcome.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Write {
     datacenter: String,
     key: String,
     sent: Duration,
     applied: bool,
+}
+
+impl Write {
+    /// Whether dc1 has since restored a backup without it.
+    fn is_undone(&self, shared: &Shared) -> bool {
+        let lacks_key = |backup: &State| backup.kv().get(self.key.as_bytes()).is_none();
+        self.datacenter == HOME && shared.restore_explains(self.sent, lacks_key)
+    }
 }
 
 impl Visits {
@@ -52,12 +61,14 @@ impl Visits {
                 Reply::Answer { body, .. } if body.starts_with(b"Unknown outcome") => None,
                 Reply::Answer { .. } | Reply::NotSent => Some(false),
             };
-            hold(&self.0).extend(applied.map(|applied| Write { datacenter, key: key.clone(), sent, applied }));
+            let write = applied.map(|applied| Write { datacenter, key: key.clone(), sent, applied });
+            hold(&self.0).extend(write.clone());
             client.turn();
-            if applied == Some(true)
+            if let Some(write) = write.filter(|write| write.applied)
                 && let Reply::Answer { status: 404, .. } = client.send(Method::GET, &path, "", PATIENCE).await
+                && !write.is_undone(&client.shared)
             {
-                client.shared.contradict_since(sent, "R1", format!("{key} was written, and a later read lacks it"));
+                client.shared.contradict("R1", format!("{key} was written, and a later read lacks it"));
             }
         }
     }
@@ -65,11 +76,12 @@ impl Visits {
     /// A datacenter has the keys whose writes were acknowledged, and no others but those with an unknown outcome.
     pub async fn audit(&self, calm: &Calm, mut client: Client, datacenter: &str) -> Result<(), String> {
         let keys: BTreeSet<String> = client.get("/v1/kv/wan/?keys").await?;
-        for Write { datacenter: target, key, sent, applied } in hold(&self.0).iter() {
-            let may_be_lost = datacenter == HOME && calm.shared.restored_since(*sent);
+        for write @ Write { datacenter: target, key, applied, .. } in hold(&self.0).iter() {
             match (keys.contains(key), *applied && target == datacenter) {
                 (true, false) => return Err(format!("R3: {datacenter} has {key}, which was not written there")),
-                (false, true) if !may_be_lost => return Err(format!("R2: {datacenter} has lost {key}")),
+                (false, true) if !write.is_undone(&calm.shared) => {
+                    return Err(format!("R2: {datacenter} has lost {key}"));
+                }
                 _ => {}
             }
         }

@@ -13,7 +13,6 @@ use hyper_util::rt::TokioIo;
 use quorate::world::World;
 use serde_json::{Value, json};
 
-use super::ledger::Wrong;
 use super::{ALL, Etcd, call, decode, encode, list, number, report, revision};
 use crate::reached::{self, Situation};
 use crate::trace;
@@ -82,14 +81,10 @@ struct Watcher<'a> {
     key: Option<&'static str>,
     /// It has had all events up to this revision.
     position: u64,
-    /// When the stream was opened that told it so.
-    since: Duration,
-    /// The compacted revision at which it has resumed, if a restore may have made that one. Then it has no events.
-    restored: Option<u64>,
 }
 
 pub(super) async fn follow(workload: &Etcd, mut client: Client, key: Option<&'static str>) {
-    let mut watcher = Watcher { workload, key, position: 1, since: trace::now(), restored: None };
+    let mut watcher = Watcher { workload, key, position: 1 };
     while client.goes_on() {
         client.turn();
         watcher.stream(&mut client).await;
@@ -133,54 +128,53 @@ impl Watcher<'_> {
             }
             if message["canceled"] == true {
                 reached::note(Situation::EtcdCompacted);
-                let compacted = number(&message["compact_revision"]);
-                (self.position, self.since) = (compacted.checked_sub(1)?, began);
-                self.restored = client.shared.restored_since(Duration::ZERO).then_some(compacted);
+                self.position = number(&message["compact_revision"]).checked_sub(1)?;
                 return None;
             } else if message["created"] != true {
-                self.take(client, message, began);
-                self.since = began;
+                self.take(client, message);
             }
         }
         None
     }
 
     /// Judges a message with events or with progress.
-    fn take(&mut self, client: &Client, message: &Value, began: Duration) {
+    fn take(&mut self, client: &Client, message: &Value) {
         let events = Vec::from_iter(list(&message["events"]));
         self.workload.events.fetch_add(events.len() as u64, Ordering::Relaxed);
         if events.is_empty() {
             reached::note(Situation::EtcdProgress);
-            return report(client, self.move_to(revision(message), false));
+            return report(client, "E3", self.move_to(client, revision(message), false));
         }
         let revision = |event: &Value| number(&event["kv"]["mod_revision"]);
         for events in events.chunk_by(|one, other| revision(one) == revision(other)) {
-            report(client, self.move_to(revision(events[0]), true));
+            report(client, "E2", self.move_to(client, revision(events[0]), true));
             let shown = |event: &&Value| {
                 (decode(&event["kv"]["key"]), event["type"].is_null().then(|| decode(&event["kv"]["value"])))
             };
             if self.key.is_none() {
-                let noted = hold(&self.workload.ledger).note(self.position, events.iter().map(shown).collect(), began);
-                report(client, noted);
+                let noted = hold(&self.workload.ledger).note(self.position, events.iter().map(shown).collect());
+                report(client, "E2", noted);
             }
         }
     }
 
     /// The watch hears of a revision: by its events, or as progress.
-    fn move_to(&mut self, revision: u64, has_events: bool) -> Result<(), Wrong> {
+    fn move_to(&mut self, client: &Client, revision: u64, has_events: bool) -> Result<(), String> {
         let (position, covered) = (std::mem::replace(&mut self.position, revision), revision - u64::from(has_events));
         let ledger = hold(&self.workload.ledger);
+        // A restore takes one revision without events. It compacts all before, so this one is the next of a watch.
+        let is_of_restore =
+            |next: u64| next == position + 1 && !ledger.knows(next) && client.shared.restored_since(Duration::ZERO);
         let missed = match self.key {
             Some(key) => ledger.change_of(key, position, covered),
-            None => (position + 1..=covered).find(|next| self.restored != Some(*next) || ledger.knows(*next)),
+            None => (position + 1..=covered).find(|next| !is_of_restore(*next)),
         };
-        let (guarantee, what) = if has_events { ("E2", "events") } else { ("E3", "progress") };
-        let sentence = match missed {
-            Some(missed) => format!("a watch gets {what} of revision {revision}, and has missed {missed}"),
-            None if covered < position => format!("a watch gets {what} of revision {revision} after {position}"),
-            None => return Ok(()),
-        };
-        Err(Wrong { guarantee, since: self.since, sentence })
+        let what = if has_events { "events" } else { "progress" };
+        match missed {
+            Some(missed) => Err(format!("a watch gets {what} of revision {revision}, and has missed {missed}")),
+            None if covered < position => Err(format!("a watch gets {what} of revision {revision} after {position}")),
+            None => Ok(()),
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::Method;
 use quorate::archive::{self, Archive, Origin};
-use quorate::state::Subject;
+use quorate::state::{State, Subject};
 use uuid::Uuid;
 
 use super::{Operator, PATIENCE};
@@ -88,7 +88,7 @@ impl Operator {
     async fn bring_in(&mut self, backup: Backup, before: u64) -> Option<u64> {
         let foreign = self.rng.chance(250);
         let bytes = if foreign { foreign_copy(&backup.archive)? } else { backup.bytes };
-        let number = self.begin(backup.content);
+        let number = self.begin(backup.archive.state.clone(), backup.content);
         event!("restore", "of revision {}{}", backup.archive.state.revision(), if foreign { ", foreign" } else { "" });
         let reply = self.http.send(Method::PUT, "/v1/snapshot", None, bytes, PATIENCE).await;
         let revision = match reply {
@@ -104,9 +104,10 @@ impl Operator {
     }
 
     /// Each register is written, all in one moment.
-    fn begin(&mut self, content: Content) -> usize {
+    fn begin(&mut self, backup: State, content: Content) -> usize {
         let mut restores = hold(&self.shared.restores);
-        let attempt = Attempt { sent: trace::now(), ended: None, revision: None, content, writes: Vec::new() };
+        let (sent, backup) = (trace::now(), Some(backup));
+        let attempt = Attempt { sent, ended: None, revision: None, backup, content, writes: Vec::new() };
         let number = restores.begin(attempt);
         let attempt = restores.attempt(number);
         for (name, found) in &attempt.content {

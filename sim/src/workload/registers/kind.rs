@@ -216,7 +216,7 @@ fn transaction(parts: Vec<Value>) -> Ask {
 }
 
 /// The entries of a list, or of a transaction's results.
-pub fn entries(body: &[u8]) -> Vec<KvEntry> {
+fn entries(body: &[u8]) -> Vec<KvEntry> {
     let of_transaction =
         |_| Ok(serde_json::from_slice::<Done>(body)?.results.into_iter().map(|part| part.kv).collect());
     let entries: serde_json::Result<_> = serde_json::from_slice(body).or_else(of_transaction);

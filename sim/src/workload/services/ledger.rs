@@ -88,6 +88,11 @@ pub struct Wrong {
     pub since: Duration,
     /// Whose instance it is.
     pub agent: IpAddr,
+    /// Which instance it is.
+    pub port: u16,
+    /// How it should have been found, and how it was.
+    pub certain: Option<Shape>,
+    pub found: Option<Option<Shape>>,
 }
 
 impl Ledger {
@@ -132,10 +137,11 @@ impl Ledger {
             let Some(entry) = self.entries.get(port).filter(|entry| entry.moves == *moves && now < known.until) else {
                 continue;
             };
-            if let Some((promise, what)) = fault(known.shape, look, found.get(port).copied()) {
+            let (certain, found) = (known.shape, found.get(port).copied());
+            if let Some((promise, what)) = fault(certain, look, found) {
                 let (service, since, agent) = (&entry.service, known.since, entry.agent);
                 let sentence = format!("{service} at port {port}, registered at {agent}, {what} by {look:?}");
-                wrong.push(Wrong { promise, sentence, since, agent });
+                wrong.push(Wrong { promise, sentence, since, agent, port: *port, certain, found });
             }
         }
         wrong

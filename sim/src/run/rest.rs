@@ -1,0 +1,181 @@
+//! At rest, every copy equals its source, row by row:
+//!
+//! - The voters of raft and the catalog have the servers that really run, and the catalog's nodes are the members (N1).
+//! - The catalog has the services and checks of each agent, and no others (S4).
+//! - The caches of the client agents and the name servers answer as the servers do (R7).
+//!
+//! The workload `datacenters` compares the replicas in the same way.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use quorate::api::catalog::{Check, Service, ServiceEntry};
+use quorate::api::operator::RaftConfiguration;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::node::Node;
+use crate::workload::rows::{self, INDEXES};
+use crate::workload::{Calm, Client, dns};
+
+/// How soon in calm all copies must be right.
+const SOON: Duration = Duration::from_secs(30);
+/// Between two questions to caches in the storm.
+const AGAIN: Duration = Duration::from_secs(1);
+const SERVICES: &str = "/v1/catalog/services";
+
+/// Asks the caches of the client agents for every service, until it is dropped. So the audit meets answers that have
+/// gone through the faults. It must be the same host that asks, because an agent caches for each address.
+pub async fn fill_caches(observer: &Client, services: &mut BTreeSet<String>) {
+    let agents = &observer.shared.nodes[observer.shared.setup.servers..];
+    if agents.is_empty() {
+        return std::future::pending().await;
+    }
+    let mut client = observer.beside("caches", agents);
+    for agent in agents.iter().cycle() {
+        client.world.sleep(AGAIN).await;
+        client.http.turn_to(*agent);
+        if !uses_caches(&client) {
+            continue;
+        }
+        let Ok(found) = cached(&mut client, SERVICES).await else { continue };
+        services.extend(names(&found));
+        for service in services.iter() {
+            if cached(&mut client, &health(service)).await.is_err() {
+                break;
+            }
+            if client.shared.setup.dns_cache && client.shared.setup.names.is_some() {
+                dns::ports(&client.world, *agent, service, &mut client.rng).await;
+            }
+        }
+    }
+}
+
+/// Waits until all copies are right. `services` are those that the caches were asked for.
+pub async fn audit(calm: &Calm, services: &BTreeSet<String>) -> Result<(), String> {
+    let nodes: Vec<&Arc<Node>> = calm.shared.hosts.iter().filter(|node| node.enlisted()).collect();
+    let (mut client, retry) = (calm.client(), calm.retry(SOON));
+    while retry.again(servers(&mut client, &nodes).await).await? {
+        client.turn();
+    }
+    while calm.shared.setup.gossip && retry.again(members(&mut client).await).await? {}
+    let copies = nodes.iter().map(|node| async {
+        let (mut own, mut server) = (calm.client_of(node.http_addr()), calm.client_of(calm.nodes[0]));
+        let retry = calm.retry(SOON);
+        while retry.again(registrations(&mut own, &mut server, &node.machine.name).await).await? {}
+        while retry.again(answers(&mut own, &mut server, services).await).await? {}
+        Ok(())
+    });
+    join_all(copies).await.into_iter().collect()
+}
+
+/// Servers were added, moved and replaced, and a restored backup can have brought back the catalog of other servers.
+async fn servers(client: &mut Client, nodes: &[&Arc<Node>]) -> Result<(), String> {
+    let real = nodes.iter().filter(|node| node.is_server());
+    let real = real.map(|node| json!([node.machine.name, node.rpc_addr(), !node.is_read_replica()]));
+    let RaftConfiguration { servers, .. } = client.get("/v1/operator/raft/configuration").await?;
+    let raft = servers.iter().map(|server| json!([server.node, server.address, server.voter]));
+    rows::compare("N1: the list of raft's servers", &Vec::from_iter(raft), &Vec::from_iter(real), &[])?;
+
+    let catalog: Vec<ServiceEntry> = client.get("/v1/health/service/consul?consistent").await?;
+    let catalog = catalog.iter().map(|ServiceEntry { node, service, checks }| {
+        let alive = checks.iter().any(|check| check.check_id == "serfHealth" && check.status == "passing");
+        json!([node.id, format!("{}:{}", node.address, service.port), alive])
+    });
+    let raft = servers.iter().map(|server| json!([server.id, server.address, true]));
+    rows::compare("N1: the catalog's list of servers", &Vec::from_iter(catalog), &Vec::from_iter(raft), &[])
+}
+
+/// The nodes of the run, each with its id, its address and its `serfHealth`. The workload `crowd` counts its own.
+async fn members(client: &mut Client) -> Result<(), String> {
+    let members = rows::read(client, "/v1/agent/members").await?;
+    let nodes = rows::read(client, "/v1/catalog/nodes?consistent").await?;
+    let checks = rows::read(client, "/v1/health/state/any?consistent").await?;
+    let catalog = nodes.iter().filter(|node| client.shared.node(&node["Node"]).is_some()).map(|node| {
+        let health = checks.iter().find(|check| check["Node"] == node["Node"] && check["CheckID"] == "serfHealth");
+        json!([node["Node"], node["ID"], node["Address"], health.map(|check| &check["Status"])])
+    });
+    let members = members.iter().filter(|member| client.shared.node(&member["Name"]).is_some()).filter_map(|member| {
+        let status = match member["Status"].as_u64()? {
+            1 => "passing",
+            // A node that has failed is not registered anew.
+            4 if nodes.iter().any(|node| node["Node"] == member["Name"]) => "critical",
+            _ => return None,
+        };
+        Some(json!([member["Name"], member["Tags"]["id"], member["Addr"], status]))
+    });
+    rows::compare("N1: the catalog's list of members", &Vec::from_iter(catalog), &Vec::from_iter(members), &[])
+}
+
+async fn registrations(agent: &mut Client, server: &mut Client, node: &str) -> Result<(), String> {
+    let own: BTreeMap<String, Value> = agent.get("/v1/agent/services").await?;
+    let listed: Value = server.get(&format!("/v1/catalog/node-services/{node}?consistent")).await?;
+    let listed = listed["Services"].as_array().into_iter().flatten().filter(|service| service["ID"] != "consul");
+    let what = format!("S4: among the services of {node}, the catalog");
+    rows::compare(&what, &shaped::<Service>(listed)?, &shaped::<Service>(own.values())?, INDEXES)?;
+
+    let own: BTreeMap<String, Value> = agent.get("/v1/agent/checks").await?;
+    let listed = rows::read(server, &format!("/v1/health/node/{node}?consistent")).await?;
+    let listed = listed.iter().filter(|check| check["CheckID"] != "serfHealth");
+    // What a check prints is told later.
+    let (what, ignored) = (format!("S4: among the checks of {node}, the catalog"), [INDEXES, &["Output"]].concat());
+    rows::compare(&what, &shaped::<Check>(listed)?, &shaped::<Check>(own.values())?, &ignored)
+}
+
+/// Agents and the catalog leave out different empty fields. These rows have all fields of the catalog's type.
+fn shaped<'a, T: Serialize + DeserializeOwned>(rows: impl Iterator<Item = &'a Value>) -> Result<Vec<Value>, String> {
+    let shape = |row| T::deserialize(row).and_then(serde_json::to_value).map_err(|error| format!("{row}: {error}"));
+    rows.map(shape).collect()
+}
+
+/// The cache and the name server of a node.
+async fn answers(own: &mut Client, server: &mut Client, asked: &BTreeSet<String>) -> Result<(), String> {
+    let (node, has_names) = (own.http.server(), own.shared.setup.names.is_some());
+    let has_cache = own.shared.is_agent(node) && uses_caches(own);
+    let listed = rows::read(server, &format!("{SERVICES}?consistent")).await?;
+    if has_cache {
+        rows::compare(&format!("R7: the cache of {node}"), &cached(own, SERVICES).await?, &listed, &[])?;
+    }
+    for service in &asked.iter().cloned().chain(names(&listed)).collect::<BTreeSet<_>>() {
+        let instances = rows::read(server, &format!("{}?consistent", health(service))).await?;
+        if has_cache {
+            let what = format!("R7: for {service}, the cache of {node}");
+            rows::compare(&what, &cached(own, &health(service)).await?, &instances, &[])?;
+        }
+        if has_names {
+            let is_critical =
+                |row: &Value| row["Checks"].as_array().into_iter().flatten().any(|it| it["Status"] == "critical");
+            let ports = instances.iter().filter(|row| !is_critical(row)).map(|row| row["Service"]["Port"].as_u64());
+            let ports: BTreeSet<u16> = ports.map(|port| port.unwrap_or(0) as u16).collect();
+            let found = dns::ports(&own.world, node, service, &mut own.rng).await;
+            if found.as_ref() != Some(&ports) {
+                return Err(format!("S2: {service} has the ports {found:?} by DNS at {node}, and not {ports:?}"));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Each cached answer lets a node keep more tasks. So a run whose clients use no cache keeps its tight bound for leaks.
+fn uses_caches(client: &Client) -> bool {
+    client.shared.cached_questions() > 0
+}
+
+async fn cached(client: &mut Client, path: &str) -> Result<Vec<Value>, String> {
+    client.shared.asks_cache(&client.machine.name, client.http.server(), path);
+    rows::read(client, &format!("{path}?cached")).await
+}
+
+fn health(service: &str) -> String {
+    format!("/v1/health/service/{service}")
+}
+
+/// The names in an answer of [`SERVICES`] that DNS can have.
+fn names(answer: &[Value]) -> impl Iterator<Item = String> {
+    let all = answer.iter().filter_map(Value::as_object).flat_map(|services| services.keys());
+    let is_label = |name: &&String| name.len() < 64 && name.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-');
+    all.filter(is_label).map(|name| name.to_lowercase())
+}

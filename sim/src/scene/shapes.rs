@@ -1,0 +1,43 @@
+//! Clusters and clients that scenarios share.
+
+use std::time::Duration;
+
+use super::Scene;
+use crate::workload::counters::Counters;
+use crate::workload::crowd::Crowd;
+use crate::workload::generated::Generated;
+use crate::workload::members::Members;
+use crate::workload::readers::Readers;
+use crate::workload::registers::Registers;
+use crate::workload::services::Services;
+
+/// So many nodes gossip, on a few hosts: an engine looks at each pair of hosts in every step.
+pub fn crowd(scene: &mut Scene, nodes: u32) {
+    let crowd = scene.the::<Crowd>();
+    (crowd.nodes, crowd.mortal) = (nodes, false);
+    let registers = scene.the::<Registers>();
+    (registers.clients, registers.padding) = (1, 0);
+    (scene.spare, scene.sites, scene.headquarters) = (0, 8, false);
+    scene.tick = Duration::from_millis(10);
+}
+
+/// A cluster and clients that one machine can run in real time.
+pub fn real_processes(scene: &mut Scene) {
+    (scene.agents, scene.the::<Members>().clients) = (1, 1);
+    scene.the::<Registers>().padding = 0;
+    scene.the::<Counters>().clients = 3;
+    scene.the::<Readers>().clients = 2;
+    scene.small_portions = false;
+    scene.the::<Services>().programs = 2;
+    // fjall needs more time for a checkpoint than the simulated store.
+    scene.setup.checkpoint_every = scene.setup.checkpoint_every.max(Duration::from_secs(1));
+    (scene.spare, scene.jitter, scene.latency) = (0, 0, Duration::from_millis(5));
+}
+
+/// Nothing can excuse a failed request.
+pub fn generated_alone(scene: &mut Scene) {
+    let generated = scene.the::<Generated>();
+    (generated.alone, generated.pause) = (true, 20);
+    (scene.spare, scene.sites, scene.latency) = (0, 1, Duration::from_millis(2));
+    (scene.span, scene.tick) = (Duration::from_secs(30), Duration::from_millis(5));
+}
