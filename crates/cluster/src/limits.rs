@@ -172,6 +172,15 @@ pub const HEARTBEAT: Duration = Duration::from_millis(100);
 /// lease ends, which is twice this after its last message. So a follower waits for 1.05 to 1.4 s, which is more than
 /// ten heartbeats, and writes continue within 1.5 s after the leader has failed.
 pub const ELECTION: Duration = Duration::from_millis(350);
+/// How long a follower votes for nobody after a message that requests a lease. Three heartbeats, and below [`ELECTION`]. It
+/// does not grow with `raft_multiplier`, in which servers can differ.
+pub(crate) const READ_LEASE: Duration = Duration::from_millis(300);
+/// How long a follower tries to replace a leader that refuses connections, before it leaves that to its timers.
+pub(crate) const FAILOVER: Duration = Duration::from_millis(500);
+/// The pause between these attempts is between this and twice this.
+pub(crate) const FAILOVER_RETRY: Duration = Duration::from_millis(15);
+/// The attempts end when so many connections were not refused.
+pub(crate) const FAILOVER_PROBES: usize = 4;
 /// How long the answer to a heartbeat may take, at `raft_multiplier` 1. Far above a round trip of 300 ms. A follower has
 /// one open heartbeat at a time, so this and [`HEARTBEAT`] must fit into the leader's lease, which is twice [`ELECTION`].
 pub(crate) const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(500);

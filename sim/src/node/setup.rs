@@ -56,6 +56,8 @@ pub struct Setup {
     pub old_servers: usize,
     /// `read_replica`: whether the server that joins later gets no vote.
     pub read_replica: bool,
+    /// `performance.lease_reads`
+    pub lease_reads: bool,
     /// `dns_config.use_cache`
     pub dns_cache: bool,
     /// `discovery_max_stale` and `dns_config.max_stale`
@@ -154,6 +156,10 @@ impl Node {
         }
         if self.setup.etcd && self.is_server() {
             scalars.push(set("ports.etcd", json!(ETCD)));
+        }
+        // Only the leader's setting counts, so one server goes without.
+        if self.setup.lease_reads && self.is_server() && self.place != 2 {
+            scalars.push(set("performance.lease_reads", json!(true)));
         }
         if self.setup.dns_cache {
             scalars.push(set("dns_config.use_cache", json!(true)));

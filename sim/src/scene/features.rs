@@ -37,6 +37,7 @@ pub const FEATURES: &[Feature] = &[
     row("autopilot", 35, "autopilot has other settings, and acts within seconds", autopilot),
     row("mixed-versions", 20, "servers begin as an earlier release, and most are upgraded under faults", versions),
     row("short-timeouts", 40, "tokens, blocking queries and failed nodes time out within a run", timeouts),
+    row("lease-reads", 40, "the leader answers default reads alone", |scene, _| scene.setup.lease_reads = true),
     row("dns-cache", 30, "client agents cache DNS answers", |scene, _| scene.setup.dns_cache = true),
     row("max-stale", 25, "discovery accepts old data up to a bound", |scene, rng| {
         scene.setup.max_stale = Some(time(rng, 0, 2))

@@ -346,6 +346,7 @@ static TABLE: &[Key] = &[
     key("partition", Text, Idle(NO_PARTITIONS)),
     key("peering", Any, Idle("cluster peering does not exist")),
     key("performance", Section, Used),
+    key("performance.lease_reads", Bool, Used),
     key("performance.leave_drain_time", Duration, Moot),
     key("performance.grpc_keepalive_interval", Duration, Idle("gRPC is not served")),
     key("performance.grpc_keepalive_timeout", Duration, Idle("gRPC is not served")),

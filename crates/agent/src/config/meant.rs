@@ -127,6 +127,9 @@ pub struct Config {
     /// `performance.worker_threads`. `None` follows the machine.
     #[doc(hidden)]
     pub worker_threads: Option<usize>,
+    /// `performance.lease_reads`
+    #[doc(hidden)]
+    pub lease_reads: bool,
     #[doc(hidden)]
     pub gossip_lan: GossipLan,
     #[doc(hidden)]

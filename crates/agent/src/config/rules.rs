@@ -108,6 +108,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         log_json: read.flag("log_json", false),
         enable_debug: read.flag("enable_debug", false),
         worker_threads: worker_threads(&read)?,
+        lease_reads: read.flag("performance.lease_reads", false),
         performance: Performance { raft_multiplier: raft_multiplier(&read)? },
         log_segment_bytes: log_segment_bytes(&read)?,
         history: history(&read)?,

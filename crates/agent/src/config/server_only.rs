@@ -2,7 +2,7 @@
 
 use super::rules::Read;
 
-const KEYS: [&str; 10] = [
+const KEYS: [&str; 11] = [
     "acl.enable_key_list_policy",
     "audit",
     "default_query_time",
@@ -11,6 +11,7 @@ const KEYS: [&str; 10] = [
     "limits.kv_max_value_size",
     "limits.txn_max_req_len",
     "max_query_time",
+    "performance.lease_reads",
     "replication.prefixes",
     "session_ttl_min",
 ];

@@ -21,7 +21,8 @@ use openraft::async_runtime::WatchReceiver;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::types::{TypeConfig, to_position};
+use super::lease::Lease;
+use super::types::{LogId, TypeConfig, to_position};
 use super::view::Published;
 use crate::limits;
 use crate::sync::{Mutex, PoisonError};
@@ -40,6 +41,7 @@ pub(super) struct Contact {
     handed_over: AtomicU64,
     fresh: Mutex<Fresh>,
     own: OnceLock<Own>,
+    pub(super) lease: Lease,
 }
 
 /// What a leader's message says about the age of a follower's state.
@@ -53,6 +55,9 @@ pub(super) struct News {
     /// Term and index of the last entry that the leader has applied.
     #[serde(default)]
     pub applied: Option<(u64, u64)>,
+    /// Whether the leader requests a lease for its reads.
+    #[serde(default)]
+    pub lease: bool,
 }
 
 /// Since when the state of this server can be out of date.
@@ -80,8 +85,8 @@ struct Own {
 
 impl Contact {
     pub(super) fn new(world: &World, id: Uuid, published: Arc<Published>) -> Self {
-        let (heard, followed, handed_over, fresh) = Default::default();
-        Contact { world: world.clone(), id, published, heard, followed, handed_over, fresh, own: OnceLock::new() }
+        let (heard, followed, handed_over, fresh, own, lease) = Default::default();
+        Contact { world: world.clone(), id, published, heard, followed, handed_over, fresh, own, lease }
     }
 
     /// Must be called once, after openraft has started.
@@ -156,10 +161,18 @@ impl Contact {
         Some(if handed_over || silent >= limits::ELECTION * own.multiplier { silent } else { Duration::ZERO })
     }
 
-    /// What a leader says in a message to a follower. `answered` is from the last answer of this follower.
-    pub(super) fn news(&self, answered: u64) -> News {
+    /// On a leader that has not handed over: its term, and when it sent the last messages that a majority has answered.
+    pub(super) fn majority(&self) -> Option<(u64, Instant)> {
+        let metrics = self.own.get()?.metrics.borrow_watched();
+        let leads = metrics.state.is_leader() && self.handed_over.load(Ordering::SeqCst) < metrics.current_term;
+        Some((metrics.current_term, metrics.last_quorum_acked.filter(|_| leads)?.into_inner().0))
+    }
+
+    /// What a leader says in a message with this commit index. `answered` is from the last answer of the follower.
+    pub(super) fn news(&self, answered: u64, commit: Option<LogId>) -> News {
         let silence = self.as_leader().unwrap_or_default().as_millis();
-        News { silence: u64::try_from(silence).unwrap_or(u64::MAX), answered, applied: self.applied() }
+        let lease = self.lease.request(commit, self.published.view().state.cluster_version(), self.world.clock.now());
+        News { silence: u64::try_from(silence).unwrap_or(u64::MAX), answered, applied: self.applied(), lease }
     }
 
     /// What a follower puts into its answers.
@@ -203,13 +216,13 @@ mod tests {
         test(|contact, published, world| {
             published.publish(View::after(5), None);
             let then = world.clock.now() - Duration::from_millis(20);
-            contact.hear(1, News { silence: 0, answered: then.0, applied: Some((1, 5)) });
+            contact.hear(1, News { silence: 0, answered: then.0, applied: Some((1, 5)), lease: false });
             let age = contact.age().unwrap();
             assert!(age >= Duration::from_millis(20), "{age:?}");
-            contact.hear(1, News { silence: 0, answered: contact.clock(), applied: Some((1, 5)) });
+            contact.hear(1, News { silence: 0, answered: contact.clock(), applied: Some((1, 5)), lease: false });
             assert!(contact.age().unwrap() < age);
             let later = world.clock.now() + Duration::from_secs(60);
-            contact.hear(1, News { silence: 0, answered: later.0, applied: Some((1, 5)) });
+            contact.hear(1, News { silence: 0, answered: later.0, applied: Some((1, 5)), lease: false });
             assert!(contact.age().unwrap() > Duration::ZERO, "this clock has not been there yet");
         });
     }
@@ -217,7 +230,7 @@ mod tests {
     #[test]
     fn a_state_is_new_only_when_it_has_what_the_leader_had() {
         test(|contact, published, _| {
-            let at = |index| News { silence: 0, answered: contact.clock(), applied: Some((2, index)) };
+            let at = |index| News { silence: 0, answered: contact.clock(), applied: Some((2, index)), lease: false };
             contact.hear(3, at(0));
             assert_eq!(contact.age(), None, "the leader of term 3 does not know yet what the one before acknowledged");
             contact.hear(2, at(4));

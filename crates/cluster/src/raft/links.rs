@@ -176,6 +176,11 @@ impl Links {
         }
     }
 
+    /// The address of a member, and the one that it has announced.
+    pub(super) fn addresses(&self, id: Uuid) -> Vec<SocketAddr> {
+        [&self.members, &self.moved].iter().filter_map(|known| address(known.load().get(&id)?).ok()).collect()
+    }
+
     /// Whether a member has this address. Anybody can claim the id of a member, but cannot send from its address.
     pub(super) fn knows(&self, id: Uuid, from: IpAddr) -> bool {
         self.members.load().get(&id).and_then(|member| address(member).ok()).is_some_and(|known| known.ip() == from)

@@ -169,10 +169,14 @@ pub(super) struct Append {
 
 impl Stored for Append {
     const NAME: &'static str = "append message";
-    const VERSION: u8 = 3;
+    const VERSION: u8 = 4;
+    const OLDEST: u8 = 3;
     // In version 2, the last field was a number. It is the first field of `News` now.
-    const GROWN: &'static [Grown] =
-        &[Grown { name: "Append", until: 1, fields: 4 }, Grown { name: "News", until: 2, fields: 1 }];
+    const GROWN: &'static [Grown] = &[
+        Grown { name: "Append", until: 1, fields: 4 },
+        Grown { name: "News", until: 2, fields: 1 },
+        Grown { name: "News", until: 3, fields: 3 },
+    ];
 }
 
 /// An entry. Its index follows from its position.
@@ -592,7 +596,7 @@ mod tests {
     use crate::raft::types::{Membership, Proposal, RaftEntry, StoredMembership};
 
     const LEADER: Uuid = Uuid::from_u128(7);
-    const NEWS: News = News { silence: 7, answered: 8, applied: Some((3, 7)) };
+    const NEWS: News = News { silence: 7, answered: 8, applied: Some((3, 7)), lease: false };
 
     fn command(term: u64, index: u64) -> RaftEntry {
         let payload = openraft::EntryPayload::Normal(Proposal(Bytes::from_static(b"sealed")));
@@ -620,6 +624,13 @@ mod tests {
         assert_eq!(request.vote, Vote::new_committed(5, LEADER));
         assert_eq!((request.prev_log_id, request.leader_commit), (Some(log_id((3, 8))), Some(log_id((3, 7)))));
         assert_eq!(request.entries, [command(3, 9), command(5, 10)]);
+    }
+
+    #[test]
+    fn only_a_request_for_a_lease_is_unreadable_for_earlier_releases() {
+        let leasing = Append { news: News { lease: true, ..NEWS }, ..append() };
+        assert_eq!([&append(), &leasing].map(|append| codec::version(&seal(append).unwrap())), [3, 4]);
+        assert_eq!(open::<Append>(&seal(&leasing).unwrap()).unwrap(), leasing);
     }
 
     #[test]

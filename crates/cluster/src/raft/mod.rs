@@ -16,18 +16,21 @@
 //! changes the cluster. `duties.rs` has the other tasks of a leader. `integrity` stops a server with bad data.
 //! `fitness.rs` keeps a server with a lasting fault from leading, and `retention.rs` a slow one from filling the log.
 //! `upgrade.rs` raises the cluster version, and `recovery` continues without a majority. `profiles.rs` compares
-//! the settings and the clocks of the servers.
+//! the settings and the clocks of the servers. `failover.rs` replaces a dead leader at once, and `lease.rs` lets a leader
+//! read alone.
 
 mod backlog;
 mod campaign;
 mod checkpointer;
 mod contact;
 mod duties;
+mod failover;
 mod figures;
 mod fitness;
 mod forward;
 mod integrity;
 mod leadership;
+mod lease;
 mod links;
 mod log_clock;
 mod log_store;
@@ -140,6 +143,8 @@ struct Inner {
     leadership: Leadership,
     activity: Arc<Activity>,
     fitness: fitness::Fitness,
+    failover: failover::Failover,
+    grants: lease::Grants,
     profiles: profiles::Profiles,
     /// Held while a snapshot is installed.
     installing: Arc<tokio::sync::Mutex<()>>,
@@ -189,6 +194,7 @@ impl Raft {
             integrity::copied::check(id, &wal, &stored, mark)?;
         }
         check_contiguous(&wal, &stored)?;
+        let has_run = wal.vote().is_some();
         let published = Arc::new(Published::new(stored, observers));
         let unreadable = Unreadable::default();
         let digests = Arc::<Digests>::default();
@@ -213,6 +219,7 @@ impl Raft {
         let inner = Inner {
             world: world.clone(),
             started: world.clock.now(),
+            grants: lease::Grants::new(world.clock.now(), has_run),
             raft,
             wal,
             unreadable,
@@ -227,6 +234,7 @@ impl Raft {
             leadership,
             activity,
             fitness: Default::default(),
+            failover: Default::default(),
             profiles: Default::default(),
             installing: Arc::default(),
             membership: tokio::sync::Mutex::default(),
@@ -247,6 +255,7 @@ impl Raft {
         let tasks = vec![
             world.spawn(checkpointer::run(self.clone(), checkpoints)),
             world.spawn(fitness::run(self.clone())),
+            world.spawn(failover::run(self.clone())),
             world.spawn(reads::run(self.clone(), waiting)),
             world.spawn(membership::addresses(self.clone())),
             world.spawn(membership::finish_changes(self.clone())),

@@ -113,7 +113,7 @@ impl Connection {
         };
         let (prev, last) = range(&request);
         // Without an answer, the follower can be another process the next time, with another clock.
-        let news = self.links.contact.news(self.answered.swap(0, Ordering::Relaxed));
+        let news = self.links.contact.news(self.answered.swap(0, Ordering::Relaxed), request.leader_commit);
         let request = Append::of(request, news).map_err(fault)?;
         let answer: Answered = self.ask::<call::Append>(&request, deadline).await?;
         self.answered.store(answer.clock, Ordering::Relaxed);
@@ -329,7 +329,7 @@ async fn pipeline(
             poll_fn(|cx| if untaken.capacity() == 0 { Poll::Pending } else { input.poll_next_unpin(cx) }).await
         {
             let between = range(&request);
-            let news = contact.news(answered.load(Ordering::Relaxed));
+            let news = contact.news(answered.load(Ordering::Relaxed), request.leader_commit);
             let body = message::seal(&Append::of(request, news).map_err(fault)?).map_err(fault)?;
             if sent.send(between).await.is_err() {
                 return Ok(());

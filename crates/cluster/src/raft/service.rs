@@ -17,7 +17,7 @@ use super::message::{self, Answered, Append, Appended, Joined, Nothing, Question
 use super::message::{ClusterVersionResponse, Transferred, Version, Voted, Write, call};
 use super::recovery::RecoveryResponse;
 use super::types::{Member, TypeConfig, Vote, to_position, to_vote};
-use super::{Raft, snapshot};
+use super::{Inner, Raft, snapshot};
 use crate::error::{Error, Result};
 use crate::identity::VERSION;
 use crate::rpc::{self, Call, CallKind, Peer, Receiver, Sender, StreamKind, unknown_call};
@@ -70,6 +70,12 @@ impl rpc::Service for Service {
         self.raft.get().is_some_and(|raft| raft.inner.links.knows(peer.node, peer.address.ip()))
     }
 
+    fn disconnected(&self, peer: &Peer) {
+        if let Some(raft) = self.raft.get() {
+            raft.inner.disconnected(peer.node);
+        }
+    }
+
     async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
         match CallKind::from_number(kind) {
             Some(CallKind::Append) => self.in_agreement(&peer).await?.answer_append(peer.node, &body).await,
@@ -77,6 +83,9 @@ impl rpc::Service for Service {
                 let inner = &self.in_agreement(&peer).await?.inner;
                 let request = call::Vote::decode_request(&body)?.check(peer.node)?;
                 inner.links.terms.believe(&request.vote)?;
+                if !request.leadership_transfer && inner.protects_leader() {
+                    return Err(stopped("it still counts on its leader"));
+                }
                 call::Vote::encode_response(&Voted::of(&inner.raft.vote(request).await.map_err(stopped)?))
             }
             Some(CallKind::PreVote) => {
@@ -85,7 +94,7 @@ impl rpc::Service for Service {
                 inner.links.terms.believe(&request.vote)?;
                 let is_outranked = inner.links.campaign.outranks(&request, inner.world.clock.now());
                 let mut response = inner.raft.pre_vote(request).await.map_err(stopped)?;
-                response.vote_granted &= !is_outranked;
+                response.vote_granted &= !is_outranked && !inner.protects_leader();
                 call::PreVote::encode_response(&Voted::of(&response))
             }
             Some(CallKind::Transfer) => {
@@ -162,6 +171,13 @@ impl rpc::Service for Service {
     }
 }
 
+impl Inner {
+    /// Whether this server votes for nobody, although openraft might.
+    fn protects_leader(&self) -> bool {
+        self.is_bound_by_lease() || self.has_leader_returned()
+    }
+}
+
 impl Raft {
     /// Receives entries that a leader has sent as a call.
     async fn answer_append(&self, peer: Uuid, body: &[u8]) -> Result<Bytes> {
@@ -169,6 +185,9 @@ impl Raft {
         let news = message.news();
         let request = message.check(peer)?;
         self.inner.links.terms.believe(&request.vote)?;
+        if news.1.lease {
+            self.inner.grant_lease(&request.vote)?;
+        }
         let answer = self.append(request).await?;
         call::Append::encode_response(&self.answered(Appended::of(&answer), news))
     }
@@ -238,11 +257,16 @@ fn requests(
         // The leader notices a lost stream and opens a new one.
         let body = incoming.receive().await.ok().flatten()?;
         let request = message::open::<Append>(&body).and_then(|append| {
-            news.lock().unwrap_or_else(PoisonError::into_inner).push_back(append.news());
-            append.check(peer)
+            let told = append.news();
+            news.lock().unwrap_or_else(PoisonError::into_inner).push_back(told);
+            let request = append.check(peer)?;
+            raft.inner.links.terms.believe(&request.vote).map(|()| (request, told.1.lease))
         });
-        match request.and_then(|request| raft.inner.links.terms.believe(&request.vote).map(|()| request)) {
-            Ok(request) => raft.accepts_entries(&request.vote).is_ok().then_some((request, (incoming, raft, news))),
+        match request {
+            Ok((request, lease)) => {
+                raft.accepts_entries(&request.vote).ok()?;
+                (!lease || raft.inner.grant_lease(&request.vote).is_ok()).then_some((request, (incoming, raft, news)))
+            }
             Err(error) => {
                 tracing::error!(%peer, %error, "refused a leader's entries");
                 None

@@ -37,6 +37,9 @@ pub trait Service: Send + Sync + 'static {
     /// Tells that a peer was refused whose cluster was recovered from this node's.
     fn superseded(&self, _peer: &Peer) {}
 
+    /// Tells that a peer's connection for calls has ended.
+    fn disconnected(&self, _peer: &Peer) {}
+
     /// Answers an agent that asks for a certificate. Nothing is known about it.
     async fn enroll(&self, _request: &[u8]) -> Vec<u8> {
         Vec::new()
@@ -249,11 +252,13 @@ impl Node {
         let (mut reader, mut writer) = split(&self.world, stream, incoming);
         let (push, mut pop) = queue(outgoing);
         let running = StopOnDrop(Tasks::new());
-        tokio::select! {
+        let lost = tokio::select! {
             biased;
             lost = self.read_calls(seat, &mut reader, &push, (&running.0, choose)) => lost,
             written = write_queue(&self.world, &mut writer, &mut pop) => written.err().unwrap_or(Lost::Left),
-        }
+        };
+        self.service.disconnected(&seat.peer);
+        lost
     }
 
     async fn read_calls<R: AsyncRead + Unpin>(

@@ -135,6 +135,11 @@ impl Store {
             }
         }
         let consistency = if stale { Consistency::Default } else { options.consistency };
+        if consistency == Consistency::Default
+            && let Some(view) = self.inner.raft.leased().await
+        {
+            return Ok(Look { view, consistency, age: Duration::ZERO });
+        }
         Ok(Look { view: self.inner.raft.linearizable().await?, consistency, age: Duration::ZERO })
     }
 

@@ -114,6 +114,9 @@ impl Bound {
         observers.extend([watch.clone() as Arc<dyn Observer>, news.clone()]);
         let raft = Raft::start(world, options, wal, checkpoint.clone(), observers).await?;
         raft.share_settings(super::settings::shared(config));
+        if config.lease_reads {
+            raft.enable_lease_reads();
+        }
         self.service.raft.open(raft.clone());
         if copied.is_some() {
             raft.go_on_with_copy().await?;

@@ -86,6 +86,10 @@ impl rpc::Service for Service {
         self.raft.is_member(peer)
     }
 
+    fn disconnected(&self, peer: &Peer) {
+        self.raft.disconnected(peer);
+    }
+
     fn call_world(&self, kind: u8) -> Option<World> {
         CallKind::from_number(kind).is_some_and(CallKind::is_for_agents).then(|| self.workers.clone())
     }
