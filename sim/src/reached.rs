@@ -32,6 +32,7 @@ situations! {
     TornWrite "a server finds a torn write in its log", "a crash has interrupted the last batch";
     CheckpointRetry "a checkpoint succeeds after failures", "checkpoint written after all";
     Resignation "a leader hands over because of its disk or its network", "is not fit to lead, and hands over";
+    Failover "a leader that refuses connections is replaced at once", "so it is replaced at once";
     DamageRefused "a server refuses damaged or old data";
     Upgrade "a server of an earlier release is upgraded";
     Restore "a backup is restored", "a backup was restored";

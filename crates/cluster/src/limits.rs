@@ -175,6 +175,11 @@ pub const ELECTION: Duration = Duration::from_millis(350);
 /// How long a follower votes for nobody after a message that requests a lease. Three heartbeats, and below [`ELECTION`]. It
 /// does not grow with `raft_multiplier`, in which servers can differ.
 pub(crate) const READ_LEASE: Duration = Duration::from_millis(300);
+/// How long a leader that refuses connections must also be silent before it is replaced, at `raft_multiplier` 1. A firewall can
+/// refuse them for a leader that lives.
+pub(crate) const FAILOVER_SILENCE: Duration = Duration::from_millis(170);
+/// So a leader calls its data current for this long after a majority has followed it. Less, because clocks drift.
+pub(crate) const LEADER_FRESHNESS: Duration = Duration::from_millis(160);
 /// How long a follower tries to replace a leader that refuses connections, before it leaves that to its timers.
 pub(crate) const FAILOVER: Duration = Duration::from_millis(500);
 /// The pause between these attempts is between this and twice this.

@@ -79,7 +79,7 @@ impl Fresh {
 /// What openraft knows about this server.
 struct Own {
     metrics: WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>,
-    /// See [`limits::ELECTION`].
+    /// See [`limits::LEADER_FRESHNESS`].
     multiplier: u32,
 }
 
@@ -158,7 +158,7 @@ impl Contact {
         let Some(acked) = metrics.last_quorum_acked else { return self.as_follower() };
         let silent = self.world.clock.now().since(acked.into_inner().0);
         let handed_over = self.handed_over.load(Ordering::SeqCst) >= metrics.current_term;
-        Some(if handed_over || silent >= limits::ELECTION * own.multiplier { silent } else { Duration::ZERO })
+        Some(if handed_over || silent >= limits::LEADER_FRESHNESS * own.multiplier { silent } else { Duration::ZERO })
     }
 
     /// On a leader that has not handed over: its term, and when it sent the last messages that a majority has answered.

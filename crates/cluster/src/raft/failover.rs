@@ -1,7 +1,7 @@
 //! Replaces a leader whose process has ended, without waiting for timers.
 //!
-//! The kernel closes the connections of such a process, and refuses new ones. A follower that sees both stops counting on
-//! the leader, and asks for pre-votes. The others grant one only if they have seen the same. So a follower that has merely
+//! The kernel closes the connections of such a process, and refuses new ones. A follower that sees both, and hears nothing
+//! for a moment, asks for pre-votes. The others grant one only if they have seen the same. So a follower that has merely
 //! lost its own connection deposes nobody. A machine that is off or cut off refuses nothing, and is left to the timers.
 
 use std::io::ErrorKind;
@@ -30,7 +30,7 @@ pub(super) struct Failover {
 
 impl Inner {
     /// The vote of the other server that this one follows.
-    fn followed(&self) -> Option<Vote> {
+    pub(super) fn followed(&self) -> Option<Vote> {
         let vote = self.raft.server_metrics().borrow_watched().vote;
         (vote.committed && vote.leader_id.voted_for != self.joining.id).then_some(vote)
     }
@@ -61,8 +61,15 @@ impl Inner {
         !refusals.is_empty() && !refusals.contains(&false)
     }
 
+    /// How long the leader may still count on this server, if no further message of it arrives.
+    fn committed_for(&self) -> Duration {
+        let silence = self.links.contact.heard().unwrap_or_else(|| self.world.clock.now().since(self.started));
+        let fresh = (limits::FAILOVER_SILENCE * self.multiplier).saturating_sub(silence);
+        fresh.max(self.grants.remaining(self.world.clock.now()))
+    }
+
     /// Ends openraft's lease of a leader, and asks for pre-votes. Does nothing while a read lease lasts.
-    async fn depose(&self, leader: Vote) {
+    pub(super) async fn depose(&self, leader: Vote) {
         let now = self.world.clock.now();
         let Some(_suspended) = self.grants.suspend(now) else { return };
         let before = self.failover.refused.lock().unwrap_or_else(PoisonError::into_inner).replace((leader, now));
@@ -80,12 +87,12 @@ impl Inner {
     /// Repeats the attempt, because the port can close a moment after the connection, and the others can notice it later.
     async fn replace(&self, leader: Vote) {
         let clock = &self.world.clock;
-        let deadline = clock.now() + self.grants.remaining(clock.now()) + limits::FAILOVER;
+        let deadline = clock.now() + self.committed_for() + limits::FAILOVER;
         let mut probes = limits::FAILOVER_PROBES;
         while probes > 0 && clock.now() < deadline && self.followed() == Some(leader) {
             if !self.refuses(leader.leader_id.voted_for).await {
                 probes -= 1;
-            } else if self.followed() == Some(leader) {
+            } else if self.followed() == Some(leader) && self.committed_for().is_zero() {
                 self.depose(leader).await;
             }
             // At random, so that two followers do not stay in step.

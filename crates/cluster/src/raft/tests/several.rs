@@ -2,6 +2,7 @@
 //!
 //! Each server has a disk in memory. Tests wait for conditions, and [`run`] limits their time.
 
+mod failover;
 mod stuck;
 
 use std::collections::BTreeSet;
