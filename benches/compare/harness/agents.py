@@ -18,6 +18,8 @@ from harness.support import Failure
 class Agents(Cluster):
     """`secure` turns on access control with default deny, and gossip encryption. `token` is then a program's token."""
 
+    peer_port = 8300
+
     def __init__(
         self,
         name: str,
@@ -120,9 +122,13 @@ class Agents(Cluster):
         texts = [json.dumps(body) for body in bodies]
         return self.http([path], method="PUT", bodies=texts, tokens=[self.management_token], **more)
 
-    def writes(self, keys: Sequence[str], value_bytes: int, agent: str = "") -> Load:
+    def writes(self, keys: Sequence[str], value_bytes: int, agent: str = "", clients: int = 64) -> Load:
         paths = [f"/v1/kv/app/{key}" for key in keys]
-        return self.http(paths, agent, method="PUT", value_bytes=value_bytes, expect="true")
+        return self.http(paths, agent, method="PUT", value_bytes=value_bytes, expect="true", clients=clients)
 
     def reads(self, keys: Sequence[str], agent: str = "") -> Load:
         return self.http([f"/v1/kv/app/{key}?consistent" for key in keys], agent, expect='"Value"')
+
+    def default_reads(self, keys: Sequence[str], agent: str = "") -> Load:
+        """Consul answers them without asking anybody."""
+        return self.http([f"/v1/kv/app/{key}" for key in keys], agent, expect='"Value"')

@@ -72,6 +72,11 @@ class Bench:
     def agents(self, names: Sequence[str], size: int, **options: Any) -> list[Agents]:
         return [Agents(name, path, size, self.data, **options) for name, path in self.installed(*names).items()]
 
+    def with_lease_reads(self, **options: Any) -> Agents:
+        """Three servers of quorate."""
+        settings = {"performance": {"lease_reads": True}}
+        return Agents("lease reads", self.installed("quorate")["quorate"], 3, self.data, settings=settings, **options)
+
     @contextlib.contextmanager
     def running(self, clusters: Sequence[C]) -> Iterator[Sequence[C]]:
         with contextlib.ExitStack() as stack:

@@ -21,6 +21,9 @@ NETWORKS = itertools.cycle(range(1, 255))
 class Cluster:
     """Durable servers, each with its own address. They run inside a `with` block, and their data ends with it."""
 
+    # The port on which the servers replicate.
+    peer_port: int
+
     def __init__(self, name: str, program: str, size: int, data: Path) -> None:
         self.name, self.program, self.data = name, program, data
         self.network = f"127.0.{next(NETWORKS)}"
@@ -66,6 +69,10 @@ class Cluster:
             process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.directory)
         self.processes[address] = self.stack.enter_context(process)
         self.stack.callback(process.kill)
+
+    def kill(self, address: str) -> None:
+        with self.processes.pop(address) as process:
+            process.kill()
 
     def check_running(self) -> None:
         for address, process in self.processes.items():

@@ -10,6 +10,8 @@ from harness.load import Load
 
 
 class Etcd(Cluster):
+    peer_port = 2380
+
     def start(self) -> None:
         members = ",".join(f"{server}=http://{server}:2380" for server in self.servers)
         for server in self.servers:

@@ -13,6 +13,8 @@ MAIN = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
 
 
 class ZooKeeper(Cluster):
+    peer_port = 2888
+
     def start(self) -> None:
         members = [f"server.{number}={server}:2888:3888" for number, server in enumerate(self.servers, 1)]
         for number, server in enumerate(self.servers, 1):

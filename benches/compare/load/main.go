@@ -3,7 +3,8 @@
 // It reads one Load as JSON from its standard input, connects, prints "ready", sends requests, and prints one Result as
 // JSON. It stops after Seconds, after Count requests, or at the end of its input, whichever comes first.
 //
-// With the arguments "serve ADDRESS", it is the server for the protocols tcp and tcp-once instead.
+// With the arguments "serve ADDRESS", it is the server for the protocols tcp and tcp-once instead. With
+// "delay DURATION FRONT BACK SOURCE", it is a relay that delays TCP.
 package main
 
 import (
@@ -34,6 +35,13 @@ func main() {
 	debug.SetGCPercent(400)
 	if len(os.Args) == 3 && os.Args[1] == "serve" {
 		log.Fatalf("load: %v", serveTCP(os.Args[2]))
+	}
+	if len(os.Args) == 6 && os.Args[1] == "delay" {
+		delay, err := time.ParseDuration(os.Args[2])
+		if err == nil {
+			err = serveDelay(delay, os.Args[3], os.Args[4], os.Args[5])
+		}
+		log.Fatalf("load: %v", err)
 	}
 	var load Load
 	input := json.NewDecoder(os.Stdin)

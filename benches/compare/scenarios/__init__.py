@@ -5,7 +5,9 @@ from scenarios import (
     builds,
     costs,
     disk,
+    distance,
     etcd,
+    failover,
     forwarding,
     isolation,
     overload,
@@ -17,6 +19,7 @@ from scenarios import (
     scale,
     services,
     stores,
+    switches,
     workers,
 )
 
@@ -25,6 +28,9 @@ SCENARIOS = {
     "builds": Scenario(builds.run, "the CPU time of a write and a read, beside --baseline", 0.4, 6, builds.SIZES),
     "etcd": Scenario(etcd.run, "etcd's protocol beside etcd, and old pages of a million keys", 2, 3),
     "production": Scenario(production.run, "three servers and a client agent with ACL, beside Consul", 1.5, 3),
+    "switches": Scenario(switches.run, "context switches and system calls for one request", 1, 3, switches.SIZES),
+    "distance": Scenario(distance.run, "all four systems with 2 ms between their servers", 1.5, 3, distance.SIZES),
+    "failover": Scenario(failover.run, "the time without a write after `kill -9` of the leader", 1.5, 7),
     "services": Scenario(services.run, "reads, registrations and watchers, beside Consul", 5, 3, services.SIZES),
     "costs": Scenario(costs.run, "work that must not grow with tokens, history or other services", 1, 3),
     "routes": Scenario(routes.run, "each read route and DNS question, at a usual size and at ten times that", 0.3, 3),

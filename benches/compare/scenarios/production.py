@@ -23,9 +23,9 @@ def one_writer(cluster: Agents) -> Load:
 CASES: list[tuple[str, str, Callable[[Agents], Load]]] = [
     ("write at the leader", "cpu", lambda c: c.writes(KEYS, VALUE_BYTES)),
     ("write through the agent", "cpu", lambda c: c.writes(KEYS, VALUE_BYTES, c.client_agent)),
-    ("read at the leader", "cpu", lambda c: c.reads(KEYS)),
-    ("read through the agent", "cpu", lambda c: c.reads(KEYS, c.client_agent)),
-    ("one client's read at the leader", "p50", lambda c: replace(c.reads(KEYS), clients=1)),
+    ("read at the leader", "cpu", lambda c: c.default_reads(KEYS)),
+    ("read through the agent", "cpu", lambda c: c.default_reads(KEYS, c.client_agent)),
+    ("one client's read at the leader", "p50", lambda c: replace(c.default_reads(KEYS), clients=1)),
     (FILTER, "cpu", lambda c: catalog.filters(c, INSTANCES, 8)),
     (ALONE, "p50", one_writer),
 ]
@@ -41,10 +41,12 @@ def run(bench: Bench) -> None:
     bench.report.note(
         "Three servers and a client agent, with a gossip key and default deny. The token's policy has about 100 rules. "
         "The CPU time is that of all four processes, for each operation. There are 64 clients unless the row says "
-        f"otherwise. Keys have {VALUE_BYTES} bytes and are read with `?consistent`. The instances are on {NODES} "
+        f"otherwise. Keys have {VALUE_BYTES} bytes and are read without a mode. The instances are on {NODES} "
         "nodes, and no filter repeats."
     )
-    with bench.running(bench.agents(["quorate", "baseline", "Consul"], 3, secure=True, client_agent=True)) as clusters:
+    clusters = bench.agents(["quorate", "baseline", "Consul"], 3, secure=True, client_agent=True)
+    clusters.insert(1, bench.with_lease_reads(secure=True, client_agent=True))
+    with bench.running(clusters):
         for cluster in clusters:
             bench.fill(cluster, "keys", cluster.writes(KEYS, VALUE_BYTES))
             catalog.register(bench, cluster, catalog.large_service(INSTANCES, NODES))

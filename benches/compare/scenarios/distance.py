@@ -1,0 +1,42 @@
+"""Writes and reads of three servers that are not on one machine."""
+
+from dataclasses import replace
+
+from harness import distance
+from harness.bench import Bench
+from harness.cluster import Cluster
+from harness.etcd import Etcd
+from harness.keys import KEYS, VALUE_BYTES
+from harness.report import duration
+from harness.zookeeper import ZooKeeper
+from scenarios.stores import JVM_WARM_UP
+
+SIZES = {"microseconds": 2_000}
+# No server has this address.
+PROBE = ("127.255.0.2", 7)
+
+
+def run(bench: Bench) -> None:
+    clusters: list[Cluster] = [*bench.agents(["quorate", "baseline", "Consul"], 3)]
+    clusters += [Etcd(name, path, 3, bench.data) for name, path in bench.installed("etcd").items()]
+    clusters += [ZooKeeper(name, path, 3, bench.data) for name, path in bench.installed("ZooKeeper").items()]
+    addresses = [(server, cluster.peer_port) for cluster in clusters for server in cluster.servers]
+    with distance.delayed([PROBE, *addresses], bench.sizes["microseconds"] / 1e6), bench.running(clusters):
+        round_trip = bench.report.figures["round_trip"] = distance.measure_round_trip(PROBE)
+        for cluster in clusters:
+            bench.fill(cluster, "keys", cluster.creations(KEYS, VALUE_BYTES))
+            factor = JVM_WARM_UP if isinstance(cluster, ZooKeeper) else 1
+            bench.warm_up(cluster, "write", cluster.writes(KEYS, VALUE_BYTES), factor)
+            cluster.rest()
+        write = bench.compare(clusters, "one writer", lambda c: replace(c.writes(KEYS, VALUE_BYTES), clients=1))
+        read = bench.compare(clusters, "one reader", lambda c: replace(c.reads(KEYS), clients=1))
+        many = bench.compare(clusters, "64 writers", lambda c: c.writes(KEYS, VALUE_BYTES))
+    bench.report.note(
+        f"Three servers have a round trip of {duration(round_trip)} between each other, and the clients are beside the "
+        "leader. Keys and reads are those of `stores`. The relays that make the delay share the cores."
+    )
+    rows = [
+        [name, write[name].cell("p50"), read[name].cell("p50"), f"{rounds.median('rate'):,.0f}", rounds.cell("p50")]
+        for name, rounds in many.items()
+    ]
+    bench.report.table(["", "one client's write", "one client's read", "writes a second, 64 clients", "their p50"], rows)
