@@ -2,6 +2,13 @@
 
 use super::*;
 
+async fn replicate(servers: &[Server]) {
+    servers[0].raft.propose(None, set("k", "v")).await.unwrap();
+    for server in servers {
+        assert_eq!(get(&server.raft, "k").await.as_deref(), Some("v"));
+    }
+}
+
 async fn lease(world: &World, leader: &Raft) {
     leader.enable_lease_reads();
     while leader.leased().await.is_none() {
@@ -12,7 +19,7 @@ async fn lease(world: &World, leader: &Raft) {
 #[test]
 fn a_leader_whose_port_is_closed_is_replaced_without_the_timers() {
     run(3, |world, mut servers| async move {
-        goes_on(&world, &servers).await;
+        replicate(&servers).await;
         let Server { raft, _rpc: rpc, .. } = servers.remove(0);
         for follower in &servers {
             // The second task, `fitness::run`, would turn the timer on again.
@@ -26,21 +33,21 @@ fn a_leader_whose_port_is_closed_is_replaced_without_the_timers() {
             servers.iter().for_each(|server| server.raft.inner.disconnected(Uuid::from_u128(1)));
             world.sleep(Duration::from_millis(50)).await;
         }
-        goes_on(&world, &servers).await;
+        replicate(&servers).await;
     });
 }
 
 #[test]
 fn followers_that_took_the_leader_for_dead_at_different_times_do_not_depose_it() {
     run(3, |world, servers| async move {
-        goes_on(&world, &servers).await;
+        replicate(&servers).await;
         let term = servers[0].raft.leads_in().unwrap();
         for follower in &servers[1..] {
             let inner = &follower.raft.inner;
             inner.depose(inner.followed().unwrap()).await;
             until(&world, || inner.has_leader_returned()).await;
         }
-        goes_on(&world, &servers).await;
+        replicate(&servers).await;
         assert_eq!(servers[0].raft.leads_in(), Some(term));
     });
 }
