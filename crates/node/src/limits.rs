@@ -67,6 +67,8 @@ pub const DNS_ALIASES: usize = 8;
 pub const DNS_ALIAS_RECORDS: usize = 32;
 /// UDP questions that wait for another name server or for the leader. If there are more, they are dropped.
 pub const DNS_PENDING: usize = 1_024;
+/// How long a thread answers datagrams before its other clients get a turn. About twenty usual answers, or one large one.
+pub(crate) const DNS_TIME_SLICE: Duration = Duration::from_micros(100);
 /// TCP connections from one client address.
 pub const DNS_CONNECTIONS_PER_CLIENT: usize = 64;
 /// How long a connection may be idle between two questions, and how long sending an answer may take.

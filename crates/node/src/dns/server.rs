@@ -5,6 +5,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use async_trait::async_trait;
@@ -295,7 +296,13 @@ impl Edge {
 async fn datagrams(edge: Arc<Edge>, socket: Arc<dyn Socket>, mut stopping: watch::Receiver<bool>) {
     // One more byte than allowed shows that a question is too long.
     let mut buffer = vec![0; limits::DNS_QUESTION + 1];
+    let mut busy = Duration::ZERO;
     loop {
+        if busy >= limits::DNS_TIME_SLICE {
+            // The runtime then looks at the other sockets of this thread, which a task that only wakes itself prevents.
+            tokio::task::yield_now().await;
+            busy = Duration::ZERO;
+        }
         let received = tokio::select! {
             biased;
             _ = stopping.wait_for(|stopping| *stopping) => return,
@@ -311,7 +318,10 @@ async fn datagrams(edge: Arc<Edge>, socket: Arc<dyn Socket>, mut stopping: watch
             }
         };
         let mut reply = Box::pin(edge.clone().reply(buffer[..len].to_vec(), Way::Udp, from.address.ip()));
-        match poll_fn(|cx| Poll::Ready(reply.as_mut().poll(cx))).await {
+        let begun = edge.world.clock.now();
+        let polled = poll_fn(|cx| Poll::Ready(reply.as_mut().poll(cx))).await;
+        busy += edge.world.clock.now().since(begun);
+        match polled {
             Poll::Ready(reply) => send(&socket, reply, from).await,
             Poll::Pending => {
                 // If too many answers are waiting, the question counts as lost, and the client asks again.
