@@ -175,8 +175,8 @@ pub const ELECTION: Duration = Duration::from_millis(350);
 /// How long a follower votes for nobody after a message that requests a lease. Three heartbeats, and below [`ELECTION`]. It
 /// does not grow with `raft_multiplier`, in which servers can differ.
 pub(crate) const READ_LEASE: Duration = Duration::from_millis(300);
-/// How long a leader that refuses connections must also be silent before it is replaced, at `raft_multiplier` 1. A firewall can
-/// refuse them for a leader that lives.
+/// How long a leader that refuses connections must also be silent before it is replaced. A firewall can refuse them for a leader
+/// that lives. It does not grow with `raft_multiplier`, in which servers can differ.
 pub(crate) const FAILOVER_SILENCE: Duration = Duration::from_millis(170);
 /// So a leader calls its data current for this long after a majority has followed it. Less, because clocks drift.
 pub(crate) const LEADER_FRESHNESS: Duration = Duration::from_millis(160);
@@ -184,7 +184,7 @@ pub(crate) const LEADER_FRESHNESS: Duration = Duration::from_millis(160);
 pub(crate) const FAILOVER: Duration = Duration::from_millis(500);
 /// The pause between these attempts is between this and twice this.
 pub(crate) const FAILOVER_RETRY: Duration = Duration::from_millis(15);
-/// The attempts end when so many connections were not refused.
+/// How often a follower tries the port of a leader whose connection has ended.
 pub(crate) const FAILOVER_PROBES: usize = 4;
 /// How long the answer to a heartbeat may take, at `raft_multiplier` 1. Far above a round trip of 300 ms. A follower has
 /// one open heartbeat at a time, so this and [`HEARTBEAT`] must fit into the leader's lease, which is twice [`ELECTION`].

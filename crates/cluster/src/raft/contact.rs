@@ -77,11 +77,7 @@ impl Fresh {
 }
 
 /// What openraft knows about this server.
-struct Own {
-    metrics: WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>,
-    /// See [`limits::LEADER_FRESHNESS`].
-    multiplier: u32,
-}
+type Own = WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>;
 
 impl Contact {
     pub(super) fn new(world: &World, id: Uuid, published: Arc<Published>) -> Self {
@@ -90,8 +86,8 @@ impl Contact {
     }
 
     /// Must be called once, after openraft has started.
-    pub(super) fn watch(&self, metrics: WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>, multiplier: u32) {
-        let _ = self.own.set(Own { metrics, multiplier });
+    pub(super) fn watch(&self, metrics: Own) {
+        let _ = self.own.set(metrics);
     }
 
     /// Must be called after each message from the leader of a term.
@@ -145,8 +141,7 @@ impl Contact {
     /// On a leader, how long ago a majority followed it. It counts as now if the others cannot have started an election
     /// since then.
     pub(super) fn as_leader(&self) -> Option<Duration> {
-        let own = self.own.get()?;
-        let metrics = own.metrics.borrow_watched();
+        let metrics = self.own.get()?.borrow_watched();
         if matches!(&metrics.membership_config.get_joint_config()[..], [voters] if voters.iter().eq([&self.id])) {
             return Some(Duration::ZERO);
         }
@@ -158,12 +153,12 @@ impl Contact {
         let Some(acked) = metrics.last_quorum_acked else { return self.as_follower() };
         let silent = self.world.clock.now().since(acked.into_inner().0);
         let handed_over = self.handed_over.load(Ordering::SeqCst) >= metrics.current_term;
-        Some(if handed_over || silent >= limits::LEADER_FRESHNESS * own.multiplier { silent } else { Duration::ZERO })
+        Some(if handed_over || silent >= limits::LEADER_FRESHNESS { silent } else { Duration::ZERO })
     }
 
     /// On a leader that has not handed over: its term, and when it sent the last messages that a majority has answered.
     pub(super) fn majority(&self) -> Option<(u64, Instant)> {
-        let metrics = self.own.get()?.metrics.borrow_watched();
+        let metrics = self.own.get()?.borrow_watched();
         let leads = metrics.state.is_leader() && self.handed_over.load(Ordering::SeqCst) < metrics.current_term;
         Some((metrics.current_term, metrics.last_quorum_acked.filter(|_| leads)?.into_inner().0))
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::TransferLeaderRequest;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, RwLock};
 use uuid::Uuid;
 
 use super::types::Vote;
@@ -26,6 +26,8 @@ pub(super) struct Failover {
     disconnected: Notify,
     /// The last leader that has refused a connection, and when it did.
     refused: Mutex<Option<(Vote, Instant)>>,
+    /// Shared while openraft has a request for a vote. A server that has just voted must not begin the election after that.
+    pub(super) voting: RwLock<()>,
 }
 
 impl Inner {
@@ -42,11 +44,12 @@ impl Inner {
         }
     }
 
-    /// Whether a leader that this server took for dead is heard again. openraft would not protect it for the rest of its term.
+    /// Whether a leader that this server took for dead is heard again. openraft would not protect it for the rest of its term,
+    /// so this does, for the shortest time after which a timer begins an election.
     pub(super) fn has_leader_returned(&self) -> bool {
         let refused = *self.failover.refused.lock().unwrap_or_else(PoisonError::into_inner);
         refused.zip(self.links.contact.heard()).is_some_and(|((leader, at), silence)| {
-            let limit = self.world.clock.now().since(at).min(limits::ELECTION * self.multiplier);
+            let limit = self.world.clock.now().since(at).min(limits::ELECTION * 3 * self.multiplier);
             self.followed() == Some(leader) && silence < limit
         })
     }
@@ -64,41 +67,55 @@ impl Inner {
     /// How long the leader may still count on this server, if no further message of it arrives.
     fn committed_for(&self) -> Duration {
         let silence = self.links.contact.heard().unwrap_or_else(|| self.world.clock.now().since(self.started));
-        let fresh = (limits::FAILOVER_SILENCE * self.multiplier).saturating_sub(silence);
-        fresh.max(self.grants.remaining(self.world.clock.now()))
+        limits::FAILOVER_SILENCE.saturating_sub(silence).max(self.grants.remaining(self.world.clock.now()))
     }
 
     /// Ends openraft's lease of a leader, and asks for pre-votes. Does nothing while a read lease lasts.
     pub(super) async fn depose(&self, leader: Vote) {
         let now = self.world.clock.now();
-        let Some(_suspended) = self.grants.suspend(now) else { return };
+        let (Some(_suspended), Ok(_not_voting)) = (self.grants.suspend(now), self.failover.voting.try_write()) else {
+            return;
+        };
         let before = self.failover.refused.lock().unwrap_or_else(PoisonError::into_inner).replace((leader, now));
         if before.is_none_or(|(known, _)| known != leader) {
             tracing::info!(leader = %leader.leader_id.voted_for, "the leader refuses connections, so it is replaced at once");
         }
-        // A transfer to another server does nothing else. Both calls fail only if raft has stopped.
+        // A transfer to another server does nothing else. The calls fail only if raft has stopped.
         let transfer = TransferLeaderRequest::new(leader, leader.leader_id.voted_for, None);
         let _ = self.raft.handle_transfer_leader(transfer).await;
-        if self.disk_fault().is_none() && self.followed() == Some(leader) {
+        // The metrics show a new vote only after its sync.
+        let follows = self.raft.with_raft_state(move |state| *state.vote_ref() == leader).await;
+        if matches!(follows, Ok(true)) && self.disk_fault().is_none() {
             let _ = self.raft.trigger().elect(true).await;
         }
     }
 
-    /// Repeats the attempt, because the port can close a moment after the connection, and the others can notice it later.
+    /// Asks several times, because the port can close a moment after the connection.
+    async fn has_ended(&self, server: Uuid) -> bool {
+        for _ in 0..limits::FAILOVER_PROBES {
+            if self.refuses(server).await {
+                return true;
+            }
+            self.pause().await;
+        }
+        false
+    }
+
+    /// Repeats the attempt, because the others can notice the end later. A process that listens again meanwhile does not lead.
     async fn replace(&self, leader: Vote) {
-        let clock = &self.world.clock;
-        let deadline = clock.now() + self.committed_for() + limits::FAILOVER;
-        let mut probes = limits::FAILOVER_PROBES;
-        while probes > 0 && clock.now() < deadline && self.followed() == Some(leader) {
-            if !self.refuses(leader.leader_id.voted_for).await {
-                probes -= 1;
-            } else if self.followed() == Some(leader) && self.committed_for().is_zero() {
+        let deadline = self.world.clock.now() + self.committed_for() + limits::FAILOVER;
+        while self.world.clock.now() < deadline && self.followed() == Some(leader) {
+            if self.committed_for().is_zero() {
                 self.depose(leader).await;
             }
-            // At random, so that two followers do not stay in step.
-            let jitter = Duration::from_micros(self.world.entropy.below(limits::FAILOVER_RETRY.as_micros() as u64));
-            self.world.sleep(limits::FAILOVER_RETRY + jitter).await;
+            self.pause().await;
         }
+    }
+
+    /// At random, so that two followers do not stay in step.
+    async fn pause(&self) {
+        let jitter = Duration::from_micros(self.world.entropy.below(limits::FAILOVER_RETRY.as_micros() as u64));
+        self.world.sleep(limits::FAILOVER_RETRY + jitter).await;
     }
 }
 
@@ -106,7 +123,9 @@ impl Inner {
 pub(super) async fn run(raft: Raft) {
     loop {
         raft.inner.failover.disconnected.notified().await;
-        if let Some(leader) = raft.inner.followed() {
+        if let Some(leader) = raft.inner.followed()
+            && raft.inner.has_ended(leader.leader_id.voted_for).await
+        {
             raft.inner.replace(leader).await;
         }
     }

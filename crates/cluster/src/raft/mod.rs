@@ -209,7 +209,7 @@ impl Raft {
         // Boxed, because the future contains the state machine several times.
         let raft = Box::pin(OpenRaft::new(id, config, network, log, state_machine)).await;
         let raft = raft.map_err(|fatal| unreadable.why().unwrap_or_else(|| stopped(&wal, &fatal)))?;
-        links.contact.watch(raft.metrics(), options.multiplier);
+        links.contact.watch(raft.metrics());
         first_leader(&raft, &options, &wal).await?;
 
         let (reads, waiting) = Reads::new(world, published.clone());

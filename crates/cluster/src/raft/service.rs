@@ -83,6 +83,8 @@ impl rpc::Service for Service {
                 let inner = &self.in_agreement(&peer).await?.inner;
                 let request = call::Vote::decode_request(&body)?.check(peer.node)?;
                 inner.links.terms.believe(&request.vote)?;
+                let _voting = inner.failover.voting.read().await;
+                // Raft has one thread, so openraft gets votes and messages with leases in the order of these checks.
                 if !request.leadership_transfer && inner.protects_leader() {
                     return Err(stopped("it still counts on its leader"));
                 }
@@ -185,6 +187,9 @@ impl Raft {
         let news = message.news();
         let request = message.check(peer)?;
         self.inner.links.terms.believe(&request.vote)?;
+        if !request.entries.is_empty() {
+            self.accepts_entries(&request.vote)?;
+        }
         if news.1.lease {
             self.inner.grant_lease(&request.vote)?;
         }
@@ -197,9 +202,6 @@ impl Raft {
     async fn append(&self, request: AppendEntriesRequest<TypeConfig>) -> Result<StreamAppendResult<TypeConfig>> {
         let (raft, wal) = (&self.inner.raft, &self.inner.wal);
         let (vote, prev, last) = (request.vote, request.prev_log_id, request.entries.last().map(|entry| entry.log_id));
-        if last.is_some() {
-            self.accepts_entries(&vote)?;
-        }
         let durable = wal.durable();
         let skips_sync = last.is_none()
             && durable.last < wal.last().map(|last| last.index)
