@@ -209,7 +209,8 @@ class Page {
       const field = document.querySelector(${JSON.stringify(field)});
       field?.focus();
       field?.select();
-      return Boolean(field);
+      // A field in a dialog that is not shown yet takes no focus.
+      return Boolean(field) && document.activeElement === field;
     })()`;
     await until(`a field ${field}`, () => this.run(look).catch(() => false));
   }
