@@ -20,6 +20,8 @@ use crate::rng::Rng;
 
 /// Until the servers stand still, and their last messages have arrived.
 const SETTLE: Duration = Duration::from_millis(100);
+/// With lease reads, a leader may answer default reads for this long without a majority.
+const READ_LEASE: Duration = Duration::from_millis(300);
 /// Longer than a request waits for a leader.
 const PATIENCE: Duration = limits::LEADER_WAIT.saturating_add(Duration::from_secs(1));
 /// How long the cluster may take to work again.
@@ -108,10 +110,14 @@ impl Minority {
     /// Sends all requests to a node at once.
     async fn ask(&self, calm: &Calm, node: SocketAddr, session: &str) -> Result<(), String> {
         let setup = &calm.shared.setup;
+        let lease = if setup.lease_reads { READ_LEASE } else { Duration::ZERO };
         let reads = READS.iter().chain(ACL_READS.iter().filter(|_| setup.access));
         let reads = reads.map(|path| (Method::GET, (*path).to_string()));
         let writes = [format!("/v1/session/renew/{session}"), "/v1/kv/minority".into()].map(|path| (Method::PUT, path));
         let requests = reads.chain(writes).map(|(method, path)| async move {
+            if method == Method::GET && !path.ends_with("?consistent") && !lease.is_zero() {
+                calm.world.sleep(lease).await;
+            }
             match calm.client_of(node).send(method.clone(), &path, "", PATIENCE).await {
                 Reply::Answer { status: ..500, body, .. } => {
                     Err(format!("R1: without a majority, {node} answers {method} {path} with {body:?}"))
@@ -121,6 +127,9 @@ impl Minority {
         });
         let resolved = async {
             let fresh = setup.names == Some(true) && !setup.dns_cache;
+            if !lease.is_zero() {
+                calm.world.sleep(lease).await;
+            }
             if fresh { dns::ports(&calm.world, node, "consul", &mut calm.client().rng).await } else { None }
         };
         match join(join_all(requests), resolved).await {
