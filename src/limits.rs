@@ -30,6 +30,8 @@ pub const BENCH_VERIFY: Duration = Duration::from_secs(60);
 
 /// Files and directories that `kv push` reads. Links inside a directory can multiply them without end.
 pub(crate) const DIRECTORY_ENTRIES: usize = 1_000_000;
+/// Those that are read at once. One by one, most of the time would go to waking the thread of each call.
+pub(crate) const DIRECTORY_READS: usize = 16;
 /// How long the shortest diff of one value is searched. After that, a longer one is printed.
 pub(crate) const DIFF_TIME: Duration = Duration::from_secs(1);
 /// How long `-wait` waits for the hosts by default.
