@@ -1,7 +1,7 @@
 //! Folders: what the keys under a prefix can have beside their values (C1 to C5).
 //!
 //! A [`Rule`] says what a folder keeps and demands. Versions and expiries follow every change of a key, so they live in
-//! the table of keys ([`Tracking`]). Drafts and reports only refer to keys ([`Folders`]). Nothing here parses a value:
+//! the table of keys (`Tracking`). Drafts and reports only refer to keys (`Folders`). Nothing here parses a value:
 //! the store validates before the log.
 //!
 //! Start at [`FolderChange`]. `revision.rs` has the reads of a whole folder.
