@@ -45,7 +45,7 @@ class Database(Host):
             "scope": cluster,
             "name": name,
             "log": {"loggers": {"urllib3.connectionpool": "DEBUG"}},
-            self.section: {"host": f"{store or server.shared}:{self.port}"},
+            self.section: self.store_settings(store or server.shared),
             "restapi": {"listen": f"{self.shared}:8008", "connect_address": f"{self.shared}:8008"},
             "bootstrap": {"dcs": {"postgresql": {"use_pg_rewind": True}}, "initdb": [{"wal-segsize": "1"}]},
             "postgresql": {
@@ -62,6 +62,9 @@ class Database(Host):
         with open(f"{self.files}/patroni.json", "w") as file:
             json.dump(config, file)
         self.start("patroni", file.name)
+
+    def store_settings(self, address):
+        return {"host": f"{address}:{self.port}"}
 
     def fail(self):
         self.unplug()
@@ -125,9 +128,9 @@ class DatabaseWithStoppedAgent(DatabaseWithAgent):
 FAILURES = [(Database, delay) for delay in (0, 2, 4, 6, 8)] + [(DatabaseWithAgent, 4), (DatabaseWithStoppedAgent, 4)]
 
 
-def fail_over(servers, kind, delay):
+def fail_over(servers, kind, delay, first=lambda primary: None):
     """The new primary, the last write of the old one, and the first write of the new one. The times are seconds since the
-    last renewal of the old one."""
+    last renewal of the old one. `first` runs before the failure."""
     failure = f"{kind.failure} after {delay} s"
     cluster = failure.replace(" ", "-")
 
@@ -148,6 +151,7 @@ def fail_over(servers, kind, delay):
         threading.Thread(target=database.write_all_the_time, daemon=True).start()
     wait_until("a write", lambda: old.last_write)
     say("a primary and a replica")
+    first(old)
 
     before = old.renewals()
     wait_until("a renewal", lambda: old.renewals() > before, pause=0.02)
