@@ -93,3 +93,9 @@ pub(crate) const ETCD_IMPORT_BYTES: usize = MIB;
 /// Keys that an import reads from its source at once: at first, and at most. etcd counts all further keys for each page,
 /// so pages grow while their bytes stay below the third number.
 pub(crate) const ETCD_IMPORT_PAGE: (i64, i64, usize) = (100, 10_000, 4 * MIB);
+
+/// The nodes that `quorate zookeeper import` asks for at once, and how long it waits for an answer.
+pub(crate) const ZOOKEEPER_IMPORT_WINDOW: usize = 100;
+pub(crate) const ZOOKEEPER_IMPORT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
+/// The largest data of a node that fits into a request in base64, beside its path and its access list.
+pub(crate) const ZOOKEEPER_IMPORT_DATA: usize = 2_800 * KIB;

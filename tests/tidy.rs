@@ -37,7 +37,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "compat",
         ],
     ),
-    ("crates/node", &["limits", "serve", "dns", "http", "etcd", "node", "compat"]),
+    ("crates/node", &["limits", "serve", "dns", "http", "etcd", "zookeeper", "node", "compat"]),
     (".", &["limits", "proxy", "cli", "compat", "main"]),
 ];
 

@@ -31,6 +31,8 @@ pub const HTTP: u16 = 8500;
 pub const DNS: u16 = 8600;
 /// The port of etcd's API.
 pub const ETCD: u16 = 2379;
+/// The port of ZooKeeper's protocol.
+pub const ZOOKEEPER: u16 = 2181;
 /// The port for other servers.
 pub const RPC: u16 = 8300;
 
@@ -62,6 +64,7 @@ impl Node {
                 ("ports.http", HTTP.into()),
                 ("ports.dns", DNS.into()),
                 ("ports.etcd", ETCD.into()),
+                ("ports.zookeeper", ZOOKEEPER.into()),
                 ("ports.server", RPC.into()),
                 ("ports.serf_lan", -1_i32),
             ];

@@ -8,18 +8,18 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use clap::{Args, Subcommand};
-use http::{Method, StatusCode};
+use http::Method;
 use indicatif::ProgressBar;
 use prost::Message;
-use serde::de::DeserializeOwned;
 
 use super::context::Context;
 use super::http_flags::HttpFlags;
+use super::source::{self, send};
 use crate::api::etcd::{self as api, Entry, Keys, Lease, lease_text};
 use crate::client::address::Address;
 use crate::client::http::{Http, Request};
 use crate::limits;
-use crate::tls::{self, Certificates, Files, Trust};
+use crate::tls::Files;
 use quorate_node::etcd::client::Client;
 use quorate_node::etcd::messages::{
     KeyValue, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, RangeRequest, RangeResponse,
@@ -102,9 +102,7 @@ async fn connect(cx: &Context, import: &Import) -> anyhow::Result<Client> {
         (import.etcd_ca_file.clone(), import.etcd_cert.clone(), import.etcd_key.clone());
     let files = Files { ca_file, ca_path: None, cert_file, key_file };
     if address.tls.is_some() {
-        let Certificates { authorities, credential } = files.read(&cx.world).await?;
-        let trust = authorities.map_or(Trust::Authorities, Trust::These);
-        address.tls = Some(Arc::new(tls::Client { trust, name: None, shows: credential }));
+        address.tls = Some(Arc::new(source::tls(cx, &files).await?));
     } else if files != Files::default() {
         bail!("certificates need a URL that begins with https://");
     }
@@ -131,13 +129,6 @@ async fn status(source: &mut Client) -> anyhow::Result<(u64, u64)> {
         answer.header.context("the answer of the source has no header")?.revision.try_into()?,
         answer.count.try_into()?,
     ))
-}
-
-async fn send<T: DeserializeOwned>(target: &Http, request: Request) -> anyhow::Result<T> {
-    match target.send(request).await? {
-        reply if reply.status == StatusCode::OK => Ok(serde_json::from_slice(&reply.body)?),
-        reply => Err(reply.error(target.address()).into()),
-    }
 }
 
 struct Copier {

@@ -41,12 +41,14 @@ mod rtt;
 mod services;
 mod session;
 mod snapshot;
+mod source;
 mod table;
 mod tls;
 mod txn;
 mod validate;
 mod version;
 mod watch;
+mod zookeeper;
 
 #[cfg(test)]
 mod tests;
@@ -160,6 +162,9 @@ enum Command {
     Version(version::Version),
     /// Prints data, or runs a command each time the data changes
     Watch(watch::Watch),
+    /// Moves from ZooKeeper: copies its nodes
+    #[command(subcommand)]
+    Zookeeper(Box<zookeeper::ZooKeeper>),
 }
 
 /// Runs the command of this process.
@@ -261,6 +266,7 @@ async fn dispatch(cx: &mut Context, command: Command) -> anyhow::Result<ExitCode
         Command::Config(config) => config::run(cx, *config).await,
         Command::Connect(connect) => Box::pin(connect::run(cx, *connect)).await,
         Command::Intention(intention) => intention::run(cx, *intention).await,
+        Command::Zookeeper(zookeeper) => Box::pin(zookeeper::run(cx, *zookeeper)).await,
         Command::Etcd(etcd) => Box::pin(etcd::run(cx, *etcd)).await,
         Command::Event(event) => event::run(cx, event).await,
         Command::Exec(exec) => Box::pin(exec::run(cx, *exec)).await,

@@ -464,6 +464,36 @@ test('quick: another datacenter is chosen, changed, and lost', async () => {
   }
 });
 
+test("quick: ZooKeeper's nodes come in pages, stay text, stay true, and need a right", async () => {
+  const token = '10000000-0000-4000-8000-000000000001';
+  const closed = await Agent.closed(token);
+  const ACL = [{ Scheme: 'digest', ID: 'u:hash', Permissions: 5 }];
+  const add = (paths, more) =>
+    closed.put('/v1/zookeeper/import', { Zxid: 99, Nodes: paths.map((Path) => ({ Path, ACL, ...more })) });
+  const look = async (page) => {
+    await page.click('Go on without a token');
+    await page.sees('You may not do or see this', 'znode_prefix ""');
+    await page.click('Sign in');
+    await page.signIn(token);
+    await page.sees('No nodes yet', 'ports { zookeeper = 2181 }');
+
+    await add(['/many', ...Array.from({ length: 100 }, (_, at) => `/many/${String(at).padStart(3, '0')}`)]);
+    await page.click('many');
+    await page.sees('Children 100', 'digest:u:hash:cr', '099');
+    await add(['/many/<img src=x> %41&é'], { Value: btoa('<b>one</b>'), Czxid: 26, Mzxid: 27, Version: 3 });
+    await page.click('Next page');
+    await page.click('<img src=x> %41&é');
+    await page.sees('Created in zxid 0x1a Changed in zxid 0x1b Version 3 Children 0 Size 10 B');
+    assert.equal(await page.run('document.querySelector("textarea").value'), '<b>one</b>');
+    assert.equal(await page.run('document.querySelector("main :is(img, b)")'), null);
+  };
+  try {
+    await at('zookeeper', look, { agent: closed });
+  } finally {
+    await closed.stop();
+  }
+});
+
 test("quick: etcd's keys are any bytes, come in pages, stay true, and need a right", async () => {
   const token = '10000000-0000-4000-8000-000000000001';
   const closed = await Agent.withEtcd(token);
@@ -696,7 +726,7 @@ test('every view fits a phone', async () => {
     'keys/shop/?new=yes',
     'key/shop/rates.yaml',
   ];
-  places.push('key/shop/rates.yaml?history=yes', 'locks', 'sessions', 'changes', 'etcd');
+  places.push('key/shop/rates.yaml?history=yes', 'locks', 'sessions', 'changes', 'etcd', 'zookeeper');
   await at('nowhere', async (page) => {
     for (const place of places) {
       await page.sees('There is no such page');

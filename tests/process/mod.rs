@@ -41,3 +41,4 @@ mod telemetry;
 mod upgrade;
 mod watch;
 mod watches;
+mod zookeeper;

@@ -325,3 +325,13 @@ pub(crate) const MAX_WORKERS: i64 = 256;
 
 /// The smallest history. It holds several of the largest values, so that no put cancels a watch.
 pub(crate) const MIN_ETCD_HISTORY_BYTES: i64 = 16 * MIB as i64;
+
+// --- ZooKeeper's protocol --------------------------------------------------------------------------------------------
+
+/// The defaults of the shortest and the longest timeout of a session, of the largest request, and of the time between two
+/// deletions of empty containers. They are ZooKeeper's.
+pub(crate) const ZOOKEEPER_TIMEOUTS: (Duration, Duration) = (Duration::from_secs(4), Duration::from_secs(40));
+pub(crate) const ZOOKEEPER_REQUEST: usize = MIB - 1;
+pub const ZOOKEEPER_REAP_INTERVAL: Duration = Duration::from_secs(60);
+/// The least of these times. A renewal must take less than a sixth of a timeout.
+pub(crate) const MIN_ZOOKEEPER_TIME: Duration = Duration::from_millis(100);

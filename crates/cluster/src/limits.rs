@@ -550,3 +550,18 @@ pub(crate) const MAX_SCHEMA_NESTING: usize = 400;
 pub(crate) const MAX_SCHEMA_DEPTH: usize = 64;
 /// Characters of the cause in the refusal of a value.
 pub(crate) const MAX_CAUSE: usize = 500;
+
+// --- ZooKeeper's protocol --------------------------------------------------------------------------------------------
+
+/// Bytes of the watches on one server, and of their events. About two million watches fit.
+pub(crate) const WATCH_BYTES: usize = 1024 * MIB;
+/// What a watch takes beside its path, and the steps in which a connection is charged.
+pub(crate) const ZOOKEEPER_WATCH_OVERHEAD: usize = 400;
+pub(crate) const ZOOKEEPER_WATCH_STEP: usize = 16 * KIB;
+/// Events that a connection takes before it looks whether its client reads them.
+pub(crate) const ZOOKEEPER_EVENTS_AT_ONCE: usize = 64;
+/// Renewals in one question to the leader, and how long an open question holds up the next.
+pub(crate) const ZOOKEEPER_RENEWALS: usize = 4096;
+pub(crate) const ZOOKEEPER_RENEWAL_PAUSE: Duration = Duration::from_millis(50);
+/// Bytes that the identities of a client may add to the access lists of one entry.
+pub(crate) const ZOOKEEPER_ACL_GROWTH: usize = MIB;

@@ -14,6 +14,11 @@ pub mod http;
 pub mod limits;
 pub mod node;
 mod serve;
+#[doc(hidden)]
+pub mod zookeeper;
+
+#[doc(hidden)]
+pub use serve::dial::dial;
 
 use quorate_agent::{agent, backup, context, forward, login, replication, telemetry, tokens, wan};
 use quorate_base::{backoff, coordinate, lru, meter, seats, secret, sync};

@@ -251,3 +251,34 @@ pub(crate) const SETTINGS_HANDOVER: Duration = Duration::from_secs(5);
 pub(crate) const SEMAPHORE_PAUSE: Duration = Duration::from_millis(500);
 /// The tokens of an auth method that are deleted in the primary datacenter at a time.
 pub(crate) const TOKEN_DELETIONS: usize = 16;
+
+// --- ZooKeeper's protocol --------------------------------------------------------------------------------------------
+
+/// Connections of one client address, and the eighths of the open files that all may take, as for etcd.
+pub(crate) const ZOOKEEPER_CONNECTIONS_PER_CLIENT: usize = ETCD_CONNECTIONS_PER_CLIENT;
+pub(crate) const ZOOKEEPER_FILES: usize = ETCD_FILES;
+/// Sessions of one client address, unless `limits.sessions_per_client` says otherwise. Opening one needs no token.
+pub(crate) const ZOOKEEPER_SESSIONS_PER_CLIENT: u32 = 16_384;
+/// Largest first frame.
+pub(crate) const ZOOKEEPER_HANDSHAKE: usize = KIB;
+/// Bytes that a connection reads at once, and that it collects before it writes.
+pub(crate) const ZOOKEEPER_READ: usize = 8 * KIB;
+pub(crate) const ZOOKEEPER_WRITE: usize = 32 * KIB;
+/// The memory of a request on its way to the log, as a multiple of its frame.
+pub(crate) const ZOOKEEPER_REQUEST_COPIES: usize = 12;
+/// The writes of a connection that share an entry. A larger one has its own.
+pub(crate) const ZOOKEEPER_BATCH: usize = 1_000;
+pub(crate) const ZOOKEEPER_BATCH_BYTES: usize = MIB;
+/// Largest reply: four million children, or a multiRead of 128 full nodes.
+pub(crate) const ZOOKEEPER_REPLY: usize = 128 * MIB;
+/// A reply with more children is encoded on another thread.
+pub(crate) const ZOOKEEPER_LONG_LIST: usize = 2_000;
+/// The identities of a connection, and the bytes of a user with a password. Each entry carries the identities.
+pub(crate) const ZOOKEEPER_IDENTITIES: usize = 16;
+pub(crate) const ZOOKEEPER_SECRET: usize = KIB;
+/// How long a server that stops goes on with the requests that it has.
+pub(crate) const ZOOKEEPER_STOP: Duration = Duration::from_secs(1);
+/// Children in an answer of the HTTP API, and nodes in a part of an import.
+pub const ZOOKEEPER_LISTED_NODES: usize = 1_000;
+/// Largest body of such a part. A client agent can forward it.
+pub(crate) const ZOOKEEPER_IMPORT_REQUEST: usize = CARRIED_BODY;

@@ -315,6 +315,11 @@ impl Node {
         self.addrs("dns")
     }
 
+    /// The addresses for ZooKeeper's protocol.
+    pub fn zookeeper_addrs(&self) -> &[SocketAddr] {
+        self.addrs("zookeeper")
+    }
+
     /// The addresses for etcd's API.
     pub fn etcd_addrs(&self) -> &[SocketAddr] {
         self.addrs("etcd")

@@ -232,3 +232,26 @@ pub const DEFAULT_QUOTA: u64 = 2048 * MIB as u64;
 pub const LOCK_VALUE_ABOVE_QUOTA: usize = 4 * KIB;
 /// The list of a semaphore may be larger by this much for each holder.
 pub(crate) const SEMAPHORE_SLOT_BYTES: usize = 64;
+
+// --- ZooKeeper's key space -------------------------------------------------------------------------------------------
+
+/// Longest timeout of a session. A restore opens no session for that long.
+pub const MAX_ZOOKEEPER_TIMEOUT: Duration = MAX_SESSION_TTL;
+/// Largest access list of a node, in bytes and in grants. Each operation on the node goes through them.
+pub const MAX_ZNODE_ACL: usize = 64 * KIB;
+pub const MAX_ZNODE_GRANTS: usize = 256;
+/// The memory of the events that watches may not have seen yet, and what each takes beside its texts.
+pub(crate) const ZNODE_EVENT_BYTES: usize = 16 * MIB;
+pub(crate) const ZNODE_EVENT_OVERHEAD: usize = 80;
+/// Events that are younger than this may take more, so that a burst of one client costs no other its watches.
+pub(crate) const ZNODE_EVENT_GRACE: Duration = Duration::from_secs(2);
+pub(crate) const RECENT_ZNODE_EVENT_BYTES: usize = 256 * MIB;
+/// Containers and nodes with a TTL that one entry deletes.
+pub(crate) const DUE_ZNODES: usize = 1_000;
+/// Bytes above the quota in which containers can still be created.
+pub(crate) const CONTAINER_RESERVE: u64 = 16 * MIB as u64;
+/// Above the quota, a session with this many ephemeral nodes gets no more.
+pub(crate) const EPHEMERALS_ABOVE_QUOTA: usize = 1_000;
+/// A zxid is a signed number. An imported one leaves room for all writes and restores to come.
+pub(crate) const MAX_ZXID: u64 = 1 << 62;
+pub(crate) const MAX_IMPORTED_ZXID: u64 = MAX_ZXID / 2;

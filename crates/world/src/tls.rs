@@ -12,6 +12,7 @@ pub mod constraints;
 mod credential;
 mod curves;
 mod der;
+mod distinguished;
 pub mod expiry;
 mod explain;
 mod files;
@@ -42,7 +43,7 @@ use tokio_rustls::TlsConnector;
 
 use crate::world::{BoxStream, Clock, World};
 
-pub use acceptor::{Acceptor, Negotiated, Served};
+pub use acceptor::{Acceptor, Names, Negotiated, Served};
 pub use credential::Credential;
 pub use explain::{advice, explain};
 pub use files::{Certificates, Files, authorities_in, certificates, key};

@@ -26,6 +26,9 @@ pub fn banner(config: &Config, node: &Node, world: &World) -> String {
         let has_tls = config.etcd.as_ref().is_some_and(|etcd| etcd.tls.is_some());
         row("etcd API", format_args!("{} (TLS: {has_tls})", list(node.etcd_addrs())));
     }
+    if let Some(zookeeper) = &config.zookeeper {
+        row("ZooKeeper", format_args!("{} (TLS: {})", list(node.zookeeper_addrs()), zookeeper.tls.is_some()));
+    }
     for path in config.sockets.http.iter().chain(&config.sockets.https) {
         row("Unix socket", format_args!("{}", path.display()));
     }

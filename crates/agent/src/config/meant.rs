@@ -84,6 +84,9 @@ pub struct Config {
     /// etcd's API, if it is on.
     #[doc(hidden)]
     pub etcd: Option<super::Etcd>,
+    /// ZooKeeper's protocol, if it is on.
+    #[doc(hidden)]
+    pub zookeeper: Option<super::ZooKeeper>,
     pub tls: Tls,
     /// The settings of DNS.
     pub dns: Dns,
@@ -360,6 +363,12 @@ impl Config {
         self.etcd.as_ref().map(|etcd| self.client_addrs(&etcd.addresses, &[], Some(etcd.port))).unwrap_or_default()
     }
 
+    /// The addresses for ZooKeeper's protocol. Empty if its port is off.
+    #[doc(hidden)]
+    pub fn zookeeper_addrs(&self) -> Vec<SocketAddr> {
+        self.zookeeper.as_ref().map(|it| self.client_addrs(&it.addresses, &[], Some(it.port))).unwrap_or_default()
+    }
+
     fn client_addrs(&self, own: &[IpAddr], sockets: &[PathBuf], port: Option<u16>) -> Vec<SocketAddr> {
         let addrs = if own.is_empty() && sockets.is_empty() { &self.client_addr } else { own };
         port.map(|port| addrs.iter().map(|addr| SocketAddr::new(*addr, port)).collect()).unwrap_or_default()
@@ -404,6 +413,7 @@ impl Config {
             || key.starts_with("dns_config.")
             || key.starts_with("tls.")
             || key.starts_with("etcd.certificate_tokens")
+            || key.starts_with("zookeeper.certificate_tokens")
     }
 
     /// Takes over the keys that a reload can change.

@@ -24,6 +24,7 @@ mod listeners;
 mod meant;
 mod merge;
 mod mesh;
+mod protocol;
 pub mod raw;
 mod repeated;
 mod rules;
@@ -32,6 +33,7 @@ mod server_only;
 pub mod sockaddr;
 mod telemetry;
 mod wan;
+mod zookeeper;
 
 #[cfg(test)]
 mod tests;
@@ -60,6 +62,7 @@ use merge::Merged;
 pub use mesh::Mesh;
 use raw::{Format, Layer};
 pub use rules::log_level;
+pub use zookeeper::ZooKeeper;
 pub use {listeners::Sockets, telemetry::LogTargets, telemetry::Telemetry, wan::Replication};
 
 /// The flags of the command line.

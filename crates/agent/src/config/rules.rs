@@ -78,6 +78,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         audit: audit::read(&read, data_dir.as_deref())?,
         backup: super::backup::read(&read, server, data_dir.as_deref())?,
         etcd: super::etcd::read(&read, server, &mut warnings)?,
+        zookeeper: super::zookeeper::read(&read, server, &mut warnings)?,
         data_dir,
         server,
         bootstrap,

@@ -164,7 +164,9 @@ pub async fn resolve_here(store: &AuthorizedStore, request: &[u8]) -> Result<Byt
     let response = store.unchecked().here(|state: &State| ResolveTokenResponse {
         rights: match &datacenter {
             Some(datacenter) => access.rights_in(datacenter, state, &secret),
-            None => access.rights(state, &secret).ok(),
+            None if life => access.rights(state, &secret).ok(),
+            // Whoever cannot read the life of a token cannot read these rules either.
+            None => access.rights(state, &secret).ok().map(|rights| rights.without_znodes()),
         },
         enforced: access.is_on_in(state) && state.enforces_agent_tokens(),
         life: access.life(state, &secret).filter(|_| life),

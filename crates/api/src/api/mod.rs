@@ -38,6 +38,7 @@ pub mod summary;
 pub mod time;
 pub mod txn;
 pub mod weak;
+pub mod zookeeper;
 
 /// Consul's clients try again if the text of a 500 has these words. It means that there is no leader, or that it cannot be
 /// reached.

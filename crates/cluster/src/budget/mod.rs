@@ -42,17 +42,25 @@ pub enum Resource {
     Decoded,
     /// Bytes of answers and events that are not sent yet.
     Answers,
+    /// Bytes of the watches of ZooKeeper's clients, and of their events.
+    Watches,
 }
 
 const RESOURCES: usize = Resource::ALL.len();
 
 impl Resource {
-    pub const ALL: [Resource; 5] =
-        [Resource::Streams, Resource::Waits, Resource::Requests, Resource::Decoded, Resource::Answers];
+    pub const ALL: [Resource; 6] = [
+        Resource::Streams,
+        Resource::Waits,
+        Resource::Requests,
+        Resource::Decoded,
+        Resource::Answers,
+        Resource::Watches,
+    ];
 
     /// The label in metrics.
     pub fn name(self) -> &'static str {
-        ["streams", "waits", "request_bytes", "decoded_bytes", "answer_bytes"][self as usize]
+        ["streams", "waits", "request_bytes", "decoded_bytes", "answer_bytes", "watch_bytes"][self as usize]
     }
 
     pub fn capacity(self) -> usize {
@@ -62,6 +70,7 @@ impl Resource {
             Resource::Requests => limits::REQUEST_BYTES,
             Resource::Decoded => limits::DECODED_BYTES,
             Resource::Answers => limits::ANSWER_BYTES,
+            Resource::Watches => limits::WATCH_BYTES,
         }
     }
 
@@ -278,6 +287,7 @@ impl Account {
             Resource::Waits => ("blocking queries and watches", "end some of them"),
             Resource::Requests | Resource::Decoded => ("memory for requests", "send fewer large ones at once"),
             Resource::Answers => ("memory for answers", "read the earlier ones"),
+            Resource::Watches => ("memory for watches", "remove some of them"),
         };
         Error::Busy(format!(
             "This client has used up its share of this node's {what}: {cure}, or repeat the request later"

@@ -2,7 +2,7 @@
 //! sessions. [`leases`](super::leases) has the decisions and their reasons.
 //!
 //! One task and one timer serve all sessions. A renewal costs a shared read-index round and two lookups in ordered
-//! maps. The leases of etcd's API have a [`Lessor`] of their own, and the same rules.
+//! maps. The leases of etcd's API and the sessions of ZooKeeper's have a [`Lessor`] each, and the same rules.
 
 use std::marker::PhantomData;
 use std::pin::pin;
@@ -21,7 +21,7 @@ use crate::codec::{Grown, Stored};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::{Observer, Raft, View};
-use crate::state::{self, Command, SessionRow, Standing, State, Subject, Touched, etcd};
+use crate::state::{self, Command, SessionRow, Standing, State, Subject, Touched, etcd, zookeeper};
 use crate::world::World;
 
 /// A row that ends unless it is renewed.
@@ -74,6 +74,26 @@ impl Leased for etcd::Lease {
 
     fn expire(timer: Uuid, term: u64) -> Command {
         Command::Etcd(etcd::Change::Expire { timer, term }.into())
+    }
+}
+
+impl Leased for zookeeper::Session {
+    const SUBJECT: Subject = Subject::ZooKeeperSession;
+
+    fn find(state: &State, timer: Uuid) -> Option<Self> {
+        state.zookeeper().session(timer).map(|session| Self::clone(session))
+    }
+
+    fn standing(state: &State, timer: Uuid) -> Standing {
+        state.zookeeper().session(timer).map_or(Standing::Gone, |session| Standing::Renewable(session.timeout))
+    }
+
+    fn renewable(state: &State) -> impl Iterator<Item = (Uuid, Duration)> {
+        state.zookeeper().sessions().map(|session| (session.timer(), session.timeout))
+    }
+
+    fn expire(timer: Uuid, term: u64) -> Command {
+        Command::ZooKeeper(zookeeper::Change::Expire { timer, term }.into())
     }
 }
 
@@ -157,6 +177,15 @@ impl<R: Leased> Lessor<R> {
         };
         let waited = self.world.timeout(limits::READ_WAIT, deciding).await;
         waited.unwrap_or_else(|| Err(Error::Retry("the end of this session has been proposed and is undecided".into())))
+    }
+
+    /// Renews many sessions after one round, and says which are granted. None waits for the log to decide about another.
+    ///
+    /// # Errors
+    /// [`Error::Retry`] if this server does not lead, or if no majority confirms it.
+    pub(super) async fn renew_all(&self, raft: &Raft, sessions: &[Uuid]) -> Result<Vec<bool>> {
+        raft.confirmed().await?;
+        Ok(sessions.iter().map(|session| matches!(self.step(raft, *session).0, Renewal::Granted(_))).collect())
     }
 
     /// Reads the state and extends the lease under one lock, so that nothing happens in between (G1.1).

@@ -32,12 +32,12 @@ use crate::limits;
 use crate::raft::{Duties, Observer, Raft, View};
 use crate::state::acl::Change;
 use crate::state::history::Bounds;
-use crate::state::{AutopilotConfig, ClusterChange, Command, FACTS_VERSION, Touched, etcd};
+use crate::state::{AutopilotConfig, ClusterChange, Command, FACTS_VERSION, Touched, etcd, zookeeper};
 use crate::world::{Task, World};
 
 pub use autopilot::{Condition, Report};
 pub use lessor::Renewed;
-pub use questions::{Alive, Left, Noted, Question, ask};
+pub use questions::{Alive, Granted, Left, Noted, Question, ask};
 
 use contact::Contact;
 use lessor::Lessor;
@@ -66,24 +66,39 @@ pub struct Nodes {
 
 /// What the duties learn from each published state. It is created before raft starts, so that no state is missed.
 pub struct News {
-    lessor: Arc<Lessor>,
-    etcd_lessor: Arc<Lessor<etcd::Lease>>,
+    lessors: Lessors,
     /// Notified when locks have changed.
     locks: Arc<Notify>,
+}
+
+/// The leases of each protocol.
+#[derive(Clone)]
+struct Lessors {
+    sessions: Arc<Lessor>,
+    etcd: Arc<Lessor<etcd::Lease>>,
+    zookeeper: Arc<Lessor<zookeeper::Session>>,
+}
+
+impl Lessors {
+    async fn run(self, raft: Raft) {
+        tokio::join!(self.sessions.run(raft.clone()), self.etcd.run(raft.clone()), self.zookeeper.run(raft));
+    }
 }
 
 impl News {
     /// Created before the first state.
     pub fn new(world: &World) -> Arc<Self> {
-        let (lessor, etcd_lessor) = (Arc::new(Lessor::new(world)), Arc::new(Lessor::new(world)));
-        Arc::new(News { lessor, etcd_lessor, locks: Arc::default() })
+        let (sessions, etcd, zookeeper) =
+            (Lessor::new(world).into(), Lessor::new(world).into(), Lessor::new(world).into());
+        Arc::new(News { lessors: Lessors { sessions, etcd, zookeeper }, locks: Arc::default() })
     }
 }
 
 impl Observer for News {
     fn published(&self, view: &Arc<View>, touched: Option<&[Touched]>) {
-        self.lessor.published(view, touched);
-        self.etcd_lessor.published(view, touched);
+        self.lessors.sessions.published(view, touched);
+        self.lessors.etcd.published(view, touched);
+        self.lessors.zookeeper.published(view, touched);
         if queues::concerns(touched) {
             self.locks.notify_one();
         }
@@ -108,11 +123,10 @@ struct Inner {
     /// The health of the servers.
     reported: autopilot::Reported,
     raft: Raft,
-    lessor: Arc<Lessor>,
-    etcd_lessor: Arc<Lessor<etcd::Lease>>,
+    lessors: Lessors,
     places: Places,
     /// The tasks, which run until the node stops.
-    tasks: OnceLock<[Task<()>; 6]>,
+    tasks: OnceLock<[Task<()>; 5]>,
 }
 
 impl Leader {
@@ -138,7 +152,6 @@ impl Leader {
         news: &News,
         trust_domain: Option<Uuid>,
     ) -> Leader {
-        let (lessor, tasks) = (news.lessor.clone(), OnceLock::new());
         let (members, dismissals) = nodes.map(|nodes| (nodes.members, nodes.dismissals)).unzip();
         let inner = Arc::new(Inner {
             world: world.clone(),
@@ -149,20 +162,18 @@ impl Leader {
             dismissals,
             reported: autopilot::Reported::default(),
             raft,
-            lessor: lessor.clone(),
-            etcd_lessor: news.etcd_lessor.clone(),
+            lessors: news.lessors.clone(),
             places: Places::default(),
-            tasks,
+            tasks: OnceLock::new(),
         });
         let world = &inner.world;
         let duties: Arc<dyn Duties> = inner.clone();
         inner.raft.serve(&duties);
-        let leases = world.spawn(inner.lessor.clone().run(inner.raft.clone()));
+        let leases = world.spawn(inner.lessors.clone().run(inner.raft.clone()));
         let queues = world.spawn(queues::keep_time(world.clone(), inner.raft.clone(), news.locks.clone()));
         let autopilot = world.spawn(autopilot::run(inner.clone()));
         let places = world.spawn(write_places(inner.clone()));
-        let etcd_leases = world.spawn(inner.etcd_lessor.clone().run(inner.raft.clone()));
-        let _ = inner.tasks.set([leases, etcd_leases, queues, autopilot, places, world.spawn(upkeep(inner.clone()))]);
+        let _ = inner.tasks.set([leases, queues, autopilot, places, world.spawn(upkeep(inner.clone()))]);
         Leader { inner }
     }
 
@@ -173,7 +184,7 @@ impl Leader {
 
     /// The number of leases. 0 if this server does not lead.
     pub fn leases(&self) -> usize {
-        self.inner.lessor.count()
+        self.inner.lessors.sessions.count()
     }
 }
 

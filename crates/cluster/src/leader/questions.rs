@@ -34,6 +34,8 @@ pub enum Question {
     RenewEtcd(Uuid),
     /// How long does such a lease live without another renewal? [`Left`].
     EtcdLease(Uuid),
+    /// Renews sessions of ZooKeeper's protocol, by their timers. [`Granted`].
+    RenewZooKeeper(Vec<Uuid>),
 }
 
 impl Stored for Question {
@@ -59,6 +61,15 @@ impl Stored for Left {
     const VERSION: u8 = 1;
 }
 
+/// Whether each renewal is granted, in the order of the question.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Granted(pub Vec<bool>);
+
+impl Stored for Granted {
+    const NAME: &'static str = "granted renewals";
+    const VERSION: u8 = 1;
+}
+
 /// The leader has received the message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Noted;
@@ -74,10 +85,13 @@ impl Duties for Inner {
         let unknown = |error| Error::Request(format!("this server does not know the question: {error}"));
         match codec::open(&question).map_err(unknown)? {
             Question::Alive => seal(&Alive(self.raft.alive())),
-            Question::Renew(session) => seal(&self.lessor.renew(&self.raft, session).await?),
-            Question::Leases(sessions) => seal(&Left(self.lessor.left(&sessions)?)),
-            Question::RenewEtcd(timer) => seal(&self.etcd_lessor.renew(&self.raft, timer).await?),
-            Question::EtcdLease(timer) => seal(&Left(self.etcd_lessor.left(&[timer])?)),
+            Question::Renew(session) => seal(&self.lessors.sessions.renew(&self.raft, session).await?),
+            Question::Leases(sessions) => seal(&Left(self.lessors.sessions.left(&sessions)?)),
+            Question::RenewEtcd(timer) => seal(&self.lessors.etcd.renew(&self.raft, timer).await?),
+            Question::EtcdLease(timer) => seal(&Left(self.lessors.etcd.left(&[timer])?)),
+            Question::RenewZooKeeper(timers) => {
+                seal(&Granted(self.lessors.zookeeper.renew_all(&self.raft, &timers).await?))
+            }
             Question::Health => seal(&self.reported.get()?),
             Question::Place(node, at) => {
                 at.check().map_err(Error::Request)?;

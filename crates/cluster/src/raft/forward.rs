@@ -175,9 +175,15 @@ impl Raft {
         }
     }
 
+    /// [`Raft::propose`] with a request id on the leader, too. So it learns the outcome of a write that an election meets.
+    pub(crate) async fn propose_repeatable(&self, origin: Origin, command: &Command) -> Result<Response> {
+        self.require_version(command.first_version()).await?;
+        self.propose_anywhere(origin, command, true).await
+    }
+
     /// Has the leader write, wherever it is.
-    pub(super) async fn propose_anywhere(&self, origin: Origin, command: &Command) -> Result<Response> {
-        let mut carrying = Carrying { raft: self, origin, own: None, copies: 0, lost: None };
+    pub(super) async fn propose_anywhere(&self, origin: Origin, command: &Command, needs_id: bool) -> Result<Response> {
+        let mut carrying = Carrying { raft: self, origin, needs_id, own: None, copies: 0, lost: None };
         let start = self.inner.world.clock.now();
         loop {
             let outcome = match self.whereabouts() {
@@ -206,6 +212,8 @@ struct Carrying<'a> {
     raft: &'a Raft,
     /// The id and the rights that came with the write.
     origin: Origin,
+    /// Whether it gets an id even if this server leads.
+    needs_id: bool,
     /// The id that this server gave to the write.
     own: Option<Open<'a>>,
     /// The number of copies that may have reached a leader.
@@ -216,18 +224,19 @@ struct Carrying<'a> {
 
 impl Carrying<'_> {
     async fn attempt(&mut self, leader: &Leader, command: &Command) -> Result<Response, Failed> {
-        let id = self.origin.request.or(self.own.as_ref().map(|open| open.id));
+        let id = match self.origin.request.or(self.own.as_ref().map(|open| open.id)) {
+            None if self.needs_id || *leader != Leader::Here => {
+                Some(self.own.insert(self.raft.inner.numbers.open(self.raft).await?).id)
+            }
+            id => id,
+        };
         match leader {
             Leader::Here => {
                 let outcome = self.raft.propose_here(Origin { request: id, ..self.origin }, command).await;
                 outcome.map_err(Failed::answered)
             }
             Leader::There(node, member) => {
-                let request = match id {
-                    Some(id) => id,
-                    None => self.own.insert(self.raft.inner.numbers.open(self.raft).await?).id,
-                };
-                let write = Write { request: Some(request), command: command.clone(), rights: self.origin.rights };
+                let write = Write { request: id, command: command.clone(), rights: self.origin.rights };
                 let asking = std::pin::pin!(self.raft.ask_leader::<call::Write>((*node, member), &write));
                 self.raft.forwarded(*node, asking).await
             }

@@ -276,7 +276,7 @@ impl Raft {
     pub async fn propose(&self, origin: impl Into<Origin>, command: impl Borrow<Command>) -> Result<Response> {
         // An older leader could not read the command, and would not say why.
         self.require_version(command.borrow().first_version()).await?;
-        self.propose_anywhere(origin.into(), command.borrow()).await
+        self.propose_anywhere(origin.into(), command.borrow(), false).await
     }
 
     /// [`Raft::propose`] on the leader.

@@ -92,6 +92,17 @@ impl Reads {
     }
 }
 
+impl Raft {
+    /// Waits until this server has applied a revision that the leader has answered.
+    pub(crate) async fn reach(&self, revision: u64) -> Result<()> {
+        let Reads { world, published, .. } = &self.inner.reads;
+        if published.view().state.revision() >= revision {
+            return Ok(());
+        }
+        world.timeout(limits::READ_WAIT, published.reach(revision)).await.ok_or_else(lagging)
+    }
+}
+
 /// Runs the rounds until the node stops.
 pub(super) async fn run(raft: Raft, mut waiting: Queue) {
     let mut reads = Vec::new();

@@ -91,6 +91,11 @@ impl Published {
         self.observers.iter().for_each(|observer| observer.published(&view, touched));
     }
 
+    /// Waits for a view with a revision.
+    pub(super) async fn reach(&self, revision: u64) {
+        let _ = self.applied.subscribe().wait_for(|_| self.view.load().state.revision() >= revision).await;
+    }
+
     /// Waits for a view that has applied `index`.
     pub(super) async fn applied(&self, index: u64) -> Arc<View> {
         // `self` holds the sender, so this cannot fail.

@@ -16,6 +16,7 @@ mod restore;
 mod sessions;
 mod stream;
 mod watch;
+pub mod zookeeper;
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;

@@ -1,7 +1,6 @@
 //! A client of etcd's gRPC, for calls with one message in each direction. `quorate etcd import` reads with it.
 
 use std::io;
-use std::net::SocketAddr;
 
 use bytes::{Buf, Bytes};
 use http::header::{CONTENT_TYPE, TE};
@@ -18,6 +17,7 @@ use crate::client::address::Address;
 use crate::error::{Error, Result};
 use crate::forward::Tasks;
 use crate::limits;
+use crate::serve::dial::dial;
 use crate::tls;
 use crate::world::World;
 
@@ -38,23 +38,7 @@ impl Client {
     /// The server cannot be reached, or its certificate is not accepted.
     pub async fn connect(world: &World, address: &Address) -> Result<Client> {
         let origin = format!("{}://{address}", if address.tls.is_some() { "https" } else { "http" });
-        let open = async {
-            let ips = match address.host.parse() {
-                Ok(ip) => vec![ip],
-                Err(_) => world.net.resolve(&address.host).await?,
-            };
-            let mut stream = Err(io::ErrorKind::NotFound.into());
-            for ip in ips {
-                stream = world.net.connect(SocketAddr::new(ip, address.port)).await;
-                if stream.is_ok() {
-                    break;
-                }
-            }
-            match &address.tls {
-                Some(client) => tls::connect(world, stream?, &address.host, client, Some("h2")).await,
-                None => stream,
-            }
-        };
+        let open = dial(world, address, Some("h2"));
         let stream =
             world.timeout(limits::ETCD_IMPORT_TIMEOUT, open).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()));
         let stream =

@@ -40,11 +40,11 @@ use crate::acl::{Access, Authorizer, Resource, Right};
 use crate::budget::Account;
 use crate::config::{Config, Etcd};
 use crate::context::{Backend, Context};
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::limits;
 use crate::secret::Secret;
 use crate::serve::backups::Permits;
-use crate::serve::{self, Acceptor, Capacity, Port, Ports, Protocol, Reload, Tls};
+use crate::serve::{self, Acceptor, Capacity, Port, Ports, Protocol, Reload, Tls, certificates};
 use crate::store::etcd::EtcdStore;
 use crate::store::{Caller, Confirm, Store};
 use crate::tls;
@@ -97,11 +97,11 @@ struct Call {
 /// Listens on `ports.etcd`, if it is on. `None` on a client agent.
 ///
 /// # Errors
-/// [`Error::Operator`] if an address or a certificate cannot be used.
+/// [`Operator`](crate::error::Error::Operator) if an address or a certificate cannot be used.
 pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<Box<dyn Protocol>>> {
     let context = ports.context.clone();
     let (Backend::Server(store), world) = (&context.backend, &context.world) else { return Ok(None) };
-    let acceptor = certificates(&context, config).await?.map(|served| tls::Acceptor::new(world, served)).transpose()?;
+    let acceptor = certificates::acceptor(&context, config.etcd.as_ref().and_then(|etcd| etcd.tls.as_ref())).await?;
     let mut listeners = Vec::new();
     for addr in config.etcd_addrs() {
         listeners.push(serve::listen(world, addr, NAME).await?);
@@ -150,14 +150,6 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<B
     Ok(Some(Box::new(Server { addrs, service, acceptor, port })))
 }
 
-/// Reads the certificates. `None` if the port has no TLS.
-async fn certificates(context: &Context, config: &Config) -> Result<Option<tls::Served>> {
-    let Some(wanted) = config.etcd.as_ref().and_then(|etcd| etcd.tls.as_ref()) else { return Ok(None) };
-    let tls::Certificates { authorities, credential } = wanted.files().read(&context.machine).await?;
-    let credential = credential.ok_or_else(|| Error::Bug("the configuration has a certificate for etcd".into()))?;
-    Ok(Some(tls::Served { credential, clients: authorities.filter(|_| wanted.verify_incoming), newest: wanted.newest }))
-}
-
 fn certificate_tokens(config: &Config) -> BTreeMap<String, Secret> {
     config.etcd.as_ref().map(|etcd| etcd.certificate_tokens.clone()).unwrap_or_default()
 }
@@ -179,17 +171,17 @@ impl Protocol for Server {
 
     /// New connections get the new certificates, and new calls the new tokens.
     async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<Reload<'a>> {
-        let renewal = match (&self.acceptor, certificates(&self.service.context, config).await?) {
-            _ if self.addrs.is_empty() || config.etcd.is_none() => return Ok(Box::new(|| Ok(()))),
-            (Some(acceptor), Some(served)) => Some((acceptor, served)),
-            (None, None) => None,
-            _ => return Err(Error::Operator("a reload cannot turn TLS of ports.etcd on or off: restart".into())),
+        let Some(etcd) = config.etcd.as_ref().filter(|_| !self.addrs.is_empty()) else {
+            return Ok(Box::new(|| Ok(())));
         };
-        Ok(Box::new(move || {
-            renewal.map(|(acceptor, served)| acceptor.replace(&self.service.world, served)).transpose()?;
-            self.service.certificate_tokens.store(certificate_tokens(config).into());
-            Ok(())
-        }))
+        let renew = certificates::prepare_reload(
+            &self.service.context,
+            self.acceptor.as_ref(),
+            etcd.tls.as_ref(),
+            "ports.etcd",
+        )
+        .await?;
+        Ok(Box::new(move || renew().map(|()| self.service.certificate_tokens.store(certificate_tokens(config).into()))))
     }
 
     /// Ends all streams first.

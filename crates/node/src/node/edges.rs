@@ -29,7 +29,7 @@ use crate::telemetry::metrics;
 use crate::tokens::{TOKENS, Tokens};
 use crate::wan::Wan;
 use crate::world::{Lock, Pool, World};
-use crate::{backup, dns, etcd, http, limits};
+use crate::{backup, dns, etcd, http, limits, zookeeper};
 
 /// A node that takes part in its cluster, and serves no client yet.
 pub(super) struct Joined {
@@ -92,6 +92,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     let dns_addrs = dns.addrs("dns").into();
     let mut protocols: Vec<Box<dyn Protocol>> = vec![Box::new(dns)];
     protocols.extend(Box::pin(etcd::start(ports, config)).await?);
+    protocols.extend(Box::pin(zookeeper::start(ports, config, worker_threads(world, config))).await?);
     // The HTTP API comes last, because it takes the open files that are left. The node itself is one of its clients.
     let (ask, asks) = mpsc::channel(1);
     let background = config.server.then(|| pool(world, config, Pool::Background)).transpose()?;

@@ -161,8 +161,9 @@ impl Renewed {
         let (mut configured, mut expiries) =
             (Configured { own: own(machine, config).await?, https: None }, Expiries::default());
         expiries.read(machine, &config.tls.internal_rpc.files()).await?;
-        if let Some(etcd) = config.etcd.as_ref().and_then(|etcd| etcd.tls.as_ref()) {
-            expiries.read(machine, &etcd.files()).await?;
+        let etcd = config.etcd.as_ref().and_then(|etcd| etcd.tls.as_ref());
+        for port in [etcd, config.zookeeper.as_ref().and_then(|it| it.tls.as_ref())].into_iter().flatten() {
+            expiries.read(machine, &port.files()).await?;
         }
         if serves_https {
             let wanted = &config.tls.https;

@@ -76,9 +76,10 @@ pub fn permit(state: &State, rights: &Rights, command: &Command) -> Result<(), D
         Command::Config(change) => rights.demand(guarding(change.target().0), change.target().1, Write),
         Command::Etcd(change) => super::etcd::permit(state.etcd(), rights, change),
         Command::Folder(change) => on_folder(state, rights, change),
-        // A backup contains tokens. Only servers propose the others.
+        // A backup contains tokens, and imported znodes ignore all access lists. Only servers propose the others.
         Command::Acl(_)
         | Command::Annotated(_)
+        | Command::ZooKeeper(_)
         | Command::Places(_)
         | Command::Replica { .. }
         | Command::Restore { .. }

@@ -28,6 +28,7 @@ pub enum Right {
     Everything,
     Intention(Access),
     EtcdKey(Access),
+    Znode(Access),
 }
 
 impl Right {
@@ -48,6 +49,7 @@ impl Right {
             | Right::Event(_)
             | Right::Intention(_)
             | Right::EtcdKey(_)
+            | Right::Znode(_)
             | Right::EachOperation => None,
         }
     }

@@ -99,7 +99,7 @@ impl Kind {
     fn parse(word: &str) -> Result<Kind, String> {
         let word = word.to_ascii_lowercase();
         let (stem, prefix) = word.strip_suffix("_prefix").map_or((&*word, false), |stem| (stem, true));
-        let own = Resource::ALL.into_iter().chain([Resource::Mesh, Resource::EtcdKey]);
+        let own = Resource::ALL.into_iter().chain([Resource::Mesh, Resource::EtcdKey, Resource::Znode]);
         let own = own.map(|resource| (resource.name(), resource.has_names(), Some(resource)));
         let mut known = own.chain(UNUSED.map(|(name, has_names)| (name, has_names, None)));
         match known.find(|(name, has_names, _)| *name == stem && (*has_names || !prefix)) {

@@ -32,6 +32,8 @@ pub enum Resource {
     Mesh,
     /// A key of etcd's API. Without a rule, whoever may change tokens may write it.
     EtcdKey,
+    /// A node of ZooKeeper's protocol, by its path. Without a rule, the same holds.
+    Znode,
 }
 
 impl Resource {
@@ -65,6 +67,7 @@ impl Resource {
             Resource::Intention => "intention",
             Resource::Mesh => "mesh",
             Resource::EtcdKey => "etcd_key",
+            Resource::Znode => "znode",
         }
     }
 
@@ -177,6 +180,11 @@ impl Rights {
         Rights::new(self.0.bearer.clone(), Rules::clone(&self.0.rules).split_mesh().0, self.0.otherwise)
     }
 
+    /// The same rights for agents of the last release, which cannot read rules about znodes.
+    pub fn without_znodes(&self) -> Rights {
+        Rights::new(self.0.bearer.clone(), Rules::clone(&self.0.rules).without(Resource::Znode), self.0.otherwise)
+    }
+
     /// Whether this access is allowed.
     pub fn allows(&self, resource: Resource, name: impl AsRef<[u8]>, wanted: Access) -> bool {
         self.access(resource, name) >= wanted
@@ -251,7 +259,7 @@ impl Rights {
         match resource {
             Resource::Acl => Access::Deny,
             // The built-in policy for managers is older than these keys.
-            Resource::EtcdKey if self.allows(Resource::Acl, "", Access::Write) => Access::Write,
+            Resource::EtcdKey | Resource::Znode if self.allows(Resource::Acl, "", Access::Write) => Access::Write,
             _ => self.0.otherwise,
         }
     }

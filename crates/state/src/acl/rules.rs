@@ -105,7 +105,12 @@ impl Rules {
         }
     }
 
-    /// The rules that all releases know, and those about the mesh and etcd.
+    pub(super) fn without(mut self, resource: Resource) -> Rules {
+        self.0.remove(&resource);
+        self
+    }
+
+    /// The rules that all releases know, and the later ones.
     pub(super) fn split_mesh(self) -> (Rules, Rules) {
         let (old, mesh) = self.0.into_iter().partition(|(resource, _)| Resource::ALL.contains(resource));
         (Rules(old), Rules(mesh))

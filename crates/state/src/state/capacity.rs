@@ -75,6 +75,8 @@ impl State {
             // A full cluster can still deny a connection.
             Command::Config(change) => change.target().0 != crate::api::config_entry::SERVICE_INTENTIONS,
             Command::Etcd(change) => change.may_add(),
+            // The writes of clients meet the quota one by one.
+            Command::ZooKeeper(change) => matches!(**change, super::zookeeper::Change::Import(_)),
             Command::Folder(change) => self.folder_may_grow(change),
             Command::Txn(operations) => operations.iter().any(|operation| match operation {
                 Operation::Kv { verb: KvVerb::Lock { value, .. } | KvVerb::Unlock { value, .. }, .. } => {

@@ -25,6 +25,7 @@ use super::replica::{Dataset, ReplicaChange};
 use super::restore::Stage;
 use super::session::Session;
 use super::txn::{Failure, Given, KvVerb, Operation};
+use super::zookeeper;
 use crate::codec::{Grown, Stored};
 use crate::coordinate::Coordinate;
 use crate::secret::Secret;
@@ -238,6 +239,8 @@ pub enum Command {
     Folder(Box<FolderChange>),
     /// Another command with its author, or with the expiry of its key. See [`Command::annotated`].
     Annotated(Box<Annotated>),
+    /// Changes the nodes or the sessions of ZooKeeper's protocol.
+    ZooKeeper(Box<zookeeper::Change>),
 }
 
 impl From<FolderChange> for Command {
@@ -283,7 +286,7 @@ impl Command {
             Command::Replica { change, .. } => change.first_version(),
             Command::Etcd(change) => change.first_version(),
             Command::InstallRoot { .. } | Command::Authority(_) | Command::Config(_) => SETTINGS_VERSION,
-            Command::Folder(_) | Command::Annotated(_) => FACTS_VERSION,
+            Command::Folder(_) | Command::Annotated(_) | Command::ZooKeeper(_) => FACTS_VERSION,
         }
     }
 }
@@ -344,4 +347,6 @@ pub enum Reply {
     Etcd(etcd::Outcome),
     /// The answer to a change of the keys of a folder.
     Folder(folder::Outcome),
+    /// The answer to [`Command::ZooKeeper`].
+    ZooKeeper(zookeeper::Outcome),
 }

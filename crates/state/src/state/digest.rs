@@ -75,6 +75,12 @@ impl RowHash {
         self.field(XxHash3_128::oneshot(bytes).to_le_bytes());
     }
 
+    /// Bytes of this size, whose hash is known already.
+    pub fn hashed(&mut self, hash: u64, size: usize) {
+        self.size += size as u64;
+        self.field(hash.to_le_bytes());
+    }
+
     pub fn option(&mut self, bytes: Option<&[u8]>) {
         self.field([u8::from(bytes.is_some())]);
         self.bytes(bytes.unwrap_or_default());

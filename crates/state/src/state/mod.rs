@@ -44,6 +44,7 @@ mod tables;
 mod tombstones;
 mod tree;
 pub mod txn;
+pub mod zookeeper;
 
 #[cfg(test)]
 mod tests;
@@ -109,6 +110,7 @@ pub struct State {
     /// At most one row, with the empty key.
     facts: table::Table<facts::Facts>,
     folders: Arc<folder::Folders>,
+    zookeeper: Arc<zookeeper::Namespace>,
 }
 
 /// A changed row, for the reads that wait for it.
@@ -286,6 +288,7 @@ impl State {
                 return self.all_or_nothing(step, |state, step| state.config.change(change, step).map(Reply::Done));
             }
             Command::Etcd(change) => return self.etcd.change(change, self.cluster_version(), step).map(Reply::Etcd),
+            Command::ZooKeeper(change) => return self.change_zookeeper(change, step),
             Command::Folder(change) => return self.change_folder(change, step),
             Command::Annotated(annotated) => return self.dispatch_annotated(annotated, step),
             Command::KvFenced { lock, fence, key, verb } => {

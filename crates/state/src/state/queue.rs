@@ -280,7 +280,8 @@ impl State {
     pub fn next_due(&self) -> Option<LogTime> {
         let ends = [&self.queues.by_end, &self.queues.parked].map(|set| set.get_min().map(|(until, _)| *until));
         // Log time passes only with entries. These keep the rest of the delay current for operators and the next leader.
-        let delay = self.delays.all().filter(|until| *until > self.log_time).map(|_| self.log_time + RECOVERY_TICK);
+        let is_delayed = self.delays.all() > Some(self.log_time) || self.delays_zookeeper();
+        let delay = is_delayed.then(|| self.log_time + RECOVERY_TICK);
         ends.into_iter().chain([self.staging.until(), self.acl.next_end(), self.folders_due(), delay]).flatten().min()
     }
 

@@ -19,7 +19,7 @@ impl State {
     pub fn recovery_delay(&self) -> Duration {
         let sessions = self.sessions.iter().map(|(_, row)| row.session.life() + row.session.lock_delay);
         let delays = self.delays.iter().map(|(_, until)| remaining(until, self.log_time));
-        sessions.chain(delays).fold(MIN_RECOVERY_DELAY, Duration::max)
+        sessions.chain(delays).chain([self.zookeeper.reliance(self.log_time)]).fold(MIN_RECOVERY_DELAY, Duration::max)
     }
 
     /// Makes this state the first one of a recovered cluster.

@@ -330,7 +330,9 @@ impl State {
             }
         }
         if self.cluster_version() < super::FACTS_VERSION {
-            [Subject::Folder, Subject::Report].into_iter().for_each(|subject| restored.indexes.raise(subject, 0));
+            for subject in [Subject::Folder, Subject::Report, Subject::Znode, Subject::ZooKeeperSession] {
+                restored.indexes.raise(subject, 0);
+            }
         }
         if self.bootstrapped() == 0 && backup.bootstrapped() == 0 {
             restored.indexes.raise(Subject::Bootstrap, 0);

@@ -50,10 +50,14 @@ pub enum Subject {
     Folder,
     /// The reports of hosts, by prefix.
     Report,
+    /// The nodes of ZooKeeper's protocol, all with the empty key. Their events say which have changed.
+    Znode,
+    /// Its sessions, by their [timer](super::zookeeper::Session::timer).
+    ZooKeeperSession,
 }
 
 /// All subjects. The position in this list is the number of the subject in stored data, so add new ones at the end.
-const ALL: [Subject; 19] = [
+const ALL: [Subject; 21] = [
     Subject::Kv,
     Subject::Session,
     Subject::Node,
@@ -73,6 +77,8 @@ const ALL: [Subject; 19] = [
     Subject::EtcdLease,
     Subject::Folder,
     Subject::Report,
+    Subject::Znode,
+    Subject::ZooKeeperSession,
 ];
 
 /// The number of subjects in the first version. Every digest contains them.

@@ -85,6 +85,10 @@ pub(super) mod id {
     /// The staged parts of pushes.
     pub const UPLOADS: u8 = 42;
     pub const REPORTS: u8 = 43;
+    pub const ZNODES: u8 = 44;
+    pub const ZOOKEEPER_SESSIONS: u8 = 45;
+    /// One row with the counter of ZooKeeper's key space.
+    pub const ZXID: u8 = 46;
 }
 
 pub(super) trait Row: Stored + Eq {

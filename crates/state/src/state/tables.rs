@@ -9,6 +9,7 @@ use super::config::ConfigRow;
 use super::declared::{Changes, Declared, Rows};
 use super::folder::tables as folder;
 use super::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore, Restoring};
+use super::zookeeper::tables as zookeeper;
 use super::{AuthorityRow, AutopilotRow, KvRow, QueryRow, RootRow, State};
 
 /// All tables except table 0, in the order of their numbers.
@@ -567,6 +568,9 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &folder::DRAFT_KEYS,
     &folder::UPLOADS,
     &folder::REPORTS,
+    &zookeeper::NODES,
+    &zookeeper::SESSIONS,
+    &zookeeper::ZXID,
 ];
 
 /// A backup from before access control must not shut everybody out.

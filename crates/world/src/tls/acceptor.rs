@@ -11,7 +11,7 @@ use rustls::{DEFAULT_VERSIONS, RootCertStore, ServerConfig};
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use super::{Credential, Time, fast_provider, provider, subject, verifier};
+use super::{Credential, Time, distinguished, fast_provider, provider, subject, verifier};
 use crate::error::{Error, Result};
 use crate::world::{BoxStream, World};
 
@@ -35,6 +35,15 @@ pub struct Negotiated {
     pub is_http2: bool,
     /// The common name in the client's certificate, which an authority has signed.
     pub common_name: Option<String>,
+}
+
+/// The subject of a client's certificate, which an authority has signed.
+#[non_exhaustive]
+pub struct Names {
+    /// `None` unless it has exactly one.
+    pub common: Option<String>,
+    /// As in RFC 2253, such as `CN=web,O=Example`.
+    pub distinguished: String,
 }
 
 /// Does the server's side of TLS handshakes. Clones share the settings.
@@ -67,12 +76,24 @@ impl Acceptor {
     /// # Errors
     /// The client does not speak TLS, or lacks a certificate.
     pub async fn accept(&self, stream: BoxStream) -> io::Result<BoxStream> {
+        self.accept_named(stream).await.map(|(stream, _)| stream)
+    }
+
+    /// [`Acceptor::accept`], with the names of a client that has shown a certificate.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn accept_named(&self, stream: BoxStream) -> io::Result<(BoxStream, Option<Names>)> {
         let without_http2 = |config: Arc<ServerConfig>| {
             let mut config = Arc::unwrap_or_clone(config);
             config.alpn_protocols.retain(|name| name != HTTP2);
             Arc::new(config)
         };
-        Ok(Box::new(self.handshake(stream, without_http2).await?))
+        let stream = self.handshake(stream, without_http2).await?;
+        let names = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).and_then(|own| {
+            Some(Names { common: subject::common_name(own), distinguished: distinguished::name(own)? })
+        });
+        Ok((Box::new(stream), names))
     }
 
     /// [`Acceptor::accept`] for a server that speaks HTTP/2, too.

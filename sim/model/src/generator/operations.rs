@@ -60,6 +60,8 @@ pub const NOT_GENERATED: &[(&str, &str)] = &[
     ("/v1/folder/erase/", "not modelled: it takes several entries, and none has a request id"),
     ("/v1/etcd/keys", "not modelled: a list for the web page"),
     ("/v1/etcd/import", "not modelled: the import from etcd"),
+    ("/v1/zookeeper/nodes", "not modelled: a list for the web page"),
+    ("/v1/zookeeper/import", "not modelled: the import from ZooKeeper"),
     ("/v1/openapi.json", "it is a constant"),
     ("/v1/connect/intentions?filter", "not modelled"),
     ("?source-type", "it has one value"),

@@ -84,6 +84,7 @@ static FILES: &[(&str, &[u8])] = files! {
     "token.js"
     "transfer.js"
     "value.js"
+    "zookeeper.js"
     "vendor/LICENSES.txt"
     "vendor/hooks.js"
     "vendor/htm.js"

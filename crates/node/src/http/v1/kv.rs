@@ -419,6 +419,7 @@ pub fn done(reply: Reply) -> Outcome {
         | Reply::RolledBack(_)
         | Reply::Etcd(_)
         | Reply::Folder(_)
+        | Reply::ZooKeeper(_)
         | Reply::RightsChanged => Err(Failure::internal("bug: the answer to another kind of write")),
         Reply::Refused(text) => Err(Failure::bad_request(text)),
         Reply::Forgotten => Err(Failure::internal(

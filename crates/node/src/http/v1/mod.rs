@@ -36,3 +36,4 @@ pub(super) mod status;
 pub(super) mod stream;
 pub(super) mod summary;
 pub(super) mod txn;
+pub(super) mod zookeeper;

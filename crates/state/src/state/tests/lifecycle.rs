@@ -118,7 +118,12 @@ fn commands(mark: &str) -> Vec<(u8, Command)> {
             .into()
     };
     let rule = Some(Rule { versions: 9, ..Rule::default() });
+    let handshake = zookeeper::Handshake { session: 1, password: [0; 32], timeout: Duration::from_secs(9), zxid: 0 };
+    let open = zookeeper::Change::Open(handshake, Quota { client: name.clone(), sessions: 1 });
+    let znodes = zookeeper::Import { zxid: 1, nodes: vec![(format!("/{mark}"), Default::default())] };
     vec![
+        (id::ZOOKEEPER_SESSIONS, Command::ZooKeeper(open.into())),
+        (id::ZNODES, Command::ZooKeeper(zookeeper::Change::Import(znodes).into())),
         (id::RULES, FolderChange::SetRule { prefix: prefix.clone(), rule }.into()),
         (id::VERSIONS, set(&ruled, "1")),
         (id::STAMPS, stamped(set(&ruled, "2"), None)),

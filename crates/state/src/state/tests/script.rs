@@ -282,6 +282,7 @@ impl Runner {
             Reply::FencedOff { current: None } => "fenced off (not held)".into(),
             Reply::Queued { place } => format!("waits at {place}"),
             Reply::Etcd(outcome) => format!("{outcome:?}"),
+            Reply::ZooKeeper(outcome) => format!("{outcome:?}"),
             Reply::Folder(outcome) => format!("{outcome:?}"),
             Reply::Forgotten => "forgotten".into(),
             Reply::Refused(why) => format!("refused ({why})"),

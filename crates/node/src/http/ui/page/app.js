@@ -22,6 +22,7 @@ import { remembered, useShared } from './shared.js';
 import { LANGUAGES, language, t } from './texts.js';
 import { clock, watchTime } from './time.js';
 import { SignIn, Token, bearer, useSignIn } from './token.js';
+import { ZooKeeper } from './zookeeper.js';
 
 const VIEWS = {
   overview: Overview,
@@ -34,6 +35,7 @@ const VIEWS = {
   sessions: Locks,
   changes: Changes,
   etcd: Etcd,
+  zookeeper: ZooKeeper,
   tokens: Access,
   policies: Access,
   roles: Access,
@@ -49,6 +51,7 @@ const MENU = {
   locks: ['locks', 'sessions'],
   changes: ['changes'],
   etcd: ['etcd'],
+  zookeeper: ['zookeeper'],
   access: ['tokens', 'policies', 'roles'],
 };
 

@@ -446,7 +446,20 @@ const TEXTS = {
   "version.gone": ["Deleted now", "当前已删除"],
   "version.now": ["Now", "当前"],
   "version.taken": ["lock taken", "锁被获取"],
-  "version.then": ["This version", "此版本"]
+  "version.then": ["This version", "此版本"],
+  "zookeeper": ["ZooKeeper", "ZooKeeper"],
+  "zookeeper.acl": ["Access list", "访问列表"],
+  "zookeeper.changed": ["Changed in zxid", "最后修改的 zxid"],
+  "zookeeper.children": ["Children", "子节点"],
+  "zookeeper.container": ["container", "容器"],
+  "zookeeper.created": ["Created in zxid", "创建时的 zxid"],
+  "zookeeper.ephemeral": ["ephemeral, of session", "临时，所属会话"],
+  "zookeeper.kind": ["Kind", "类型"],
+  "zookeeper.missing": ["There is no such node.", "没有这个节点。"],
+  "zookeeper.none": ["No nodes yet. Programs for ZooKeeper, such as Kafka and Solr, keep their nodes here. They need a port, which is off by default:", "还没有节点。Kafka、Solr 等使用 ZooKeeper 的程序把节点保存在这里。它们需要一个端口，该端口默认关闭："],
+  "zookeeper.persistent": ["persistent", "持久"],
+  "zookeeper.right": ["Your token needs a rule for this node, and its access list must let everybody read it. A token that may change tokens sees all nodes.", "你的令牌需要有此节点的规则，且节点的访问列表须允许所有人读取。有权修改令牌的令牌可以查看所有节点。"],
+  "zookeeper.ttl": ["with a TTL", "有 TTL"],
 };
 
 const codes = LANGUAGES.map(([code]) => code);

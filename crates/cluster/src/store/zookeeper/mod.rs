@@ -1,0 +1,138 @@
+//! ZooKeeper's nodes as a client may use them: sessions, writes, reads and watches, with the caller's rights (Z1 to Z4).
+//!
+//! It knows no frames. Start with [`ZooKeeperStore::connect`], and then read `session.rs`. `lease.rs` says when a server
+//! may send anything to a client, and `watches.rs` finds the events for it.
+
+mod lease;
+mod read;
+mod rights;
+mod session;
+mod watches;
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use futures_util::future::{join, join_all};
+
+use self::lease::Renewals;
+use self::watches::WatchTable;
+use super::{AuthorizedStore, Caller, Scope, Store};
+use crate::budget::Account;
+use crate::error::{Error, Result};
+use crate::state::zookeeper::{Change, Credentials, Handshake, Outcome};
+use crate::state::{Command, Key, Origin, Quota, Reply, Subject};
+
+pub use lease::{Ended, Lease};
+pub use read::{Found, Query, Read, Resumed};
+pub use rights::Rights;
+pub use session::Session;
+pub use watches::Watches;
+
+/// The key space through one server.
+pub struct ZooKeeperStore {
+    authorized: AuthorizedStore,
+    renewals: Renewals,
+    /// Connections take turns, so that workers seldom wait for the same lock.
+    tables: Vec<Arc<WatchTable>>,
+    connections: AtomicUsize,
+}
+
+/// Who is at the other end of a connection.
+pub struct Client {
+    pub caller: Caller,
+    pub credentials: Credentials,
+    /// Pays for its watches.
+    pub account: Account,
+}
+
+impl ZooKeeperStore {
+    /// The future renews leases and fires watches. It must run as long as there are connections.
+    pub fn new(authorized: AuthorizedStore, workers: usize) -> (Arc<ZooKeeperStore>, impl Future<Output = ()> + use<>) {
+        let store = authorized.unchecked().clone();
+        let (renewals, renewing) = Renewals::new(store.clone());
+        let tables = Vec::from_iter((0..workers.max(1)).map(|_| WatchTable::new(store.clone())));
+        let following = join_all(tables.iter().cloned().map(WatchTable::follow));
+        let this = Arc::new(ZooKeeperStore { authorized, renewals, tables, connections: 0.into() });
+        (this, async { drop(join(renewing, following).await) })
+    }
+
+    pub fn authorized(&self) -> &AuthorizedStore {
+        &self.authorized
+    }
+
+    fn store(&self) -> &Store {
+        self.authorized.unchecked()
+    }
+
+    /// The number of paths that connections to this server watch.
+    pub fn watches(&self) -> usize {
+        self.tables.iter().map(|table| table.len()).sum()
+    }
+
+    /// Opens a session within a quota, or resumes one without. `None` if the client must hear that it has expired.
+    ///
+    /// # Errors
+    /// The client must try again, perhaps at another server.
+    pub async fn connect(
+        self: &Arc<Self>,
+        client: Client,
+        handshake: Handshake,
+        quota: Option<Quota>,
+    ) -> Result<Option<(Session, Lease)>> {
+        // The leader begins a lease when it applies the entry, so the entry is the first renewal.
+        let asked = self.store().world().clock.now();
+        let change = quota.map_or(Change::Resume(handshake), |quota| Change::Open(handshake, quota));
+        let row = match self.propose(None, &Command::ZooKeeper(change.into())).await? {
+            Some(Outcome::Connected(row)) => row,
+            Some(Outcome::Expired) => return Ok(None),
+            Some(Outcome::Delayed) => {
+                return Err(Error::Retry("sessions are delayed after a restore or a recovery".into()));
+            }
+            Some(Outcome::TooManySessions) => {
+                return Err(Error::Busy("the client has too many sessions (limits.sessions_per_client)".into()));
+            }
+            other => return Err(Error::Bug(format!("{other:?} answers a handshake"))),
+        };
+        let key = Key::from(&row.timer().as_bytes()[..]);
+        let end = self.store().inner.watch.wait(Scope::Key(Subject::ZooKeeperSession, key))?;
+        let table = &self.tables[self.connections.fetch_add(1, Relaxed) % self.tables.len()];
+        let lease = Lease::new(self.clone(), &row, asked, end);
+        Ok(Some((Session::new(self.clone(), row, client, table.watcher()), lease)))
+    }
+
+    /// Writes a command once, also across an election, and waits until this server has applied it. `None` if the rights
+    /// have changed since that index.
+    async fn propose(&self, rights: Option<u64>, command: &Command) -> Result<Option<Outcome>> {
+        let raft = &self.store().inner.raft;
+        let response = raft.propose_repeatable(Origin { request: None, rights }, command).await?;
+        raft.reach(response.revision).await?;
+        match response.reply {
+            Reply::ZooKeeper(outcome) => Ok(Some(outcome)),
+            Reply::RightsChanged => Ok(None),
+            Reply::Refused(why) => Err(Error::Request(why)),
+            other => Err(Error::Unknown(format!("the change may or may not be done: {other:?}"))),
+        }
+    }
+}
+
+/// While this server leads, deletes empty containers and the nodes whose TTL is over. Never returns.
+pub async fn reap(store: Store, interval: Duration) {
+    let raft = &store.inner.raft;
+    loop {
+        store.world().sleep(interval).await;
+        while let Some(term) = raft.leads_in()
+            && raft.log_time(term).is_some_and(|now| raft.view().state.zookeeper().is_reapable(now))
+        {
+            match raft.propose_in(term, Command::ZooKeeper(Change::Reap.into())).await.map(|response| response.reply) {
+                Ok(Reply::ZooKeeper(Outcome::Done { has_more: true, .. })) => {}
+                Ok(_) => break,
+                Err(error) => {
+                    tracing::debug!(%error, "cannot delete empty containers; trying again later");
+                    break;
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! The reads of a connection, and the watches that they set.
+
+use std::sync::Arc;
+
+use super::{Rights, Watches};
+use crate::acl::Access;
+use crate::state::zookeeper::{Acl, Children, Code, Credentials, Event, EventKind, Namespace, Permission, Stat, Znode};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Read {
+    pub query: Query,
+    pub path: String,
+    /// Whether it sets a watch that fires once.
+    pub watch: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Query {
+    Exists,
+    Data,
+    Children,
+    Acl,
+    Descendants,
+    /// The session's own ephemeral nodes whose paths begin with a text.
+    Ephemerals,
+}
+
+/// The answer to a [`Query`]. Only [`Found::Paths`] takes memory of its own.
+pub enum Found {
+    Stat(Stat),
+    Data(Arc<Znode>),
+    Children(Children, Stat),
+    Acl(Acl, Stat),
+    Count(usize),
+    Paths(Vec<String>),
+}
+
+/// The watches that a client had on its last connection.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Resumed {
+    /// It has all events up to this zxid.
+    pub zxid: u64,
+    pub data: Vec<String>,
+    /// For nodes that did not exist.
+    pub missing: Vec<String>,
+    pub children: Vec<String>,
+    pub persistent: Vec<String>,
+    pub recursive: Vec<String>,
+}
+
+/// One connection's view of one state.
+pub(super) struct Reader<'a> {
+    pub namespace: &'a Namespace,
+    pub session: i64,
+    pub rights: Rights,
+    pub credentials: &'a Credentials,
+}
+
+impl Reader<'_> {
+    pub fn read(&self, Read { query, path, .. }: &Read) -> Result<Found, Code> {
+        let find = |permissions: &[Permission]| {
+            self.rights.demand(path.as_bytes(), Access::Read)?;
+            let node = self.namespace.get(path).ok_or(Code::NoNode)?;
+            if permissions.iter().any(|wanted| self.is_listed(&node.acl, *wanted)) {
+                Ok(node)
+            } else {
+                Err(Code::NoAuth)
+            }
+        };
+        let readable = || find(&[Permission::Read]);
+        Ok(match query {
+            Query::Exists => Found::Stat(readable()?.stat()),
+            Query::Data => Found::Data(readable()?.clone()),
+            Query::Children => Found::Children(self.namespace.children(path), readable()?.stat()),
+            Query::Descendants => readable().map(|_| Found::Count(self.namespace.descendants(path)))?,
+            Query::Acl => match find(&[Permission::Read, Permission::Admin])? {
+                node if self.is_listed(&node.acl, Permission::Admin) => Found::Acl(node.acl.clone(), node.stat()),
+                node => Found::Acl(node.acl.redacted(), node.stat()),
+            },
+            Query::Ephemerals => Found::Paths(
+                self.namespace.ephemerals(self.session).filter(|own| own.starts_with(path.trim())).collect(),
+            ),
+        })
+    }
+
+    pub fn may_hear(&self, event: &Event) -> bool {
+        self.rights.demand(event.path.as_bytes(), Access::Read).is_ok() && self.is_listed(&event.acl, Permission::Read)
+    }
+
+    fn is_listed(&self, acl: &Acl, wanted: Permission) -> bool {
+        self.rights.is_listed(acl, self.credentials, wanted)
+    }
+}
+
+impl Read {
+    /// The watch that it sets with this result.
+    pub(super) fn watches(&self, result: &Result<Found, Code>) -> Option<Watches> {
+        match (self.query, result) {
+            _ if !self.watch => None,
+            (Query::Exists, Ok(_) | Err(Code::NoNode)) | (Query::Data, Ok(_)) => Some(Watches::DATA),
+            (Query::Children, Ok(_)) => Some(Watches::CHILDREN),
+            _ => None,
+        }
+    }
+}
+
+impl Resumed {
+    /// Each watch with the event that it has missed, if it has. Persistent watches get no replay.
+    pub(super) fn missed<'a>(
+        &'a self,
+        namespace: &'a Namespace,
+    ) -> impl Iterator<Item = (&'a str, Watches, Option<Event>)> {
+        let each = move |paths: &'a [String], watches, missed: fn(Option<&Znode>, u64) -> Option<EventKind>| {
+            paths.iter().map(move |path| {
+                let node = namespace.get(path).map(Arc::as_ref);
+                let acl = || node.map(|node| node.acl.clone()).unwrap_or_default();
+                let event = |kind| Event { zxid: namespace.zxid(), kind, path: path.as_str().into(), acl: acl() };
+                (path.as_str(), watches, missed(node, self.zxid).map(event))
+            })
+        };
+        let data = each(&self.data, Watches::DATA, |node, seen| {
+            node.map_or(Some(EventKind::Deleted), |node| (node.mzxid > seen).then_some(EventKind::Changed))
+        });
+        let children = each(&self.children, Watches::CHILDREN, |node, seen| {
+            node.map_or(Some(EventKind::Deleted), |node| (node.pzxid > seen).then_some(EventKind::Children))
+        });
+        data.chain(each(&self.missing, Watches::DATA, |node, _| node.map(|_| EventKind::Created)))
+            .chain(children)
+            .chain(each(&self.persistent, Watches::PERSISTENT, |_, _| None))
+            .chain(each(&self.recursive, Watches::RECURSIVE, |_, _| None))
+    }
+}

@@ -1,0 +1,203 @@
+//! A session through one connection: its writes, its reads and its events.
+//!
+//! Each call needs the session for itself, so a connection has one entry under way, and its requests take effect in
+//! order (Z1). Every result has a zxid. The caller sends the [events](Session::events) up to it first (Z2).
+//!
+//! After an error the connection must be closed, because the protocol has no other way to say that an outcome is unknown.
+
+use std::sync::Arc;
+
+use super::read::Reader;
+use super::watches::{Locked, Watcher};
+use super::{Client, Found, Read, Resumed, Rights, Watches, ZooKeeperStore};
+use crate::acl::Access;
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::state::zookeeper::{self, Batch, Change, Code, Credentials, Event, Failure, Op, Outcome, Request, Written};
+use crate::state::{Command, State, Subject};
+use crate::store::{Caller, ReadOptions};
+
+pub struct Session {
+    store: Arc<ZooKeeperStore>,
+    row: zookeeper::Session,
+    pub client: Client,
+    watcher: Watcher,
+}
+
+impl Session {
+    pub(super) fn new(
+        store: Arc<ZooKeeperStore>,
+        row: zookeeper::Session,
+        client: Client,
+        watcher: Watcher,
+    ) -> Session {
+        Session { store, row, client, watcher }
+    }
+
+    /// Whether the caller's token exists, or none is needed.
+    pub async fn knows_token(&self, caller: &Caller) -> Result<bool> {
+        self.wait_for_token(caller).await?;
+        let is_known = || !self.store.store().here(|state| self.rights(caller, state).is_unknown());
+        Ok(is_known() || self.refresh().await.map(|()| is_known())?)
+    }
+
+    /// Waits until this server has all writes that were acknowledged before the call. A write does the same.
+    pub async fn refresh(&self) -> Result<()> {
+        self.wait_for_token(&self.client.caller).await?;
+        self.store.store().look(&ReadOptions::default()).await.map(drop)
+    }
+
+    /// Executes requests in one entry, and returns a result for each.
+    pub async fn write(&mut self, mut requests: Vec<Request>) -> Result<Vec<Written>> {
+        let (store, Client { caller, credentials, .. }) = (self.store.store(), &self.client);
+        let access = self.store.authorized.access();
+        resolve_access_lists(&mut requests, credentials);
+        self.wait_for_token(caller).await?;
+        let mut is_newest = false;
+        for _ in 0..=limits::RIGHTS_TRIES {
+            let (rights, index) = store.here(|state| (self.rights(caller, state), state.index_of(Subject::Revoked)));
+            let mut permitted = requests.clone();
+            let is_refused = ops(&mut permitted)
+                .filter_map(|op| rights.permit(op).err().map(|code| *op = Op::Refused(code)))
+                .count()
+                > 0;
+            // Another server may have just added the right, or turned access control on.
+            if !is_newest && (is_refused || access.may_be_on() != access.is_on()) {
+                is_newest = Box::pin(self.refresh()).await.map(|()| true)?;
+                continue;
+            }
+            // A client without any right must not fill the log.
+            if is_newest && let Some(failures) = permitted.iter().map(refusal).collect::<Option<Vec<Failure>>>() {
+                let zxid = store.here(|state| self.reader(state).map(|reader| reader.namespace.zxid()))?;
+                return Ok(failures.into_iter().map(|failure| Written { zxid, result: Err(failure) }).collect());
+            }
+            let credentials = Credentials { is_superuser: rights.is_superuser(), ..credentials.clone() };
+            let batch =
+                Batch { timer: self.row.timer(), time: store.world().clock.wall().0, credentials, requests: permitted };
+            let command = Command::ZooKeeper(Change::Write(batch).into());
+            match self.store.propose(access.may_be_on().then_some(index), &command).await? {
+                Some(Outcome::Written(written)) => return Ok(written),
+                Some(_) => return Err(ended()),
+                None => is_newest = true,
+            }
+        }
+        Err(Error::Busy("rights change too often".into()))
+    }
+
+    /// Answers reads from the newest state of this server, and returns its zxid.
+    pub fn read(&mut self, reads: &[Read]) -> Result<(u64, Vec<Result<Found, Code>>)> {
+        if !reads.iter().any(|read| read.watch) {
+            let view = self.store.store().inner.raft.view();
+            let reader = self.reader(&view.state)?;
+            return Ok((reader.namespace.zxid(), reads.iter().map(|read| reader.read(read)).collect()));
+        }
+        self.watching(|reader, table| {
+            let answer = |read: &Read| {
+                let result = reader.read(read);
+                read.watches(&result).map_or(Ok(()), |watches| table.add(&read.path, watches)).and(result)
+            };
+            reads.iter().map(answer).collect()
+        })
+    }
+
+    /// Sets a watch that stays.
+    pub fn add_watch(&mut self, path: &str, watches: Watches) -> Result<(u64, Result<(), Code>)> {
+        self.watching(|reader, table| {
+            reader.rights.demand(path.as_bytes(), Access::Read).and_then(|()| table.add(path, watches))
+        })
+    }
+
+    /// Checks that the connection has one of these watches, and removes them if it is told to.
+    pub fn find_watch(&mut self, path: &str, watches: Watches, remove: bool) -> Result<(u64, Result<(), Code>)> {
+        self.watching(|_, table| if table.find(path, watches, remove) { Ok(()) } else { Err(Code::NoWatcher) })
+    }
+
+    /// Sets the watches of an earlier connection again. Those that have missed an event fire at once.
+    pub fn resume_watches(&mut self, resumed: &Resumed) -> Result<u64> {
+        let (zxid, result) = self.watching(|reader, table| {
+            resumed.missed(reader.namespace).try_for_each(|(path, watches, missed)| match missed {
+                // No event of it would be sent.
+                _ if reader.rights.demand(path.as_bytes(), Access::Read).is_err() => Ok(()),
+                Some(event) => table.push(event),
+                None => table.add(path, watches),
+            })
+        })?;
+        result
+            .map(|()| zxid)
+            .map_err(|_| Error::Busy("the client has used up its share of the memory for watches".into()))
+    }
+
+    /// Takes the next events up to a zxid, without those that the client may not read. `None` if there are no more.
+    pub fn events(&mut self, zxid: u64) -> Result<Option<Vec<Event>>> {
+        let mut events = self.watcher.take(zxid)?;
+        if events.is_empty() {
+            return Ok(None);
+        }
+        let view = self.store.store().inner.raft.view();
+        let reader = self.reader_after_end(&view.state);
+        events.retain(|event| reader.may_hear(event));
+        Ok(Some(events))
+    }
+
+    /// Waits until there may be events.
+    pub async fn has_events(&self) {
+        self.watcher.ready().await;
+    }
+
+    /// Changes watches in the same state that it reads.
+    fn watching<T>(&self, change: impl FnOnce(&Reader<'_>, &mut Locked<'_>) -> T) -> Result<(u64, T)> {
+        let (view, mut table) = self.watcher.lock(&self.client.account)?;
+        let reader = self.reader(&view.state)?;
+        Ok((reader.namespace.zxid(), change(&reader, &mut table)))
+    }
+
+    fn reader<'a>(&'a self, state: &'a State) -> Result<Reader<'a>> {
+        state.zookeeper().session(self.row.timer()).map(|_| self.reader_after_end(state)).ok_or_else(ended)
+    }
+
+    fn reader_after_end<'a>(&'a self, state: &'a State) -> Reader<'a> {
+        let Client { caller, credentials, .. } = &self.client;
+        Reader { namespace: state.zookeeper(), session: self.row.id, rights: self.rights(caller, state), credentials }
+    }
+
+    fn rights(&self, caller: &Caller, state: &State) -> Rights {
+        match self.store.authorized.access().is_on_in(state) {
+            true => Rights::of(self.store.authorized.authorizer(caller, state).ok().as_ref()),
+            false => Rights::without_tokens(),
+        }
+    }
+
+    async fn wait_for_token(&self, caller: &Caller) -> Result<()> {
+        let authorized = &self.store.authorized;
+        if authorized.access().may_be_on() { Box::pin(authorized.wait_for_token(caller)).await } else { Ok(()) }
+    }
+}
+
+fn ended() -> Error {
+    Error::Retry("the session has ended, or has another connection".into())
+}
+
+/// The result of a request whose first operation is refused, whatever the nodes are.
+fn refusal(request: &Request) -> Option<Failure> {
+    let Request::Ops(ops) = request else { return None };
+    if let Op::Refused(code) = *ops.first()? { Some(Failure { operation: 0, code }) } else { None }
+}
+
+fn ops(requests: &mut [Request]) -> impl Iterator<Item = &mut Op> {
+    requests.iter_mut().flat_map(|request| match request {
+        Request::Ops(ops) => &mut ops[..],
+        Request::Close => &mut [],
+    })
+}
+
+/// Checks the access lists that the client has sent, and replaces `auth` in them. That must not overfill the entry.
+fn resolve_access_lists(requests: &mut [Request], credentials: &Credentials) {
+    let mut room = limits::ZOOKEEPER_ACL_GROWTH;
+    for op in ops(requests) {
+        let (Op::Create { acl, .. } | Op::SetAcl { acl, .. }) = op else { continue };
+        match acl.resolve(credentials, (acl.bytes() + room).min(limits::MAX_ZNODE_ACL)) {
+            Some(resolved) => (room, *acl) = (room - resolved.bytes().saturating_sub(acl.bytes()), resolved),
+            None => *op = Op::Refused(Code::InvalidAcl),
+        }
+    }
+}

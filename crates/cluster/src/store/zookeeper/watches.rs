@@ -1,0 +1,315 @@
+//! The watches of connections: a table from paths to connections, which follows the events of the state (Z2).
+//!
+//! A watch is set under the table's lock, after the table has reached the state that answers the read. So it gets exactly
+//! the events after that answer. Events wait in the table until their connection takes them.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+
+use tokio::sync::Notify;
+
+use crate::budget::{Account, Permit, Resource};
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::raft::View;
+use crate::state::zookeeper::{Code, Event, EventKind};
+use crate::state::{Key, Subject};
+use crate::store::{Scope, Store};
+use crate::sync::{Mutex, MutexGuard, PoisonError};
+
+/// Kinds of watches. A connection can have several on one path.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Watches(u8);
+
+impl Watches {
+    /// It fires once, like [`Watches::CHILDREN`].
+    pub const DATA: Watches = Watches(1);
+    pub const CHILDREN: Watches = Watches(2);
+    pub const PERSISTENT: Watches = Watches(4);
+    /// For a node and all below it.
+    pub const RECURSIVE: Watches = Watches(8);
+    pub const ANY: Watches = Watches(15);
+    const ONCE: u8 = Self::DATA.0 | Self::CHILDREN.0;
+
+    /// Those that an event fires on its own path.
+    fn fired_by(kind: EventKind) -> u8 {
+        match kind {
+            EventKind::Created | EventKind::Changed => Self::DATA.0 | Self::PERSISTENT.0 | Self::RECURSIVE.0,
+            EventKind::Deleted => Self::ANY.0,
+            EventKind::Children => Self::CHILDREN.0 | Self::PERSISTENT.0,
+        }
+    }
+}
+
+pub(super) struct WatchTable {
+    store: Store,
+    inner: Mutex<Inner>,
+    /// Notified when a connection sets its first watch.
+    joined: Notify,
+}
+
+#[derive(Default)]
+struct Inner {
+    /// All events up to this zxid are with their connections.
+    position: u64,
+    last_id: u64,
+    /// The kinds of watches of each connection, by path.
+    paths: BTreeMap<Key, BTreeMap<u64, u8>>,
+    /// Those that have set a watch. One that is missing later has lost events.
+    connections: BTreeMap<u64, Connection>,
+    /// The number of entries in `paths`, and of the recursive ones among them.
+    len: usize,
+    recursive: usize,
+}
+
+struct Connection {
+    paths: BTreeSet<Key>,
+    events: VecDeque<Event>,
+    memory: Memory,
+    ready: Arc<Notify>,
+}
+
+/// Charges an account in steps, so that most changes take no lock of the budget.
+struct Memory {
+    account: Account,
+    used: usize,
+    permits: Vec<Permit>,
+}
+
+impl Memory {
+    fn take(&mut self, bytes: usize) -> Result<(), Code> {
+        while self.used + bytes > self.permits.len() * limits::ZOOKEEPER_WATCH_STEP {
+            let permit = self.account.acquire_now(Resource::Watches, limits::ZOOKEEPER_WATCH_STEP);
+            self.permits.push(permit.map_err(|_| Code::QuotaExceeded)?);
+        }
+        self.used += bytes;
+        Ok(())
+    }
+
+    fn release(&mut self, bytes: usize) {
+        self.used -= bytes;
+        self.permits.truncate(self.used / limits::ZOOKEEPER_WATCH_STEP + 2);
+    }
+}
+
+impl WatchTable {
+    pub fn new(store: Store) -> Arc<WatchTable> {
+        Arc::new(WatchTable { store, inner: Mutex::default(), joined: Notify::new() })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Inner> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn len(&self) -> usize {
+        self.lock().len
+    }
+
+    pub fn watcher(self: &Arc<Self>) -> Watcher {
+        let mut inner = self.lock();
+        inner.last_id += 1;
+        Watcher { table: self.clone(), id: inner.last_id, ready: Arc::default(), has_joined: false.into() }
+    }
+
+    /// Fires watches as the state changes. While there are none, writes wake nothing. Never returns.
+    pub async fn follow(self: Arc<Self>) {
+        loop {
+            self.joined.notified().await;
+            let wait = loop {
+                match self.store.inner.watch.wait(Scope::Key(Subject::Znode, "".into())) {
+                    Ok(wait) => break wait,
+                    Err(error) => tracing::warn!(%error, "the watches of ZooKeeper's clients are late"),
+                }
+                self.advance(&mut self.lock());
+                self.store.world().sleep(limits::FULL_DISK_RETRY).await;
+            };
+            while self.advance_if_used() {
+                wait.changed().await;
+            }
+        }
+    }
+
+    fn advance_if_used(&self) -> bool {
+        let mut inner = self.lock();
+        self.advance(&mut inner);
+        !inner.connections.is_empty()
+    }
+
+    /// Goes to the newest state, and returns it. Under the lock, no later call gets an older one.
+    fn advance(&self, inner: &mut Inner) -> Arc<View> {
+        let view = self.store.inner.raft.view();
+        let namespace = view.state.zookeeper();
+        if inner.len > 0 && inner.position < namespace.zxid() {
+            match namespace.events_after(inner.position) {
+                Some(events) => events.for_each(|event| inner.fire(event)),
+                None => Vec::from_iter(inner.connections.keys().copied()).into_iter().for_each(|id| inner.evict(id)),
+            }
+        }
+        inner.position = namespace.zxid();
+        view
+    }
+}
+
+impl Inner {
+    fn fire(&mut self, event: &Event) {
+        let (path, fired) = (event.path.as_bytes(), Watches::fired_by(event.kind));
+        let watching = |path: &[u8], wanted: u8| {
+            self.paths
+                .get(path)
+                .into_iter()
+                .flatten()
+                .filter(move |(_, kinds)| **kinds & wanted != 0)
+                .map(|(id, _)| *id)
+        };
+        let mut ids = Vec::from_iter(watching(path, fired));
+        if self.recursive > 0 && event.kind != EventKind::Children {
+            let ancestors = (0..path.len()).filter(|end| path[*end] == b'/').map(|end| &path[..end.max(1)]);
+            ids.extend(ancestors.flat_map(|ancestor| watching(ancestor, Watches::RECURSIVE.0)));
+            // One event serves all watches of a connection.
+            ids.sort_unstable();
+            ids.dedup();
+        }
+        for id in ids {
+            self.remove(id, &event.path, fired & Watches::ONCE);
+            if self.push(id, event.clone()).is_err() {
+                self.evict(id);
+            }
+        }
+    }
+
+    fn push(&mut self, id: u64, event: Event) -> Result<(), Code> {
+        let connection = self.connections.get_mut(&id).ok_or(Code::QuotaExceeded)?;
+        connection.memory.take(event.bytes())?;
+        connection.events.push_back(event);
+        connection.ready.notify_one();
+        Ok(())
+    }
+
+    fn kinds(&self, id: u64, path: &Key) -> u8 {
+        self.paths.get(path).and_then(|watchers| watchers.get(&id)).copied().unwrap_or(0)
+    }
+
+    fn add(&mut self, id: u64, path: Key, added: u8) -> Result<(), Code> {
+        let old = self.kinds(id, &path);
+        if old == 0 {
+            let connection = self.connections.get_mut(&id).ok_or(Code::QuotaExceeded)?;
+            connection.memory.take(watch_bytes(&path))?;
+            connection.paths.insert(path.clone());
+            self.len += 1;
+        }
+        self.recursive += usize::from(added & !old & Watches::RECURSIVE.0 != 0);
+        self.paths.entry(path).or_default().insert(id, old | added);
+        Ok(())
+    }
+
+    fn remove(&mut self, id: u64, path: &Key, removed: u8) {
+        let old = self.kinds(id, path);
+        let Some(watchers) = self.paths.get_mut(path).filter(|_| old & removed != 0) else { return };
+        self.recursive -= usize::from(removed & old & Watches::RECURSIVE.0 != 0);
+        if old & !removed != 0 {
+            watchers.insert(id, old & !removed);
+            return;
+        }
+        watchers.remove(&id);
+        if watchers.is_empty() {
+            self.paths.remove(path);
+        }
+        self.len -= 1;
+        if let Some(connection) = self.connections.get_mut(&id) {
+            connection.paths.remove(path);
+            connection.memory.release(watch_bytes(path));
+        }
+    }
+
+    /// Removes a connection with its watches and events.
+    fn evict(&mut self, id: u64) {
+        let Some(connection) = self.connections.remove(&id) else { return };
+        connection.paths.iter().for_each(|path| self.remove(id, path, Watches::ANY.0));
+        connection.ready.notify_one();
+    }
+}
+
+fn watch_bytes(path: &Key) -> usize {
+    limits::ZOOKEEPER_WATCH_OVERHEAD + path.as_bytes().len()
+}
+
+/// The place of one connection in a table. Dropping it removes its watches.
+pub(super) struct Watcher {
+    table: Arc<WatchTable>,
+    id: u64,
+    ready: Arc<Notify>,
+    has_joined: AtomicBool,
+}
+
+/// The watches of one connection, while its table stands still.
+pub(super) struct Locked<'a> {
+    inner: MutexGuard<'a, Inner>,
+    id: u64,
+}
+
+impl Watcher {
+    /// Locks the table at the newest state.
+    pub fn lock(&self, account: &Account) -> Result<(Arc<View>, Locked<'_>)> {
+        let mut inner = self.table.lock();
+        let view = self.table.advance(&mut inner);
+        if !self.has_joined.swap(true, Relaxed) {
+            let memory = Memory { account: account.clone(), used: 0, permits: Vec::new() };
+            let (paths, events) = Default::default();
+            inner.connections.insert(self.id, Connection { paths, events, memory, ready: self.ready.clone() });
+            self.table.joined.notify_one();
+        }
+        if inner.connections.contains_key(&self.id) { Ok((view, Locked { inner, id: self.id })) } else { Err(lost()) }
+    }
+
+    /// Takes some of the events up to a zxid of this server.
+    pub fn take(&self, zxid: u64) -> Result<Vec<Event>> {
+        if !self.has_joined.load(Relaxed) {
+            return Ok(Vec::new());
+        }
+        let mut inner = self.table.lock();
+        if inner.position < zxid {
+            self.table.advance(&mut inner);
+        }
+        let Connection { events, memory, .. } = inner.connections.get_mut(&self.id).ok_or_else(lost)?;
+        let due = events.iter().take(limits::ZOOKEEPER_EVENTS_AT_ONCE).take_while(|event| event.zxid <= zxid).count();
+        let taken = events.drain(..due).inspect(|event| memory.release(event.bytes())).collect();
+        if events.is_empty() {
+            events.shrink_to(limits::ZOOKEEPER_EVENTS_AT_ONCE);
+        }
+        Ok(taken)
+    }
+
+    pub async fn ready(&self) {
+        self.ready.notified().await;
+    }
+}
+
+impl Drop for Watcher {
+    fn drop(&mut self) {
+        self.table.lock().evict(self.id);
+    }
+}
+
+impl Locked<'_> {
+    pub fn add(&mut self, path: &str, watches: Watches) -> Result<(), Code> {
+        self.inner.add(self.id, path.into(), watches.0)
+    }
+
+    pub fn find(&mut self, path: &str, watches: Watches, remove: bool) -> bool {
+        let path = Key::from(path);
+        let is_found = self.inner.kinds(self.id, &path) & watches.0 != 0;
+        self.inner.remove(self.id, &path, if remove { watches.0 } else { 0 });
+        is_found
+    }
+
+    /// Queues an event of the state that the table has reached.
+    pub fn push(&mut self, event: Event) -> Result<(), Code> {
+        self.inner.push(self.id, event)
+    }
+}
+
+fn lost() -> Error {
+    Error::Busy("its watches have lost events: the client reads too slowly, or this server was far behind".into())
+}

@@ -1,0 +1,130 @@
+//! `/v1/zookeeper`: ZooKeeper's nodes for the web page and for `quorate zookeeper import`. Its own clients use
+//! `ports.zookeeper`.
+
+use axum::body::Body;
+use bytes::Bytes;
+use http::{HeaderMap, Method, StatusCode};
+
+use crate::acl::{Authorizer, Resource};
+use crate::api::decode::Unknown;
+use crate::api::json;
+use crate::api::zookeeper::{self as api, Import, Listing, Node};
+use crate::http::parameters::{FRESH, WAIT, number, text};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Outcome, ServerCall};
+use crate::limits;
+use crate::state::zookeeper::{self, Acl, Change, Credentials, Grant, Identity, Kind, Permission, Znode, path};
+use crate::state::{Command, Reply, State, Subject};
+use crate::store::Scope;
+use crate::store::zookeeper::Rights;
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/zookeeper/nodes",
+        docs: "Shows a node of ZooKeeper's key space with its data in base64, and the names of its children.",
+        parameters: &[
+            &[
+                text("path", "The node. The default is the root."),
+                text("after", "Lists only children after this name."),
+                number("limit", "The most children, up to 1,000."),
+            ],
+            WAIT,
+            FRESH,
+        ],
+        body: Content::Nothing,
+        needs: &[Right::Znode(Access::Read)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(nodes(call))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/zookeeper/import",
+        docs: "Adds nodes of a ZooKeeper with their Stats, and raises the zxid above theirs.",
+        parameters: &[],
+        body: Content::Json("Zxid, and Nodes as they are shown, each after its parent."),
+        needs: &[Right::Everything],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(import(call, body))),
+    },
+];
+
+/// `GET /v1/zookeeper/nodes`. The caller has no identity, so it needs a node that everybody may read.
+async fn nodes(call: ServerCall) -> Outcome {
+    let text = |name| call.query.bytes(name).filter(|text| !text.is_empty()).map(String::from_utf8_lossy);
+    let (path, after) = (text("path").unwrap_or(path::ROOT.into()), text("after").unwrap_or_default());
+    let most = limits::ZOOKEEPER_LISTED_NODES;
+    let limit = call.query.number("limit")?.map_or(most, |limit| limit.min(most as u64) as usize);
+    let find = |state: &State, authorizer: &Authorizer| {
+        authorizer.rights().demand(Resource::Znode, path.as_bytes(), Access::Read)?;
+        let (namespace, rights) = (state.zookeeper(), Rights::of(Some(authorizer)));
+        let empty = Listing { zxid: namespace.zxid(), ..Listing::default() };
+        let Some(node) = namespace.get(&path) else { return Ok(Some(empty)) };
+        let is_listed = |wanted| rights.is_listed(&node.acl, &Credentials::default(), wanted);
+        if !is_listed(Permission::Read) {
+            let why = "Permission denied: the access list of this node does not let everybody read it. A token with acl = \"write\" can";
+            return Err(Failure::new(StatusCode::FORBIDDEN, why));
+        }
+        let acl = if is_listed(Permission::Admin) { node.acl.clone() } else { node.acl.redacted() };
+        let all = namespace.children(&path);
+        let mut names = all.after(&after).map(|(name, _)| String::from_utf8_lossy(name).into_owned());
+        let children = names.by_ref().take(limit).collect();
+        Ok(Some(Listing { node: Some(shown(&path, node, &acl)), children, has_more: names.next().is_some(), ..empty }))
+    };
+    call.answer_checked(Scope::Key(Subject::Znode, "".into()), find, || Failure::internal("a list is never missing"))
+        .await
+}
+
+fn shown(path: &str, node: &Znode, acl: &Acl) -> Node {
+    let (kind, session) = match node.kind {
+        Kind::Persistent => ("persistent", String::new()),
+        Kind::Ephemeral(session) => ("ephemeral", format!("{session:#x}")),
+        Kind::Container => ("container", String::new()),
+        Kind::Ttl { .. } => ("ttl", String::new()),
+    };
+    Node { kind: kind.into(), session, ..node.stat().describe(path, node.data.as_deref(), acl) }
+}
+
+/// `PUT /v1/zookeeper/import`. The answer is the new zxid.
+async fn import(call: ServerCall, body: Body) -> Outcome {
+    let limit = Limit::new("Request body", limits::ZOOKEEPER_IMPORT_REQUEST, "send fewer nodes at once");
+    let body = call.read_body(body, &limit).await?;
+    let Import { zxid, nodes } = body::json(&call, &body, Unknown::Refused)?;
+    if nodes.len() > limits::ZOOKEEPER_LISTED_NODES {
+        return Err(Failure::bad_request(format!("Send at most {} nodes at once", limits::ZOOKEEPER_LISTED_NODES)));
+    }
+    let import = zookeeper::Import { zxid, nodes: nodes.into_iter().map(imported).collect() };
+    match call.write(Command::ZooKeeper(Change::Import(import).into())).await? {
+        Reply::ZooKeeper(zookeeper::Outcome::Done { zxid, .. }) => {
+            Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&zxid, call.style())))
+        }
+        other => super::kv::done(other),
+    }
+}
+
+fn imported(node: Node) -> (String, Znode) {
+    let Node {
+        path,
+        value,
+        is_null,
+        acl,
+        czxid,
+        mzxid,
+        pzxid,
+        ctime,
+        mtime,
+        version,
+        cversion,
+        aversion,
+        children,
+        ..
+    } = node;
+    let grant = |api::Grant { scheme, id, permissions }| Grant { permissions, identity: Identity { scheme, id } };
+    let (data, acl) =
+        ((!is_null).then(|| Bytes::from(value).into()), Acl::from(Vec::from_iter(acl.into_iter().map(grant))));
+    // `cversion` counts creations and deletions, and wraps around.
+    let created = (cversion.cast_unsigned().wrapping_add(children) / 2).into();
+    (path, Znode { data, acl, czxid, mzxid, pzxid, ctime, mtime, version, aversion, created, ..Znode::default() })
+}

@@ -1,0 +1,83 @@
+//! A connection to a server of ZooKeeper's protocol, frame by frame. `quorate zookeeper import` reads with it.
+//!
+//! It neither pings nor reconnects. The caller bounds each wait.
+
+use std::io;
+
+use bytes::Bytes;
+use tokio::io::AsyncWriteExt;
+
+use super::wire::{Frames, Hello, Malformed, Reader, Writer};
+use crate::limits;
+use crate::world::BoxStream;
+
+pub struct Client {
+    stream: BoxStream,
+    frames: Frames,
+    unsent: Writer,
+}
+
+/// A reply or an event.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Reply {
+    pub xid: i32,
+    pub zxid: u64,
+    pub error: i32,
+    pub body: Bytes,
+}
+
+impl Reply {
+    pub fn fields(&self) -> Reader<'_> {
+        Reader(&self.body)
+    }
+}
+
+impl From<Malformed> for io::Error {
+    fn from(Malformed: Malformed) -> io::Error {
+        io::Error::new(io::ErrorKind::InvalidData, Malformed)
+    }
+}
+
+impl Client {
+    /// Does the handshake for a client that has seen a zxid, and returns the server's answer.
+    pub async fn connect(stream: BoxStream, zxid: u64, hello: &Hello) -> io::Result<(Client, Hello)> {
+        let mut client = Client { stream, frames: Frames::default(), unsent: Writer::default() };
+        client.unsent.frame(|out| hello.write(out.int(0).unsigned(zxid)));
+        client.flush().await?;
+        let frame = client.frame().await?;
+        let fields = &mut Reader(&frame);
+        let answer = fields.int().and_then(|_version| Hello::read(fields))?;
+        Ok((client, answer))
+    }
+
+    /// Adds a request to those that [`Client::flush`] sends.
+    pub fn queue(&mut self, xid: i32, opcode: i32, fields: impl FnOnce(&mut Writer) -> &mut Writer) {
+        self.unsent.frame(|out| _ = fields(out.int(xid).int(opcode)));
+    }
+
+    pub async fn flush(&mut self) -> io::Result<()> {
+        self.stream.write_all(&std::mem::take(&mut self.unsent).0).await?;
+        self.stream.flush().await
+    }
+
+    /// Nothing is lost if the future is dropped.
+    pub async fn receive(&mut self) -> io::Result<Reply> {
+        let frame = self.frame().await?;
+        let fields = &mut Reader(&frame);
+        Ok(Reply {
+            xid: fields.int()?,
+            zxid: fields.unsigned()?,
+            error: fields.int()?,
+            body: frame.slice_ref(fields.0),
+        })
+    }
+
+    async fn frame(&mut self) -> io::Result<Bytes> {
+        loop {
+            match self.frames.take(limits::ZOOKEEPER_REPLY)? {
+                Some(frame) => return Ok(frame),
+                None => self.frames.fill(&mut self.stream).await?,
+            }
+        }
+    }
+}

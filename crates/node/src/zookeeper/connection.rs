@@ -1,0 +1,219 @@
+//! The life of a connection: its handshake, and then three activities in one task. One receives requests, one executes
+//! them (`pipeline.rs`), and one keeps the lease. The first that ends closes the connection.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use sha2::{Digest, Sha256};
+use tokio::io::{AsyncWriteExt, ReadHalf};
+use tokio::sync::{mpsc, watch};
+
+use super::metrics::Closed;
+use super::pipeline::{Output, Pipeline, Queued};
+use super::requests::Request;
+use super::wire::{Frames, Hello, Malformed, Reader, Writer};
+use super::{Service, words};
+use crate::acl::Purpose;
+use crate::budget::{self, Account, Permit, Resource};
+use crate::error::Error;
+use crate::limits;
+use crate::secret::Secret;
+use crate::serve::Accepted;
+use crate::state::Quota;
+use crate::state::zookeeper::{Credentials, Handshake, Identity};
+use crate::store::zookeeper::{Client, Lease};
+use crate::tls::{self, Names};
+use crate::world::{BoxStream, Instant};
+
+/// The length of a session's password.
+const PASSWORD: usize = 16;
+
+pub(super) async fn serve(service: Arc<Service>, accepted: Accepted) {
+    let Accepted { stream, client, mut stopping, seat: _seat } = accepted;
+    let (_open, address) = (service.counters.open_connection(), client.to_canonical());
+    let running = run(&service, stream, address, stopping.clone());
+    let stopped = async {
+        let _ = stopping.wait_for(|stopping| *stopping).await;
+        service.world.sleep(limits::ZOOKEEPER_STOP).await;
+    };
+    let result = tokio::select! {
+        biased;
+        result = Box::pin(running) => result,
+        () = stopped => Ok(()),
+    };
+    result.unwrap_or_else(|closed| service.counters.close(address, &closed, service.world.clock.now()));
+}
+
+async fn run(
+    service: &Service,
+    stream: BoxStream,
+    address: IpAddr,
+    stopping: watch::Receiver<bool>,
+) -> Result<(), Closed> {
+    let (world, mut frames) = (&service.world, Frames::default());
+    let (mut stream, names) = secure(service, stream).await?;
+    let first = world.timeout(limits::HEAD_TIMEOUT, first_frame(service, &mut stream, &mut frames)).await;
+    let Some((zxid, hello)) = first.ok_or(Closed::Silent)?? else { return Ok(()) };
+    // The client should try the next server at once.
+    if !service.store().knows_leader() {
+        return Err(Closed::NoLeader);
+    }
+    let budget = service.context.budgets.connection();
+    let client = identify(service, address, names, &budget);
+    let (account, accounts) = watch::channel(client.account.clone());
+    let (mut answer, handshake, quota) = negotiate(service, address, zxid, hello);
+    let connecting = world.timeout(handshake.timeout / 3, service.nodes.connect(client, handshake, quota));
+    let connected = tokio::select! {
+        biased;
+        connected = connecting => connected.ok_or(Closed::NoLeader)??,
+        // The client has gone on to another server, whose connection a late entry would end.
+        () = disconnected(&mut stream, &mut frames) => return Err(Closed::ByClient),
+    };
+    let Some((session, lease)) = connected else {
+        answer = Hello { timeout: 0, session: 0, password: vec![0; PASSWORD], ..answer };
+        let mut out = Writer::default();
+        out.frame(|out| answer.write(out.int(0)));
+        return say(service, &mut stream, &out.0).await;
+    };
+    // The client is silent until it has the answer.
+    lease.hear(world.clock.now());
+    let ((input, socket), (sender, inbox)) = (tokio::io::split(stream), mpsc::channel(limits::ZOOKEEPER_BATCH));
+    let mut output = Output::new(socket, &lease);
+    output.frames.frame(|out| answer.write(out.int(0)));
+    let pipeline = Pipeline::new(service, session, output, zxid, (budget, account));
+    tokio::select! {
+        biased;
+        result = receive(service, (input, frames), &lease, accounts, sender) => result,
+        result = pipeline.run(inbox, stopping) => result,
+        ended = lease.keep() => Err(ended.into()),
+    }
+}
+
+async fn secure(service: &Service, stream: BoxStream) -> Result<(BoxStream, Option<Names>), Closed> {
+    let Some(tls) = &service.tls else { return Ok((stream, None)) };
+    let accepted = service.world.timeout(tls.patience, tls.acceptor.accept_named(stream)).await;
+    accepted.ok_or(Closed::Silent)?.map_err(|error| Closed::Failed(Error::Request(tls::explain(&error))))
+}
+
+/// The client's newest zxid and its handshake. `None` after a four-letter word.
+async fn first_frame(
+    service: &Service,
+    stream: &mut BoxStream,
+    frames: &mut Frames,
+) -> Result<Option<(u64, Hello)>, Closed> {
+    loop {
+        frames.fill(stream).await?;
+        if let Some(answer) = frames.head().and_then(|word| words::answer(service, word)) {
+            return say(service, stream, answer.as_bytes()).await.map(|()| None);
+        }
+        if let Some(frame) = frames.take(limits::ZOOKEEPER_HANDSHAKE)? {
+            let fields = &mut Reader(&frame);
+            let (_version, zxid) = (fields.int()?, fields.unsigned()?);
+            return Ok(Some((zxid, Hello::read(fields)?)));
+        }
+    }
+}
+
+/// Sends the last bytes of a connection that has no session.
+async fn say(service: &Service, stream: &mut BoxStream, bytes: &[u8]) -> Result<(), Closed> {
+    let saying = async {
+        stream.write_all(bytes).await?;
+        stream.shutdown().await
+    };
+    Ok(service.world.timeout(limits::REFUSAL_TIME, saying).await.ok_or(Closed::Silent)??)
+}
+
+/// Clients send their first requests right behind the handshake.
+async fn disconnected(stream: &mut BoxStream, frames: &mut Frames) {
+    while frames.buffered() < limits::ZOOKEEPER_READ {
+        if frames.fill(stream).await.is_err() {
+            return;
+        }
+    }
+    std::future::pending().await
+}
+
+/// Until the client sends a token, it has that of its certificate, or else the agent's default.
+fn identify(service: &Service, address: IpAddr, names: Option<Names>, budget: &budget::Connection) -> Client {
+    let common_name = names.as_ref().and_then(|names| names.common.as_ref());
+    let token = common_name.and_then(|name| service.certificate_tokens.load().get(name).cloned());
+    let token = token.unwrap_or_else(|| Secret(service.context.tokens.get(Purpose::Default)));
+    let caller = service.context.caller(token, Some(address));
+    let identities =
+        Vec::from_iter(names.map(|names| Identity { scheme: Identity::X509.into(), id: names.distinguished }));
+    let account = budget.clone().account(service.context.client(&caller));
+    Client { caller, credentials: Credentials { address: Some(address), identities, is_superuser: false }, account }
+}
+
+/// The answer to a handshake if it succeeds, and what the store needs for that. Only a new session has a quota.
+fn negotiate(service: &Service, address: IpAddr, zxid: u64, mut hello: Hello) -> (Hello, Handshake, Option<Quota>) {
+    let (entropy, settings) = (&service.world.entropy, &service.settings);
+    let wanted = Duration::from_millis(hello.timeout.max(0).unsigned_abs().into());
+    let timeout = wanted.clamp(settings.min_session_timeout, settings.max_session_timeout);
+    hello.timeout = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
+    let quota =
+        (hello.session == 0).then(|| Quota { client: address.to_string(), sessions: service.sessions_per_client });
+    if quota.is_some() {
+        (hello.session, hello.password) = ((entropy.u64() >> 1).max(1).cast_signed(), vec![0; PASSWORD]);
+        entropy.fill(&mut hello.password);
+    }
+    let handshake =
+        Handshake { session: hello.session, password: Sha256::digest(&hello.password).into(), timeout, zxid };
+    (hello, handshake, quota)
+}
+
+/// Decodes requests, and queues them. It stops reading while the client's share of the memory is used up.
+async fn receive(
+    service: &Service,
+    (mut input, mut frames): (ReadHalf<BoxStream>, Frames),
+    lease: &Lease,
+    account: watch::Receiver<Account>,
+    inbox: mpsc::Sender<Vec<Queued>>,
+) -> Result<(), Closed> {
+    let (world, most) = (&service.world, service.settings.max_request_bytes);
+    let acquire = async |resource, amount| {
+        let account = account.borrow().clone();
+        account.acquire_eventually(resource, amount).await
+    };
+    // The memory for a large frame, and when that must be complete.
+    let (mut reserved, mut arrived) = (None::<(Permit, Instant)>, world.clock.now());
+    loop {
+        let (mut whole, mut bytes) = (Vec::new(), 0);
+        while let Some(frame) = frames.take(most)? {
+            bytes += frame.len();
+            whole.push(frame);
+        }
+        if !whole.is_empty() {
+            // Small pieces count too, because many can wait.
+            let permit =
+                acquire(Resource::Decoded, bytes * limits::ZOOKEEPER_REQUEST_COPIES + limits::UNCOUNTED_BYTES).await;
+            let queued = |frame: Bytes| Ok(Queued::new(service, Request::decode(&frame)?, frame.len(), arrived));
+            let mut piece = whole.into_iter().map(queued).collect::<Result<Vec<Queued>, Malformed>>()?;
+            piece.last_mut().into_iter().zip([permit]).for_each(|(last, permit)| last.permit = permit);
+            reserved = None;
+            inbox.send(piece).await.map_err(|_| Closed::ByClient)?;
+        }
+        match (&reserved, frames.length(most)?) {
+            (Some((_, deadline)), _) if arrived > *deadline => return Err(Closed::Silent),
+            (None, Some(length)) if length > limits::ZOOKEEPER_READ => {
+                reserved = Some((acquire(Resource::Requests, length).await, world.clock.now() + lease.timeout()));
+            }
+            _ => {}
+        }
+        if frames.fill(&mut input).await.is_err() {
+            // Requests that came before the end, such as closeSession, are still executed.
+            drop(inbox);
+            return std::future::pending().await;
+        }
+        arrived = world.clock.now();
+        lease.hear(arrived);
+    }
+}
+
+impl From<Malformed> for Closed {
+    fn from(Malformed: Malformed) -> Closed {
+        Closed::Malformed
+    }
+}

@@ -1,0 +1,163 @@
+//! What the port counts, for the metrics and for the four-letter words.
+
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::Service;
+use crate::api::metrics::Labels;
+use crate::error::Error;
+use crate::store::zookeeper::Ended;
+use crate::telemetry::metrics::Metric;
+use crate::telemetry::metrics::Value::{Counter, Gauge};
+use crate::world::Instant;
+
+/// Why a connection has ended without closeSession.
+#[derive(Debug)]
+pub(super) enum Closed {
+    ByClient,
+    SessionEnded,
+    Silent,
+    NoLeader,
+    Malformed,
+    Failed(Error),
+}
+
+/// The labels of [`Closed`].
+const REASONS: [&str; 6] = ["client", "session_ended", "silent", "no_leader", "malformed", "failed"];
+
+impl From<io::Error> for Closed {
+    fn from(_: io::Error) -> Closed {
+        Closed::ByClient
+    }
+}
+
+impl From<Error> for Closed {
+    fn from(error: Error) -> Closed {
+        Closed::Failed(error)
+    }
+}
+
+impl From<Ended> for Closed {
+    fn from(ended: Ended) -> Closed {
+        match ended {
+            Ended::Session => Closed::SessionEnded,
+            Ended::Silent => Closed::Silent,
+            Ended::NoLeader => Closed::NoLeader,
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Counters {
+    /// Each connection holds a reference to the first, and each request without a reply to the second.
+    connections: Arc<()>,
+    outstanding: Arc<()>,
+    received: AtomicU64,
+    replied: AtomicU64,
+    events: AtomicU64,
+    /// The times from a request to its reply in microseconds: the complement of the shortest, the sum and the longest.
+    latency: [AtomicU64; 3],
+    closed: [AtomicU64; REASONS.len()],
+    /// The second in which each reason was last logged.
+    warned: [AtomicU64; REASONS.len()],
+}
+
+/// A request counts as outstanding until this is dropped.
+pub(super) struct Outstanding {
+    arrived: Instant,
+    _counted: Arc<()>,
+}
+
+/// The counters at one moment.
+pub(super) struct Traffic {
+    pub connections: u64,
+    pub outstanding: u64,
+    pub received: u64,
+    pub sent: u64,
+    /// The shortest, the mean and the longest, in milliseconds.
+    pub latency: (u64, f64, u64),
+}
+
+impl Counters {
+    pub fn open_connection(&self) -> Arc<()> {
+        self.connections.clone()
+    }
+
+    pub fn receive(&self, arrived: Instant) -> Outstanding {
+        self.received.fetch_add(1, Relaxed);
+        Outstanding { arrived, _counted: self.outstanding.clone() }
+    }
+
+    pub fn reply(&self, request: &Outstanding, now: Instant) {
+        let ([shortest, sum, longest], micros) = (&self.latency, now.since(request.arrived).as_micros() as u64);
+        self.replied.fetch_add(1, Relaxed);
+        shortest.fetch_max(!micros, Relaxed);
+        sum.fetch_add(micros, Relaxed);
+        longest.fetch_max(micros, Relaxed);
+    }
+
+    pub fn send_events(&self, events: usize) {
+        self.events.fetch_add(events as u64, Relaxed);
+    }
+
+    /// Counts the end of a connection. The client cannot be told why, so the log says it, once a second for each reason.
+    pub fn close(&self, client: IpAddr, closed: &Closed, now: Instant) {
+        let (reason, why) = match closed {
+            Closed::ByClient => (0, None),
+            Closed::SessionEnded => (1, None),
+            Closed::Silent => (2, None),
+            Closed::NoLeader => (3, Some("this server has no leader".into())),
+            Closed::Malformed => {
+                (4, Some("a frame is malformed, or above zookeeper.max_request_bytes; is TLS on at both ends?".into()))
+            }
+            Closed::Failed(error) => (5, Some(error.to_string())),
+        };
+        self.closed[reason].fetch_add(1, Relaxed);
+        let second = 1 + now.since(Instant(0)).as_secs();
+        match why {
+            Some(why) if self.warned[reason].swap(second, Relaxed) != second => {
+                tracing::warn!(%client, why, "closed the connection of a ZooKeeper client")
+            }
+            why => {
+                tracing::debug!(%client, reason = REASONS[reason], why, "the connection of a ZooKeeper client has ended")
+            }
+        }
+    }
+
+    pub fn traffic(&self) -> Traffic {
+        let [connections, outstanding] =
+            [&self.connections, &self.outstanding].map(|it| Arc::strong_count(it) as u64 - 1);
+        let [received, replied, events] = [&self.received, &self.replied, &self.events].map(|it| it.load(Relaxed));
+        let [shortest, sum, longest] = self.latency.each_ref().map(|it| it.load(Relaxed));
+        let latency = ((!shortest).min(longest) / 1_000, sum as f64 / 1e3 / replied.max(1) as f64, longest / 1_000);
+        Traffic { connections, outstanding, received, sent: replied + events, latency }
+    }
+}
+
+pub(super) fn collect(service: &Service) -> Vec<Metric> {
+    let (zxid, counts) = service.store().here(|state| (state.zookeeper().zxid(), state.zookeeper().counts()));
+    let (counters, traffic) = (&service.counters, service.counters.traffic());
+    let closed = REASONS.iter().zip(&counters.closed);
+    let closed = Metric {
+        name: "quorate_zookeeper_closed_connections_total",
+        help: "Connections that have ended without closing their session.",
+        samples: closed
+            .map(|(reason, count)| (Labels::from([("reason", (*reason).into())]), Counter(count.load(Relaxed))))
+            .collect(),
+    };
+    let others = [
+        ("quorate_zookeeper_zxid", "The zxid of ZooKeeper's key space.", Gauge(zxid)),
+        ("quorate_zookeeper_nodes", "Its nodes.", Gauge(counts.nodes as u64)),
+        ("quorate_zookeeper_ephemeral_nodes", "Its ephemeral nodes.", Gauge(counts.ephemeral as u64)),
+        ("quorate_zookeeper_sessions", "Its sessions in the whole cluster.", Gauge(counts.sessions as u64)),
+        ("quorate_zookeeper_connections", "Its connections to this server.", Gauge(traffic.connections)),
+        ("quorate_zookeeper_watches", "The paths that they watch.", Gauge(service.nodes.watches() as u64)),
+        ("quorate_zookeeper_outstanding_requests", "Their requests without a reply.", Gauge(traffic.outstanding)),
+        ("quorate_zookeeper_requests_total", "Their requests, with pings.", Counter(traffic.received)),
+        ("quorate_zookeeper_events_total", "Events that were sent to them.", Counter(counters.events.load(Relaxed))),
+    ];
+    others.into_iter().map(|(name, help, value)| Metric::one(name, help, value)).chain([closed]).collect()
+}

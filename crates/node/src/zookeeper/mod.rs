@@ -1,0 +1,166 @@
+//! ZooKeeper's client protocol. It reads frames, calls the store, and writes ZooKeeper's replies.
+//!
+//! It holds none of the cluster's data, and decides about no right: [`ZooKeeperStore`] does.
+//!
+//! Start with `connection.rs`, and then read `pipeline.rs`. `requests.rs` and `replies.rs` have the frames.
+
+pub mod client;
+mod connection;
+mod metrics;
+mod pipeline;
+mod replies;
+mod requests;
+pub mod wire;
+mod words;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use async_trait::async_trait;
+use tokio::sync::Semaphore;
+
+use self::metrics::Counters;
+use crate::config::{Config, ZooKeeper};
+use crate::context::{Backend, Context};
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::secret::Secret;
+use crate::serve::{self, Capacity, Port, Ports, Protocol, Reload, Tls, certificates};
+use crate::store::Store;
+use crate::store::zookeeper::{self, ZooKeeperStore};
+use crate::world::{Task, World};
+
+/// The protocol in messages.
+const NAME: &str = "ZooKeeper's protocol";
+
+/// The part of one server.
+struct Server {
+    /// `None` if the port is off.
+    listening: Option<Listening>,
+    task: Background,
+}
+
+struct Listening {
+    addrs: Vec<SocketAddr>,
+    service: Arc<Service>,
+    port: Port,
+}
+
+/// It ends with the server, after its connections.
+struct Background(Task<()>);
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+/// What all connections share.
+struct Service {
+    world: World,
+    context: Arc<Context>,
+    nodes: Arc<ZooKeeperStore>,
+    settings: ZooKeeper,
+    port: u16,
+    sessions_per_client: u32,
+    tls: Option<Tls>,
+    certificate_tokens: ArcSwap<BTreeMap<String, Secret>>,
+    long_lists: Arc<Semaphore>,
+    counters: Counters,
+}
+
+/// Listens on `ports.zookeeper`, if it is on. `None` on a client agent.
+///
+/// # Errors
+/// [`Error::Operator`] if an address or a certificate cannot be used.
+pub(crate) async fn start(ports: &mut Ports, config: &Config, workers: usize) -> Result<Option<Box<dyn Protocol>>> {
+    let context = ports.context.clone();
+    let (Backend::Server(store), world) = (&context.backend, &context.world) else { return Ok(None) };
+    // A leader without the port reaps for the clients of the others.
+    let interval = config.zookeeper.as_ref().map_or(limits::ZOOKEEPER_REAP_INTERVAL, |it| it.reap_interval);
+    let reaping = zookeeper::reap(store.unchecked().clone(), interval);
+    let Some(settings) = config.zookeeper.clone() else {
+        return Ok(Some(Box::new(Server { listening: None, task: Background(world.spawn(reaping)) })));
+    };
+    let mut listeners = Vec::new();
+    for addr in config.zookeeper_addrs() {
+        listeners.push(serve::listen(world, addr, NAME).await?);
+    }
+    let addrs = Vec::from_iter(listeners.iter().map(|(addr, _)| *addr));
+    let acceptor = certificates::acceptor(&context, settings.tls.as_ref()).await?;
+    let (nodes, serving) = ZooKeeperStore::new(store.clone(), workers);
+    let service = Arc::new(Service {
+        world: world.clone(),
+        context: context.clone(),
+        nodes,
+        port: addrs.first().map_or(0, SocketAddr::port),
+        sessions_per_client: config.limits.sessions_per_client.unwrap_or(limits::ZOOKEEPER_SESSIONS_PER_CLIENT),
+        tls: acceptor.map(|acceptor| Tls { acceptor, patience: config.limits.https_handshake_timeout }),
+        certificate_tokens: ArcSwap::from_pointee(settings.certificate_tokens.clone()),
+        long_lists: Arc::new(Semaphore::new(workers.max(1))),
+        counters: Counters::default(),
+        settings,
+    });
+    // Weak, because the service holds the registry.
+    let weak = Arc::downgrade(&service);
+    context.metrics.register(move || weak.upgrade().map(|service| metrics::collect(&service)).unwrap_or_default());
+    let (per_client, files) = (limits::ZOOKEEPER_CONNECTIONS_PER_CLIENT, limits::ZOOKEEPER_FILES);
+    let port = ports.open(NAME, Capacity { connections: limits::HTTP_CONNECTIONS, per_client, files });
+    let is_open = !context.access.is_on() && !service.settings.tls.as_ref().is_some_and(|tls| tls.verify_incoming);
+    for (addr, listener) in listeners {
+        if is_open && !addr.ip().to_canonical().is_loopback() {
+            let cure = "set tls.zookeeper.verify_incoming, or acl.enabled";
+            tracing::warn!(%addr, "whoever reaches ZooKeeper's port can change all nodes without an access list: {cure}");
+        }
+        let service = service.clone();
+        port.accept(listener, None, move |accepted| connection::serve(service.clone(), accepted));
+    }
+    let task = Background(world.spawn(async { _ = tokio::join!(reaping, serving) }));
+    Ok(Some(Box::new(Server { listening: Some(Listening { addrs, service, port }), task })))
+}
+
+#[async_trait]
+impl Protocol for Server {
+    fn addrs(&self, port: &str) -> &[SocketAddr] {
+        self.listening.as_ref().filter(|_| port == "zookeeper").map_or(&[], |listening| &listening.addrs)
+    }
+
+    /// New connections get the new certificates and their tokens.
+    async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<Reload<'a>> {
+        let Some((Listening { service, .. }, settings)) = self.listening.as_ref().zip(config.zookeeper.as_ref()) else {
+            return Ok(Box::new(|| Ok(())));
+        };
+        let acceptor = service.tls.as_ref().map(|tls| &tls.acceptor);
+        let renew =
+            certificates::prepare_reload(&service.context, acceptor, settings.tls.as_ref(), "ports.zookeeper").await?;
+        Ok(Box::new(move || {
+            renew().map(|()| service.certificate_tokens.store(settings.certificate_tokens.clone().into()))
+        }))
+    }
+
+    /// The clients take their sessions to other servers.
+    async fn shutdown(self: Box<Self>) {
+        let Server { listening, task } = *self;
+        if let Some(listening) = listening {
+            listening.port.shutdown().await;
+        }
+        drop(task);
+    }
+}
+
+impl Service {
+    fn store(&self) -> &Store {
+        self.nodes.authorized().unchecked()
+    }
+
+    /// Does long work on another thread, where it delays no other client.
+    async fn compute<T: Send + 'static>(&self, is_long: bool, work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
+        if !is_long {
+            return Ok(work());
+        }
+        let turn = self.long_lists.clone().acquire_owned().await;
+        Box::pin(self.world.blocking(move || (work(), turn).0)).await.map_err(|lost| Error::Retry(lost.to_string()))
+    }
+}

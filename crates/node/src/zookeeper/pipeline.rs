@@ -1,0 +1,364 @@
+//! Executes the requests of one connection in their order, and sends replies and events (Z1, Z2).
+//!
+//! Consecutive writes share an entry, and the reads that wait share a round. Nothing else writes to the connection. So
+//! events wait while a request is under way, and each reply follows the events up to its zxid.
+
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::Poll;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
+use tokio::io::{AsyncWrite, AsyncWriteExt, WriteHalf};
+use tokio::sync::{mpsc, watch};
+
+use super::Service;
+use super::metrics::{Closed, Outstanding};
+use super::replies::{self, ReplyTo};
+use super::requests::{Body, Request};
+use super::wire::{Writer, opcode};
+use crate::budget::{self, Account, Permit, Resource};
+use crate::context::Audited;
+use crate::error::Error;
+use crate::limits;
+use crate::secret::Secret;
+use crate::state::zookeeper::{self, Code, Identity};
+use crate::store::zookeeper::{Lease, Read, Session};
+use crate::world::{BoxStream, Instant};
+
+/// With this user, the password of a digest is also a token.
+const TOKEN_USER: &str = "quorate";
+
+/// A request that waits for its turn.
+pub(super) struct Queued {
+    request: Request,
+    /// The length of its frame.
+    pub bytes: usize,
+    /// The last request of those that arrived together holds the memory of all.
+    pub permit: Permit,
+    outstanding: Outstanding,
+}
+
+impl Queued {
+    pub fn new(service: &Service, request: Request, bytes: usize, arrived: Instant) -> Queued {
+        Queued { request, bytes, permit: Permit::default(), outstanding: service.counters.receive(arrived) }
+    }
+}
+
+/// A request under way. If the connection ends first, the audit log says that its outcome is unknown.
+struct Begun {
+    audited: Option<Audited>,
+    outstanding: Outstanding,
+    _permit: Permit,
+}
+
+impl Drop for Begun {
+    fn drop(&mut self) {
+        self.audited.take().into_iter().for_each(|audited| audited.end(500));
+    }
+}
+
+/// The frames that are not sent yet.
+pub(super) struct Output<'a> {
+    socket: WriteHalf<BoxStream>,
+    lease: &'a Lease,
+    pub frames: Writer,
+    permits: Vec<Permit>,
+}
+
+impl<'a> Output<'a> {
+    pub fn new(socket: WriteHalf<BoxStream>, lease: &'a Lease) -> Output<'a> {
+        Output { socket, lease, frames: Writer::default(), permits: Vec::new() }
+    }
+
+    /// Hands no byte to the socket without a valid lease (Z4).
+    async fn flush(&mut self) -> Result<(), Closed> {
+        let mut unsent = &self.frames.0[..];
+        while !unsent.is_empty() {
+            self.lease.valid().await;
+            let write = poll_fn(|cx| match self.lease.is_valid() {
+                true => Pin::new(&mut self.socket).poll_write(cx, unsent).map(Some),
+                false => Poll::Ready(None),
+            });
+            match write.await.transpose()? {
+                Some(0) => return Err(Closed::ByClient),
+                written => unsent = &unsent[written.unwrap_or(0)..],
+            }
+        }
+        if !self.frames.0.is_empty() {
+            self.socket.flush().await?;
+        }
+        self.frames.0.clear();
+        self.frames.0.shrink_to(limits::ZOOKEEPER_READ);
+        self.permits.clear();
+        Ok(())
+    }
+
+    async fn flush_if_full(&mut self) -> Result<(), Closed> {
+        if self.frames.0.len() < limits::ZOOKEEPER_WRITE { Ok(()) } else { self.flush().await }
+    }
+
+    /// Charges the memory for a reply.
+    async fn reserve(&mut self, account: &Account, size: usize) -> Result<(), Closed> {
+        let permit = match account.try_acquire(Resource::Answers, size) {
+            Some(permit) => permit,
+            None => {
+                self.flush().await?;
+                account.acquire(Resource::Answers, size).await?
+            }
+        };
+        self.permits.push(permit);
+        self.frames.0.reserve(size);
+        Ok(())
+    }
+}
+
+pub(super) struct Pipeline<'a> {
+    service: &'a Service,
+    session: Session,
+    output: Output<'a>,
+    queue: VecDeque<Queued>,
+    /// The number of queued requests that had arrived when the last round or entry began. They need no other round.
+    confirmed: usize,
+    /// The client has got all events up to this zxid. It resumes its watches after the zxid of its last reply.
+    promised: u64,
+    budget: budget::Connection,
+    /// Tells the receiving side who pays.
+    account: watch::Sender<Account>,
+    is_over: bool,
+}
+
+impl<'a> Pipeline<'a> {
+    /// `promised` is the zxid of the client's handshake.
+    pub fn new(
+        service: &'a Service,
+        session: Session,
+        output: Output<'a>,
+        promised: u64,
+        (budget, account): (budget::Connection, watch::Sender<Account>),
+    ) -> Pipeline<'a> {
+        Pipeline {
+            service,
+            session,
+            output,
+            queue: VecDeque::new(),
+            confirmed: 0,
+            promised,
+            budget,
+            account,
+            is_over: false,
+        }
+    }
+
+    pub async fn run(
+        mut self,
+        mut inbox: mpsc::Receiver<Vec<Queued>>,
+        mut stopping: watch::Receiver<bool>,
+    ) -> Result<(), Closed> {
+        while !self.is_over {
+            while self.queue.len() < limits::ZOOKEEPER_BATCH
+                && let Ok(piece) = inbox.try_recv()
+            {
+                self.queue.extend(piece);
+            }
+            match self.queue.front().map(|queued| &queued.request.body) {
+                Some(Body::Write(_)) => self.write().await?,
+                Some(body) if self.confirmed == 0 && self.needs_round(body) => {
+                    self.output.flush().await?;
+                    self.confirmed = self.queue.len();
+                    self.session.refresh().await?;
+                }
+                Some(_) => self.answer().await?,
+                None => {
+                    self.send_events(u64::MAX).await?;
+                    self.output.flush().await?;
+                    tokio::select! {
+                        biased;
+                        piece = inbox.recv() => self.queue.extend(piece.ok_or(Closed::ByClient)?),
+                        () = self.session.has_events() => {}
+                        _ = stopping.changed() => self.is_over = true,
+                    }
+                }
+            }
+            self.output.flush_if_full().await?;
+        }
+        self.output.flush().await?;
+        Ok(self.output.socket.shutdown().await?)
+    }
+
+    fn needs_round(&self, body: &Body) -> bool {
+        matches!(body, Body::Sync(_)) || (matches!(body, Body::Reads(_)) && !self.service.settings.reads_locally)
+    }
+
+    fn begin(&mut self) -> Option<(ReplyTo, Body, Begun)> {
+        let Queued { request, permit, outstanding, .. } = self.queue.pop_front()?;
+        self.confirmed = self.confirmed.saturating_sub(1);
+        let (context, caller) = (&self.service.context, &self.session.client.caller);
+        let audited = request.audited().and_then(|(name, paths)| context.audit(caller, name, paths));
+        let Request { xid, opcode, parts, body } = request;
+        Some((ReplyTo { xid, opcode, parts }, body, Begun { audited, outstanding, _permit: permit }))
+    }
+
+    fn end(&self, mut begun: Begun, status: Result<(), Code>) {
+        self.service.counters.reply(&begun.outstanding, self.service.world.clock.now());
+        if let Some(audited) = begun.audited.take() {
+            audited.end(match status {
+                Ok(()) => 200,
+                Err(Code::NoAuth | Code::AuthFailed) => 403,
+                Err(Code::NoNode) => 404,
+                Err(Code::NodeExists | Code::BadVersion | Code::NotEmpty) => 409,
+                Err(_) => 400,
+            });
+        }
+    }
+
+    async fn send_events(&mut self, zxid: u64) -> Result<(), Closed> {
+        while let Some(events) = self.session.events(zxid)? {
+            events.iter().for_each(|event| replies::event(&mut self.output.frames, event));
+            self.service.counters.send_events(events.len());
+            self.output.flush_if_full().await?;
+        }
+        Ok(())
+    }
+
+    /// Sends the events that precede a reply with this zxid.
+    async fn promise(&mut self, zxid: u64) -> Result<(), Closed> {
+        self.promised = zxid;
+        self.send_events(zxid).await
+    }
+
+    /// Executes the writes at the head of the queue.
+    async fn write(&mut self) -> Result<(), Closed> {
+        self.output.flush().await?;
+        let (mut requests, mut pending, mut bytes) = (Vec::new(), Vec::new(), 0);
+        // An access list with `auth` grows by these.
+        let identities: usize = self.session.client.credentials.identities.iter().map(Identity::bytes).sum();
+        let most = self.service.world.entropy.portion(limits::ZOOKEEPER_BATCH);
+        while let Some(next) = self.queue.front().filter(|next| matches!(next.request.body, Body::Write(_))) {
+            bytes += next.bytes + identities;
+            if self.is_over || requests.len() == most || (bytes > limits::ZOOKEEPER_BATCH_BYTES && !requests.is_empty())
+            {
+                break;
+            }
+            let Some((to, Body::Write(request), begun)) = self.begin() else { break };
+            self.is_over = request == zookeeper::Request::Close;
+            requests.push(request);
+            pending.push((to, begun));
+        }
+        if self.is_over {
+            self.output.lease.release();
+        }
+        self.confirmed = self.queue.len();
+        for ((to, begun), written) in pending.into_iter().zip(self.session.write(requests).await?) {
+            self.end(begun, written.result.as_ref().map(drop).map_err(|failure| failure.code));
+            self.promise(written.zxid).await?;
+            to.written(&mut self.output.frames, &written);
+        }
+        Ok(())
+    }
+
+    /// Answers the request at the head of the queue, which is no write.
+    async fn answer(&mut self) -> Result<(), Closed> {
+        let Some((to, body, begun)) = self.begin() else { return Ok(()) };
+        let status = match body {
+            Body::Reads(reads) => self.read(to, &reads).await?,
+            Body::Sync(path) => {
+                let (zxid, _) = self.session.read(&[])?;
+                self.promise(zxid).await?;
+                to.with(&mut self.output.frames, zxid, |out| out.bytes(path));
+                Ok(())
+            }
+            Body::WhoAmI => {
+                to.identities(&mut self.output.frames, self.promised, &self.session.client.credentials);
+                Ok(())
+            }
+            Body::AddWatch(path, watches) => {
+                let (zxid, status) = self.session.add_watch(&path, watches)?;
+                self.promise(zxid).await?;
+                match status {
+                    // Clients read a body with an error.
+                    Ok(()) => to.with(&mut self.output.frames, zxid, |out| out.int(0)),
+                    refused => to.status(&mut self.output.frames, zxid, refused),
+                }
+                status
+            }
+            Body::FindWatch(path, watches) => {
+                let (zxid, status) = self.session.find_watch(&path, watches, to.opcode == opcode::REMOVE_WATCHES)?;
+                self.promise(zxid).await?;
+                self.reply(&to, status)
+            }
+            Body::ResumeWatches(resumed) => {
+                // More parts can follow, whose events are not sent yet. So the reply promises nothing new.
+                let zxid = self.session.resume_watches(&resumed)?;
+                self.send_events(zxid).await?;
+                self.reply(&to, Ok(()))
+            }
+            Body::Auth { scheme, secret } => {
+                let status = Box::pin(self.authenticate(&scheme, &secret)).await?;
+                self.reply(&to, status)
+            }
+            Body::Ping => self.reply(&to, Ok(())),
+            Body::Refused(code) => self.reply(&to, Err(code)),
+            Body::Write(_) => return Err(Error::Bug("a write has left the pipeline".into()).into()),
+        };
+        self.is_over = status == Err(Code::AuthFailed);
+        self.end(begun, status);
+        Ok(())
+    }
+
+    fn reply(&mut self, to: &ReplyTo, status: Result<(), Code>) -> Result<(), Code> {
+        to.status(&mut self.output.frames, self.promised, status);
+        status
+    }
+
+    async fn read(&mut self, to: ReplyTo, reads: &[Read]) -> Result<Result<(), Code>, Closed> {
+        let (zxid, mut results) = self.session.read(reads)?;
+        self.promise(zxid).await?;
+        let status = results.iter().try_for_each(|result| result.as_ref().map(drop).map_err(|code| *code));
+        let (service, is_long) = (self.service, replies::rows(&results) > limits::ZOOKEEPER_LONG_LIST);
+        let size;
+        (size, results) = service.compute(is_long, move || (replies::size(&results), results)).await?;
+        let Some(size) = size else { return Ok(self.reply(&to, Err(Code::Marshalling))) };
+        self.output.reserve(&self.session.client.account, size).await?;
+        let mut frames = std::mem::take(&mut self.output.frames);
+        let encode = move || {
+            to.read(&mut frames, zxid, &results);
+            frames
+        };
+        self.output.frames = service.compute(is_long, encode).await?;
+        Ok(status)
+    }
+
+    /// Adds an identity. Any password is accepted, but no unknown token.
+    async fn authenticate(&mut self, scheme: &str, secret: &[u8]) -> Result<Result<(), Code>, Closed> {
+        match scheme {
+            Identity::DIGEST if secret.len() <= limits::ZOOKEEPER_SECRET => {}
+            // The connection has these already.
+            Identity::IP => return Ok(Ok(())),
+            Identity::X509 if self.service.tls.is_some() => return Ok(Ok(())),
+            _ => return Ok(Err(Code::AuthFailed)),
+        }
+        let text = String::from_utf8_lossy(secret);
+        let (user, password) = text.split_once(':').unwrap_or((&text, ""));
+        let id = format!("{user}:{}", STANDARD.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, text.as_bytes())));
+        let identity = Identity { scheme: Identity::DIGEST.into(), id };
+        if user == TOKEN_USER {
+            let context = &self.service.context;
+            let caller = context.caller(Secret(password.into()), self.session.client.caller.address());
+            if !self.session.knows_token(&caller).await? {
+                return Ok(Err(Code::AuthFailed));
+            }
+            let client = &mut self.session.client;
+            client.account = self.budget.clone().account(context.client(&caller));
+            client.caller = caller;
+            self.account.send_replace(client.account.clone());
+        }
+        let identities = &mut self.session.client.credentials.identities;
+        if !identities.contains(&identity) {
+            identities.push(identity);
+        }
+        Ok(if identities.len() > limits::ZOOKEEPER_IDENTITIES { Err(Code::AuthFailed) } else { Ok(()) })
+    }
+}

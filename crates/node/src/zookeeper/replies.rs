@@ -1,0 +1,146 @@
+//! Encodes replies and events. A reply begins with the xid of its request, a zxid and an error. An error has no body.
+
+use super::wire::opcode::*;
+use super::wire::{EVENT, Writer};
+use crate::limits;
+use crate::state::zookeeper::{Applied, Code, Credentials, Event, Failure, Identity, Written};
+use crate::store::zookeeper::Found;
+
+/// The state of a client that gets an event.
+const CONNECTED: i32 = 3;
+/// The result of the operations of a multi behind the one that has failed.
+const RUNTIME_INCONSISTENCY: i32 = -2;
+/// More than the header of a result and a Stat take.
+const RESULT_BYTES: usize = 100;
+
+/// What a reply must know of its request.
+pub(super) struct ReplyTo {
+    pub xid: i32,
+    pub opcode: i32,
+    /// The opcodes of a multi's operations.
+    pub parts: Vec<i32>,
+}
+
+impl ReplyTo {
+    pub fn with(&self, out: &mut Writer, zxid: u64, body: impl FnOnce(&mut Writer) -> &mut Writer) {
+        out.frame(|out| _ = body(out.int(self.xid).unsigned(zxid).int(0)));
+    }
+
+    /// A reply without a body.
+    pub fn status(&self, out: &mut Writer, zxid: u64, status: Result<(), Code>) {
+        out.frame(|out| _ = out.int(self.xid).unsigned(zxid).int(status.map_or_else(|code| code as i32, |()| 0)));
+    }
+
+    pub fn written(&self, out: &mut Writer, Written { zxid, result }: &Written) {
+        match (self.opcode, result) {
+            (MULTI, Ok(results)) => self.with(out, *zxid, |out| {
+                for (opcode, result) in self.parts.iter().zip(results) {
+                    let kind =
+                        if matches!(*opcode, CREATE_CONTAINER | CREATE_WITH_TTL) { CREATE_WITH_STAT } else { *opcode };
+                    applied(part(out, kind, 0), kind, result);
+                }
+                end(out)
+            }),
+            (MULTI, Err(Failure { operation, code })) => self.with(out, *zxid, |out| {
+                for place in (0..).take(self.parts.len()) {
+                    let errors = [0, *code as i32, RUNTIME_INCONSISTENCY];
+                    failed(out, errors[usize::from(place >= *operation) + usize::from(place > *operation)]);
+                }
+                end(out)
+            }),
+            (_, Ok(results)) => {
+                self.with(out, *zxid, |out| results.iter().fold(out, |out, it| applied(out, self.opcode, it)))
+            }
+            (_, Err(failure)) => self.status(out, *zxid, Err(failure.code)),
+        }
+    }
+
+    pub fn read(&self, out: &mut Writer, zxid: u64, results: &[Result<Found, Code>]) {
+        match (self.opcode, results) {
+            (MULTI_READ, _) => self.with(out, zxid, |out| {
+                for (opcode, result) in self.parts.iter().zip(results) {
+                    match result {
+                        Ok(result) => found(part(out, *opcode, 0), *opcode, result),
+                        Err(code) => failed(out, *code as i32),
+                    };
+                }
+                end(out)
+            }),
+            (_, [Err(code)]) => self.status(out, zxid, Err(*code)),
+            _ => self.with(out, zxid, |out| results.iter().flatten().fold(out, |out, it| found(out, self.opcode, it))),
+        }
+    }
+
+    pub fn identities(&self, out: &mut Writer, zxid: u64, Credentials { address, identities, .. }: &Credentials) {
+        self.with(out, zxid, |out| {
+            out.count(address.iter().count() + identities.len());
+            address.iter().for_each(|address| _ = out.bytes(Identity::IP).bytes(address.to_string()));
+            identities.iter().fold(out, |out, Identity { scheme, id }| {
+                let user =
+                    id.split_once(':').filter(|_| scheme == Identity::DIGEST).map_or(id.as_str(), |(user, _)| user);
+                out.bytes(scheme).bytes(user)
+            })
+        });
+    }
+}
+
+pub(super) fn event(out: &mut Writer, event: &Event) {
+    out.frame(|out| {
+        _ = out.int(EVENT).long(-1).int(0).int(event.kind as i32).int(CONNECTED).bytes(event.path.as_bytes())
+    });
+}
+
+/// The number of nodes that encoding these results visits.
+pub(super) fn rows(results: &[Result<Found, Code>]) -> usize {
+    let children = |found: &Found| if let Found::Children(_, stat) = found { stat.children as usize } else { 0 };
+    results.len() + results.iter().flatten().map(children).sum::<usize>()
+}
+
+/// At least the size of their reply. `None` if that is too large.
+pub(super) fn size(results: &[Result<Found, Code>]) -> Option<usize> {
+    let size = |result: &Result<Found, Code>| match result {
+        Ok(Found::Data(node)) => node.data_length(),
+        Ok(Found::Children(children, _)) => children.after("").map(|(name, _)| 4 + name.len()).sum(),
+        Ok(Found::Acl(acl, _)) => acl.bytes(),
+        Ok(Found::Paths(paths)) => paths.iter().map(|path| 4 + path.len()).sum(),
+        Ok(Found::Stat(_) | Found::Count(_)) | Err(_) => 0,
+    };
+    let add =
+        |sum: usize, result| Some(sum + RESULT_BYTES + size(result)).filter(|sum| *sum <= limits::ZOOKEEPER_REPLY);
+    results.iter().try_fold(RESULT_BYTES, add)
+}
+
+fn part(out: &mut Writer, opcode: i32, error: i32) -> &mut Writer {
+    out.int(opcode).flag(false).int(error)
+}
+
+fn failed(out: &mut Writer, error: i32) -> &mut Writer {
+    part(out, ERROR, error).int(error)
+}
+
+fn end(out: &mut Writer) -> &mut Writer {
+    out.int(ERROR).flag(true).int(-1)
+}
+
+fn applied<'a>(out: &'a mut Writer, opcode: i32, result: &Applied) -> &'a mut Writer {
+    match result {
+        Applied::Created(path, _) if opcode == CREATE => out.bytes(path),
+        Applied::Created(path, stat) => out.bytes(path).stat(stat),
+        Applied::Changed(stat) => out.stat(stat),
+        Applied::Done => out,
+    }
+}
+
+fn found<'a>(out: &'a mut Writer, opcode: i32, result: &Found) -> &'a mut Writer {
+    match result {
+        Found::Stat(stat) => out.stat(stat),
+        Found::Data(node) => out.data(node.data.as_deref()).stat(&node.stat()),
+        Found::Children(children, stat) => {
+            let out = children.after("").fold(out.count(stat.children as usize), |out, (name, _)| out.bytes(name));
+            if opcode == GET_CHILDREN { out } else { out.stat(stat) }
+        }
+        Found::Acl(acl, stat) => out.acl(acl).stat(stat),
+        Found::Count(count) => out.count(*count),
+        Found::Paths(paths) => out.texts(paths),
+    }
+}

@@ -1,0 +1,164 @@
+//! Decodes the requests of a client. A request that is well-formed but wrong gets its error in its turn.
+
+use super::wire::opcode::*;
+use super::wire::{Malformed, Reader};
+use crate::state::zookeeper::{self, Code, Mode, Op};
+use crate::store::zookeeper::{Query, Read, Resumed, Watches};
+
+/// The longest TTL of a node in ZooKeeper, in milliseconds.
+const MAX_TTL: i64 = (1 << 40) - 1;
+
+pub(super) struct Request {
+    pub xid: i32,
+    pub opcode: i32,
+    /// The opcodes of a multi's operations.
+    pub parts: Vec<i32>,
+    pub body: Body,
+}
+
+pub(super) enum Body {
+    Write(zookeeper::Request),
+    Reads(Vec<Read>),
+    Sync(String),
+    Ping,
+    Auth { scheme: String, secret: Vec<u8> },
+    WhoAmI,
+    ResumeWatches(Box<Resumed>),
+    AddWatch(String, Watches),
+    FindWatch(String, Watches),
+    Refused(Code),
+}
+
+impl Request {
+    pub fn decode(frame: &[u8]) -> Result<Request, Malformed> {
+        let fields = &mut Reader(frame);
+        let (xid, opcode, mut parts) = (fields.int()?, fields.int()?, Vec::new());
+        let body = match opcode {
+            MULTI => Body::Write(zookeeper::Request::Ops(multi(fields, &mut parts, operation)?)),
+            MULTI_READ => Body::Reads(multi(fields, &mut parts, |opcode, fields| match opcode {
+                // ZooKeeper sets no watches here.
+                GET_DATA | GET_CHILDREN => Ok(read(opcode, fields)?.map(|read| Read { watch: false, ..read })),
+                _ => Ok(None),
+            })?),
+            CLOSE_SESSION => Body::Write(zookeeper::Request::Close),
+            SYNC => Body::Sync(fields.text()?),
+            PING => Body::Ping,
+            AUTH => {
+                let (_kind, scheme) = (fields.int()?, fields.text()?);
+                Body::Auth { scheme, secret: fields.buffer()?.unwrap_or_default().into() }
+            }
+            WHO_AM_I => Body::WhoAmI,
+            SET_WATCHES | SET_ALL_WATCHES => Body::ResumeWatches(resumed(opcode, fields)?.into()),
+            ADD_WATCH => match (fields.text()?, fields.int()?) {
+                (path, 0) => Body::AddWatch(path, Watches::PERSISTENT),
+                (path, 1) => Body::AddWatch(path, Watches::RECURSIVE),
+                _ => Body::Refused(Code::BadArguments),
+            },
+            CHECK_WATCHES | REMOVE_WATCHES => match (fields.text()?, fields.int()?) {
+                (path, 1) => Body::FindWatch(path, Watches::CHILDREN),
+                (path, 2) => Body::FindWatch(path, Watches::DATA),
+                (path, 3) => Body::FindWatch(path, Watches::ANY),
+                (path, 4) => Body::FindWatch(path, Watches::PERSISTENT),
+                (path, 5) => Body::FindWatch(path, Watches::RECURSIVE),
+                _ => Body::Refused(Code::BadArguments),
+            },
+            RECONFIG => Body::Refused(Code::ReconfigDisabled),
+            SASL => Body::Refused(Code::AuthFailed),
+            _ => match (operation(opcode, fields)?, read(opcode, fields)?) {
+                (Some(op), _) => Body::Write(zookeeper::Request::Ops(vec![op])),
+                (_, Some(read)) => Body::Reads(vec![read]),
+                _ => Body::Refused(Code::Unimplemented),
+            },
+        };
+        Ok(Request { xid, opcode, parts, body })
+    }
+
+    /// Its name and its paths for the audit log. `None` if it needs no right and gives none.
+    pub fn audited(&self) -> Option<(&'static str, impl FnOnce() -> String)> {
+        let name = match self.opcode {
+            CREATE | CREATE_WITH_STAT | CREATE_CONTAINER | CREATE_WITH_TTL => "create",
+            DELETE => "delete",
+            SET_DATA => "setData",
+            SET_ACL => "setACL",
+            CHECK => "check",
+            MULTI => "multi",
+            EXISTS => "exists",
+            GET_DATA => "getData",
+            GET_ACL => "getACL",
+            GET_CHILDREN | GET_CHILDREN_WITH_STAT => "getChildren",
+            COUNT_DESCENDANTS => "getAllChildrenNumber",
+            MULTI_READ => "multiRead",
+            ADD_WATCH => "addWatch",
+            AUTH => "auth",
+            _ => return None,
+        };
+        let paths = || match &self.body {
+            Body::Write(zookeeper::Request::Ops(ops)) => Vec::from_iter(ops.iter().filter_map(Op::path)).join(" "),
+            Body::Reads(reads) => Vec::from_iter(reads.iter().map(|read| read.path.as_str())).join(" "),
+            Body::AddWatch(path, _) => path.clone(),
+            _ => String::new(),
+        };
+        Some((name, paths))
+    }
+}
+
+/// Reads the operations of a multi. `part` returns `None` for an opcode that does not belong into it.
+fn multi<T>(
+    fields: &mut Reader<'_>,
+    opcodes: &mut Vec<i32>,
+    part: fn(i32, &mut Reader<'_>) -> Result<Option<T>, Malformed>,
+) -> Result<Vec<T>, Malformed> {
+    let mut parts = Vec::new();
+    loop {
+        let (opcode, is_end, _error) = (fields.int()?, fields.flag()?, fields.int()?);
+        if is_end {
+            return Ok(parts);
+        }
+        parts.push(part(opcode, fields)?.ok_or(Malformed)?);
+        opcodes.push(opcode);
+    }
+}
+
+/// `None` if the opcode is no write.
+fn operation(opcode: i32, fields: &mut Reader<'_>) -> Result<Option<Op>, Malformed> {
+    Ok(Some(match opcode {
+        CREATE | CREATE_WITH_STAT | CREATE_CONTAINER | CREATE_WITH_TTL => {
+            let (path, data, acl, flags) = (fields.text()?, fields.data()?, fields.acl()?, fields.int()?);
+            let mode = match (flags, if opcode == CREATE_WITH_TTL { fields.long()? } else { -1 }) {
+                (0 | 2, ..0) => Mode::Persistent,
+                (1 | 3, ..0) => Mode::Ephemeral,
+                (4, ..0) => Mode::Container,
+                (5 | 6, ttl @ 1..=MAX_TTL) => Mode::Ttl(ttl.unsigned_abs()),
+                _ => return Ok(Some(Op::Refused(Code::BadArguments))),
+            };
+            Op::Create { path, data, acl, mode, is_sequential: matches!(flags, 2 | 3 | 6) }
+        }
+        DELETE => Op::Delete { path: fields.text()?, version: fields.int()? },
+        SET_DATA => Op::SetData { path: fields.text()?, data: fields.data()?, version: fields.int()? },
+        SET_ACL => Op::SetAcl { path: fields.text()?, acl: fields.acl()?, version: fields.int()? },
+        CHECK => Op::Check { path: fields.text()?, version: fields.int()? },
+        _ => return Ok(None),
+    }))
+}
+
+/// `None` if the opcode is no read.
+fn read(opcode: i32, fields: &mut Reader<'_>) -> Result<Option<Read>, Malformed> {
+    let (query, can_watch) = match opcode {
+        EXISTS => (Query::Exists, true),
+        GET_DATA => (Query::Data, true),
+        GET_CHILDREN | GET_CHILDREN_WITH_STAT => (Query::Children, true),
+        GET_ACL => (Query::Acl, false),
+        COUNT_DESCENDANTS => (Query::Descendants, false),
+        GET_EPHEMERALS => (Query::Ephemerals, false),
+        _ => return Ok(None),
+    };
+    Ok(Some(Read { query, path: fields.text()?, watch: can_watch && fields.flag()? }))
+}
+
+fn resumed(opcode: i32, fields: &mut Reader<'_>) -> Result<Resumed, Malformed> {
+    let zxid = fields.unsigned()?;
+    let mut paths = |is_sent: bool| if is_sent { fields.list(Reader::text) } else { Ok(Vec::new()) };
+    let (data, missing, children) = (paths(true)?, paths(true)?, paths(true)?);
+    let (persistent, recursive) = (paths(opcode == SET_ALL_WATCHES)?, paths(opcode == SET_ALL_WATCHES)?);
+    Ok(Resumed { zxid, data, missing, children, persistent, recursive })
+}

@@ -1,0 +1,79 @@
+//! The newest events, for the watches of this server (Z2).
+//!
+//! They are not stored, and no answer of the state depends on them. A history with rows would copy a parent's data for
+//! each of its children, and nobody can read nodes as they were. After a restart or a snapshot, clients set their watches
+//! again, and the Stats tell what they have missed.
+
+use imbl::Vector;
+
+use super::Acl;
+use crate::limits::{MAX_ENTRY, RECENT_ZNODE_EVENT_BYTES, ZNODE_EVENT_BYTES, ZNODE_EVENT_GRACE, ZNODE_EVENT_OVERHEAD};
+use crate::state::{Key, LogTime};
+
+/// The numbers are those of the protocol.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum EventKind {
+    Created = 1,
+    Deleted = 2,
+    Changed = 3,
+    Children = 4,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Event {
+    pub zxid: u64,
+    pub kind: EventKind,
+    pub path: Key,
+    /// Who may hear of it.
+    pub acl: Acl,
+}
+
+impl Event {
+    /// The memory that it can keep in use.
+    pub fn bytes(&self) -> usize {
+        ZNODE_EVENT_OVERHEAD + self.path.as_bytes().len() + self.acl.bytes()
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Events {
+    /// Each with its time, and with what it counts.
+    events: Vector<(Event, LogTime, usize)>,
+    /// It has every event after this zxid.
+    floor: u64,
+    bytes: usize,
+    /// What the next event counts beside itself.
+    charged: usize,
+}
+
+impl Events {
+    pub fn after_zxid(floor: u64) -> Events {
+        Events { floor, ..Events::default() }
+    }
+
+    pub fn after(&self, zxid: u64) -> Option<impl Iterator<Item = &Event>> {
+        // A reader pays for these events anyway, and is usually only a few behind.
+        let newer = self.events.iter().rev().map(|(event, ..)| event).take_while(move |event| event.zxid > zxid);
+        (zxid >= self.floor).then(|| Vec::from_iter(newer).into_iter().rev())
+    }
+
+    /// Counts a new access list, which events can keep in memory. It counts once, however many events share it.
+    pub fn charge(&mut self, acl: &Acl) {
+        self.charged = (self.charged + acl.bytes()).min(MAX_ENTRY);
+    }
+
+    /// Adds the events of one write. They stay at least until the next one, however many there are.
+    pub fn extend(&mut self, events: impl Iterator<Item = Event>, now: LogTime) {
+        while let Some((oldest, time, bytes)) = self.events.front()
+            && self.bytes > if *time + ZNODE_EVENT_GRACE > now { RECENT_ZNODE_EVENT_BYTES } else { ZNODE_EVENT_BYTES }
+        {
+            (self.floor, self.bytes) = (oldest.zxid, self.bytes - bytes);
+            self.events.pop_front();
+        }
+        for event in events {
+            let bytes = event.bytes() - event.acl.bytes() + std::mem::take(&mut self.charged);
+            self.bytes += bytes;
+            self.events.push_back((event, now, bytes));
+        }
+    }
+}

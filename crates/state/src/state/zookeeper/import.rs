@@ -1,0 +1,58 @@
+//! Adds the nodes of a ZooKeeper, with their Stats.
+
+use serde::{Deserialize, Serialize};
+
+use super::write::{Writer, check_size};
+use super::{Head, Kind, Outcome, Znode, path};
+use crate::error::{Error, Result};
+use crate::limits::MAX_IMPORTED_ZXID;
+use crate::state::{Reply, State, Step};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Import {
+    /// That of the source. Ours rises above it.
+    pub zxid: u64,
+    /// Each after its parent. They become persistent, and count only the children that follow.
+    pub nodes: Vec<(String, Znode)>,
+}
+
+impl Import {
+    pub(super) fn apply(&self, state: &mut State, step: &mut Step<'_>) -> Result<Reply> {
+        if self.zxid >= MAX_IMPORTED_ZXID {
+            return Err(Error::Request(format!("the zxid must be below {MAX_IMPORTED_ZXID}")));
+        }
+        let namespace = state.zookeeper_mut();
+        namespace.nodes.initialize();
+        namespace.set_head(Head { zxid: namespace.zxid().max(self.zxid), ..namespace.head() });
+        step.touch(crate::state::Subject::Znode, "".into());
+        namespace.write(step, |writer| {
+            for (path, node) in &self.nodes {
+                let refuse = |why| Error::Request(format!("cannot import the node {path:.200?}: {why}"));
+                self.add(writer, path, node).map_err(refuse)?;
+            }
+            writer.commit();
+            Ok(Reply::ZooKeeper(Outcome::Done { zxid: writer.zxid(), has_more: false }))
+        })
+    }
+
+    fn add(&self, writer: &mut Writer<'_>, path: &str, node: &Znode) -> Result<(), &'static str> {
+        let parent = path::parent(path).filter(|_| path::is_valid(path)).ok_or("its path is invalid or too long")?;
+        let parent = Znode::clone(writer.get(parent).ok_or("its parent does not exist")?);
+        check_size(node).map_err(|_| "its data or its access list is too large")?;
+        if node.czxid.max(node.mzxid).max(node.pzxid) > self.zxid || node.created >= MAX_IMPORTED_ZXID {
+            return Err("its Stat is newer than the zxid");
+        }
+        let node = Znode { kind: Kind::Persistent, children: 0, ..node.clone() };
+        match () {
+            // Its sequential names must not repeat.
+            () if path == path::ROOT => writer.overwrite(
+                path,
+                Znode { children: parent.children, created: node.created.max(parent.created), ..node },
+            ),
+            () if writer.get(path).is_some() => return Err("it exists"),
+            () if parent.owner().is_some() => return Err("its parent is ephemeral"),
+            () => writer.insert(path, node, Znode { children: parent.children + 1, ..parent }),
+        }
+        Ok(())
+    }
+}

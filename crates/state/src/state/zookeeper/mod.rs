@@ -1,0 +1,260 @@
+//! The key space of ZooKeeper's protocol: a tree of nodes, and the sessions that own its ephemeral nodes (Z1 to Z3).
+//!
+//! It has its own counter, the zxid, which rises by one with each write that changes nodes. While nobody uses it, it has
+//! no rows.
+//!
+//! Start at [`Change`]. `write.rs` has what a client can do to nodes, and `session.rs` who may do it.
+
+mod acl;
+mod events;
+mod import;
+mod node;
+mod nodes;
+pub mod path;
+mod session;
+pub(super) mod tables;
+#[cfg(test)]
+mod tests;
+mod write;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use self::events::Events;
+use self::nodes::Nodes;
+use self::session::Sessions;
+use self::write::{Space, Writer};
+use super::digest::RowHash;
+use super::lifecycle::Restoring;
+use super::table::{Row, Table, id};
+use super::{Key, LogTime, Quota, Reply, State, Step, Subject};
+use crate::codec::Stored;
+use crate::error::Result;
+use crate::limits::{DUE_ZNODES, MAX_ZXID};
+
+pub use acl::{Acl, Credentials, Grant, Identity, Permission};
+pub use events::{Event, EventKind};
+pub use import::Import;
+pub use node::{Data, Kind, Stat, Znode};
+pub use nodes::Children;
+pub use session::{Handshake, Session};
+pub use write::{Applied, Batch, Code, Failure, Mode, Op, Request, Written};
+
+/// All changes of the key space. Add new ones at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Change {
+    /// Creates a session.
+    Open(Handshake, Quota),
+    /// Gives a session to a new connection. The writes of the earlier one do not count any more.
+    Resume(Handshake),
+    Write(Batch),
+    /// Ends a session whose lease has run out. It counts only in the term of the leader that decided it.
+    Expire {
+        timer: Uuid,
+        term: u64,
+    },
+    /// Deletes empty containers, and nodes whose TTL is over.
+    Reap,
+    Import(Import),
+}
+
+/// The result of a [`Change`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Outcome {
+    Connected(Session),
+    /// The session does not exist, or belongs to another connection. Nothing was changed.
+    Expired,
+    /// No session can be opened yet, because clients may still rely on those from before a restore (G1.8).
+    Delayed,
+    TooManySessions,
+    /// A result for each request of the batch.
+    Written(Vec<Written>),
+    /// The zxid after the change, and whether the same change would find more to do.
+    Done {
+        zxid: u64,
+        has_more: bool,
+    },
+}
+
+/// What belongs to no node and no session.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Head {
+    zxid: u64,
+    /// The first moment at which a session can be opened.
+    closed_until: LogTime,
+}
+
+impl Stored for Head {
+    const NAME: &'static str = "zxid";
+    const VERSION: u8 = 1;
+}
+
+impl Row for Head {
+    const TABLE: u8 = id::ZXID;
+
+    fn fields(&self, hash: &mut RowHash) -> bool {
+        [self.zxid, self.closed_until.0].into_iter().for_each(|number| hash.number(number));
+        true
+    }
+}
+
+/// The nodes and sessions. Cloning is O(1).
+#[derive(Debug, Clone, Default)]
+pub struct Namespace {
+    head: Table<Head>,
+    nodes: Nodes,
+    sessions: Sessions,
+    events: Events,
+}
+
+impl Namespace {
+    /// The number of the last write that has changed nodes.
+    pub fn zxid(&self) -> u64 {
+        self.head().zxid
+    }
+
+    /// `None` also for the root, until the first session or import has created it.
+    pub fn get(&self, path: &str) -> Option<&Arc<Znode>> {
+        self.nodes.get(path)
+    }
+
+    pub fn children(&self, path: &str) -> Children {
+        self.nodes.children(path)
+    }
+
+    /// The number of all nodes below a node. The cost does not depend on that number.
+    pub fn descendants(&self, path: &str) -> usize {
+        self.nodes.descendants(path)
+    }
+
+    /// The paths of the ephemeral nodes of a session.
+    pub fn ephemerals(&self, session: i64) -> impl Iterator<Item = String> {
+        self.nodes.owned_by(session).map(path::of)
+    }
+
+    /// The session with this [timer](Session::timer).
+    pub fn session(&self, timer: Uuid) -> Option<&Arc<Session>> {
+        self.sessions.of_timer(timer)
+    }
+
+    pub fn sessions(&self) -> impl Iterator<Item = &Arc<Session>> {
+        self.sessions.rows.prefix(b"", None).map(|(_, session)| session)
+    }
+
+    /// The events of the writes after a zxid, in order. `None` if some of them are forgotten.
+    pub fn events_after(&self, zxid: u64) -> Option<impl Iterator<Item = &Event>> {
+        self.events.after(zxid)
+    }
+
+    /// Whether [`Change::Reap`] would delete a node at this time.
+    pub fn is_reapable(&self, now: LogTime) -> bool {
+        self.nodes.due(now).next().is_some()
+    }
+
+    pub fn counts(&self) -> Counts {
+        let Nodes { rows, ephemeral, .. } = &self.nodes;
+        Counts {
+            nodes: rows.len(),
+            ephemeral: ephemeral.len(),
+            sessions: self.sessions.rows.len(),
+            bytes: rows.bytes(),
+        }
+    }
+
+    /// How long clients may rely on the sessions of this state, or on those that a restore has ended before.
+    pub(super) fn reliance(&self, now: LogTime) -> Duration {
+        let closed = Duration::from_millis(self.head().closed_until.0.saturating_sub(now.0));
+        self.sessions().map(|session| session.timeout).fold(closed, Duration::max)
+    }
+
+    fn head(&self) -> Head {
+        self.head.get(b"").map_or_else(Head::default, |head| **head)
+    }
+
+    fn set_head(&mut self, head: Head) {
+        self.head.insert(Key::from(""), head);
+    }
+
+    /// Runs writes, and stores the zxid that they have reached.
+    fn write<T>(&mut self, step: &mut Step<'_>, writes: impl FnOnce(&mut Writer<'_>) -> T) -> T {
+        let head = self.head();
+        let mut writer = Writer::new(&mut self.nodes, &mut self.events, head.zxid, step.time);
+        let result = writes(&mut writer);
+        let zxid = writer.zxid();
+        if zxid != head.zxid {
+            self.set_head(Head { zxid, ..head });
+            step.touch(Subject::Znode, Key::from(""));
+        }
+        result
+    }
+
+    fn reap(&mut self, step: &mut Step<'_>) -> Outcome {
+        let due = Vec::from_iter(self.nodes.due(step.time).take(DUE_ZNODES).map(path::of));
+        self.write(step, |writer| due.iter().for_each(|path| writer.remove_all([path.as_str()])));
+        Outcome::Done { zxid: self.zxid(), has_more: due.len() == DUE_ZNODES }
+    }
+
+    /// Continues above the zxids of both states, without the ephemeral nodes of the backup.
+    fn restore_head(&mut self, at: &Restoring<'_>) {
+        let (own, backup) = (&at.own.zookeeper, &at.backup.zookeeper);
+        let zxid = (at.jump.beyond(own.zxid(), backup.zxid()) + 1).min(MAX_ZXID);
+        let closed_until = at.now + own.reliance(at.own.log_time).max(backup.reliance(at.backup.log_time));
+        let ephemeral = Vec::from_iter(self.nodes.ephemeral.iter().map(|(_, key)| path::of(key)));
+        Writer::new(&mut self.nodes, &mut self.events, zxid - 1, at.now)
+            .remove_all(ephemeral.iter().map(String::as_str));
+        self.load_head(Head { zxid, closed_until });
+    }
+
+    fn load_head(&mut self, head: Head) {
+        self.events = Events::after_zxid(head.zxid);
+        self.set_head(head);
+    }
+}
+
+/// The size of the key space.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Counts {
+    pub nodes: usize,
+    pub ephemeral: usize,
+    pub sessions: usize,
+    /// Of the nodes.
+    pub bytes: u64,
+}
+
+impl State {
+    /// The nodes and sessions of ZooKeeper's protocol.
+    pub fn zookeeper(&self) -> &Namespace {
+        &self.zookeeper
+    }
+
+    /// Whether no session of ZooKeeper's protocol can be opened, because of a restore or a recovery (G1.8).
+    pub fn delays_zookeeper(&self) -> bool {
+        self.delays.all().max(Some(self.zookeeper.head().closed_until)) > Some(self.log_time)
+    }
+
+    fn zookeeper_mut(&mut self) -> &mut Namespace {
+        Arc::make_mut(&mut self.zookeeper)
+    }
+
+    pub(super) fn change_zookeeper(&mut self, change: &Change, step: &mut Step<'_>) -> Result<Reply> {
+        let is_delayed = self.delays_zookeeper();
+        let space = self.storage_quota().map_or(Space::Free, |quota| Space::of(self.stored_bytes(), quota));
+        let namespace = self.zookeeper_mut();
+        Ok(Reply::ZooKeeper(match change {
+            Change::Open(..) if is_delayed => Outcome::Delayed,
+            Change::Open(handshake, quota) => namespace.open(handshake, quota, step)?,
+            Change::Resume(handshake) => namespace.resume(handshake, step)?,
+            Change::Write(batch) => namespace.execute(batch, space, step)?,
+            Change::Expire { timer, term } => match namespace.session(*timer).filter(|_| *term == step.term) {
+                Some(session) => Outcome::Done { zxid: namespace.close(&session.clone(), step), has_more: false },
+                None => Outcome::Expired,
+            },
+            Change::Reap => namespace.reap(step),
+            Change::Import(import) => return self.all_or_nothing(step, |state, step| import.apply(state, step)),
+        }))
+    }
+}

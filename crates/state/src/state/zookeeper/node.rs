@@ -1,0 +1,183 @@
+//! The row of a node, and the Stat that clients see of it.
+
+use std::ops::Deref;
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use twox_hash::XxHash3_128;
+
+use super::{Acl, Grant, Identity};
+use crate::api::zookeeper as api;
+use crate::codec::Stored;
+use crate::state::LogTime;
+use crate::state::digest::RowHash;
+use crate::state::lifecycle::Restoring;
+use crate::state::table::{Row, id};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Znode {
+    /// Null is not the same as empty.
+    pub data: Option<Data>,
+    pub acl: Acl,
+    pub kind: Kind,
+    pub czxid: u64,
+    pub mzxid: u64,
+    /// The last write that created or deleted a child.
+    pub pzxid: u64,
+    /// In milliseconds since 1970, by the clock of the server that the client asked.
+    pub ctime: u64,
+    pub mtime: u64,
+    pub version: i32,
+    pub aversion: i32,
+    pub children: u32,
+    /// The number of children that were ever created. It is the number of the next sequential one.
+    pub created: u64,
+}
+
+/// The data of a node with its hash. Each child changes the row of its parent, which must not cost the parent's size.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Bytes", into = "Bytes")]
+pub struct Data {
+    hash: u64,
+    bytes: Bytes,
+}
+
+impl From<Bytes> for Data {
+    fn from(bytes: Bytes) -> Data {
+        Data { hash: XxHash3_128::oneshot(&bytes) as u64, bytes }
+    }
+}
+
+impl From<Data> for Bytes {
+    fn from(data: Data) -> Bytes {
+        data.bytes
+    }
+}
+
+impl Deref for Data {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Kind {
+    #[default]
+    Persistent,
+    /// It ends with the session that has this id.
+    Ephemeral(i64),
+    /// It ends some time after its last child.
+    Container,
+    /// It ends some time after `until`, once it has no children. A change of its data moves that moment.
+    Ttl { millis: u64, until: LogTime },
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stat {
+    pub czxid: u64,
+    pub mzxid: u64,
+    pub ctime: u64,
+    pub mtime: u64,
+    pub version: i32,
+    pub cversion: i32,
+    pub aversion: i32,
+    pub ephemeral_owner: i64,
+    pub data_length: u32,
+    pub children: u32,
+    pub pzxid: u64,
+}
+
+impl Stored for Znode {
+    const NAME: &'static str = "znode";
+    const VERSION: u8 = 1;
+}
+
+impl Row for Znode {
+    const TABLE: u8 = id::ZNODES;
+
+    fn fields(&self, hash: &mut RowHash) -> bool {
+        let pair = |high: u32, low: u32| u64::from(high) << 32 | u64::from(low);
+        let (kind, numbers) = match self.kind {
+            Kind::Persistent => (0, [None, None]),
+            Kind::Ephemeral(session) => (1, [Some(session.cast_unsigned()), None]),
+            Kind::Container => (2, [None, None]),
+            Kind::Ttl { millis, until } => (3, [Some(millis), Some(until.0)]),
+        };
+        let versions = pair(self.version.cast_unsigned(), self.aversion.cast_unsigned());
+        hash.hashed(self.data.as_ref().map_or(0, |data| data.hash), self.data_length());
+        self.acl.fields(hash);
+        [self.czxid, self.mzxid, self.pzxid, self.ctime, self.mtime, versions, self.created, pair(kind, self.children)]
+            .into_iter()
+            .chain(numbers.into_iter().flatten())
+            .for_each(|number| hash.number(number));
+        true
+    }
+}
+
+impl Stat {
+    /// A node with this Stat, as the HTTP API has it. A Stat does not tell its kind.
+    pub fn describe(self, path: &str, data: Option<&[u8]>, acl: &Acl) -> api::Node {
+        let Stat { czxid, mzxid, pzxid, ctime, mtime, version, cversion, aversion, children, .. } = self;
+        let grant = |Grant { permissions, identity: Identity { scheme, id } }| api::Grant { scheme, id, permissions };
+        let (path, value, is_null) = (path.into(), data.unwrap_or_default().into(), data.is_none());
+        let (acl, (kind, session)) = (acl.grants().iter().cloned().map(grant).collect(), Default::default());
+        api::Node {
+            path,
+            value,
+            is_null,
+            kind,
+            session,
+            acl,
+            czxid,
+            mzxid,
+            pzxid,
+            ctime,
+            mtime,
+            version,
+            cversion,
+            aversion,
+            children,
+        }
+    }
+}
+
+impl Znode {
+    pub fn stat(&self) -> Stat {
+        let Znode { czxid, mzxid, pzxid, ctime, mtime, version, aversion, children, .. } = *self;
+        // Creations and deletions. It wraps around, as in ZooKeeper.
+        let cversion = (self.created as i32).wrapping_mul(2).wrapping_sub(children.cast_signed());
+        let (ephemeral_owner, data_length) = (self.owner().unwrap_or(0), self.data_length() as u32);
+        Stat { czxid, mzxid, ctime, mtime, version, cversion, aversion, ephemeral_owner, data_length, children, pzxid }
+    }
+
+    pub fn data_length(&self) -> usize {
+        self.data.as_ref().map_or(0, |data| data.len())
+    }
+
+    pub(super) fn owner(&self) -> Option<i64> {
+        if let Kind::Ephemeral(session) = self.kind { Some(session) } else { None }
+    }
+
+    /// From when on it can be reaped.
+    pub(super) fn due(&self) -> Option<LogTime> {
+        match self.kind {
+            _ if self.children > 0 => None,
+            // Recipes create the container first, and then its child.
+            Kind::Container if self.created > 0 => Some(LogTime(0)),
+            Kind::Ttl { until, .. } => Some(until),
+            _ => None,
+        }
+    }
+
+    /// It keeps its Stat, and the time that it had left in the backup.
+    pub(super) fn restored(&self, at: &Restoring<'_>) -> Option<Znode> {
+        let mut node = self.clone();
+        if let Kind::Ttl { until, .. } = &mut node.kind {
+            *until = at.now + Duration::from_millis(until.0.saturating_sub(at.backup.log_time.0));
+        }
+        Some(node)
+    }
+}

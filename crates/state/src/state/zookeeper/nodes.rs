@@ -1,0 +1,94 @@
+//! The table of nodes, with its indexes.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use imbl::OrdSet;
+
+use super::{Acl, Grant, Permission, Znode, path};
+use crate::state::table::Table;
+use crate::state::{Key, LogTime};
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Nodes {
+    pub rows: Table<Znode>,
+    /// The nodes of each session. Derived from the rows like `reapable`, not stored.
+    pub ephemeral: OrdSet<(i64, Key)>,
+    /// By [`Znode::due`].
+    reapable: OrdSet<(LogTime, Key)>,
+}
+
+/// The children of a node at one moment. Taking it costs nothing, however many there are.
+#[derive(Debug, Clone)]
+pub struct Children {
+    rows: Table<Znode>,
+    prefix: Vec<u8>,
+}
+
+impl Children {
+    /// Their names with their rows, in the order of the names, from the first one after a name on.
+    pub fn after(&self, name: &str) -> impl Iterator<Item = (&[u8], &Arc<Znode>)> {
+        let after = [&self.prefix, name.as_bytes()].concat();
+        let rows = self.rows.prefix(&self.prefix, Some(&after));
+        rows.map(|(key, row)| (&key.as_bytes()[self.prefix.len()..], row))
+    }
+}
+
+impl Nodes {
+    pub fn get(&self, path: &str) -> Option<&Arc<Znode>> {
+        self.rows.get(path::key(path)?.as_bytes())
+    }
+
+    pub fn children(&self, path: &str) -> Children {
+        Children { rows: self.rows.clone(), prefix: path::below(path, 0) }
+    }
+
+    pub fn descendants(&self, path: &str) -> usize {
+        let from = |byte| self.rows.count_from(&path::below(path, byte));
+        from(0) - from(1) + from(b'/') - from(b'/' + 1)
+    }
+
+    pub fn owned_by(&self, session: i64) -> impl Iterator<Item = &Key> {
+        let from = self.ephemeral.range((session, Key::from(""))..);
+        from.take_while(move |(owner, _)| *owner == session).map(|(_, key)| key)
+    }
+
+    pub fn due(&self, now: LogTime) -> impl Iterator<Item = &Key> {
+        self.reapable.iter().take_while(move |(due, _)| *due <= now).map(|(_, key)| key)
+    }
+
+    /// Creates the nodes that always exist, with the Stats that they have in ZooKeeper.
+    pub fn initialize(&mut self) {
+        if self.rows.len() > 0 {
+            return;
+        }
+        let node = |children| Znode { data: Some(Bytes::new().into()), children, ..Znode::default() };
+        let read_only = Acl::from(vec![Grant::everybody(Permission::Read as i32)]);
+        let rows = [node(1), node(2), Znode { acl: read_only, aversion: -1, ..node(0) }, node(0)];
+        path::SYSTEM.into_iter().zip(rows).for_each(|(path, row)| self.set(path, Some(row)));
+    }
+
+    /// Writes or removes the row of a valid path.
+    pub fn set(&mut self, path: &str, row: Option<Znode>) {
+        self.load(path::key(path).expect("a valid path has a slash"), row);
+    }
+
+    pub fn load(&mut self, key: Key, row: Option<Znode>) {
+        let indexed = |row: Option<&Znode>| (row.and_then(Znode::owner), row.and_then(Znode::due));
+        let (owner, due) = indexed(row.as_ref());
+        let old = match row {
+            Some(row) => self.rows.insert(key.clone(), row),
+            None => self.rows.remove(key.as_bytes()),
+        };
+        let (old_owner, old_due) = indexed(old.as_deref());
+        reindex(&mut self.ephemeral, &key, old_owner, owner);
+        reindex(&mut self.reapable, &key, old_due, due);
+    }
+}
+
+fn reindex<T: Ord + Copy>(index: &mut OrdSet<(T, Key)>, key: &Key, old: Option<T>, new: Option<T>) {
+    if old != new {
+        old.into_iter().for_each(|old| drop(index.remove(&(old, key.clone()))));
+        new.into_iter().for_each(|new| drop(index.insert((new, key.clone()))));
+    }
+}

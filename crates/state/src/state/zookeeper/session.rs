@@ -1,0 +1,150 @@
+//! Sessions. The state has their timeouts, and only the leader knows when they were renewed.
+//!
+//! Each connection of a session has its own generation, and only the newest one can write. So a write whose outcome a
+//! client has not learned is done before the client returns, or never (Z1).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use imbl::OrdMap;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{Namespace, Outcome, path};
+use crate::codec::Stored;
+use crate::error::{Error, Result};
+use crate::limits::{MAX_NAME, MAX_ZOOKEEPER_TIMEOUT};
+use crate::state::table::{Row, Table, id};
+use crate::state::{Key, Quota, Step, Subject};
+
+/// What a new connection says about its session.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Handshake {
+    pub session: i64,
+    /// The SHA-256 of the password.
+    pub password: [u8; 32],
+    pub timeout: Duration,
+    /// The newest zxid that the client has seen.
+    pub zxid: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Session {
+    pub id: i64,
+    /// The number of its connections so far.
+    generation: u64,
+    pub timeout: Duration,
+    password: [u8; 32],
+    /// Whose quota it counts against.
+    client: String,
+}
+
+impl Stored for Session {
+    const NAME: &'static str = "ZooKeeper session";
+    const VERSION: u8 = 1;
+}
+
+impl Row for Session {
+    const TABLE: u8 = id::ZOOKEEPER_SESSIONS;
+}
+
+impl Session {
+    /// Names the session with its generation. Each has a lease of its own, because resuming can shorten the timeout.
+    pub fn timer(&self) -> Uuid {
+        Uuid::from_u64_pair(self.generation, self.id.cast_unsigned())
+    }
+
+    fn touch(&self, step: &mut Step<'_>) {
+        step.touch(Subject::ZooKeeperSession, Key::from(&self.timer().as_bytes()[..]));
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Sessions {
+    pub rows: Table<Session>,
+    /// The number of sessions of each client. Derived from the rows, not stored.
+    counts: OrdMap<String, u32>,
+}
+
+impl Sessions {
+    fn get(&self, id: i64) -> Option<&Arc<Session>> {
+        self.rows.get(&id.to_be_bytes())
+    }
+
+    pub fn of_timer(&self, timer: Uuid) -> Option<&Arc<Session>> {
+        self.get(timer.as_u64_pair().1.cast_signed()).filter(|session| session.timer() == timer)
+    }
+
+    pub fn load(&mut self, session: Session) {
+        let client = session.client.clone();
+        if self.rows.insert(Key::from(&session.id.to_be_bytes()[..]), session).is_none() {
+            *self.counts.entry(client).or_default() += 1;
+        }
+    }
+
+    fn remove(&mut self, session: &Session) {
+        self.rows.remove(&session.id.to_be_bytes());
+        match self.counts.get_mut(&session.client) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => drop(self.counts.remove(&session.client)),
+        }
+    }
+}
+
+impl Handshake {
+    fn check(&self) -> Result<()> {
+        match self.session != 0 && !self.timeout.is_zero() && self.timeout <= MAX_ZOOKEEPER_TIMEOUT {
+            true => Ok(()),
+            false => {
+                Err(Error::Request(format!("a session needs an id, and a timeout of up to {MAX_ZOOKEEPER_TIMEOUT:?}")))
+            }
+        }
+    }
+}
+
+impl Namespace {
+    pub(super) fn open(&mut self, handshake: &Handshake, quota: &Quota, step: &mut Step<'_>) -> Result<Outcome> {
+        let Handshake { session: id, password, timeout, zxid } = *handshake;
+        handshake.check()?;
+        if quota.client.len() > MAX_NAME || self.sessions.get(id).is_some() {
+            return Err(Error::Request(
+                "the name of the client is too long, or the id of the session is in use".into(),
+            ));
+        }
+        if zxid > self.zxid() {
+            return Ok(Outcome::Expired);
+        }
+        if self.sessions.counts.get(&quota.client).unwrap_or(&0) >= &quota.sessions {
+            return Ok(Outcome::TooManySessions);
+        }
+        self.nodes.initialize();
+        self.set_head(self.head());
+        Ok(self.connect(Session { id, generation: 1, timeout, password, client: quota.client.clone() }, step))
+    }
+
+    pub(super) fn resume(&mut self, handshake: &Handshake, step: &mut Step<'_>) -> Result<Outcome> {
+        handshake.check()?;
+        let is_known =
+            |session: &&Arc<Session>| session.password == handshake.password && handshake.zxid <= self.zxid();
+        let Some(old) = self.sessions.get(handshake.session).filter(is_known).cloned() else {
+            return Ok(Outcome::Expired);
+        };
+        old.touch(step);
+        Ok(self.connect(Session { generation: old.generation + 1, timeout: handshake.timeout, ..(*old).clone() }, step))
+    }
+
+    fn connect(&mut self, session: Session, step: &mut Step<'_>) -> Outcome {
+        session.touch(step);
+        self.sessions.load(session.clone());
+        Outcome::Connected(session)
+    }
+
+    /// Ends a session, and deletes its nodes in one write (Z3). Returns the zxid after that.
+    pub(super) fn close(&mut self, session: &Session, step: &mut Step<'_>) -> u64 {
+        self.sessions.remove(session);
+        session.touch(step);
+        let owned = Vec::from_iter(self.nodes.owned_by(session.id).map(path::of));
+        self.write(step, |writer| writer.remove_all(owned.iter().map(String::as_str)));
+        self.zxid()
+    }
+}

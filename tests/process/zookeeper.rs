@@ -1,0 +1,300 @@
+//! ZooKeeper's protocol on a real agent. `tests/programs/run zookeeper` compares it with a real ZooKeeper.
+
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
+
+use quorate::state::zookeeper::{Acl, Code, EventKind, Grant, Identity};
+use quorate_node::zookeeper::wire::{EVENT, Hello, Reader, Writer, opcode};
+use serde_json::json;
+
+use super::etcd::ACL;
+use crate::support::{Agent, HANG, free_port, request, stderr, wait_until};
+
+struct Server {
+    agent: Agent,
+    port: SocketAddr,
+}
+
+struct Session {
+    stream: TcpStream,
+    hello: Hello,
+    zxid: u64,
+    /// Those that came before the replies so far.
+    events: Vec<(i32, String)>,
+}
+
+impl Server {
+    fn start(more: &[&str]) -> Server {
+        let port = free_port();
+        let agent = Agent::start(&[&["-dev", &format!("-hcl=ports {{ zookeeper = {port} }}")], more].concat());
+        Server { agent, port: ([127, 0, 0, 1], port).into() }
+    }
+
+    fn dial(&self) -> TcpStream {
+        let stream = TcpStream::connect(self.port).unwrap();
+        stream.set_read_timeout(Some(HANG)).unwrap();
+        stream
+    }
+
+    /// `None` if the server only closes the connection.
+    fn connect(&self, zxid: u64, hello: &Hello) -> Option<Session> {
+        let mut session = Session { stream: self.dial(), hello: hello.clone(), zxid, events: Vec::new() };
+        session.stream.write_all(&Writer::default().frame(|out| hello.write(out.int(0).unsigned(zxid))).0).unwrap();
+        session.hello = Hello::read(&mut Reader(&session.frame()?[4..])).unwrap();
+        Some(session)
+    }
+
+    fn open(&self) -> Session {
+        let mut session = None;
+        wait_until("a session", || {
+            session = self.connect(0, &Hello { timeout: 40_000, ..Hello::default() });
+            session.is_some()
+        });
+        session.unwrap()
+    }
+
+    fn word(&self, word: &str) -> String {
+        let (mut stream, mut answer) = (self.dial(), String::new());
+        stream.write_all(word.as_bytes()).unwrap();
+        stream.read_to_string(&mut answer).unwrap();
+        answer
+    }
+
+    fn manage(&self, method: &str, path: &str, body: serde_json::Value) -> serde_json::Value {
+        request(self.agent.http, method, path, &[("X-Consul-Token", "root")], body.to_string().as_bytes())
+            .unwrap()
+            .json()
+    }
+}
+
+impl Session {
+    /// `None` at the end of the connection.
+    fn frame(&mut self) -> Option<Vec<u8>> {
+        let mut length = [0; 4];
+        if let Err(error) = self.stream.read_exact(&mut length) {
+            assert_ne!(error.kind(), std::io::ErrorKind::WouldBlock, "the server neither answers nor closes");
+            return None;
+        }
+        let mut frame = vec![0; u32::from_be_bytes(length) as usize];
+        self.stream.read_exact(&mut frame).ok().map(|()| frame)
+    }
+
+    fn send(&mut self, opcode: i32, fields: impl FnOnce(&mut Writer) -> &mut Writer) {
+        self.stream.write_all(&Writer::default().frame(|out| _ = fields(out.int(7).int(opcode))).0).unwrap();
+    }
+
+    fn reply(&mut self) -> Result<Vec<u8>, i32> {
+        loop {
+            let frame = self.frame().expect("a reply");
+            let fields = &mut Reader(&frame);
+            let (xid, zxid, error) = (fields.int().unwrap(), fields.unsigned().unwrap(), fields.int().unwrap());
+            if xid != EVENT {
+                self.zxid = zxid;
+                return if error == 0 { Ok(fields.0.into()) } else { Err(error) };
+            }
+            let (kind, _state) = (fields.int().unwrap(), fields.int());
+            self.events.push((kind, fields.text().unwrap()));
+        }
+    }
+
+    fn call(&mut self, opcode: i32, fields: impl FnOnce(&mut Writer) -> &mut Writer) -> Result<Vec<u8>, i32> {
+        self.send(opcode, fields);
+        self.reply()
+    }
+
+    fn create(&mut self, path: &str, acl: &Acl, flags: i32) -> Result<(), i32> {
+        self.call(opcode::CREATE, |out| out.bytes(path).bytes("v").acl(acl).int(flags)).map(drop)
+    }
+
+    fn set(&mut self, path: &str) -> Result<(), i32> {
+        self.call(opcode::SET_DATA, |out| out.bytes(path).bytes("w").int(-1)).map(drop)
+    }
+
+    fn read(&mut self, opcode: i32, path: &str, watch: bool) -> Result<(), i32> {
+        self.call(opcode, |out| out.bytes(path).flag(watch)).map(drop)
+    }
+
+    fn log_in(&mut self, secret: &str) -> Result<(), i32> {
+        self.call(opcode::AUTH, |out| out.int(0).bytes("digest").bytes(secret)).map(drop)
+    }
+
+    /// All events so far.
+    fn events(&mut self) -> Vec<(i32, String)> {
+        self.call(opcode::SYNC, |out| out.bytes("/")).unwrap();
+        std::mem::take(&mut self.events)
+    }
+}
+
+fn refused(code: Code) -> Result<(), i32> {
+    Err(code as i32)
+}
+
+fn event(kind: EventKind, path: &str) -> (i32, String) {
+    (kind as i32, path.into())
+}
+
+#[test]
+fn a_frame_that_is_malformed_or_too_large_closes_its_connection_at_once() {
+    let server = Server::start(&[]);
+    let truncated = Writer::default().frame(|out| _ = out.int(1).int(opcode::GET_DATA).int(i32::MAX)).0.clone();
+    let endless =
+        Writer::default().frame(|out| _ = out.int(1).int(opcode::SET_WATCHES).long(0).int(i32::MAX)).0.clone();
+    for bytes in [&(1_i32 << 20).to_be_bytes()[..], &(-5_i32).to_be_bytes(), &[0; 4], &truncated, &endless] {
+        let mut session = server.open();
+        session.stream.write_all(bytes).unwrap();
+        assert_eq!(session.frame(), None);
+    }
+    assert_eq!(server.word("GET "), "");
+    assert!(server.agent.log().contains("zookeeper.max_request_bytes"));
+
+    let mut session = server.open();
+    assert_eq!(session.call(999, |out| out).map(drop), refused(Code::Unimplemented));
+    let largest = vec![b'x'; (1 << 20) - 1 - 21];
+    session.call(opcode::SET_DATA, |out| out.bytes("/").bytes(&largest).int(-1)).unwrap();
+    let parts = |out: &mut Writer| {
+        (0..200).for_each(|_| _ = out.int(opcode::GET_DATA).flag(false).int(-1).bytes("/").flag(false))
+    };
+    let too_much = session.call(opcode::MULTI_READ, |out| (parts(out), out.int(-1).flag(true).int(-1)).1);
+    assert_eq!(too_much.map(drop), refused(Code::Marshalling));
+}
+
+#[test]
+fn a_session_moves_with_its_nodes_and_learns_what_its_watches_have_missed() {
+    let server = Server::start(&[]);
+    let (mut old, mut other) = (server.open(), server.open());
+    for (path, flags) in [("/own", 1), ("/changed", 0), ("/quiet", 0), ("/deleted", 0)] {
+        old.create(path, &Acl::default(), flags).unwrap();
+    }
+    let wrong = server.connect(0, &Hello { password: vec![0; 16], ..old.hello.clone() }).unwrap();
+    let ahead = server.connect(old.zxid + 1, &old.hello).unwrap();
+    assert_eq!([wrong.hello.timeout, ahead.hello.timeout], [0, 0]);
+    old.set("/own").unwrap();
+
+    other.set("/changed").and(other.create("/new", &Acl::default(), 0)).unwrap();
+    other.call(opcode::DELETE, |out| out.bytes("/deleted").int(-1)).unwrap();
+    let (seen, mut new) = (old.zxid, server.connect(old.zxid, &old.hello).unwrap());
+    assert_eq!(old.frame(), None);
+    let data = ["/changed", "/quiet", "/deleted"];
+    new.call(opcode::SET_WATCHES, |out| out.unsigned(seen).texts(&data).texts(&["/new"]).texts(&["/", "/quiet"]))
+        .unwrap();
+    assert_eq!(new.zxid, seen, "another part of the watches can follow");
+    use EventKind::{Changed, Children, Created, Deleted};
+    assert_eq!(
+        new.events(),
+        [event(Changed, "/changed"), event(Deleted, "/deleted"), event(Created, "/new"), event(Children, "/")]
+    );
+    other.set("/quiet").and(other.set("/quiet")).and(other.read(opcode::EXISTS, "/own", true)).unwrap();
+    assert_eq!(new.events(), [event(Changed, "/quiet")]);
+
+    new.call(opcode::CLOSE_SESSION, |out| out).unwrap();
+    assert_eq!(other.events(), [event(Deleted, "/own")]);
+    wait_until("the end of the watches", || server.word("mntr").contains("zk_watch_count\t0\n"));
+}
+
+#[test]
+fn a_silent_session_expires_and_then_its_container_is_reaped() {
+    let server = Server::start(&[r#"-hcl=zookeeper { min_session_timeout = "2s", reap_interval = "100ms" }"#]);
+    let mut other = server.open();
+    other.create("/locks", &Acl::default(), 4).unwrap();
+    let mut silent = server.connect(0, &Hello { timeout: 1, has_read_only: true, ..Hello::default() }).unwrap();
+    assert_eq!((silent.hello.timeout, silent.hello.has_read_only, other.hello.has_read_only), (2_000, true, false));
+    silent.create("/locks/own", &Acl::default(), 1).unwrap();
+    wait_until("the container's end", || other.read(opcode::EXISTS, "/locks", false).is_err());
+    assert_eq!(silent.frame(), None);
+    assert_eq!(server.connect(0, &silent.hello).unwrap().hello.timeout, 0);
+}
+
+#[test]
+fn the_token_and_the_access_list_must_both_allow_a_request_or_an_event() {
+    let server = Server::start(&[ACL]);
+    wait_until("the first token", || {
+        request(server.agent.http, "GET", "/v1/acl/tokens?token=root", &[], b"").unwrap().status == 200
+    });
+    let rules = r#"znode_prefix "/app" { policy = "write" } znode "/app/hidden" { policy = "deny" }"#;
+    server.manage("PUT", "/v1/acl/policy", json!({"Name": "app", "Rules": rules}));
+    let token = server.manage("PUT", "/v1/acl/token", json!({"Policies": [{"Name": "app"}]}));
+
+    let mut app = server.open();
+    let entries = || {
+        server.manage("GET", "/v1/agent/self", json!({}))["Stats"]["state"]["entries"]
+            .as_str()
+            .unwrap()
+            .parse::<u64>()
+            .unwrap()
+    };
+    let before = entries();
+    assert!((0..50).all(|_| app.create("/app", &Acl::default(), 0) == refused(Code::NoAuth)));
+    app.call(opcode::SET_WATCHES, |out| out.long(0).count(0).texts(&["/app"]).count(0)).unwrap();
+    assert!(entries() < before + 50 && server.word("mntr").contains("zk_watch_count\t0\n"), "no right, no cost");
+    assert_eq!(app.read(opcode::GET_DATA, "/zookeeper/config", true), Ok(()));
+    app.log_in(&format!("quorate:{}", token["SecretID"].as_str().unwrap())).unwrap();
+    app.create("/app", &Acl::default(), 0).unwrap();
+    assert_eq!(
+        [app.create("/other", &Acl::default(), 0), app.read(opcode::EXISTS, "/", false)],
+        [refused(Code::NoAuth); 2]
+    );
+    app.call(opcode::ADD_WATCH, |out| out.bytes("/app").int(1)).unwrap();
+
+    let mut root = server.open();
+    root.log_in("quorate:root").unwrap();
+    let identity = Identity { scheme: "digest".into(), id: "u:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ=".into() };
+    let private = Acl::from(vec![Grant { permissions: 31, identity }]);
+    for (path, acl) in [("/app/hidden", &Acl::default()), ("/app/private", &private), ("/app/open", &Acl::default())] {
+        root.create(path, acl, 0).unwrap();
+    }
+    assert_eq!(app.events(), [event(EventKind::Created, "/app/open")]);
+    assert_eq!([app.set("/app/private"), root.set("/app/private")], [refused(Code::NoAuth), Ok(())]);
+    let secret = token["SecretID"].as_str().unwrap();
+    let shown = |path| {
+        request(
+            server.agent.http,
+            "GET",
+            &format!("/v1/zookeeper/nodes?path={path}"),
+            &[("X-Consul-Token", secret)],
+            b"",
+        )
+    };
+    assert_eq!(["/app/open", "/app/private", "/app/hidden"].map(|path| shown(path).unwrap().status), [200, 403, 403]);
+    app.log_in("u:p").and(app.set("/app/private")).unwrap();
+
+    server.manage("DELETE", &format!("/v1/acl/token/{}", token["AccessorID"].as_str().unwrap()), json!({}));
+    app.events();
+    root.set("/app/open").unwrap();
+    assert_eq!((app.events(), app.set("/app/open")), (Vec::new(), refused(Code::NoAuth)));
+    assert_eq!((app.log_in("quorate:unknown"), app.frame()), (refused(Code::AuthFailed), None));
+    assert!(!server.agent.log().contains(secret));
+}
+
+#[test]
+fn a_restore_closes_connections_and_the_zxid_goes_on() {
+    let server = Server::start(&[r#"-hcl=zookeeper { min_session_timeout = "2s", max_session_timeout = "2s" }"#]);
+    let mut before = server.open();
+    before.create("/kept", &Acl::default(), 0).and(before.create("/ephemeral", &Acl::default(), 1)).unwrap();
+    let (later, file) = (before.zxid, tempfile::NamedTempFile::new().unwrap());
+    std::fs::write(&file, server.agent.get("/v1/snapshot").body).unwrap();
+    server.open().create("/lost", &Acl::default(), 0).unwrap();
+    let restored = server.agent.run(&["snapshot", "restore", file.path().to_str().unwrap()]);
+    assert!(restored.status.success(), "{}", stderr(&restored));
+    assert_eq!(before.frame(), None);
+
+    let mut after = server.open();
+    let children = after.call(opcode::GET_CHILDREN, |out| out.bytes("/").flag(false)).unwrap();
+    assert_eq!(Reader(&children).list(Reader::text).unwrap(), ["kept", "zookeeper"]);
+    assert!(after.zxid > later + 1);
+}
+
+#[test]
+fn a_client_that_does_not_read_delays_nobody_else_and_loses_nothing() {
+    let server = Server::start(&[]);
+    let (mut greedy, mut other) = (server.open(), server.open());
+    other.call(opcode::SET_DATA, |out| out.bytes("/").bytes(vec![0; 500_000]).int(-1)).unwrap();
+    (0..100).for_each(|_| greedy.send(opcode::GET_DATA, |out| out.bytes("/").flag(false)));
+    for number in 0..2_100 {
+        other.send(opcode::CREATE, |out| out.bytes(format!("/{number}")).data(None).acl(&Acl::default()).int(0));
+    }
+    (0..2_100).for_each(|_| drop(other.reply().unwrap()));
+    let children = other.call(opcode::GET_CHILDREN, |out| out.bytes("/").flag(false)).unwrap();
+    assert_eq!(Reader(&children).list(Reader::text).unwrap().len(), 2_101);
+    assert!(!server.word("srvr").contains("Outstanding: 0\n"), "its replies wait as requests");
+    assert!((0..100).all(|_| greedy.reply().unwrap().len() > 500_000));
+}
