@@ -35,6 +35,8 @@ pub const DATA: &str = "/data";
 pub const HTTP: u16 = 8500;
 /// Port of etcd's API.
 pub const ETCD: u16 = 2379;
+/// Port of ZooKeeper's protocol.
+pub const ZOOKEEPER: u16 = 2181;
 /// Port of the name server.
 pub const DNS: u16 = 8600;
 /// Port of the servers for other nodes.

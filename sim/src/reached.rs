@@ -54,6 +54,8 @@ situations! {
     EtcdProgress "an etcd watch hears of progress";
     EtcdNoLeader "a server without a leader ends an etcd watch";
     EtcdExpiry "an etcd lease runs out";
+    ZooKeeperResumed "a ZooKeeper session moves with its watches";
+    ZooKeeperExpiry "a ZooKeeper session expires with its lock";
     OldCopy "a copy of another datacenter is more than 5 s old";
     Promotion "a secondary datacenter is promoted, and the first one again";
     EmptyRebuild "a datacenter is rebuilt empty";

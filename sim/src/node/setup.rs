@@ -6,7 +6,7 @@ use quorate::config::{FlagValue, Flags};
 use quorate::limits;
 use serde_json::{Value, json};
 
-use super::{DATA, DNS, ETCD, GOSSIP, HTTP, Node, RPC};
+use super::{DATA, DNS, ETCD, GOSSIP, HTTP, Node, RPC, ZOOKEEPER};
 use crate::world::hold;
 
 /// A key, if they have one.
@@ -72,6 +72,8 @@ pub struct Setup {
     pub federated: bool,
     /// Whether the servers speak etcd's protocol.
     pub etcd: bool,
+    /// Whether they speak ZooKeeper's.
+    pub zookeeper: bool,
     /// Whether a client fills the storage quota.
     pub fills_quota: bool,
     /// The place of the server whose file loses its access control.
@@ -153,6 +155,9 @@ impl Node {
         ];
         if self.is_read_replica() {
             scalars.push(set("read_replica", json!(true)));
+        }
+        if self.setup.zookeeper && self.is_server() {
+            scalars.push(set("ports.zookeeper", json!(ZOOKEEPER)));
         }
         if self.setup.etcd && self.is_server() {
             scalars.push(set("ports.etcd", json!(ETCD)));

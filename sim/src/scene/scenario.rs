@@ -23,6 +23,7 @@ use crate::workload::registers::Registers;
 use crate::workload::rights::Rights;
 use crate::workload::services::Services;
 use crate::workload::watchers::Watchers;
+use crate::workload::zookeeper::ZooKeeper;
 
 /// A kind of run.
 #[derive(Debug)]
@@ -101,6 +102,17 @@ pub const SCENARIOS: &[Scenario] = &[
         },
         aim: AS_DRAWN,
         weight: 3,
+    },
+    Scenario {
+        name: "zookeeper",
+        about: "ZooKeeper's clients move between servers that are cut off, lag and hand over the lead",
+        nodes: Some(3),
+        features: &[],
+        faults: &[Kind::Partition, Kind::Hold, Kind::Latency, Kind::Reset, Kind::Kill, Kind::Transfer, Kind::Restore],
+        only: &["registers", "zookeeper"],
+        shape: |scene| (scene.the::<ZooKeeper>().clients, scene.the::<Registers>().clients) = (5, 1),
+        aim: AS_DRAWN,
+        weight: 1,
     },
     Scenario {
         name: "elections",

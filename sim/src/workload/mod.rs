@@ -39,6 +39,7 @@ pub mod services;
 pub mod shared;
 pub mod tokens;
 pub mod watchers;
+pub mod zookeeper;
 
 use std::any::Any;
 use std::sync::Arc;
@@ -82,6 +83,7 @@ pub const WORKLOADS: &[Drawn] = &[
     draw::<backups::Backups>,
     draw::<mesh::Mesh>,
     draw::<etcd::Etcd>,
+    draw::<zookeeper::ZooKeeper>,
     draw::<datacenters::Datacenters>,
     draw::<majority::Majority>,
 ];

@@ -11,7 +11,7 @@ use super::http::Reply;
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Fields that belong to one datacenter, and that a restore renews: indexes, and the hashes that cover them.
-pub const INDEXES: &[&str] = &["CreateIndex", "ModifyIndex", "Hash", "Revision", "Compacted"];
+pub const INDEXES: &[&str] = &["CreateIndex", "ModifyIndex", "Hash", "Revision", "Compacted", "Zxid"];
 
 /// The rows of a list. Any other answer is one row, and 404 is none.
 ///

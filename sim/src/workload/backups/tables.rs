@@ -30,6 +30,10 @@ const IMPORTS: [&str; 2] = [
     r#"{"Revision": 3, "Keys": [{"Key": "YmFja3Vwcw==", "CreateRevision": 2, "ModRevision": 2, "Version": 1}]}"#,
     r#"{"Revision": 3, "Keys": [{"Key": "YmFja3Vwcw==", "CreateRevision": 2, "ModRevision": 3, "Version": 2}]}"#,
 ];
+const ZNODES: [&str; 2] = [
+    r#"{"Zxid": 3, "Nodes": [{"Path": "/backups", "ACL": [{"Scheme": "world", "ID": "anyone", "Permissions": 31}]}]}"#,
+    r#"{"Zxid": 3, "Nodes": [{"Path": "/backups/later"}]}"#,
+];
 const TEMPLATED: &str = r#"{"Name": "templated", "TemplatedPolicies": [{"TemplateName": "builtin/dns"}]}"#;
 
 pub static TABLES: &[Table] = &[
@@ -58,6 +62,11 @@ pub static TABLES: &[Table] = &[
         "/v1/etcd/keys?consistent&key=backups",
         8,
         &[("/v1/etcd/import", IMPORTS[0]), ("/v1/etcd/import", IMPORTS[1])],
+    ),
+    table(
+        "/v1/zookeeper/nodes?consistent&path=/backups",
+        9,
+        &[("/v1/zookeeper/import", ZNODES[0]), ("/v1/zookeeper/import", ZNODES[1])],
     ),
     table("/v1/folder/rules?consistent", 9, &[]),
     table("/v1/acl/policies?consistent", 0, &[]),

@@ -1,0 +1,108 @@
+//! Clients of ZooKeeper's protocol. They send many requests without waiting, move between servers with their watches, and
+//! hold a lock for as long as a real client would believe in it (Z1 to Z4).
+//!
+//! Every reply has a zxid. What clients learn about the zxids goes into one [`Ledger`], which judges the reads and the
+//! events at the end.
+
+mod ledger;
+mod locker;
+mod session;
+mod worker;
+
+use std::net::SocketAddr;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use self::ledger::Ledger;
+use super::{About, Calm, Client, Workload};
+use crate::node::{Setup, ZOOKEEPER};
+use crate::rng::Rng;
+use crate::world::hold;
+
+/// The time in which all sessions have ended in calm.
+const SOON: Duration = Duration::from_secs(20);
+
+/// What the seed drew, and what came of it.
+#[derive(Debug, Default)]
+pub struct ZooKeeper {
+    pub clients: u32,
+    ledger: Mutex<Ledger>,
+    /// Who has last believed to hold the lock, and until when.
+    belief: Mutex<Option<(u32, Duration)>>,
+}
+
+#[async_trait]
+impl Workload for ZooKeeper {
+    fn draw(seed: u64) -> Self {
+        ZooKeeper { clients: if Rng::named(seed, "zookeeper").chance(400) { 5 } else { 0 }, ..ZooKeeper::default() }
+    }
+
+    fn about(&self) -> About {
+        let (what, verdict) =
+            ("pipeline writes, watch and lock with ZooKeeper's protocol", "ZooKeeper's watches missed nothing");
+        About { name: "zookeeper", letter: "zk", what, verdict, checkers: &[] }
+    }
+
+    fn clients(&self) -> u32 {
+        self.clients
+    }
+
+    fn drawn(&self) -> String {
+        "two have watches that fire once, one a recursive watch, and two want a lock".into()
+    }
+
+    fn fits(&self, setup: &Setup) -> bool {
+        setup.old_servers == 0
+    }
+
+    fn configure(&self, setup: &mut Setup) {
+        setup.zookeeper = true;
+    }
+
+    async fn play(&self, client: Client) {
+        match client.player.number % 5 {
+            0 | 1 => locker::play(self, client).await,
+            role => worker::play(self, client, role == 2).await,
+        }
+    }
+
+    /// The reads and events agree with the writes, and all sessions end.
+    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+        let client = calm.client();
+        for server in servers(&client) {
+            let retry = calm.retry(SOON);
+            while retry.again(has_no_sessions(&client, server).await).await? {}
+        }
+        hold(&self.ledger).verify().into_iter().for_each(|sentence| calm.shared.contradict("Z2", sentence));
+        Ok(())
+    }
+
+    fn counts(&self) -> Vec<(&'static str, u64)> {
+        vec![("ZooKeeper writes", hold(&self.ledger).writes())]
+    }
+}
+
+fn servers(client: &Client) -> Vec<SocketAddr> {
+    let servers = client.nodes.iter().filter(|node| !client.shared.is_agent(**node));
+    servers.map(|server| SocketAddr::new(server.ip(), ZOOKEEPER)).collect()
+}
+
+async fn has_no_sessions(client: &Client, server: SocketAddr) -> Result<(), String> {
+    let mut answer = String::new();
+    let asking = async {
+        let mut stream = client.world.net.connect(server).await?;
+        stream.write_all(b"mntr").await?;
+        stream.read_to_string(&mut answer).await
+    };
+    client.world.timeout(session::TIMEOUT, asking).await;
+    let is_zero = |name| answer.contains(&format!("zk_{name}\t0\n"));
+    match ["global_sessions", "ephemerals_count", "watch_count"].into_iter().all(is_zero) {
+        true => Ok(()),
+        false => {
+            Err(format!("Z3: sessions, their nodes or their watches outlive their timeout at {server}: {answer:?}"))
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! A client that wants an ephemeral node as its lock. Two must never believe at once that they have it (Z4).
+
+use quorate::state::zookeeper::Code;
+use quorate::zookeeper::wire::opcode;
+
+use super::ZooKeeper;
+use super::session::{Broken, Connected, Connection, Session, report};
+use crate::reached::{self, Situation};
+use crate::trace;
+use crate::workload::Client;
+use crate::world::hold;
+
+const LOCK: &str = "/lock";
+
+pub async fn play(run: &ZooKeeper, mut client: Client) {
+    let (mut session, mut holds) = (Session::new(run), false);
+    while client.goes_on() {
+        match session.connect(&mut client).await {
+            Ok(Connected::Yes(mut connection)) => {
+                let _ = contend(&mut client, &mut session, &mut connection, &mut holds).await;
+                // A holder that gives up leaves its lock to the expiry.
+                if holds && client.rng.chance(500) {
+                    (session, holds) = (Session::new(run), false);
+                    client.pause(2_000, 5_000).await;
+                }
+            }
+            Ok(Connected::Expired) => (session, holds) = (Session::new(run), false),
+            Err(Broken) => {}
+        }
+    }
+}
+
+async fn contend(
+    client: &mut Client,
+    session: &mut Session<'_>,
+    connection: &mut Connection,
+    holds: &mut bool,
+) -> Result<(), Broken> {
+    let (run, number) = (session.run, client.player.number);
+    let mut was_taken = false;
+    while client.goes_on() {
+        if !*holds {
+            session.create(connection, LOCK, true);
+            session.send(connection, opcode::EXISTS, |out| out.bytes(LOCK).flag(false));
+            let (created, found) =
+                (session.receive(client, connection).await?, session.receive(client, connection).await?);
+            *holds = found.fields().stat().is_ok_and(|stat| stat.ephemeral_owner == session.id());
+            if created.error == 0 && was_taken && hold(&run.belief).is_some() {
+                reached::note(Situation::ZooKeeperExpiry);
+            }
+            was_taken = created.error == Code::NodeExists as i32;
+        } else if client.rng.chance(60) {
+            *holds = false;
+            hold(&run.belief).take_if(|(holder, _)| *holder == number);
+            session.send(connection, opcode::DELETE, |out| out.bytes(LOCK).int(-1));
+            session.receive(client, connection).await?;
+        } else {
+            session.send(connection, opcode::PING, |out| out);
+            session.receive(client, connection).await?;
+        }
+        if *holds && trace::now() < session.safe_until {
+            let rival = hold(&run.belief).replace((number, session.safe_until));
+            if let Some((rival, until)) = rival.filter(|(rival, until)| *rival != number && trace::now() < *until) {
+                report(client, "Z4", format!("it holds the lock, and so does zk{rival} until {until:?}"));
+            }
+        }
+        client.pause(50, if *holds { 1_300 } else { 300 }).await;
+    }
+    Ok(())
+}

@@ -1,0 +1,124 @@
+//! A session of a client, with one connection at a time. It checks what holds for every reply.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use quorate::state::zookeeper::Acl;
+use quorate::zookeeper::client::{self, Reply};
+use quorate::zookeeper::wire::{EVENT, Hello, Writer, opcode};
+
+use super::{ZooKeeper, servers};
+use crate::trace;
+use crate::workload::Client;
+use crate::world::hold;
+
+/// The shortest timeout that a server grants.
+pub const TIMEOUT: Duration = Duration::from_secs(4);
+
+/// The connection is of no use any more.
+pub struct Broken;
+
+pub struct Session<'a> {
+    pub run: &'a ZooKeeper,
+    hello: Hello,
+    /// That of the last reply.
+    pub zxid: u64,
+    began: Duration,
+    /// Until then it cannot expire.
+    pub safe_until: Duration,
+}
+
+pub struct Connection {
+    pub socket: client::Client,
+    xid: i32,
+    /// For each request without a reply: its xid, when it was sent, and the least zxid of its reply.
+    open: VecDeque<(i32, Duration, u64)>,
+}
+
+pub enum Connected {
+    Yes(Connection),
+    Expired,
+}
+
+impl<'a> Session<'a> {
+    pub fn new(run: &'a ZooKeeper) -> Session<'a> {
+        let hello = Hello { timeout: TIMEOUT.as_millis() as i32, password: vec![0; 16], ..Hello::default() };
+        Session { run, hello, zxid: 0, began: trace::now(), safe_until: Duration::ZERO }
+    }
+
+    pub fn id(&self) -> i64 {
+        self.hello.session
+    }
+
+    /// Opens or resumes the session at any server.
+    pub async fn connect(&mut self, client: &mut Client) -> Result<Connected, Broken> {
+        let (server, sent) = (*client.rng.pick(&servers(client)), trace::now());
+        let connecting =
+            async { client::Client::connect(client.world.net.connect(server).await?, self.zxid, &self.hello).await };
+        let Some(Ok((socket, hello))) = client.world.timeout(TIMEOUT / 3, connecting).await else {
+            client.pause(20, 200).await;
+            return Err(Broken);
+        };
+        if hello.timeout == 0 {
+            if trace::now() < self.safe_until && !client.shared.restored_since(self.began) {
+                report(client, "Z3", format!("its session has expired, and was to live until {:?}", self.safe_until));
+            }
+            return Ok(Connected::Expired);
+        }
+        self.hello = hello;
+        self.hear(sent);
+        Ok(Connected::Yes(Connection { socket, xid: 0, open: VecDeque::new() }))
+    }
+
+    /// A client relies on its session for 2T/3 after a frame, on a clock that is 1 % slow. Z4 covers frames that take at
+    /// most T/7, so a later one counts as if it had come then.
+    fn hear(&mut self, sent: Duration) {
+        self.safe_until = self.safe_until.max(trace::now().min(sent + TIMEOUT / 7) + (TIMEOUT * 2 / 3).mul_f64(1.01));
+    }
+
+    /// The next reply or event.
+    pub async fn receive(&mut self, client: &Client, connection: &mut Connection) -> Result<Reply, Broken> {
+        let receiving = async {
+            connection.socket.flush().await?;
+            connection.socket.receive().await
+        };
+        let Some(Ok(reply)) = client.world.timeout(TIMEOUT * 2 / 3, receiving).await else { return Err(Broken) };
+        if reply.xid == EVENT {
+            return Ok(reply);
+        }
+        let Some((_, sent, least)) = connection.open.pop_front().filter(|(xid, ..)| *xid == reply.xid) else {
+            report(client, "Z1", format!("the reply with xid {} is out of order", reply.xid));
+            return Err(Broken);
+        };
+        if reply.zxid < least.max(self.zxid) {
+            report(
+                client,
+                "Z1",
+                format!("a reply has zxid {}, after {} was answered", reply.zxid, least.max(self.zxid)),
+            );
+        }
+        self.zxid = reply.zxid;
+        hold(&self.run.ledger).see(reply.zxid);
+        self.hear(sent);
+        Ok(reply)
+    }
+
+    pub fn send(&self, connection: &mut Connection, opcode: i32, fields: impl FnOnce(&mut Writer) -> &mut Writer) {
+        // The others read no node, so their zxid can be old.
+        let is_linearizable = ![opcode::PING, opcode::SET_WATCHES, opcode::ADD_WATCH].contains(&opcode);
+        let least = if is_linearizable { hold(&self.run.ledger).newest() } else { 0 };
+        connection.xid += 1;
+        connection.open.push_back((connection.xid, trace::now(), least));
+        connection.socket.queue(connection.xid, opcode, fields);
+    }
+
+    pub fn create(&self, connection: &mut Connection, path: &str, is_ephemeral: bool) {
+        self.send(connection, opcode::CREATE, |out| {
+            out.bytes(path).data(None).acl(&Acl::default()).int(is_ephemeral.into())
+        });
+    }
+}
+
+pub fn report(client: &Client, guarantee: &'static str, sentence: String) {
+    client.shared.contradict(guarantee, format!("{}: {sentence}", client.player));
+}
