@@ -21,12 +21,14 @@ from scenarios import (
     stores,
     switches,
     workers,
+    zookeeper,
 )
 
 SCENARIOS = {
     "stores": Scenario(stores.run, "reads and writes beside Consul, etcd and ZooKeeper; draws stores.svg", 1.5, 5),
     "builds": Scenario(builds.run, "the CPU time of a write and a read, beside --baseline", 0.4, 6, builds.SIZES),
     "etcd": Scenario(etcd.run, "etcd's protocol beside etcd, and old pages of a million keys", 2, 3),
+    "zookeeper": Scenario(zookeeper.run, "ZooKeeper's protocol beside ZooKeeper", 1.5, 5, zookeeper.SIZES),
     "production": Scenario(production.run, "three servers and a client agent with ACL, beside Consul", 1.5, 3),
     "switches": Scenario(switches.run, "context switches and system calls for one request", 1, 3, switches.SIZES),
     "distance": Scenario(distance.run, "all four systems with 2 ms between their servers", 1.5, 3, distance.SIZES),

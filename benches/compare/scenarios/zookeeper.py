@@ -1,0 +1,57 @@
+"""ZooKeeper's protocol: one load generator against quorate and against ZooKeeper, and the memory of many nodes."""
+
+from collections.abc import Sequence
+
+from harness.bench import Bench
+from harness.cluster import Cluster
+from harness.keys import KEYS, VALUE_BYTES, keys
+from harness.load import Load
+from harness.report import megabytes, ratio
+from harness.zookeeper import ZooKeeper
+from scenarios.etcd import with_ratio
+from scenarios.stores import JVM_WARM_UP
+
+PORT = 2181
+SIZES = {"nodes": 1_000_000, "bytes": 100}
+
+
+def requests(cluster: Cluster, method: str, names: Sequence[str], value_bytes: int = VALUE_BYTES) -> Load:
+    paths = [f"/{name}" for name in names]
+    return Load([f"{cluster.leader()}:{PORT}"], paths, protocol="zookeeper", method=method, value_bytes=value_bytes)
+
+
+def reads(cluster: Cluster) -> Load:
+    return requests(cluster, "SYNC-GET" if isinstance(cluster, ZooKeeper) else "GET", KEYS)
+
+
+def run(bench: Bench) -> None:
+    count, size = bench.sizes["nodes"], bench.sizes["bytes"]
+    bench.report.note(
+        f"Three servers. 64 sessions ask the leader for {len(KEYS):,} nodes with {VALUE_BYTES} bytes, one request at a "
+        "time. quorate's read is `getData`, which is linearizable. ZooKeeper's is `sync` and `getData`, sent together, "
+        f"which is not. The CPU time is that of all servers. Then the sessions create {count:,} nodes with {size} "
+        "bytes. The memory is the resident memory of the median server, with the JVM's default settings."
+    )
+    ours = bench.agents(["quorate"], 3, settings={"ports": {"zookeeper": PORT}})
+    others = [ZooKeeper(name, path, 3, bench.data) for name, path in bench.installed("ZooKeeper").items()]
+    with bench.running([*ours, *others]) as clusters:
+        for cluster in clusters:
+            factor = JVM_WARM_UP if cluster in others else 1
+            bench.fill(cluster, "nodes", requests(cluster, "CREATE", KEYS))
+            bench.warm_up(cluster, "write", requests(cluster, "PUT", KEYS), factor)
+            bench.warm_up(cluster, "read", reads(cluster), factor / 2)
+            cluster.rest()
+        figures = {
+            "write": bench.compare(clusters, "write", lambda c: requests(c, "PUT", KEYS)),
+            "read": bench.compare(clusters, "read", reads),
+        }
+        memory = {}
+        for cluster in clusters:
+            bench.fill(cluster, f"{count:,} nodes", requests(cluster, "CREATE", keys(count, "many-"), size))
+            cluster.rest()
+            memory[cluster.name] = sorted(cluster.memory())[1]
+    rows = [[f"CPU time of a {case}", *with_ratio(it["quorate"], it.get("ZooKeeper"))] for case, it in figures.items()]
+    own, other = memory["quorate"], memory.get("ZooKeeper")
+    beside = [megabytes(other), ratio(own, other)] if other else ["none", "none"]
+    rows.append([f"memory with {count:,} nodes", megabytes(own), *beside])
+    bench.report.table(["", "quorate", "ZooKeeper", "quorate / ZooKeeper"], rows)
