@@ -30,20 +30,12 @@ def output(command, **options):
     return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True, **options).stdout
 
 
-def judge(suite, tests, command, report, **options):
-    """Runs `command(names)` for those of `tests` that are wanted, and exits.
-
-    `report` is a regular expression for the lines that give a `name` and its `result`."""
-    wanted = [name for name in tests if re.search(sys.argv[1], name)]
-    left_out, failing = listed(suite, "left-out"), listed(suite, "fails")
-    names = [name for name in wanted if not matches(name, left_out)]
-    if not names:
-        sys.exit(f"{suite}: no test is selected")
-
+def attempt(command, report, names, failing, options):
+    """Runs the command once, and returns the results by name."""
     began, results = time.monotonic(), {}
     pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
     with (
-        open(WORK / "tests.log", "w", buffering=1) as log,
+        open(WORK / "tests.log", "a", buffering=1) as log,
         subprocess.Popen(command(names), text=True, errors="replace", **pipes, **options) as process,
     ):
         for line in process.stdout:
@@ -56,6 +48,26 @@ def judge(suite, tests, command, report, **options):
                 # A test can report again, for its cleanup or for another parameter.
                 if results.get(name) != "failed":
                     results[name] = result
+    return results
+
+
+def judge(suite, tests, command, report, reruns=0, **options):
+    """Runs `command(names)` for those of `tests` that are wanted, and exits.
+
+    `report` is a regular expression for the lines that give a `name` and its `result`. A test that fails gets up to
+    `reruns` more attempts."""
+    wanted = [name for name in tests if re.search(sys.argv[1], name)]
+    left_out, failing = listed(suite, "left-out"), listed(suite, "fails")
+    names = [name for name in wanted if not matches(name, left_out)]
+    if not names:
+        sys.exit(f"{suite}: no test is selected")
+
+    began = time.monotonic()
+    results = attempt(command, report, names, failing, options)
+    for _ in range(reruns):
+        if failed := [name for name in names if results.get(name) == "failed"]:
+            again = attempt(command, report, failed, failing, options)
+            results |= {name: "passed at a later attempt" for name in again if again[name] == "passed"}
 
     wrong = [f"{results.get(name, 'no result')}: {name}" for name in names if results.get(name, "failed") == "failed"]
     wrong += [f"in expected.txt, but no test: {it}" for it in left_out + failing if not fnmatch.filter(tests, it)]

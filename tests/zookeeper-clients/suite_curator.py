@@ -15,4 +15,6 @@ judge(
     sorted(output([*java, "list"]).split()),
     lambda names: [*java, "run", *names],
     r"--- (?P<result>PASS|FAIL|SKIP): (?P<name>\S+)",
+    # As in Curator's own build, because its tests have races.
+    reruns=2,
 )

@@ -23,12 +23,14 @@ if [ ${#joins[@]} -gt 0 ]; then
   own=$(setting "server\.$(<"$data/myid")" | cut -d : -f 2)
 fi
 
-# The bounds of a session's timeout are ZooKeeper's defaults: 2 and 20 ticks.
+reap=${REAP_INTERVAL_MS:-60000}
+
+# The bounds of a session's timeout are ZooKeeper's defaults: 2 and 20 ticks. quorate reaps at most every 100 ms.
 exec "$QUORATE" agent -server -node="server-$own" -data-dir="$data/quorate" -bind="$(address "$own")" -client=127.0.0.1 \
   -bootstrap-expect=$((${#joins[@]} > 0 ? ${#joins[@]} : 1)) "${joins[@]}" -retry-interval=1s -hcl="
     ports { zookeeper = $port, http = -1, dns = -1, serf_wan = -1 }
     zookeeper {
       min_session_timeout = \"${shortest:-$((2 * tick))}ms\"
       max_session_timeout = \"$((20 * tick))ms\"
-      reap_interval = \"${REAP_INTERVAL_MS:-60000}ms\"
+      reap_interval = \"$((reap > 100 ? reap : 100))ms\"
     }" >>"$TMPDIR/servers.log" 2>&1
