@@ -35,7 +35,7 @@ const AGENT_WAITS: u64 = 2;
 const FOLLOWS_RIGHTS: usize = 1;
 /// Tasks that a server has when nobody asks it for anything; for gossip, for each other server, and for each client agent, which waits
 /// there for changes. A connection that has moved to the workers has two.
-const TASKS: usize = 37;
+const TASKS: usize = 38;
 const TASKS_FOR_GOSSIP: usize = 10;
 const TASKS_FOR_SERVER: usize = 9;
 const TASKS_FOR_AGENT: usize = 7;
@@ -180,6 +180,7 @@ fn idle_tasks(node: &Node, servers: usize, agents: usize) -> usize {
             TASKS
                 + upgrade
                 + usize::from(node.setup.etcd)
+                + usize::from(node.setup.dns_cache)
                 + FOLLOWS_RIGHTS
                 + gossip
                 + usize::from(node.setup.federated) * (TASKS_FOR_WAN.0 + TASKS_FOR_WAN.1 * (servers - 1))

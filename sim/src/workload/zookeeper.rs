@@ -28,6 +28,7 @@ const SOON: Duration = Duration::from_secs(20);
 /// What the seed drew, and what came of it.
 #[derive(Debug, Default)]
 pub struct ZooKeeper {
+    /// None, or one for each role.
     pub clients: u32,
     ledger: Mutex<Ledger>,
     /// Who has last believed to hold the lock, and until when.

@@ -189,7 +189,8 @@ impl<'a> Pipeline<'a> {
     }
 
     fn needs_round(&self, body: &Body) -> bool {
-        matches!(body, Body::Sync(_)) || (matches!(body, Body::Reads(_)) && !self.service.settings.reads_locally)
+        matches!(body, Body::Sync(_))
+            || (matches!(body, Body::Reads(_) | Body::AddWatch(..)) && !self.service.settings.reads_locally)
     }
 
     fn begin(&mut self) -> Option<(ReplyTo, Body, Begun)> {

@@ -60,8 +60,8 @@ async fn contend(
         }
         if *holds && trace::now() < session.safe_until {
             let rival = hold(&run.belief).replace((number, session.safe_until));
-            if let Some((rival, until)) = rival.filter(|(rival, until)| *rival != number && trace::now() < *until) {
-                report(client, "Z4", format!("it holds the lock, and so does zk{rival} until {until:?}"));
+            if let Some((_, until)) = rival.filter(|(rival, until)| *rival != number && trace::now() < *until) {
+                report(client, "Z4", format!("it holds the lock, and so does its rival until {until:?}"));
             }
         }
         client.pause(50, if *holds { 1_300 } else { 300 }).await;

@@ -109,7 +109,8 @@ impl Worker<'_> {
         if let Some(events) = &mut self.events {
             events.clear();
             self.session.send(connection, opcode::ADD_WATCH, |out| out.bytes(DIRECTORY).int(1));
-            return self.session.receive(client, connection).await.map(drop);
+            // It is refused until the cluster has the token.
+            return if self.session.receive(client, connection).await?.error == 0 { Ok(()) } else { Err(Broken) };
         }
         let nodes = |is_missing| {
             let watched = |node: &&str| {

@@ -46,8 +46,8 @@ impl Watches {
 pub(super) struct WatchTable {
     store: Store,
     inner: Mutex<Inner>,
-    /// Notified when a connection sets its first watch.
-    joined: Notify,
+    /// Notified when a connection sets its first watch, and when such a connection ends.
+    usage: Notify,
 }
 
 #[derive(Default)]
@@ -96,7 +96,7 @@ impl Memory {
 
 impl WatchTable {
     pub fn new(store: Store) -> Arc<WatchTable> {
-        Arc::new(WatchTable { store, inner: Mutex::default(), joined: Notify::new() })
+        Arc::new(WatchTable { store, inner: Mutex::default(), usage: Notify::new() })
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
@@ -116,7 +116,7 @@ impl WatchTable {
     /// Fires watches as the state changes. While there are none, writes wake nothing. Never returns.
     pub async fn follow(self: Arc<Self>) {
         loop {
-            self.joined.notified().await;
+            self.usage.notified().await;
             let wait = loop {
                 match self.store.inner.watch.wait(Scope::Key(Subject::Znode, "".into())) {
                     Ok(wait) => break wait,
@@ -126,7 +126,11 @@ impl WatchTable {
                 self.store.world().sleep(limits::FULL_DISK_RETRY).await;
             };
             while self.advance_if_used() {
-                wait.changed().await;
+                tokio::select! {
+                    biased;
+                    () = wait.changed() => {}
+                    () = self.usage.notified() => {}
+                }
             }
         }
     }
@@ -258,7 +262,7 @@ impl Watcher {
             let memory = Memory { account: account.clone(), used: 0, permits: Vec::new() };
             let (paths, events) = Default::default();
             inner.connections.insert(self.id, Connection { paths, events, memory, ready: self.ready.clone() });
-            self.table.joined.notify_one();
+            self.table.usage.notify_one();
         }
         if inner.connections.contains_key(&self.id) { Ok((view, Locked { inner, id: self.id })) } else { Err(lost()) }
     }
@@ -288,7 +292,10 @@ impl Watcher {
 
 impl Drop for Watcher {
     fn drop(&mut self) {
-        self.table.lock().evict(self.id);
+        if self.has_joined.load(Relaxed) {
+            self.table.lock().evict(self.id);
+            self.table.usage.notify_one();
+        }
     }
 }
 

@@ -464,3 +464,38 @@ fn folders_keep_their_format() {
          00fcc0d40100 61000068091e99731c07016401650000fce0930400 76e705fa69f7c39531fa7c69d0c89ee7"
     );
 }
+
+#[test]
+fn zookeepers_key_space_keeps_its_format() {
+    use crate::state::zookeeper::{Acl, Batch, Change, Code, Credentials, Grant, Handshake, Import, Mode, Op, Request};
+    let handshake = Handshake { session: 5, password: [1; 32], timeout: Duration::from_secs(4), zxid: 0 };
+    let (timer, path, acl) = (Uuid::from_u64_pair(2, 5), || "/a".to_owned(), Acl::from(vec![Grant::everybody(23)]));
+    let ops = vec![
+        Op::Create { path: path(), data: None, acl: Acl::default(), mode: Mode::Ttl(7), is_sequential: false },
+        Op::SetData { path: path(), data: Some("v".into()), version: 0 },
+        Op::SetAcl { path: path(), acl, version: -1 },
+        Op::Check { path: path(), version: 1 },
+    ];
+    let refused = vec![Op::Refused(Code::QuotaExceeded), Op::Delete { path: path(), version: -1 }];
+    let credentials = Credentials { address: Some([10, 0, 0, 1].into()), ..Credentials::default() };
+    let changes = [
+        Change::Open(handshake, Quota { client: "c".into(), sessions: 1 }),
+        Change::Resume(handshake),
+        Change::Write(Batch { timer, time: 7, credentials, requests: vec![Request::Ops(ops), Request::Ops(refused)] }),
+        Change::Expire { timer, term: 9 },
+        Change::Reap,
+        Change::Import(Import { zxid: 3, nodes: Vec::new() }),
+    ];
+    let mut state = State::default();
+    state.upgrade(9, true);
+    let entries = changes.map(|change| {
+        let entry = entry(Command::ZooKeeper(change.into()));
+        assert_eq!(entry.command.first_version(), 9);
+        let response = state.apply(1, &entry, &mut Vec::new());
+        codec::hex(&[codec::seal(&entry).unwrap(), codec::seal(&response).unwrap()].concat())
+    });
+    let stored = rows(&state).into_iter().filter(|row| row.key == b"\0a" || row.table > table::id::ZNODES);
+    let stored = Vec::from_iter(stored.map(|row| codec::hex(&[row.key, row.row.unwrap()].concat())));
+    assert_eq!(stored.len(), 3, "one row of each table");
+    assert_eq!(format!("{} {} {}", entries.join(" "), stored.join(" "), state.digest()), "GOLDEN");
+}
