@@ -96,6 +96,7 @@ async fn has_no_sessions(client: &Client, server: SocketAddr) -> Result<(), Stri
     let asking = async {
         let mut stream = client.world.net.connect(server).await?;
         stream.write_all(b"mntr").await?;
+        stream.flush().await?;
         stream.read_to_string(&mut answer).await
     };
     client.world.timeout(session::TIMEOUT, asking).await;

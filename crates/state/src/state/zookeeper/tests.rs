@@ -370,7 +370,9 @@ fn a_full_cluster_still_has_locks() {
 fn a_restore_ends_all_sessions_and_opens_none_while_a_client_may_rely_on_one() {
     let mut cluster = Cluster::new();
     let session = cluster.open(5);
-    [create("/a", Mode::Persistent), create("/a/lock", Mode::Ephemeral)].map(|op| cluster.write(session, op).unwrap());
+    for op in [create("/a", Mode::Persistent), create("/a/lock", Mode::Ephemeral)] {
+        cluster.write(session, op).unwrap();
+    }
     let backup = cluster.state.clone();
     (0..5).for_each(|_| cluster.write(session, set("/a", 1)).unwrap());
     let seen = cluster.state.zookeeper.zxid();
