@@ -84,7 +84,6 @@ static FILES: &[(&str, &[u8])] = files! {
     "token.js"
     "transfer.js"
     "value.js"
-    "zookeeper.js"
     "vendor/LICENSES.txt"
     "vendor/hooks.js"
     "vendor/htm.js"
@@ -100,6 +99,7 @@ static FILES: &[(&str, &[u8])] = files! {
     "vendor/toml/util.js"
     "vendor/yaml.js"
     "versions.js"
+    "zookeeper.js"
 };
 
 impl Ui {

@@ -459,7 +459,7 @@ const TEXTS = {
   "zookeeper.none": ["No nodes yet. Programs for ZooKeeper, such as Kafka and Solr, keep their nodes here. They need a port, which is off by default:", "还没有节点。Kafka、Solr 等使用 ZooKeeper 的程序把节点保存在这里。它们需要一个端口，该端口默认关闭："],
   "zookeeper.persistent": ["persistent", "持久"],
   "zookeeper.right": ["Your token needs a rule for this node, and its access list must let everybody read it. A token that may change tokens sees all nodes.", "你的令牌需要有此节点的规则，且节点的访问列表须允许所有人读取。有权修改令牌的令牌可以查看所有节点。"],
-  "zookeeper.ttl": ["with a TTL", "有 TTL"],
+  "zookeeper.ttl": ["with a TTL", "有 TTL"]
 };
 
 const codes = LANGUAGES.map(([code]) => code);
