@@ -125,6 +125,7 @@ fn every_command_refuses_another_datacenter() {
             ["event"] | ["services", "register"] => &["-name=a"],
             ["config", "write"] => &[&entry],
             ["etcd", "import"] => &["http://127.0.0.1:1"],
+            ["zookeeper", "import"] => &["127.0.0.1:1"],
             ["config", "list"] => &["-kind=mesh"],
             ["config", _] => &["-kind=mesh", "-name=mesh"],
             ["connect", "ca", "set-config"] => &["-config-file", &authority],

@@ -389,7 +389,7 @@ mod tests {
         ] {
             assert_eq!(hint(path), format!("Invalid URL path: the closest endpoint is {closest}"), "{path}");
         }
-        for path in ["", "*", "/v1/", "/v1/zzz", "/favicon.ico", "//"] {
+        for path in ["", "*", "/v1/", "/v1/yyy", "/favicon.ico", "//"] {
             assert_eq!(hint(path), "Invalid URL path: the HTTP API is under /v1/", "{path}");
         }
     }
