@@ -8,6 +8,7 @@ Packages: zookeeper iproute2
 
 import os
 import random
+import signal
 import subprocess
 
 import jute as zk
@@ -42,8 +43,8 @@ def start_zookeeper(hosts):
         host.start(f"{JAVA} {properties} org.apache.zookeeper.server.quorum.QuorumPeerMain zoo.cfg")
 
 
-def start_quorate(host, hosts):
-    settings = {"ports": {"zookeeper": 2181}, "zookeeper": {"reap_interval": "24h"}, "acl": {}}
+def start_quorate(host, hosts, reads="linearizable"):
+    settings = {"ports": {"zookeeper": 2181}, "zookeeper": {"reap_interval": "24h", "reads": reads}, "acl": {}}
     host.configure_agent(hosts, **settings)
     host.process = host.start("quorate agent -config-dir=consul.d")
 
@@ -199,6 +200,31 @@ def check_command_line(servers):
     assert Connection(servers[0].address).call(zk.EXISTS, "/shell", False).error == -101
 
 
+def answers_alone(server, servers):
+    """Whether a server answers a read while the others stand still."""
+    connection = wait_until("a session", lambda: Connection(server.address))
+    others = [other.process for other in servers if other is not server]
+    for process in others:
+        process.send_signal(signal.SIGSTOP)
+    try:
+        connection.socket.settimeout(3)
+        return connection.call(zk.EXISTS, "/", False).error == 0
+    except OSError:
+        return False
+    finally:
+        for process in others:
+            process.send_signal(signal.SIGCONT)
+
+
+def check_local_reads(servers):
+    server = find(servers, "follower")
+    assert not answers_alone(server, servers)
+    server.process.kill()
+    server.process.wait()
+    start_quorate(server, servers, reads="local")
+    assert answers_alone(server, servers)
+
+
 def main():
     prepare()
     servers = [Host(f"quorate{number}") for number in range(3)]
@@ -212,6 +238,8 @@ def main():
     check_import(theirs)
     check_command_line(servers)
     print("zkCli keeps its ephemeral node and its watch while leaders are killed")
+    check_local_reads(servers)
+    print("only with local reads does a server answer without the others")
 
 
 main()
