@@ -97,10 +97,12 @@ class Fields:
 
 
 class Connection:
-    """With `resume`, it takes over the session of that connection."""
+    """With `resume`, it takes over the session of that connection. `tls` is an SSLContext."""
 
-    def __init__(self, address, resume=None):
-        self.socket, self.xid = socket.create_connection((address, 2181), timeout=60), 0
+    def __init__(self, address, resume=None, tls=None, timeout=60):
+        self.socket, self.xid = socket.create_connection((address, 2181), timeout=timeout), 0
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_hostname=address)
         self.input = self.socket.makefile("rb")
         self.zxid, session, password = (resume.zxid, resume.session, resume.password) if resume else (0, 0, bytes(16))
         self.socket.sendall(encode(encode(0, Long(self.zxid), 40_000, Long(session), password, False)))
@@ -132,6 +134,11 @@ class Connection:
 
     def call(self, *request):
         return self.pipeline([request])[0]
+
+    def close(self):
+        """The session stays until it expires."""
+        self.input.close()
+        self.socket.close()
 
 
 def word(address, letters):
