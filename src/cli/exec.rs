@@ -45,7 +45,7 @@ pub struct Exec {
     /// Wait before telling the agents. Consul's agents can read the command from a server that lags behind
     #[arg(long, default_value = "0s", value_name = "DURATION")]
     wait_repl: GoDuration,
-    /// Run the command with /bin/sh, on Windows with cmd.exe; if false, run the program directly
+    /// Run the command with the agent's $SHELL or /bin/sh, on Windows with cmd.exe; if false, run the program directly
     #[arg(long, default_value = "true", value_name = "true|false", num_args = 0..=1, require_equals = true,
         default_missing_value = "true", hide_possible_values = true, action = clap::ArgAction::Set,
         value_parser = |text: &str| go_bool(text).ok_or("use true or false"))]
