@@ -13,7 +13,9 @@ def restart(nodes, stop):
         node.program.send_signal(stop)
     for node in nodes:
         code = node.program.wait(60)
-        assert code == (0 if stop == signal.SIGTERM else -stop), f"{node.name} has ended with {code}"
+        # As with Consul, the exit code of a server that stops without leaving the cluster is 1.
+        has_stopped = code == 1 and node.said().rstrip().endswith("agent: stopped")
+        assert has_stopped if stop == signal.SIGTERM else code == -stop, f"{node.name} has ended with {code}"
     time.sleep(SECONDS / 2)
     for node in nodes:
         node.launch()
