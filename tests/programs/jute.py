@@ -100,7 +100,7 @@ class Connection:
     """With `resume`, it takes over the session of that connection. `tls` is an SSLContext."""
 
     def __init__(self, address, resume=None, tls=None, timeout=60):
-        self.socket, self.xid = socket.create_connection((address, 2181), timeout=timeout), 0
+        self.address, self.socket, self.xid = address, socket.create_connection((address, 2181), timeout=timeout), 0
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_hostname=address)
         self.input = self.socket.makefile("rb")
@@ -112,7 +112,7 @@ class Connection:
 
     def frame(self):
         if len(length := self.input.read(4)) < 4:
-            raise ConnectionError("the server has closed the connection")
+            raise ConnectionError(f"{self.address} has closed the connection, after {self.xid} requests")
         return Fields(self.input.read(int.from_bytes(length)))
 
     def pipeline(self, requests):

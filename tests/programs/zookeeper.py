@@ -1,7 +1,9 @@
 """Random requests get the same answers and events from quorate as from a real ZooKeeper. Then the import copies what they
 have left there, and zkCli works on the copy while leaders are killed.
 
-Both are asked through a follower. In the short trial, ZooKeeper has one server.
+quorate gets pipelines, through a follower. ZooKeeper gets one request at a time, because within a pipeline 3.8.0 can still
+check a write against an access list that the request before has replaced. It is asked at its leader, because a follower stalls
+on these requests and closes the connection. In the short trial, ZooKeeper has one server.
 
 Packages: zookeeper iproute2
 """
@@ -102,8 +104,8 @@ def request(draw, root, is_persistent):
 class Side:
     """Three sessions with one system. Only the first two have an identity, and only the second has persistent watches."""
 
-    def __init__(self, address, root):
-        self.address, self.connections, self.zxids = address, [Connection(address) for _ in range(3)], {}
+    def __init__(self, address, root, is_pipelined):
+        self.is_pipelined, self.connections, self.zxids = is_pipelined, [Connection(address) for _ in range(3)], {}
         self.owners = {0: None} | {connection.session: number for number, connection in enumerate(self.connections)}
         for number in (0, 1):
             self.connections[number].call(zk.AUTH, 0, "digest", f"user{number}:password")
@@ -119,14 +121,15 @@ class Side:
 
     def play(self, number, requests):
         """The replies, and then the events that the other sessions have got."""
-        replies = self.connections[number].pipeline([*requests, (zk.SYNC, "/")])
+        own, requests = self.connections[number], [*requests, (zk.SYNC, "/")]
+        replies = own.pipeline(requests) if self.is_pipelined else [own.call(*request) for request in requests]
         others = [connection.call(zk.SYNC, "/") for connection in self.connections]
         return [(reply.error, self.plain(reply.body), reply.events) for reply in replies + others]
 
 
 def compare(ours, theirs, seed):
     draw, root, seen = random.Random(seed), f"/seed{seed}", [0, 0]
-    sides = [Side(ours, root), Side(theirs, root)]
+    sides = [Side(ours, root, is_pipelined=True), Side(theirs, root, is_pipelined=False)]
     for _ in range(ROUNDS):
         number = draw.randrange(3)
         requests = [request(draw, root, number == 1) for _ in range(draw.randint(1, 12))]
@@ -232,7 +235,7 @@ def main():
     start_zookeeper(ensemble)
     for server in servers:
         start_quorate(server, servers)
-    ours, theirs = find(servers, "follower").address, find(ensemble, "follower", "standalone").address
+    ours, theirs = find(servers, "follower").address, find(ensemble, "leader", "standalone").address
     requests, events = map(sum, zip(*(compare(ours, theirs, seed) for seed in range(SEEDS)), strict=True))
     print(f"{requests:,} requests have the same replies as from ZooKeeper, and the same {events:,} events before them")
     check_import(theirs)
