@@ -2,6 +2,7 @@
 
 examples:
   benches/compare/run stores
+  benches/compare/run --publish
   benches/compare/run --baseline old/quorate --size servers=3 builds
   benches/compare/run --baseline old/quorate --consul /usr/bin/consul production costs
   benches/compare/run --quorate target/release/quorate --seconds 20 scale overload

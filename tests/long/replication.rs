@@ -117,7 +117,7 @@ fn wait_until_long(what: &str, ready: impl Fn() -> bool) {
     }
 }
 
-/// Measures the three-node rows of docs/performance.md. Prints them and checks nothing.
+/// Prints the rates of three servers, and checks nothing.
 #[test]
 fn three_servers_at_full_speed() {
     let cluster = Cluster::found();

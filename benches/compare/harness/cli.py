@@ -12,7 +12,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from harness import load, namespace
+from harness import load, manual, namespace
 from harness.bench import Bench, Programs
 from harness.report import Report
 from harness.support import TARGET, Failure, progress
@@ -59,7 +59,8 @@ def parse(description: str, scenarios: dict[str, Scenario]) -> argparse.Namespac
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     add = parser.add_argument
-    add("scenarios", nargs="*", metavar="SCENARIO", default=["stores"], help="see below, or `all` (stores)")
+    add("scenarios", nargs="*", metavar="SCENARIO", help="see below, or `all` (stores)")
+    add("--publish", action="store_true", help="rewrite the figures of docs/performance.md; without a scenario, all")
     add("--quorate", metavar="PATH", default=str(TARGET / "dist/quorate"), help="the build (target/dist/quorate)")
     add("--baseline", metavar="PATH", help="an older quorate, to compare with")
     add("--consul", metavar="PATH", default="consul", help="Consul (from the PATH)")
@@ -71,10 +72,18 @@ def parse(description: str, scenarios: dict[str, Scenario]) -> argparse.Namespac
     add("--out", metavar="DIR", type=Path, default=TARGET / "compare", help="for the results (target/compare)")
     add("--data", metavar="DIR", type=Path, default=Path("/var/tmp"), help="on the disk for the servers (%(default)s)")
     options = parser.parse_intermixed_args()
+    options.scenarios = options.scenarios or (manual.scenarios() if options.publish else ["stores"])
     if "all" in options.scenarios:
         options.scenarios = list(scenarios)
     if unknown := [name for name in options.scenarios if name not in scenarios]:
         parser.error(f"there is no scenario {unknown[0]}; choose from {', '.join(scenarios)}")
+    if options.publish:
+        if options.baseline:
+            parser.error("the manual compares with no older build; leave out --baseline or --publish")
+        if missing := [name for name in options.scenarios if name not in manual.scenarios()]:
+            parser.error(f"{manual.PAGE} has no section for {missing[0]}; add one like the others")
+        if absent := [name for name, path in find_programs(options).items() if not path]:
+            parser.error(f"--publish needs all systems; install {', '.join(absent)}")
     for name, _ in options.size:
         if not any(name in scenarios[chosen].sizes for chosen in options.scenarios):
             parser.error(f"there is no size {name} in {', '.join(options.scenarios)}")
@@ -92,6 +101,12 @@ def find_programs(options: argparse.Namespace) -> Programs:
     return programs
 
 
+def command(name: str, options: argparse.Namespace) -> str:
+    """The command that repeats a scenario."""
+    flags = [f"--{flag} {value:g}" for flag in ("seconds", "rounds") if (value := getattr(options, flag))]
+    return " ".join(["benches/compare/run", *flags, *(f"--size {key}={number}" for key, number in options.size), name])
+
+
 def run(name: str, scenario: Scenario, options: argparse.Namespace) -> bool:
     """Writes what was measured, also if the scenario fails. Returns whether it finished."""
     begun, finished = time.monotonic(), True
@@ -104,6 +119,8 @@ def run(name: str, scenario: Scenario, options: argparse.Namespace) -> bool:
         report.note(f"**The scenario did not finish.**\n\n```\n{failure}\n```")
         finished = False
     print(report.write(), flush=True)
+    if options.publish and finished:
+        manual.publish(report, command(name, options))
     progress(f"{name} took {time.monotonic() - begun:.0f} s; see {options.out / name}.md")
     return finished
 

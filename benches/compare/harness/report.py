@@ -79,13 +79,15 @@ class Report:
         else:
             self.note("No request failed.")
 
+    def setting(self) -> str:
+        versions = "".join(f" {version}." for version in self.described_versions())
+        rounds = f", and a figure is the median of {self.rounds} round(s)" if self.rounds else ""
+        return f"Servers and load share {machine()}. A measurement takes {self.seconds:g} s{rounds}.{versions}"
+
     def write(self) -> str:
         """Writes both files, and returns the Markdown."""
         self.list_errors()
-        versions = "".join(f" {version}." for version in self.described_versions())
-        rounds = f", and a figure is the median of {self.rounds} round(s)" if self.rounds else ""
-        setting = f"Servers and load share {machine()}. A measurement takes {self.seconds:g} s{rounds}.{versions}"
-        text = "\n\n".join([f"# {self.name}", setting, *self.paragraphs]) + "\n"
+        text = "\n\n".join([f"# {self.name}", self.setting(), *self.paragraphs]) + "\n"
         raw = {
             "machine": machine(),
             "versions": self.versions,
