@@ -17,7 +17,7 @@ use super::message::{self, Answered, Append, Appended, Joined, Nothing, Question
 use super::message::{ClusterVersionResponse, Transferred, Version, Voted, Write, call};
 use super::recovery::RecoveryResponse;
 use super::types::{Member, TypeConfig, Vote, to_position, to_vote};
-use super::{Inner, Raft, snapshot};
+use super::{Inner, Raft, snapshot, upgrade};
 use crate::error::{Error, Result};
 use crate::identity::VERSION;
 use crate::rpc::{self, Call, CallKind, Peer, Receiver, Sender, StreamKind, unknown_call};
@@ -110,6 +110,7 @@ impl rpc::Service for Service {
             Some(CallKind::Recall) => self.among_members(&peer).await?.recall(peer.node, &body),
             Some(CallKind::Write) => {
                 let Write { request, command, rights } = call::Write::decode_request(&body)?;
+                upgrade::check_forwarded(&command)?;
                 let response = self.raft()?.lead()?.propose_here(Origin { request, rights }, &command).await?;
                 call::Write::encode_response(&response)
             }

@@ -26,6 +26,14 @@ pub(super) fn require(state: &State, needed: u8) -> Result<()> {
     )))
 }
 
+/// Refuses a version from another server. The leader has not checked it, and a server that does not support it would stop.
+pub(super) fn check_forwarded(command: &Command) -> Result<()> {
+    if matches!(command, Command::Cluster(ClusterChange::Upgrade { .. })) {
+        return Err(Error::Request("only the leader raises the cluster version, when all servers support it".into()));
+    }
+    Ok(())
+}
+
 impl Raft {
     /// Refuses what needs a newer version than the cluster has.
     pub(crate) async fn require_version(&self, needed: u8) -> Result<()> {

@@ -80,6 +80,11 @@ fn a_new_command_waits_for_the_last_server_and_then_no_old_server_joins() {
         assert!(!two.view().state.enforces_agent_tokens(), "it was not created with this version");
         assert_eq!(two.propose(None, &command).await.unwrap().reply, Reply::Done(true));
 
+        let follower = if one.leads_in().is_some() { &two } else { &one };
+        let unknown = Command::Cluster(ClusterChange::Upgrade { version: STATE_FORMAT + 1, new: false });
+        let refusal = follower.propose(None, unknown).await.unwrap_err().to_string();
+        assert!(refusal.contains("only the leader raises the cluster version"), "{refusal}");
+
         let (three, _, _port) = start(world, 3, Discovery::default()).await;
         let join = Join { id: three.inner.joining.id, member: three.inner.joining.member.clone(), moves: false };
         let refusal = one.join(join).await.unwrap_err().to_string();
