@@ -22,6 +22,6 @@ static STATE: LazyLock<State> = LazyLock::new(|| {
 fuzz_target!(|value: &[u8]| {
     for (prefix, format) in ["plain", "schema"].into_iter().flat_map(|prefix| Format::ALL.map(|it| (prefix, it))) {
         let key = Key::from(format!("{prefix}.{}", format.name()).as_str());
-        let _ = quorate::validation::check(STATE.rules(), &[(key, Bytes::copy_from_slice(value))]);
+        let _ = quorate_cluster::validation::check(STATE.rules(), &[(key, Bytes::copy_from_slice(value))]);
     }
 });
