@@ -69,8 +69,10 @@ impl From<Error> for Failure {
         match error {
             Error::Request(why) => Failure::refused(400, why),
             Error::TooLarge(why) => Failure::refused(413, why),
-            Error::Operator(_) | Error::Bug(_) => Failure::refused(500, error.to_string()),
-            Error::Retry(_) => Failure(500, error.into()),
+            Error::Operator(why) if why.starts_with(crate::state::QUOTA_EXCEEDED) => Failure::refused(500, why),
+            Error::Bug(_) => Failure::refused(500, error.to_string()),
+            // A full disk says nothing against this change. A refusal would end the wait of its caller (S1).
+            Error::Operator(_) | Error::Retry(_) => Failure(500, error.into()),
             Error::Busy(_) => Failure(503, error.into()),
             Error::Unknown(_) => Failure(504, error.into()),
         }
