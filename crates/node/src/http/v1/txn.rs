@@ -86,7 +86,15 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     }
     // The answer is owed once the transaction is done, so its room comes first.
     let _reserved = call.account.acquire(Resource::Answers, size.min(limits::MAX_TXN_RESULTS)).await?;
-    match call.write(Command::Txn(operations)).await? {
+    let reply = match call.write(Command::Txn(operations.clone())).await {
+        // The write has seen a newer state, in which a right is gone.
+        Err(denied) if denied.is_forbidden() => {
+            let refused = Box::pin(call.store.refused_parts(&call.caller, &options, &operations)).await?;
+            if refused.is_empty() { Err(denied)? } else { Reply::RolledBack(refused) }
+        }
+        reply => reply?,
+    };
+    match reply {
         // The transaction is done. An error because other clients read slowly would be wrong.
         Reply::Committed(mut given) => {
             match call.store.authorizer_here(&call.caller) {
