@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::request::{Answer, MARK};
 
 /// The field that marks an exact object.
-const NO_OTHERS: &str = "*";
+const NO_OTHERS: &str = "<exact>";
 /// The only field of the pattern for a number with a lower bound.
 const AT_LEAST: &str = ">=";
 

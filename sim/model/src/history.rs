@@ -11,6 +11,9 @@ use crate::hold;
 use crate::log::{Entry, Reader};
 use crate::request::{Answer, Request, Setup};
 
+/// In entries.
+const RELOAD_EVERY: u64 = 97;
+
 /// The servers write the log into it as their [`Observer`], and the clients their requests.
 pub struct History {
     now: Box<dyn Fn() -> Duration + Send + Sync>,
@@ -97,6 +100,13 @@ impl Observer for History {
 
     /// A recovery, a rebuild and a lone server with a copy of its data begin another log. The history ends there.
     fn applied(&self, term: u64, entry: &state::Entry, response: &Response, state: &State) {
+        if state.entries().is_multiple_of(RELOAD_EVERY) {
+            assert!(
+                reloaded(state) == *state,
+                "after entry {}, the state is not the one that its rows give",
+                state.entries()
+            );
+        }
         let Some(mut inner) = Some(hold(&self.inner)).filter(|inner| !inner.is_closed) else { return };
         let (position, time, revision) = (state.entries() as usize - 1, state.log_time().0, state.revision());
         let starts_again = matches!(entry.command, Command::Restore { stage: restore::Stage::Again, .. });
@@ -110,4 +120,11 @@ impl Observer for History {
             inner.log.push(Entry { at: self.now(), term, time, revision, etcd_revision, compacted, event });
         }
     }
+}
+
+/// The state of a server that starts from a checkpoint. It builds all indexes and counters anew.
+fn reloaded(state: &State) -> State {
+    let mut loader = State::loader();
+    state.rows(&mut |row| loader.row(row).expect("a row can be read"));
+    loader.finish().expect("the rows are a state")
 }

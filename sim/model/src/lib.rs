@@ -4,22 +4,28 @@
 //! servers have committed. [`History::check`] replays the requests on the model in the order of the log, and looks for a
 //! state of the model that explains each answer.
 //!
+//! [`Serial`] has the models of the features that one client can have for itself. They need no log.
+//!
 //! The simulator runs this under faults, and `tests/one_node` without them. Start with `check.rs`, then `model/mod.rs`.
 
 mod check;
+mod choose;
 mod client;
+mod connection;
 mod expected;
 mod generator;
 mod history;
 mod log;
 mod model;
 mod request;
+mod serial;
 
 pub use check::Violation;
 pub use client::Client;
 pub use generator::{Generator, NOT_GENERATED};
 pub use history::History;
 pub use request::{Request, Setup};
+pub use serial::{REAP_INTERVAL, Serial};
 
 /// A panic ends the run, so a poisoned lock is only seen on the way out.
 fn hold<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {

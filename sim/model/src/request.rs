@@ -31,7 +31,7 @@ pub struct Setup {
 #[derive(Debug, Clone, Default)]
 pub struct Request {
     pub method: &'static str,
-    /// As in the table of routes, such as `/v1/kv/{*key}`.
+    /// As in the table of routes, such as `/v1/kv/{*key}`. If it is empty, `name` is the whole target.
     pub route: &'static str,
     /// What stands for the braces of the route.
     pub name: String,
@@ -68,11 +68,17 @@ impl Request {
     }
 
     pub(crate) fn is_etcd(&self) -> bool {
-        self.route.starts_with("/v3/")
+        self.route.starts_with("/v3/") || self.name.starts_with("/v3/")
+    }
+
+    pub(crate) fn is_raw(&self) -> bool {
+        self.has("raw") || self.name.contains("?raw")
     }
 
     pub(crate) fn path(&self) -> String {
-        let Some((before, rest)) = self.route.split_once('{') else { return self.route.into() };
+        let Some((before, rest)) = self.route.split_once('{') else {
+            return if self.route.is_empty() { &self.name } else { self.route }.into();
+        };
         let after = rest.split_once('}').map_or("", |(_, after)| after);
         format!("{before}{}{after}", utf8_percent_encode(&self.name, ESCAPED))
     }
@@ -87,7 +93,7 @@ impl Request {
 
 impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.method, self.target())?;
+        write!(f, "{} {:.2000}", self.method, self.target())?;
         if !self.body.is_null() {
             write!(f, " {:.2000}", self.body.to_string())?;
         }

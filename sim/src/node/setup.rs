@@ -158,6 +158,7 @@ impl Node {
         }
         if self.setup.zookeeper && self.is_server() {
             scalars.push(set("ports.zookeeper", json!(ZOOKEEPER)));
+            scalars.push(set("zookeeper.reap_interval", time(quorate_model::REAP_INTERVAL)));
         }
         if self.setup.etcd && self.is_server() {
             scalars.push(set("ports.etcd", json!(ETCD)));

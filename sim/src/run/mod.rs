@@ -11,6 +11,7 @@ mod observer;
 pub mod probe;
 mod rest;
 pub mod stage;
+mod tamper;
 mod warnings;
 
 use std::cell::RefCell;

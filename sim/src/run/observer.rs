@@ -13,7 +13,7 @@ use hyper::Method;
 use quorate::world::{Instant, World};
 use serde::Deserialize;
 
-use super::rest;
+use super::{rest, tamper};
 use crate::event;
 use crate::node::Node;
 use crate::record::views::NodeView;
@@ -138,7 +138,8 @@ async fn audit(client: &Client, workloads: &[Arc<dyn Workload>], services: &BTre
         }
         workload.audit(&calm).await?;
     }
-    rest::audit(&calm, services).await
+    rest::audit(&calm, services).await?;
+    tamper::run(&calm, services).await
 }
 
 /// Once all clients have hung up, nodes have nothing left but what they always have: no connection, no wait, no task.
@@ -180,6 +181,7 @@ fn idle_tasks(node: &Node, servers: usize, agents: usize) -> usize {
             TASKS
                 + upgrade
                 + usize::from(node.setup.etcd)
+                + usize::from(node.setup.zookeeper)
                 + usize::from(node.setup.dns_cache)
                 + FOLLOWS_RIGHTS
                 + gossip

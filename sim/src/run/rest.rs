@@ -56,6 +56,10 @@ pub async fn fill_caches(observer: &Client, services: &mut BTreeSet<String>) {
 
 /// Waits until all copies are right. `services` are those that the caches were asked for.
 pub async fn audit(calm: &Calm, services: &BTreeSet<String>) -> Result<(), String> {
+    audit_within(calm, services, SOON).await
+}
+
+pub async fn audit_within(calm: &Calm, services: &BTreeSet<String>, time: Duration) -> Result<(), String> {
     let nodes: Vec<&Arc<Node>> = calm.shared.hosts.iter().filter(|node| node.enlisted()).collect();
     let (mut client, retry) = (calm.client(), calm.retry(SOON));
     while retry.again(servers(&mut client, &nodes).await).await? {
@@ -64,7 +68,7 @@ pub async fn audit(calm: &Calm, services: &BTreeSet<String>) -> Result<(), Strin
     while calm.shared.setup.gossip && retry.again(members(&mut client).await).await? {}
     let copies = nodes.iter().map(|node| async {
         let (mut own, mut server) = (calm.client_of(node.http_addr()), calm.client_of(calm.nodes[0]));
-        let retry = calm.retry(SOON);
+        let retry = calm.retry(time);
         while retry.again(registrations(&mut own, &mut server, &node.machine.name).await).await? {}
         while retry.again(answers(&mut own, &mut server, services).await).await? {}
         Ok(())
@@ -79,6 +83,14 @@ async fn servers(client: &mut Client, nodes: &[&Arc<Node>]) -> Result<(), String
     let RaftConfiguration { servers, .. } = client.get("/v1/operator/raft/configuration").await?;
     let raft = servers.iter().map(|server| json!([server.node, server.address, server.voter]));
     rows::compare("N1: the list of raft's servers", &Vec::from_iter(raft), &Vec::from_iter(real), &[])?;
+
+    let health: Value = client.get("/v1/operator/autopilot/health").await?;
+    let shown = health["Servers"].as_array().into_iter().flatten();
+    let shown =
+        shown.map(|own| json!([own["Name"], own["Voter"], own["Leader"], own["Healthy"], health["FailureTolerance"]]));
+    let tolerance = (servers.iter().filter(|server| server.voter).count() - 1) / 2;
+    let raft = servers.iter().map(|server| json!([server.node, server.voter, server.leader, true, tolerance]));
+    rows::compare("N6: autopilot's list of servers", &Vec::from_iter(shown), &Vec::from_iter(raft), &[])?;
 
     let catalog: Vec<ServiceEntry> = client.get("/v1/health/service/consul?consistent").await?;
     let catalog = catalog.iter().map(|ServiceEntry { node, service, checks }| {

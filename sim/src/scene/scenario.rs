@@ -23,7 +23,7 @@ use crate::workload::registers::Registers;
 use crate::workload::rights::Rights;
 use crate::workload::services::Services;
 use crate::workload::watchers::Watchers;
-use crate::workload::zookeeper::ZooKeeper;
+use crate::workload::zookeeper::{self, ZooKeeper};
 
 /// A kind of run.
 #[derive(Debug)]
@@ -110,7 +110,7 @@ pub const SCENARIOS: &[Scenario] = &[
         features: &[],
         faults: &[Kind::Partition, Kind::Hold, Kind::Latency, Kind::Reset, Kind::Kill, Kind::Transfer, Kind::Restore],
         only: &["registers", "zookeeper"],
-        shape: |scene| (scene.the::<ZooKeeper>().clients, scene.the::<Registers>().clients) = (5, 1),
+        shape: |scene| (scene.the::<ZooKeeper>().clients, scene.the::<Registers>().clients) = (zookeeper::ROLES, 1),
         aim: AS_DRAWN,
         weight: 1,
     },

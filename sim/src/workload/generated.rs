@@ -10,12 +10,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use hyper::Method;
-use quorate_model::{Generator, History};
+use quorate_model::{Generator, History, Serial};
 use serde_json::{Value, json};
 
 use super::{About, Calm, Client, Shared, Workload};
 use crate::check::{Report, Verdict, Violation};
-use crate::node::{ETCD, MANAGEMENT, Setup};
+use crate::node::{ETCD, MANAGEMENT, Setup, ZOOKEEPER};
 use crate::reached;
 use crate::record::evidence::Evidence;
 use crate::rng::Rng;
@@ -69,6 +69,7 @@ impl Workload for Generated {
 
     fn configure(&self, setup: &mut Setup) {
         setup.etcd |= self.alone;
+        setup.zookeeper |= self.alone;
     }
 
     async fn play(&self, client: Client) {
@@ -90,22 +91,19 @@ impl Workload for Generated {
         calm.shared.hosts[0].history.close();
         let retry = calm.retry(SOON);
         while retry.again(end_sessions(calm.client()).await).await? {}
+        if self.alone {
+            let wrong = serial(&calm.client(), true).run(SocketAddr::new(calm.nodes[0].ip(), ZOOKEEPER)).await;
+            wrong.iter().for_each(|text| contradict(&calm.shared, text));
+        }
         Ok(())
     }
 
     fn check(&self, _: &Evidence, report: &mut Report) {
         let Some((setup, _, history)) = self.run.get() else { return };
         let wrong = |first: &quorate_model::Violation| {
-            let (invariant, text) = first.text.split_once(": ").unwrap_or_default();
-            let invariant =
-                ["A1", "C5", "E1", "L5", "R2", "R3", "R4", "R6", "R7", "R8"].into_iter().find(|own| *own == invariant);
+            let (invariant, text) = guarantee(&first.text);
             let sentence = format!("at {:?}, {text}", first.at);
-            Verdict::Violation(Violation {
-                invariant: invariant.unwrap_or("R1"),
-                sentence,
-                proof: Vec::new(),
-                context: Vec::new(),
-            })
+            Verdict::Violation(Violation { invariant, sentence, proof: Vec::new(), context: Vec::new() })
         };
         report.add("model", None, history.check(setup).first().map_or(Verdict::Ok, wrong));
     }
@@ -117,13 +115,7 @@ impl Workload for Generated {
 
 impl Generated {
     fn start(&self, Shared { setup, hosts, .. }: &Shared) -> (quorate_model::Setup, Arc<Generator>, Arc<History>) {
-        let setup = quorate_model::Setup {
-            management: setup.access.then(|| MANAGEMENT.into()),
-            etcd: setup.etcd,
-            discovery_max_stale: setup.max_stale,
-            history: setup.history,
-            alone: self.alone,
-        };
+        let setup = known(setup, self.alone);
         let mut rng = Rng::named(self.seed, "generated/operations");
         let generator = Generator::new(&setup, || rng.u64());
         (setup, generator.into(), hosts[0].history.clone())
@@ -152,6 +144,36 @@ impl Generated {
             client.pause(0, self.pause).await;
         }
     }
+}
+
+fn known(setup: &Setup, alone: bool) -> quorate_model::Setup {
+    let management = setup.access.then(|| MANAGEMENT.into());
+    quorate_model::Setup {
+        management,
+        etcd: setup.etcd,
+        discovery_max_stale: setup.max_stale,
+        history: setup.history,
+        alone,
+    }
+}
+
+/// The models that need no log. They use the first server.
+pub fn serial(client: &Client, alone: bool) -> Serial {
+    let server = client.shared.nodes[0];
+    Serial::new(client.world.clone(), known(&client.shared.setup, alone), [server, SocketAddr::new(server.ip(), ETCD)])
+}
+
+/// Splits a finding of a model into the guarantee that it breaks, and the rest.
+fn guarantee(finding: &str) -> (&'static str, &str) {
+    let all = ["A1", "C5", "E1", "E5", "L5", "M3", "R1", "R2", "R3", "R4", "R6", "R7", "R8", "Z1", "Z2", "Z3"];
+    let named = all.into_iter().find_map(|own| Some((own, finding.strip_prefix(own)?.strip_prefix(": ")?)));
+    named.unwrap_or(("R1", finding))
+}
+
+/// Reports a finding of a model.
+pub fn contradict(shared: &Shared, finding: &str) {
+    let (invariant, text) = guarantee(finding);
+    shared.contradict(invariant, text.into());
 }
 
 /// Other audits expect that no session is left. Leases run out by themselves.

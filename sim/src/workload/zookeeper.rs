@@ -17,13 +17,17 @@ use async_trait::async_trait;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use self::ledger::Ledger;
-use super::{About, Calm, Client, Workload};
+use super::{About, Calm, Client, Workload, generated};
 use crate::node::{Setup, ZOOKEEPER};
 use crate::rng::Rng;
+use crate::trace;
 use crate::world::hold;
 
 /// The time in which all sessions have ended in calm.
 const SOON: Duration = Duration::from_secs(20);
+
+/// The number of its clients.
+pub const ROLES: u32 = 6;
 
 /// What the seed drew, and what came of it.
 #[derive(Debug, Default)]
@@ -38,7 +42,7 @@ pub struct ZooKeeper {
 #[async_trait]
 impl Workload for ZooKeeper {
     fn draw(seed: u64) -> Self {
-        ZooKeeper { clients: if Rng::named(seed, "zookeeper").chance(400) { 5 } else { 0 }, ..ZooKeeper::default() }
+        ZooKeeper { clients: if Rng::named(seed, "zookeeper").chance(400) { ROLES } else { 0 }, ..ZooKeeper::default() }
     }
 
     fn about(&self) -> About {
@@ -52,7 +56,7 @@ impl Workload for ZooKeeper {
     }
 
     fn drawn(&self) -> String {
-        "two have watches that fire once, one a recursive watch, and two want a lock".into()
+        "two have watches that fire once, one a recursive watch, two want a lock, and one follows a model".into()
     }
 
     fn fits(&self, setup: &Setup) -> bool {
@@ -64,9 +68,10 @@ impl Workload for ZooKeeper {
     }
 
     async fn play(&self, client: Client) {
-        match client.player.number % 5 {
-            0 | 1 => locker::play(self, client).await,
-            role => worker::play(self, client, role == 2).await,
+        match client.player.nth {
+            1 | 2 => locker::play(self, client).await,
+            ROLES => follow_model(client).await,
+            role => worker::play(self, client, role == 3).await,
         }
     }
 
@@ -83,6 +88,20 @@ impl Workload for ZooKeeper {
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
         vec![("ZooKeeper writes", hold(&self.ledger).writes())]
+    }
+}
+
+/// Random requests for a tree of its own. A restore can undo them.
+async fn follow_model(mut client: Client) {
+    let mut model = generated::serial(&client, false);
+    while client.goes_on() {
+        let began = trace::now();
+        if let Err(finding) = model.use_znodes(&servers(&client)).await
+            && !client.shared.restored_since(began)
+        {
+            generated::contradict(&client.shared, &finding);
+        }
+        client.pause(500, 4_000).await;
     }
 }
 

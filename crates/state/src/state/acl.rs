@@ -305,7 +305,7 @@ impl Change {
 }
 
 /// All tokens, policies and roles.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct Acl {
     pub(super) tokens: Table<TokenRow>,
     pub(super) policies: Table<PolicyRow>,

@@ -129,7 +129,7 @@ pub struct Rotation {
     pub retire_until: Option<u64>,
 }
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct Authority {
     /// At most one row, with the empty key.
     pub(super) roots: Table<RootRow>,

@@ -46,7 +46,7 @@ impl Row for AutopilotRow {
 }
 
 /// The settings. Missing until a leader has stored them.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct Autopilot {
     /// At most one row. Its key is empty.
     pub(super) rows: Table<AutopilotRow>,

@@ -96,7 +96,7 @@ impl ConfigChange {
 }
 
 /// An entry as reads need it.
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub struct Parsed {
     pub entry: ConfigEntry,
     /// The revisions that have created it and changed it last.
@@ -105,7 +105,7 @@ pub struct Parsed {
     pub intentions: Vec<Intention>,
 }
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct ConfigTable {
     pub(super) rows: Table<ConfigRow>,
     /// Derived from the rows like the next, not stored.

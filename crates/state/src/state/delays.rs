@@ -34,7 +34,7 @@ impl Row for Delay {
     }
 }
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Delays {
     pub(super) rows: Table<Delay>,
     /// The same, ordered by their ends. Derived from the rows, not stored.

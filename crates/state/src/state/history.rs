@@ -84,7 +84,7 @@ pub(super) struct Frame {
     pub bounds: Bounds,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct History<R = KvRow> {
     changes: Vector<Arc<Change<R>>>,
     frame: Frame,

@@ -83,7 +83,9 @@ use crate::error::{Error, Result};
 use crate::limits::MAX_REVISION;
 
 /// The replicated state. Cloning is O(1).
-#[derive(Debug, Clone, Default)]
+///
+/// Two states are equal if their rows and all indexes of them are. So a state equals the one that is loaded from its rows.
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct State {
     revision: u64,
     entries: u64,

@@ -53,7 +53,7 @@ impl Row for QueryRow {
     const TABLE: u8 = table::id::QUERIES;
 }
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct QueryTable {
     pub(super) rows: Table<QueryRow>,
     /// Queries by lower-case name. Derived from the rows like `by_session`, not stored.

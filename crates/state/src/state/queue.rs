@@ -48,7 +48,7 @@ impl Row for Waiter {
     }
 }
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct Queues {
     pub(super) rows: Table<Waiter>,
     // Derived from the rows, not stored.

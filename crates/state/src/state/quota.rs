@@ -49,7 +49,7 @@ impl Row for Owner {
     const TABLE: u8 = table::id::OWNERS;
 }
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Owners {
     pub rows: Table<Owner>,
     /// The number of sessions of each client. Derived from the rows, not stored.

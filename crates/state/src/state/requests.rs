@@ -85,7 +85,7 @@ pub(super) struct Place {
     pub time: LogTime,
 }
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Requests {
     pub(super) incarnations: Table<Incarnation>,
     /// By incarnation and number.

@@ -90,7 +90,7 @@ impl Row for Part {
 }
 
 /// The parts that are staged so far.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Staging {
     head: Option<Head>,
     pub(super) parts: Table<Part>,

@@ -99,7 +99,7 @@ pub enum Standing {
     Condemned(Duration),
 }
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct SessionTable {
     pub(super) rows: Table<SessionRow>,
     /// The sessions of each node. Derived from the rows, not stored.

@@ -135,6 +135,12 @@ impl<R> Clone for Table<R> {
     }
 }
 
+impl<R> PartialEq for Table<R> {
+    fn eq(&self, other: &Self) -> bool {
+        (self.digest, self.bytes) == (other.digest, other.bytes)
+    }
+}
+
 impl<R> Default for Table<R> {
     fn default() -> Self {
         Table { rows: Tree::default(), digest: Digest::default(), bytes: 0 }

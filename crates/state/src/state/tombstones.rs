@@ -40,7 +40,7 @@ impl Row for Tombstone {
     }
 }
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Tombstones {
     pub(super) rows: Table<Tombstone>,
     /// The tombstones by age. Derived from the rows, not stored.

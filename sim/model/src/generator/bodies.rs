@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::draw::{CHECKS, Draw, INSTANCES, KEYS, LOCKS, NODES, PREFIXES, SERVICES, SPELLED_NODES};
 use super::memory::name_of;
+use crate::choose::Choose;
 use crate::request::text;
 
 pub const POLICIES: &[&str] = &["gen-p1", "gen-p2", "gen-p3"];
@@ -15,7 +16,7 @@ pub const LEASES: &[u64] = &[7_001, 7_002, 7_003];
 pub const KINDS: &[&str] = &["service-defaults", "service-defaults", "service-router"];
 pub const MESH: &[&str] = &["gen-web", "gen-db"];
 
-const PUBLIC_KEY: &str = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEAiojj3XQJ8ZX9UtstPLpdcspnCb8dlBIb83SIAbQPb1w=\n-----END PUBLIC KEY-----";
+pub const PUBLIC_KEY: &str = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEAiojj3XQJ8ZX9UtstPLpdcspnCb8dlBIb83SIAbQPb1w=\n-----END PUBLIC KEY-----";
 /// Signed with that key. It has the claim `"job": "web"`, and never expires.
 pub const JWT: &str = "eyJhbGciOiJFZERTQSJ9.\
     eyJuYmYiOjEsImV4cCI6OTAwMDAwMDAwMCwiam9iIjoid2ViIn0.kVA_ByILkwXTmSBYsqchku0_bu04TUmgBAvj3znYnYqVyhmKYt3z99e5rZskHiEEPr8IKPz3wtjTZlh5DpRGDA";

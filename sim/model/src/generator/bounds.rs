@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::draw::Draw;
+use crate::choose::Choose;
 use crate::model::{MAX_KEY, MAX_OPERATIONS, MAX_PAGE};
 use crate::request::list;
 

@@ -4,6 +4,7 @@ use quorate_node::world::Entropy;
 use serde_json::Value;
 
 use super::memory::Memory;
+use crate::choose::Choose;
 use crate::request::Request;
 
 /// An id that nothing has.
@@ -28,19 +29,13 @@ pub struct Draw<'a> {
     pub management: String,
 }
 
-impl Draw<'_> {
-    pub fn below(&self, bound: u64) -> u64 {
+impl Choose for Draw<'_> {
+    fn below(&self, bound: u64) -> u64 {
         self.entropy.below(bound)
     }
+}
 
-    pub fn chance(&self, percent: u64) -> bool {
-        self.below(100) < percent
-    }
-
-    pub fn pick<T: Copy>(&self, among: &[T]) -> T {
-        among[self.below(among.len() as u64) as usize]
-    }
-
+impl Draw<'_> {
     /// Up to so many values.
     pub fn some(&self, most: u64, one: impl Fn(&Self) -> Value) -> Value {
         (0..self.below(most + 1)).map(|_| one(self)).collect()

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::bodies::base64;
 use super::draw::{Draw, KEYS};
+use crate::choose::Choose;
 
 /// Only pushes write into the first one, so that its drafts live long enough to be published.
 pub const FOLDERS: &[&str] = &["gen-/f/", "gen-/f/", "gen-/f/", "gen-/", "gen-/a", "gen-/a/", "gen-/b/"];

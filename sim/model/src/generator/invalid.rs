@@ -1,26 +1,12 @@
-//! Makes a write invalid in any state: one of its fields is beyond a limit, or has no meaning.
+//! Makes a write invalid in any state: one of its fields has no meaning.
 //!
 //! The model is not asked. Such a write must be refused, and change nothing.
 
 use serde_json::{Value, json};
 
 use super::draw::Draw;
+use crate::choose::Choose;
 use crate::request::text;
-
-const NAME: usize = 512;
-const KIB: usize = 1 << 10;
-
-fn long(most: usize) -> Value {
-    format!("gen-{}", "x".repeat(most - 3)).into()
-}
-
-fn many(most: usize, one: impl Fn(String) -> Value) -> Value {
-    (0..=most).map(|number| one(format!("gen-{number}"))).collect()
-}
-
-fn pairs(most: usize) -> Value {
-    (0..=most).map(|number| (format!("k{number}"), "v")).collect()
-}
 
 /// The beginning of a route, the path of a field in its body, and a value. The path can also be a parameter with `?`, the
 /// name in the route as `{}`, or the numbers of the request id as `#`.
@@ -32,66 +18,36 @@ const FAULTS: &[Fault] = &[
     ("/v1/kv/", "#", || "1/1/999999999999999".into()),
     ("/v1/kv/", "{}", || "".into()),
     ("/v1/kv/", "?expire", || "0s".into()),
-    ("/v1/kv/", "?expire", || "87601h".into()),
-    ("/v1/kv/", "", || long(512 * KIB)),
-    ("/v1/session/create", "Name", || long(NAME)),
-    ("/v1/session/create", "NodeChecks", || many(64, Value::from)),
-    ("/v1/catalog/register", "Node", || long(NAME)),
     ("/v1/catalog/register", "Node", || "".into()),
     ("/v1/catalog/register", "Node", || "gen-\0".into()),
-    ("/v1/catalog/register", "Service/ID", || long(NAME)),
-    ("/v1/catalog/register", "Service/Service", || long(NAME)),
-    ("/v1/catalog/register", "Service/Tags", || many(4_096, Value::from)),
-    ("/v1/catalog/register", "Service/Meta", || pairs(64)),
-    ("/v1/catalog/register", "Service/Meta", || json!({"rack": long(512)})),
-    ("/v1/catalog/register", "Checks/0/CheckID", || long(NAME)),
-    ("/v1/catalog/register", "Checks/0/Name", || long(NAME)),
     ("/v1/catalog/register", "Checks/0/Node", || "gen-other".into()),
-    ("/v1/txn", "0/KV/Key", || long(8 * KIB)),
-    ("/v1/txn", "0/Node/Node/Meta", || pairs(64)),
     ("/v1/txn", "0/Node/Node/Address", || "".into()),
-    ("/v1/acl/policy", "Name", || long(NAME)),
     ("/v1/acl/policy", "Name", || "global-management".into()),
     ("/v1/acl/policy", "Rules", || r#"key "gen-" { policy = "all" }"#.into()),
     ("/v1/acl/policy", "Rules", || r#"keys "gen-" { policy = "read" }"#.into()),
     ("/v1/acl/policy", "Rules", || r#"node "gen-" { policy = "list" }"#.into()),
     ("/v1/acl/policy", "Rules", || r#"key "gen-" { policy = "read" "#.into()),
-    ("/v1/acl/policy", "Datacenters", || many(256, Value::from)),
-    ("/v1/acl/policy", "Description", || long(16 * KIB)),
-    ("/v1/acl/policy", "Rules", || format!("#{}", long(128 * KIB)).into()),
     ("/v1/acl/policy/", "{}", || "00000000-0000-0000-0000-000000000001".into()),
-    ("/v1/acl/token", "Description", || long(16 * KIB)),
-    ("/v1/acl/token", "SecretID", || long(128)),
+    ("/v1/acl/token", "SecretID", || "x".repeat(129).into()),
     ("/v1/acl/token", "ExpirationTTL", || "1ms".into()),
     ("/v1/acl/token", "TemplatedPolicies", || json!([{"TemplateName": "builtin/service"}])),
     ("/v1/acl/token/", "Local", || true.into()),
-    ("/v1/acl/role", "Description", || long(16 * KIB)),
     ("/v1/acl/role", "Name", || "gen role".into()),
-    ("/v1/acl/role", "ServiceIdentities", || many(256, |name| json!({"ServiceName": name}))),
     ("/v1/acl/role", "ServiceIdentities", || json!([{"ServiceName": "gen-\""}])),
     ("/v1/acl/role", "NodeIdentities", || json!([{"NodeName": "gen-a"}])),
     ("/v1/acl/auth-method", "Type", || "other".into()),
     ("/v1/acl/binding-rule", "BindType", || "other".into()),
     ("/v1/acl/binding-rule", "Selector", || "value.job ==".into()),
-    ("/v1/query", "Name", || long(NAME)),
-    ("/v1/query", "Service/Tags", || many(4_096, Value::from)),
     ("/v1/query", "Service/Service", || "".into()),
-    ("/v1/config", "Name", || long(NAME)),
     ("/v1/config", "Kind", || "other".into()),
-    ("/v1/folder/rule/", "Versions", || 10_001.into()),
     ("/v1/folder/rule/", "Format", || "xml".into()),
     ("/v1/folder/rule/", "Schema", || r#"{"type": 1}"#.into()),
     ("/v1/folder/content/", "Delete", || json!(["gen-elsewhere"])),
-    ("/v1/folder/content/", "Draft", || long(NAME)),
     ("/v1/folder/content/", "Draft", || "gen-\n".into()),
     ("/v1/folder/content/", "Canary", || "Host ==".into()),
-    ("/v1/folder/content/", "Message", || long(16 * KIB)),
     ("/v1/folder/report/", "Host", || "".into()),
-    ("/v1/folder/report/", "Draft", || long(NAME)),
-    ("/v3/kv/put", "key", || super::bodies::base64(&"x".repeat(16 * KIB + 1)).into()),
     ("/v3/kv/put", "key", || "".into()),
     ("/v3/kv/put", "ignore_value", || true.into()),
-    ("/v3/lease/grant", "TTL", || 9_000_000_001_u64.into()),
 ];
 
 pub fn corrupt(d: &mut Draw<'_>) {
@@ -114,12 +70,8 @@ pub fn corrupt(d: &mut Draw<'_>) {
                 d.request.request_id.take().map(|id| id.replace("/1", &format!("/{}", text(&value()))));
         }
         (_, Some(parameter)) => d.request.query.push((parameter, text(&value()).into())),
-        (Some(body), _) if field.is_empty() => *body = value(),
         (Some(Value::Object(fields)), _) if is_set => drop(fields.insert(field.into(), value())),
         _ => return,
-    }
-    if d.request.route == "/v3/lease/grant" {
-        d.tag(format!("grant {} {}", d.request.body["ID"], d.request.body["TTL"]));
     }
     d.as_manager().request.is_invalid = true;
 }

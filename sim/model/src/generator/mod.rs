@@ -18,11 +18,13 @@ use quorate_node::world::Entropy;
 use self::draw::Draw;
 use self::memory::Memory;
 use self::operations::{Kind, OPERATIONS, Operation};
+use crate::choose::Choose;
 use crate::hold;
 use crate::log::INCARNATION;
 use crate::model::ANONYMOUS;
 use crate::request::{Answer, Request, Setup};
 
+pub use self::bodies::{PUBLIC_KEY, base64};
 pub use self::operations::NOT_GENERATED;
 
 /// No seed leaves out an operation of this weight, because most others need what it creates.

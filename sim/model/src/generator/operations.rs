@@ -7,6 +7,7 @@ use super::bodies::{JWT, KINDS, LEASES, MESH, METHODS, POLICIES, QUERIES, ROLES,
 use super::draw::{CHECKS, Draw, INSTANCES, KEYS, LOCKS, PREFIXES, SERVICES, SPELLED_NODES};
 use super::folders::{DRAFTS, FOLDERS, HOSTS};
 use super::memory::name_of;
+use crate::choose::Choose;
 use crate::request::list;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,26 +47,26 @@ pub const NOT_GENERATED: &[(&str, &str)] = &[
     ("/v1/status/", "they show raft, which the observer checks"),
     ("/v1/event/", "events are not in the log: the workload `events`"),
     ("/v1/watch", "a stream has no single answer: the workload `readers`"),
-    ("/v1/coordinate/", "coordinates depend on the timing of gossip"),
+    ("/v1/coordinate/", "`serial/operator.rs`"),
     ("/v1/catalog/datacenters", "the workload `datacenters`"),
     ("/v1/acl/replication", "the workload `datacenters`"),
     ("/v1/acl/bootstrap", "the configuration has done it, so only its refusal is generated"),
     ("/v1/acl/templated-polic", "they show constants"),
-    ("/v1/connect/ca/", "certificates are random: the workload `mesh`"),
-    ("/v1/connect/intentions/match", "it also shows the intentions of other clients: the workload `mesh`"),
-    ("/v1/connect/intentions/{", "not modelled: intentions with ids"),
-    ("POST /v1/connect/intentions", "not modelled: intentions with ids"),
+    ("/v1/connect/ca/", "`serial/authority.rs`, and the workload `mesh`"),
+    ("/v1/connect/intentions/match", "`serial/mesh.rs`"),
+    ("/v1/connect/intentions/{", "`serial/mesh.rs`"),
+    ("POST /v1/connect/intentions", "`serial/mesh.rs`"),
     ("/v1/summary", "not modelled: lists for the web page"),
     ("/v1/versions/", "not modelled: a list for the web page"),
-    ("/v1/folder/erase/", "not modelled: it takes several entries, and none has a request id"),
+    ("/v1/folder/erase/", "`serial/erase.rs`"),
     ("/v1/etcd/keys", "not modelled: a list for the web page"),
-    ("/v1/etcd/import", "not modelled: the import from etcd"),
+    ("/v1/etcd/import", "only its limits: `serial/limits.rs`"),
     ("/v1/zookeeper/nodes", "not modelled: a list for the web page"),
-    ("/v1/zookeeper/import", "not modelled: the import from ZooKeeper"),
+    ("/v1/zookeeper/import", "only its limits: `serial/limits.rs`"),
     ("/v1/openapi.json", "it is a constant"),
     ("/v1/connect/intentions?filter", "not modelled"),
     ("?source-type", "it has one value"),
-    ("?near", "coordinates depend on the timing of gossip"),
+    ("?near", "`serial/operator.rs`"),
     ("?expanded", "not modelled"),
 ];
 

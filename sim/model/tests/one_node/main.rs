@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_model::{Client, Generator, History, NOT_GENERATED, Request, Setup};
+use quorate_model::{Client, Generator, History, NOT_GENERATED, REAP_INTERVAL, Request, Serial, Setup};
 use quorate_node::config::{Config, FlagValue, Flags};
 use quorate_node::http::{parameters, routes};
 use quorate_node::node::{self, OpenCheckpoint};
@@ -24,17 +24,22 @@ const SEEDS: std::ops::Range<u64> = 1..40;
 const ALWAYS: u64 = 6;
 const MANAGEMENT: &str = "10000000-0000-4000-8000-000000000001";
 const PORTS: [u16; 2] = [8500, 2379];
+const ZOOKEEPER: u16 = 2181;
 const CLIENTS: usize = 7;
 const WATCHERS: usize = 3;
 /// Of virtual time.
 const DURATION: Duration = Duration::from_secs(30);
 
-/// Three of four seeds have access control.
-fn run(seed: u64) -> (Setup, Arc<History>) {
+/// Three of four seeds have access control. Returns the history, and what the models do not explain.
+fn run(seed: u64, is_serial: bool) -> (Arc<History>, Vec<String>) {
     let management = (!seed.is_multiple_of(4)).then(|| MANAGEMENT.into());
     let setup = Setup { management, etcd: true, history: u64::from(u32::MAX), alone: true, ..Setup::default() };
     let mut keys = vec![("ports.http", json!(PORTS[0])), ("ports.etcd", json!(PORTS[1]))];
     keys.extend(["ports.dns", "ports.serf_lan", "ports.serf_wan"].map(|key| (key, json!(-1))));
+    keys.extend([
+        ("ports.zookeeper", json!(ZOOKEEPER)),
+        ("zookeeper.reap_interval", json!(format!("{REAP_INTERVAL:?}"))),
+    ]);
     if setup.management.is_some() {
         keys.extend([("acl.enabled", json!(true)), ("acl.default_policy", json!("deny"))]);
         keys.push(("acl.tokens.initial_management", json!(MANAGEMENT)));
@@ -45,7 +50,7 @@ fn run(seed: u64) -> (Setup, Arc<History>) {
     let clock = world.clock.clone();
     let history = Arc::new(History::new(move || Duration::from_nanos(clock.now().0)));
     let generator = Arc::new(Generator::new(&setup, || world.entropy.u64()));
-    runtime.block_on(world.enter(Box::pin(async {
+    let serial = runtime.block_on(world.enter(Box::pin(async {
         let config = Config::load(&world, &Flags { dev: true, scalars, ..Flags::default() }).await.unwrap();
         let open: OpenCheckpoint =
             Box::new(|_, _| Box::pin(async { Ok(Arc::new(MemoryCheckpoint::default()) as Arc<dyn CheckpointStore>) }));
@@ -61,9 +66,14 @@ fn run(seed: u64) -> (Setup, Arc<History>) {
             }
         };
         join_all((0..CLIENTS).map(play)).await;
+        history.close();
+        let serial = Serial::new(world.clone(), setup.clone(), PORTS.map(world::address));
+        let wrong = if is_serial { serial.run(world::address(ZOOKEEPER)).await } else { Vec::new() };
         node.shutdown().await;
+        wrong
     })));
-    (setup, history)
+    let replayed = history.check(&setup).into_iter().take(3).map(|one| format!("at {:?}, {}", one.at, one.text));
+    (history, replayed.chain(serial).collect())
 }
 
 #[test]
@@ -75,9 +85,8 @@ fn the_model_explains_every_answer_and_the_generator_uses_the_whole_api() {
         if seeds.is_none() && seed > ALWAYS && missing(&requests).is_empty() {
             break;
         }
-        let (setup, history) = run(seed);
-        let violations = history.check(&setup);
-        wrong.extend(violations.iter().take(3).map(|one| format!("seed {seed} at {:?}: {}", one.at, one.text)));
+        let (history, violations) = run(seed, seeds.is_some() || seed <= ALWAYS);
+        wrong.extend(violations.iter().map(|one| format!("seed {seed}: {one}")));
         requests.extend(history.requests());
     }
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n\n"));

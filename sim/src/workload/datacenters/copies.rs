@@ -27,6 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const TOKEN_TTL: Duration = Duration::from_millis(3_100);
 /// A copy that is older has been cut off.
 const OLD: Duration = Duration::from_secs(5);
+const READ_ONLY: &str = "builtin/global-read-only";
 /// What a secondary datacenter copies from the primary one.
 const REPLICATED: [&str; 6] = [
     "/v1/acl/policies",
@@ -35,6 +36,18 @@ const REPLICATED: [&str; 6] = [
     "/v1/config/service-intentions",
     "/v1/config/service-defaults",
     "/v1/config/service-router",
+];
+
+/// Each would change the copy of the prefix `$`.
+const WRITES: &[(&str, &str, &str)] = &[
+    ("PUT", "/v1/kv/$/stray", ""),
+    ("PUT", "/v1/kv/$/stray?expire=1h", ""),
+    ("DELETE", "/v1/kv/$/n", ""),
+    ("DELETE", "/v1/kv/$?recurse", ""),
+    ("PUT", "/v1/txn", r#"[{"KV": {"Verb": "set", "Key": "$/stray"}}]"#),
+    ("PUT", "/v1/txn", r#"[{"KV": {"Verb": "delete", "Key": "$/n"}}]"#),
+    ("PUT", "/v1/txn", r#"[{"KV": {"Verb": "delete-tree", "Key": "$"}}]"#),
+    ("PUT", "/v1/folder/content/$/", r#"{"Delete": ["$/n"]}"#),
 ];
 
 #[derive(Debug, Default)]
@@ -108,7 +121,7 @@ pub async fn works(client: &mut Client, secret: &str) -> Option<bool> {
 
 /// Returns the accessor id and the secret.
 pub async fn create_token(client: &mut Client) -> Result<(String, String), String> {
-    let token = client.put("/v1/acl/token", json!({"Policies": [{"Name": "builtin/global-read-only"}]})).await?;
+    let token = client.put("/v1/acl/token", json!({"Policies": [{"Name": READ_ONLY}]})).await?;
     Ok(["AccessorID", "SecretID"].map(|field| token[field].as_str().unwrap_or_default().to_string()).into())
 }
 
@@ -168,8 +181,13 @@ impl Copies {
                 client.shared.contradict("D3", why);
             }
             seen = version;
-            if client.rng.chance(50) && client.put(&format!("/v1/kv/{source}/stray"), Value::Null).await.is_ok() {
-                client.shared.contradict("D3", format!("the copy of {source} can be written"));
+            let (method, path, body) = *client.rng.pick(WRITES);
+            let [path, body] = [path, body].map(|text| text.replace('$', source));
+            if client.rng.chance(100)
+                && let Reply::Answer { status: 200, .. } =
+                    client.send(method.parse().expect("a method"), &path, body.clone(), PATIENCE).await
+            {
+                client.shared.contradict("D3", format!("{method} {path} {body} changes the copy of {source}"));
             }
         }
     }
@@ -240,8 +258,12 @@ impl Copies {
                 return Err("D4: two datacenters differ about a token".into());
             }
         }
+        let local = home.put("/v1/acl/token", json!({"Local": true, "Policies": [{"Name": READ_ONLY}]})).await?;
         let (accessor, secret) = create_token(&mut home).await?;
         let when_new = works(&mut there, &secret).await;
+        if works(&mut there, local["SecretID"].as_str().unwrap_or_default()).await != Some(false) {
+            return Err("D4: a local token works in another datacenter".into());
+        }
         there.call(Method::DELETE, &format!("/v1/acl/token/{accessor}"), Value::Null).await?;
         match (when_new, works(&mut there, &secret).await, works(&mut home, &secret).await) {
             (Some(true), Some(false), Some(false)) => Ok(()),

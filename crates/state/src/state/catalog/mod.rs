@@ -222,6 +222,23 @@ pub struct Catalog {
     offered: OrdMap<Key, usize>,
 }
 
+/// The numbers of the instances do not count, only the rows that they lead to.
+impl PartialEq for Catalog {
+    fn eq(&self, other: &Self) -> bool {
+        let [own, other] = [self, other].map(|catalog| {
+            let Catalog { nodes, services, checks, places, by_id, nodes_at, services_at, by_target, offered, .. } =
+                catalog;
+            let listed = catalog
+                .by_name
+                .iter()
+                .map(|(key @ (name, _), (number, row))| (key, row, catalog.numbered.get(&(name.clone(), *number))));
+            let instances = (Vec::from_iter(listed), catalog.numbered.len());
+            (nodes, services, checks, places, by_id, nodes_at, services_at, by_target, offered, instances)
+        });
+        own == other
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Counts {
     pub nodes: usize,

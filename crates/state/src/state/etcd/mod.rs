@@ -192,7 +192,7 @@ pub enum Refusal {
 pub type Outcome = Result<Executed, Refusal>;
 
 /// The keys and leases. Cloning is O(1).
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct KeySpace {
     pub(super) head: Table<Head>,
     pub(super) rows: Table<KeyRow>,

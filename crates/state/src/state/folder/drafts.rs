@@ -80,7 +80,7 @@ impl Draft {
     }
 }
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Drafts {
     /// By prefix and name.
     pub heads: Table<Draft>,
@@ -104,7 +104,7 @@ pub(in crate::state) struct Part {
 
 row!(Part, UPLOADS, "part of a push");
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Uploads {
     /// By upload and number. Parts are large and their bytes are bounded, so they are few.
     pub parts: Table<Part>,

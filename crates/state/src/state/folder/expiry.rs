@@ -26,7 +26,7 @@ impl Expiry {
     }
 }
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Expiries {
     pub rows: Table<Expiry>,
     /// Derived from the rows, not stored.

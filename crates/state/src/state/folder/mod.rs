@@ -92,7 +92,7 @@ pub enum Outcome {
 }
 
 /// What follows each change of a key.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Tracking {
     pub rules: Rules,
     pub versions: Versions,
@@ -110,7 +110,7 @@ impl Tracking {
     }
 }
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Folders {
     drafts: drafts::Drafts,
     uploads: drafts::Uploads,

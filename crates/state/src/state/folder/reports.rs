@@ -32,7 +32,7 @@ pub struct ReportRow {
 
 row!(ReportRow, REPORTS, "report of a host");
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Reports {
     /// By prefix and host.
     pub rows: Table<ReportRow>,

@@ -79,7 +79,7 @@ pub(in crate::state) struct RuleRow {
 
 row!(RuleRow, RULES, "rule of a folder");
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct Rules {
     pub(super) rows: Table<RuleRow>,
     /// The same rows in a map that finds a predecessor. Not stored.

@@ -80,7 +80,7 @@ pub struct Erasure {
     pub history: u64,
 }
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct Versions {
     /// By key and revision.
     pub(super) rows: Table<Version>,

@@ -187,7 +187,7 @@ impl ReplicaChange {
     }
 }
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct Replicas {
     pub(super) rows: Table<ReplicaRow>,
     pub(super) parts: Table<Part>,

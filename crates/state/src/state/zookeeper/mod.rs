@@ -110,6 +110,13 @@ pub struct Namespace {
     events: Events,
 }
 
+/// The events belong to one server.
+impl PartialEq for Namespace {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.head, &self.nodes, &self.sessions) == (&other.head, &other.nodes, &other.sessions)
+    }
+}
+
 impl Namespace {
     /// The number of the last write that has changed nodes.
     pub fn zxid(&self) -> u64 {

@@ -9,7 +9,7 @@ use super::{Acl, Grant, Permission, Znode, path};
 use crate::state::table::Table;
 use crate::state::{Key, LogTime};
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Nodes {
     pub rows: Table<Znode>,
     /// The nodes of each session. Derived from the rows like `reapable`, not stored.

@@ -59,7 +59,7 @@ impl Session {
     }
 }
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Sessions {
     pub rows: Table<Session>,
     /// The number of sessions of each client. Derived from the rows, not stored.

@@ -1,0 +1,136 @@
+//! Models of the features that one client can have for itself, such as the certificate authority or a tree of znodes.
+//!
+//! That client sends one request after the other, so it needs no log to know their order. Each file draws requests, keeps
+//! what they must have done, and compares every answer at once. A new feature needs a file, and a line in [`Serial::run`].
+
+mod authority;
+mod elections;
+mod erase;
+mod limits;
+mod mesh;
+mod operator;
+mod quota;
+mod request_ids;
+mod rights;
+mod tokens;
+mod watches;
+mod zookeeper;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use quorate_node::world::World;
+use serde_json::{Value, json};
+
+use crate::choose::Choose;
+use crate::connection::Connection;
+use crate::expected::{Expected, status};
+use crate::request::{Answer, Request, Setup, text};
+
+pub use self::zookeeper::REAP_INTERVAL;
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// The sessions, leases and waits of the generated requests have ended after this time.
+const QUIET: Duration = Duration::from_secs(12);
+
+/// The error is the first answer that the model does not explain.
+type Checked<T = ()> = Result<T, String>;
+
+pub struct Serial {
+    world: World,
+    setup: Setup,
+    /// Those of Consul's API and of etcd's.
+    addresses: [SocketAddr; 2],
+    connection: Connection,
+    /// The last answer with an index to each request.
+    indexed: BTreeMap<String, Answer>,
+    /// The secret of the token that may write some znodes, and read others.
+    znode_token: Option<String>,
+}
+
+impl Choose for Serial {
+    fn below(&self, bound: u64) -> u64 {
+        self.world.entropy.below(bound)
+    }
+}
+
+impl Serial {
+    pub fn new(world: World, setup: Setup, addresses: [SocketAddr; 2]) -> Serial {
+        let connection = Connection::new(world.clone());
+        Serial { world, setup, addresses, connection, indexed: BTreeMap::new(), znode_token: None }
+    }
+
+    /// Runs all models on a server without faults and without other clients. Returns what they do not explain.
+    pub async fn run(mut self, zookeeper: SocketAddr) -> Vec<String> {
+        self.world.sleep(QUIET).await;
+        let mut outcomes = Vec::new();
+        for _ in 0..zookeeper::EPISODES {
+            outcomes.push(self.use_znodes(&[zookeeper]).await);
+        }
+        outcomes.extend([
+            Box::pin(authority::run(&mut self)).await,
+            Box::pin(elections::run(&mut self)).await,
+            Box::pin(erase::run(&mut self)).await,
+            Box::pin(mesh::run(&mut self)).await,
+            Box::pin(operator::run(&mut self)).await,
+            Box::pin(request_ids::run(&mut self)).await,
+            Box::pin(watches::run(&mut self)).await,
+        ]);
+        if self.setup.management.is_some() {
+            outcomes.extend([Box::pin(rights::run(&mut self)).await, Box::pin(tokens::run(&mut self)).await]);
+        }
+        outcomes.extend([Box::pin(quota::run(&mut self)).await, Box::pin(limits::run(&mut self)).await]);
+        outcomes.into_iter().filter_map(Result::err).collect()
+    }
+
+    /// A request with all rights. `line` has its method and its target.
+    fn request(&self, line: &str, body: Value) -> Request {
+        let (method, target) = line.split_once(' ').expect("a line has two words");
+        let method = ["GET", "PUT", "POST", "DELETE"].into_iter().find(|own| *own == method).expect("it is a method");
+        let token = self.setup.management.clone().unwrap_or_default();
+        Request { method, name: target.into(), body, token, ..Request::default() }
+    }
+
+    /// The status is 0 if no answer comes.
+    async fn send(&mut self, request: &Request) -> Answer {
+        self.connection.send(self.addresses, request, TIMEOUT).await.map(|(answer, _)| answer).unwrap_or_default()
+    }
+
+    /// Returns the body. An answer that has changed must also have a higher index (R4).
+    async fn judge(&mut self, request: &Request, expected: &Expected) -> Checked<Value> {
+        let (answer, name) = (self.send(request).await, request.to_string());
+        if !expected.explains(&answer) {
+            return Err(format!("R1: the model answers {name} with {expected:?}\n  answer: {answer:?}"));
+        }
+        let is_indexed = request.method == "GET" && answer.index.is_some() && !name.contains("at=");
+        match is_indexed.then(|| self.indexed.insert(name.clone(), answer.clone())).flatten() {
+            Some(old) if old.index >= answer.index && old.body != answer.body => {
+                Err(format!("R4: the answer to {name} changes, and its index does not: {old:?}, then {answer:?}"))
+            }
+            _ => Ok(answer.body),
+        }
+    }
+
+    async fn expect(&mut self, line: &str, body: Value, expected: Expected) -> Checked<Value> {
+        self.judge(&self.request(line, body), &expected).await
+    }
+
+    /// A request that must succeed.
+    async fn call(&mut self, line: &str, body: Value) -> Checked<Value> {
+        self.expect(line, body, status(200)).await
+    }
+
+    /// Creates a token with these rules, and returns its secret.
+    async fn create_token(&mut self, rules: String) -> Checked<String> {
+        let name = format!("serial-{}", self.below(u64::MAX));
+        let policy = self.call("PUT /v1/acl/policy", json!({"Name": name, "Rules": rules})).await?;
+        let token = self.call("PUT /v1/acl/token", json!({"Policies": [{"ID": policy["ID"]}]})).await?;
+        Ok(text(&token["SecretID"]).into())
+    }
+}
+
+/// One error for all rows of a table that are wrong.
+fn all(wrong: Vec<String>) -> Checked {
+    if wrong.is_empty() { Ok(()) } else { Err(wrong.join("\n")) }
+}

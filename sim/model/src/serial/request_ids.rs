@@ -1,0 +1,41 @@
+//! The numbers of a writer's request ids (R3): each is executed once, and repeated until it is acknowledged.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::{Checked, Serial};
+use crate::choose::Choose;
+use crate::expected::ok;
+use crate::request::Request;
+
+/// The most requests of a writer that are not acknowledged.
+const OPEN: u64 = 4_096;
+
+pub async fn run(s: &mut Serial) -> Checked {
+    let mut writers = [(); 2].map(|()| (s.world.entropy.uuid(), 1_u64, BTreeMap::new()));
+    let mut executed = 0;
+    for flags in 1..=80 {
+        let (incarnation, watermark, answers) = &mut writers[s.below(2) as usize];
+        let sequence = (*watermark + s.pick(&[0, 1, 2, 2, 3, 4, OPEN + 1, OPEN + 2])).saturating_sub(2).max(1);
+        let acknowledged = sequence.min(watermark.saturating_sub(1) + s.pick(&[0, 1, 1, 2, 3]));
+        let body = json!([{"KV": {"Verb": "set", "Key": "requests", "Flags": flags}}]);
+        let request_id = Some(format!("{incarnation}/{sequence}/{acknowledged}"));
+        let request = Request { request_id: request_id.clone(), ..s.request("PUT /v1/txn", body) };
+        let (answer, below) = (s.send(&request).await, acknowledged.max(*watermark));
+        let is_right = if (below..below + OPEN).contains(&sequence) {
+            *watermark = below;
+            let first = answers.entry(sequence).or_insert_with(|| (executed = flags, flags).1);
+            answer.body["Results"][0]["KV"]["Flags"] == *first
+        } else {
+            answer.status >= 400
+        };
+        if !is_right {
+            return Err(format!("R3: {request_id:?} is answered {answer:?}, and all below {below} are acknowledged"));
+        }
+        if executed > 0 {
+            s.expect("GET /v1/kv/requests", Value::Null, ok(json!([{"Flags": executed}]))).await?;
+        }
+    }
+    Ok(())
+}
