@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::request::{Answer, Request};
 
-/// The answer to a watch is the list of its messages until it has been silent for this time.
+/// The answer to a stream is the list of its messages until it has been silent for this time.
 const SILENCE: Duration = Duration::from_millis(100);
 
 pub struct Connection {
@@ -60,7 +60,7 @@ impl Connection {
         let (_, open) = self.open[port].as_mut()?;
         open.ready().await.ok()?;
         let (head, mut body) = open.send_request(message.body(Full::new(body)).ok()?).await.ok()?.into_parts();
-        if request.name == "/v3/watch" {
+        if ["/v3/watch", "/v3/election/observe"].contains(&&*request.name) {
             let mut lines = Vec::new();
             while let Some(Some(Ok(frame))) = self.world.timeout(SILENCE, body.frame()).await {
                 lines.extend(frame.into_data().unwrap_or_default());

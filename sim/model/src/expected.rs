@@ -5,7 +5,7 @@
 
 use serde_json::{Value, json};
 
-use crate::request::{Answer, MARK};
+use crate::request::{Answer, MARK, number};
 
 /// The field that marks an exact object.
 const NO_OTHERS: &str = "<exact>";
@@ -93,8 +93,8 @@ impl Expected {
                 (!fields.contains_key(NO_OTHERS) || is_same())
                     && fields.iter().all(|(name, field)| self.matches(field, &found[name]))
             }
-            (Value::Object(_), Value::Number(own)) => {
-                pattern[AT_LEAST].is_u64() && pattern[AT_LEAST].as_u64() <= own.as_u64()
+            (Value::Object(_), Value::Number(_) | Value::String(_)) => {
+                pattern[AT_LEAST].as_u64().is_some_and(|least| least <= number(found))
             }
             (Value::Object(fields), Value::Null) => fields.values().all(|field| self.matches(field, found)),
             (Value::Array(items), Value::Array(others)) if self.unordered => {

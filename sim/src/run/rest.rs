@@ -84,6 +84,12 @@ async fn servers(client: &mut Client, nodes: &[&Arc<Node>]) -> Result<(), String
     let raft = servers.iter().map(|server| json!([server.node, server.address, server.voter]));
     rows::compare("N1: the list of raft's servers", &Vec::from_iter(raft), &Vec::from_iter(real), &[])?;
 
+    let cluster: Value = client.get("/v1/operator/cluster").await?;
+    let names =
+        Vec::from_iter(cluster["Servers"].as_array().into_iter().flatten().filter_map(|own| own["Node"].as_str()));
+    if names.len() != servers.len() || !names.is_sorted() {
+        return Err(format!("N1: the status of the cluster has the servers {names:?}"));
+    }
     let health: Value = client.get("/v1/operator/autopilot/health").await?;
     let shown = health["Servers"].as_array().into_iter().flatten();
     let shown =

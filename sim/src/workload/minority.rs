@@ -11,11 +11,13 @@ use async_trait::async_trait;
 use futures_util::future::{join, join_all};
 use hyper::Method;
 use quorate::limits;
+use quorate::zookeeper::client as zookeeper;
+use quorate::zookeeper::wire::{Hello, opcode};
 use serde_json::{Value, json};
 
 use super::http::Reply;
 use super::{About, Calm, Client, Switch, Workload, dns};
-use crate::node::Setup;
+use crate::node::{Setup, ZOOKEEPER};
 use crate::rng::Rng;
 
 /// Until the servers stand still, and their last messages have arrived.
@@ -26,6 +28,8 @@ const READ_LEASE: Duration = Duration::from_millis(300);
 const PATIENCE: Duration = limits::LEADER_WAIT.saturating_add(Duration::from_secs(1));
 /// How long the cluster may take to work again.
 const RECOVERY: Duration = Duration::from_secs(30);
+/// The timeout of the session of ZooKeeper's protocol.
+const SESSION: Duration = Duration::from_secs(4);
 /// Linearizable reads of each table.
 const READS: [&str; 6] = [
     "/v1/kv/minority",
@@ -86,12 +90,13 @@ impl Workload for Minority {
             let others = servers.iter().filter(|server| **server != lone);
             others.for_each(|server| calm.shared.machines.switch(server.ip(), switch));
         };
+        let pinging = open_session(calm, lone).await?;
         switch(Switch::Pause);
         calm.world.sleep(SETTLE).await;
         let asked = [&lone].into_iter().chain(agents.first()).map(|node| self.ask(calm, *node, session));
-        let outcomes = join_all(asked).await;
+        let (outcomes, pinged) = join(join_all(asked), ping(calm, pinging)).await;
         switch(Switch::Resume);
-        outcomes.into_iter().collect::<Result<(), _>>()?;
+        outcomes.into_iter().chain([pinged]).collect::<Result<(), _>>()?;
 
         let retry = calm.retry(RECOVERY);
         for node in &calm.nodes {
@@ -136,5 +141,31 @@ impl Minority {
             (_, Some(_)) => Err(format!("S1: without a majority, {node} resolves a name although allow_stale is off")),
             (answers, None) => answers.into_iter().try_for_each(|answer| answer.map(drop)),
         }
+    }
+}
+
+/// A session of ZooKeeper's protocol, if the servers speak it.
+async fn open_session(calm: &Calm, server: SocketAddr) -> Result<Option<zookeeper::Client>, String> {
+    if !calm.shared.setup.zookeeper {
+        return Ok(None);
+    }
+    let hello = Hello { timeout: SESSION.as_millis() as i32, password: vec![0; 16], ..Hello::default() };
+    let connecting = async {
+        let stream = calm.world.net.connect(SocketAddr::new(server.ip(), ZOOKEEPER)).await?;
+        zookeeper::Client::connect(stream, 0, &hello).await
+    };
+    let connected = calm.world.timeout(SESSION, connecting).await.and_then(Result::ok);
+    connected.map(|(session, _)| Some(session)).ok_or(format!("Z1: {server} opens no session in calm"))
+}
+
+/// The last renewal is too old for any frame (Z4), and the server may still believe that it leads.
+async fn ping(calm: &Calm, session: Option<zookeeper::Client>) -> Result<(), String> {
+    let Some(mut session) = session else { return Ok(()) };
+    calm.world.sleep(SESSION / 6).await;
+    session.queue(-2, opcode::PING, |out| out);
+    let pinging = async { session.flush().await.and(session.receive().await) };
+    match calm.world.timeout(SESSION, pinging).await {
+        Some(Ok(_)) => Err("Z4: a server without a majority answers a ping".into()),
+        _ => Ok(()),
     }
 }

@@ -111,6 +111,14 @@ pub async fn run(s: &mut Serial) -> Checked {
         let rows = Value::from_iter(rows);
         let leader = if queue.is_empty() { status(500) } else { ok(json!({"kv": rows[0]})) };
         let found = s.expect("POST /v3/election/leader", json!({"name": base64("election")}), leader).await?;
+        if !queue.is_empty() {
+            s.expect(
+                "POST /v3/election/observe",
+                json!({"name": base64("election")}),
+                ok(json!([{"result": {"kv": rows[0]}}])),
+            )
+            .await?;
+        }
         created = number(&found["kv"]["create_revision"]);
         let range = json!({"key": base64("election/"), "range_end": base64("election0"), "sort_target": "CREATE"});
         s.expect("POST /v3/kv/range", range, ok(json!({"kvs": rows}))).await?;

@@ -125,18 +125,26 @@ const LIMITS: &[Group] = &[
     ),
     (
         "PUT /v1/acl/auth-method",
-        r#"{"Name": "limit", "Type": "jwt", "Config": {"JWTValidationPubKeys": [KEY]}, *}"#,
+        r#"{"Name": "limit", "Type": "jwt", "Config": {"JWTValidationPubKeys": [KEY], "ClaimMappings": {"a": "a"}}, *}"#,
         &[(r#""DisplayName": "@""#, Text, NAME), (r#""Description": "@""#, Text, DESCRIPTION)],
     ),
     (
         "PUT /v1/acl/binding-rule",
         r#"{"AuthMethod": "limit", "BindType": "service", *}"#,
-        &[(r#""BindName": "@""#, Text, NAME), (r#""BindName": "s", "Description": "@""#, Text, DESCRIPTION)],
+        &[
+            (r#""BindName": "@""#, Text, NAME),
+            (r#""BindName": "s", "Selector": "value.a == @""#, Text, 4 * KIB - 11),
+            (r#""BindName": "s", "Description": "@""#, Text, DESCRIPTION),
+        ],
     ),
     ("POST /v1/query", r#"{"Service": {"Service": "s"}, *}"#, &[(r#""Name": "@""#, Text, NAME)]),
     ("PUT /v1/config", r#"{"Kind": "service-defaults", *}"#, &[(r#""Name": "@""#, Text, NAME)]),
     ("PUT /v1/folder/rule/@", "*", &[("{}", Text, 8 * KIB)]),
-    ("PUT /v1/folder/rule/limit/", "{*}", &[(r#""Versions": @"#, Number, 10_000)]),
+    (
+        "PUT /v1/folder/rule/limited/",
+        "{*}",
+        &[(r#""Versions": @"#, Number, 10_000), (r#""Schema": "{\"title\":\"@\"}""#, Text, 1_024 * KIB - 12)],
+    ),
     (
         "PUT /v1/folder/content/limit/",
         "{*}",

@@ -4,6 +4,7 @@
 //! what they must have done, and compares every answer at once. A new feature needs a file, and a line in [`Serial::run`].
 
 mod authority;
+mod edge_cases;
 mod elections;
 mod erase;
 mod limits;
@@ -76,6 +77,8 @@ impl Serial {
             Box::pin(operator::run(&mut self)).await,
             Box::pin(request_ids::run(&mut self)).await,
             Box::pin(watches::run(&mut self)).await,
+            Box::pin(edge_cases::run(&mut self)).await,
+            Box::pin(zookeeper::limits::run(&mut self, zookeeper)).await,
         ]);
         if self.setup.management.is_some() {
             outcomes.extend([Box::pin(rights::run(&mut self)).await, Box::pin(tokens::run(&mut self)).await]);

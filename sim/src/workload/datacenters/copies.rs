@@ -238,6 +238,9 @@ impl Copies {
         self.advance(&mut there, source).await.ok_or(format!("{source} takes no write in calm"))?;
         let (path, retry) = (format!("/v1/kv/{source}/?recurse"), calm.retry(SOON));
         while retry.again(compare(&mut there, &mut here, &path).await).await? {}
+        let reads =
+            json!([{"KV": {"Verb": "get", "Key": format!("{source}/n")}}, {"KV": {"Verb": "set", "Key": "wan/own"}}]);
+        while retry.again(here.put("/v1/txn", reads.clone()).await).await? {}
         Ok(())
     }
 

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::copies::{create_token, version, works};
 use super::{Datacenters, HOME, SOON, connect};
 use crate::event;
-use crate::node::{Edit, Node};
+use crate::node::{Edit, MANAGEMENT, Node};
 use crate::reached::{self, Situation};
 use crate::rng::Rng;
 use crate::workload::backups::{restore_into, save};
@@ -25,6 +25,23 @@ const SECOND: &str = "dc2";
 /// Several attempts of a replica to follow its source.
 const ATTEMPTS: Duration = Duration::from_secs(4);
 
+/// The rules of a replication token, beside that for `acl`.
+const READS: &str = r#"key_prefix "dc1/" { policy = "read" }
+service_prefix "" { policy = "read" }"#;
+/// A rule that hides something from that token, or none for `acl = "deny"`. Then where that is written and read, and the body of the write.
+const SECRETS: [(&str, &str, &str, &str); 4] = [
+    (r#"key "dc1/secret" { policy = "deny" }"#, "/v1/kv/dc1/secret", "/v1/kv/dc1/secret", "1"),
+    ("", "/v1/acl/role", "/v1/acl/role/name/secret?stale", r#"{"Name": "secret"}"#),
+    (r#"service "secret" { policy = "deny" }"#, "/v1/config", "/v1/config/service-defaults/secret", ENTRY),
+    (
+        r#"service "secret" { policy = "read" intentions = "deny" }"#,
+        "/v1/config",
+        "/v1/config/service-defaults/secret",
+        ENTRY,
+    ),
+];
+const ENTRY: &str = r#"{"Kind": "service-defaults", "Name": "secret"}"#;
+
 /// What the seed drew.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Procedures {
@@ -33,12 +50,14 @@ pub struct Procedures {
     /// The datacenter that loses all its servers.
     lost: Option<&'static str>,
     from_backup: bool,
+    /// Whether the replication token of dc2 loses rights for a while.
+    restriction: bool,
 }
 
 impl Procedures {
     pub(super) fn draw(rng: &mut Rng) -> Procedures {
         let lost = *rng.pick(&[None, Some(HOME), Some(HOME), Some(SECOND)]);
-        Procedures { promotion: rng.chance(500), lost, from_backup: rng.chance(600) }
+        Procedures { promotion: rng.chance(500), lost, from_backup: rng.chance(600), restriction: rng.chance(500) }
     }
 
     /// Whether the secondary datacenters must know the tokens without the primary one.
@@ -57,11 +76,16 @@ pub(super) struct Operator<'a> {
 impl Operator<'_> {
     pub async fn run(&self, procedures: Procedures) -> Result<(), String> {
         let promotion = procedures.promotion && self.calm.shared.setup.access;
-        if (!promotion && procedures.lost.is_none()) || self.client(HOME).version().await? < FACTS_VERSION {
+        let restricts = procedures.restriction && self.calm.shared.setup.access;
+        if (!promotion && !restricts && procedures.lost.is_none()) || self.client(HOME).version().await? < FACTS_VERSION
+        {
             return Ok(());
         }
         // They would see an empty cluster.
         self.calm.shared.end_clients();
+        if restricts {
+            self.restrict().await.map_err(|why| format!("with a replication token of few rights: {why}"))?;
+        }
         if promotion {
             let kept = create_token(&mut self.client(HOME)).await?;
             for (old, new) in [(HOME, SECOND), (SECOND, HOME)] {
@@ -76,6 +100,30 @@ impl Operator<'_> {
             rebuilt.map_err(|why| format!("after the rebuild of {lost}: {why}"))?;
         }
         Ok(())
+    }
+
+    /// A source sends nothing that the replication token may not read, and goes on when it may.
+    async fn restrict(&self) -> Result<(), String> {
+        let policy =
+            |acl: &str, more: &str| json!({"Name": "replication", "Rules": format!("acl = {acl:?}\n{READS}\n{more}")});
+        let created = self.call(HOME, Method::PUT, "/v1/acl/policy", policy("write", "")).await?;
+        let token = self.call(HOME, Method::PUT, "/v1/acl/token", json!({"Policies": [{"ID": created["ID"]}]})).await?;
+        let path = format!("/v1/acl/policy/{}", created["ID"].as_str().unwrap_or_default());
+        self.restart(SECOND, &[("acl.tokens.replication", token["SecretID"].clone())]).await?;
+        self.all_follow().await?;
+
+        let (denial, target, written, body) = *self.calm.client().rng.pick(&SECRETS);
+        self.call(HOME, Method::PUT, &path, policy(if denial.is_empty() { "deny" } else { "read" }, denial)).await?;
+        self.call(HOME, Method::PUT, target, serde_json::from_str(body).unwrap_or_default()).await?;
+        self.calm.world.sleep(ATTEMPTS).await;
+        if self.client(SECOND).get::<Value>(written).await.is_ok() {
+            return Err(format!("D3: {SECOND} has got {written} without the right"));
+        }
+        self.call(HOME, Method::PUT, &path, policy("write", "")).await?;
+        self.call(SECOND, Method::GET, written, Value::Null).await?;
+        self.call(HOME, Method::DELETE, "/v1/kv/dc1/secret", Value::Null).await?;
+        self.restart(SECOND, &[("acl.tokens.replication", json!(MANAGEMENT))]).await?;
+        self.all_follow().await
     }
 
     /// `kept` is a token that dc1 has made. Without token replication, only dc1 has its secret.

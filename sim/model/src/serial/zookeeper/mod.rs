@@ -2,6 +2,7 @@
 //!
 //! An *episode* has its own tree. It ends when an outcome is unknown, so this model also runs under faults.
 
+pub mod limits;
 mod session;
 mod tree;
 

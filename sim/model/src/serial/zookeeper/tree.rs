@@ -6,12 +6,12 @@ use quorate_node::zookeeper::wire::opcode;
 
 pub const BAD_ARGUMENTS: i32 = -8;
 pub const NO_NODE: i32 = -101;
-const NO_AUTH: i32 = -102;
+pub const NO_AUTH: i32 = -102;
 const BAD_VERSION: i32 = -103;
 const NO_CHILDREN_FOR_EPHEMERALS: i32 = -108;
 const NODE_EXISTS: i32 = -110;
 const NOT_EMPTY: i32 = -111;
-const INVALID_ACL: i32 = -114;
+pub const INVALID_ACL: i32 = -114;
 
 pub const READ: i32 = 1;
 const WRITE: i32 = 2;
