@@ -9,6 +9,7 @@ mod copy;
 mod coverage;
 mod engines;
 mod fixes;
+mod groups;
 mod mutants;
 mod patch;
 mod planted;

@@ -1,6 +1,6 @@
 //! `cargo sim planted --sweep`: does the default sweep find the known bugs, without their arguments?
 //!
-//! Each seed runs with all bugs that are still missing. If it fails, halves of them run until a bug fails it alone. The
+//! Each seed runs with all bugs that are still missing. A bug counts if it fails a seed alone (`groups.rs`). The
 //! seed must pass without bugs. So a bug is found within the time that a sweep with only this bug takes up to its seed.
 
 use std::collections::BTreeMap;
@@ -9,7 +9,8 @@ use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
 use crate::engines::ENGINES;
-use crate::planted::{self, Bug, NO_BUG, Outcome};
+use crate::groups::Groups;
+use crate::planted::{self, Bug, NO_BUG};
 
 /// CPU seconds of the sweep, unless `--seconds` says otherwise. The runs that tell the bugs apart do not count.
 pub const SECONDS: u64 = 600;
@@ -36,7 +37,7 @@ impl Progress<'_> {
 /// # Errors
 /// If the engine cannot be started.
 pub fn main(programs: &Path, bugs: &[&Bug], from: u64, seconds: u64) -> io::Result<bool> {
-    let progress = Mutex::new(Progress::default());
+    let (progress, groups) = (Mutex::new(Progress::default()), Groups::default());
     let hold = || progress.lock().unwrap_or_else(PoisonError::into_inner);
     let work = || -> io::Result<()> {
         loop {
@@ -50,15 +51,18 @@ pub fn main(programs: &Path, bugs: &[&Bug], from: u64, seconds: u64) -> io::Resu
             state.costs.insert(seed, 0.0);
             drop(state);
             let run = |bugs: &[&str]| planted::hunt(&bugs.join(","), ENGINES[0], programs, &[], seed, 0);
-            let all = run(&missing)?;
-            let plain = if all.found.is_some() { run(&[NO_BUG])? } else { all.clone() };
+            let plain = run(&[NO_BUG])?;
             hold().costs.insert(seed, plain.seconds);
             if let Some((_, checker)) = plain.found {
                 println!("seed {seed} fails without a bug ({checker}). Fix the product or the checker first.");
                 hold().fails = true;
                 continue;
             }
-            for (bug, checker) in culprits(&missing, all, &run)? {
+            let mut found = Vec::new();
+            for group in groups.next(&missing) {
+                found.extend(groups.culprits(&group, run(&group)?, &run)?);
+            }
+            for (bug, checker) in found {
                 eprintln!("seed {seed} finds {bug}");
                 let mut state = hold();
                 let first = state.found.entry(bug).or_insert((seed, checker.clone()));
@@ -99,35 +103,4 @@ pub fn on_all_cores(work: &(dyn Fn() -> io::Result<()> + Sync)) -> io::Result<()
         let workers: Vec<_> = (0..cores).map(|_| scope.spawn(work)).collect();
         workers.into_iter().try_for_each(|worker| worker.join().unwrap_or_else(|_| Err(io::Error::other("a panic"))))
     })
-}
-
-/// The bugs that fail a seed alone, each with its checker. `outcome` is that of a run with all of them.
-pub fn culprits<'a>(
-    bugs: &[&'a str],
-    outcome: Outcome,
-    run: &dyn Fn(&[&str]) -> io::Result<Outcome>,
-) -> io::Result<Vec<(&'a str, String)>> {
-    let Some((_, checker)) = outcome.found else { return Ok(Vec::new()) };
-    if let [bug] = bugs {
-        return Ok(vec![(bug, checker)]);
-    }
-    let (left, right) = bugs.split_at(bugs.len() / 2);
-    Ok([culprits(left, run(left)?, run)?, culprits(right, run(right)?, run)?].concat())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_bug_that_fails_a_seed_alone_counts() {
-        // `a` and `b` fail it only together.
-        let run = |bugs: &[&str]| {
-            let fails = bugs.contains(&"c") || bugs.contains(&"e") || (bugs.contains(&"a") && bugs.contains(&"b"));
-            Ok(Outcome { found: fails.then(|| (1, "locks".into())), runs: 1, seconds: 1.0 })
-        };
-        let bugs = ["a", "b", "c", "d", "e"];
-        let found = culprits(&bugs, run(&bugs).unwrap(), &run).unwrap();
-        assert_eq!(found, [("c", "locks".into()), ("e", "locks".into())]);
-    }
 }

@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use self::rules::{Mutation, NUMBER};
 use crate::engines::{self, Aim, ENGINES};
+use crate::groups::Groups;
 use crate::patch::Sources;
 use crate::planted::{self, Outcome};
 use crate::{copy, sweep, take, take_number};
@@ -108,7 +109,7 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     let runs = Vec::from_iter(alone.chain((1..=of_sweep).map(|seed| format!("--from {seed}"))));
     let wanted = sample.iter().map(usize::to_string).collect();
     let Progress { reached, found, fails, .. } =
-        Hunt { programs, runs, wanted, progress: Mutex::default() }.finish()?;
+        Hunt { programs, runs, wanted, groups: Groups::default(), progress: Mutex::default() }.finish()?;
 
     for number in sample.iter().copied() {
         match (found.get(&number.to_string()), reached.get(&number.to_string())) {
@@ -182,6 +183,7 @@ struct Hunt {
     runs: Vec<String>,
     /// The numbers of the mutants to look for.
     wanted: BTreeSet<String>,
+    groups: Groups,
     progress: Mutex<Progress>,
 }
 
@@ -218,22 +220,16 @@ impl Hunt {
                 self.progress().found.entry(mutant.into()).or_insert(how);
             }
         };
-        let tried = self.progress().tried.clone();
-        let survivors = Vec::from_iter(tried.iter().filter(is_alive).map(String::as_str));
-        let (together, mut reached) = run(&survivors)?;
-        if together.found.is_some() {
-            let plain;
-            (plain, reached) = run(&[])?;
-            if let Some((_, checker)) = plain.found {
-                println!("{arguments} fails without a mutant ({checker}). Fix the product or the checker first.");
-                self.progress().fails = true;
-                return Ok(());
-            }
-            let suspects = Vec::from_iter(survivors.into_iter().filter(|mutant| reached.contains(*mutant)));
-            let outcome = |mutants: &[&str]| Ok(run(mutants)?.0);
-            if !suspects.is_empty() {
-                note(sweep::culprits(&suspects, outcome(&suspects)?, &outcome)?);
-            }
+        let (plain, mut reached) = run(&[])?;
+        if let Some((_, checker)) = plain.found {
+            println!("{arguments} fails without a mutant ({checker}). Fix the product or the checker first.");
+            self.progress().fails = true;
+            return Ok(());
+        }
+        let (tried, outcome) = (self.progress().tried.clone(), |mutants: &[&str]| Ok(run(mutants)?.0));
+        let survivors = Vec::from_iter(tried.intersection(&reached).filter(is_alive).map(String::as_str));
+        for group in self.groups.next(&survivors) {
+            note(self.groups.culprits(&group, outcome(&group)?, &outcome)?);
         }
         reached.retain(|mutant| self.wanted.contains(mutant));
         for mutant in &reached {

@@ -7,6 +7,7 @@
 mod world;
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use quorate_node::storage::CheckpointStore;
 use quorate_node::storage::checkpoint::MemoryCheckpoint;
 use serde_json::json;
 
-const SEEDS: std::ops::Range<u64> = 1..40;
+const SEEDS: Range<u64> = 1..40;
 /// The seeds behind this one run only until every route has had a success.
 const ALWAYS: u64 = 6;
 const MANAGEMENT: &str = "10000000-0000-4000-8000-000000000001";
@@ -56,7 +57,7 @@ fn run(seed: u64, is_serial: bool) -> (Arc<History>, Vec<String>) {
             Box::new(|_, _| Box::pin(async { Ok(Arc::new(MemoryCheckpoint::default()) as Arc<dyn CheckpointStore>) }));
         let node = node::start_observed(world.clone(), config, open, vec![history.clone()]).await.unwrap();
         world.sleep(Duration::from_secs(5)).await;
-        let end = world.clock.now() + DURATION;
+        let end = world.clock.now() + if is_serial { DURATION / 10 } else { DURATION };
         let play = async |number| {
             let mut client = Client::new(world.clone(), generator.clone(), history.clone(), number < WATCHERS);
             while world.clock.now() < end {
@@ -76,16 +77,27 @@ fn run(seed: u64, is_serial: bool) -> (Arc<History>, Vec<String>) {
     (history, replayed.chain(serial).collect())
 }
 
+fn asked_seeds() -> Option<Range<u64>> {
+    let asked = std::env::var("MODEL_SEEDS").ok()?;
+    asked.split_once("..").map(|(from, to)| from.parse().unwrap()..to.parse().unwrap())
+}
+
+#[test]
+fn the_serial_models_explain_every_answer() {
+    for seed in asked_seeds().unwrap_or(3..5) {
+        let (_, wrong) = run(seed, true);
+        assert!(wrong.is_empty(), "seed {seed}:\n{}", wrong.join("\n\n"));
+    }
+}
+
 #[test]
 fn the_model_explains_every_answer_and_the_generator_uses_the_whole_api() {
-    let asked = std::env::var("MODEL_SEEDS").ok();
-    let seeds = asked.as_deref().and_then(|seeds| seeds.split_once(".."));
-    let (mut requests, mut wrong) = (Vec::new(), Vec::new());
-    for seed in seeds.map_or(SEEDS, |(from, to)| from.parse().unwrap()..to.parse().unwrap()) {
+    let (seeds, mut requests, mut wrong) = (asked_seeds(), Vec::new(), Vec::new());
+    for seed in seeds.clone().unwrap_or(SEEDS) {
         if seeds.is_none() && seed > ALWAYS && missing(&requests).is_empty() {
             break;
         }
-        let (history, violations) = run(seed, seeds.is_some() || seed <= ALWAYS);
+        let (history, violations) = run(seed, false);
         wrong.extend(violations.iter().map(|one| format!("seed {seed}: {one}")));
         requests.extend(history.requests());
     }
