@@ -163,6 +163,9 @@ impl Episode<'_> {
         if let Some((_, then)) = self.away.take_if(|(away, _)| *away == at) {
             return self.come_back(at, &then).await;
         }
+        if s.setup.alone && s.chance(50) {
+            self.sessions[at].await_events(&s.world).await?;
+        }
         match s.below(100) {
             0..35 => self.write(at, vec![self.operation()]).await,
             35..47 => self.write(at, (0..s.pick(&[2, 2, 3])).map(|_| self.operation()).collect()).await,

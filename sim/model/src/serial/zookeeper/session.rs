@@ -76,14 +76,22 @@ impl Session {
                 if reply.xid != EVENT {
                     return Some(reply);
                 }
-                let mut fields = reply.fields();
-                let (kind, _state) = (fields.int().ok()?, fields.int());
-                heard.push((kind, fields.text().ok()?));
+                heard.push(event(&reply)?);
             }
         };
         let reply = world.timeout(TIMEOUT, receiving).await.flatten().ok_or(End::Broken)?;
         (self.sent, self.zxid) = (sent, self.zxid.max(reply.zxid));
         Ok(reply)
+    }
+
+    /// Events also come to a client that sends nothing.
+    pub async fn await_events(&mut self, world: &World) -> Result<(), End> {
+        while let Some(connection) = self.connection.as_mut().filter(|_| self.heard.len() < self.due.len()) {
+            let reply = world.timeout(TIMEOUT / 8, connection.receive()).await.and_then(Result::ok);
+            let late = || End::Wrong(format!("Z2: the events {:?} wait for a request", self.due));
+            self.heard.push(reply.as_ref().and_then(event).ok_or_else(late)?);
+        }
+        Ok(())
     }
 
     /// Call it after a reply that is linearizable.
@@ -143,6 +151,13 @@ impl Session {
         }
         [vec![Field::Long(seen)], lists.concat()].concat()
     }
+}
+
+/// Its type and its path.
+fn event(reply: &Reply) -> Option<(i32, String)> {
+    let mut fields = reply.fields();
+    let (kind, _state) = (fields.int().ok()?, fields.int());
+    Some((kind, fields.text().ok()?))
 }
 
 fn write<'a>(out: &'a mut Writer, field: &Field) -> &'a mut Writer {
