@@ -21,7 +21,7 @@ const CASES: &[(&str, &str, &str)] = &[
     // The empty prefix has all keys, and no key is empty.
     ("PUT /v1/kv/e/all", "1", "true"),
     ("DELETE /v1/kv/?recurse", "", "true"),
-    ("GET /v1/kv/?keys", "", REFUSED),
+    ("GET /v1/kv/?keys", "", "[]"),
     ("POST /v3/kv/txn", r#"{"compare": [{"key": ""}]}"#, REFUSED),
     // The name of a node that is alive is taken. Only a session without a TTL depends on that check.
     (
