@@ -83,13 +83,22 @@ pub(in crate::http) fn admit(edge: &Arc<Edge>, mut incoming: Incoming) -> Result
     let caller = caller_of(edge, query, &head.headers, source.peer);
     let reads = route.method == Method::GET;
     let has = |name: &str| route.declares(name) && query.has(name);
+    let is_stale = || if has("max_stale") { is_fresh_enough(edge, query) } else { has("stale") };
     let confirm = match route.handler {
-        _ if reads && edge.access.may_be_on() && (has("stale") || has("max_stale")) => Confirm::IfPossible,
+        _ if reads && edge.access.may_be_on() && is_stale() => Confirm::IfPossible,
         Handler::Node(_) => Confirm::AtStart,
         Handler::Server(_) | Handler::Primary(..) => Confirm::Always,
     };
     let caller = caller.needing(if reads { route.needs } else { &[] }).confirming(confirm);
     Ok(Admitted::Here(Box::new(Call::new(edge.clone(), incoming, caller)), handler))
+}
+
+/// Whether this server's state is within `max_stale`. An older one may lack a token, so it must not refuse alone (R7).
+fn is_fresh_enough(edge: &Edge, query: &Query) -> bool {
+    // The handler refuses an invalid value.
+    let (Backend::Server(store), Ok(options)) = (&edge.backend, query.freshness()) else { return true };
+    let is_within = |most| store.unchecked().figures().raft.last_contact.is_some_and(|age| age <= most);
+    options.max_stale.map_or_else(|| query.has("stale"), is_within)
 }
 
 /// Who sends a request to this node.
