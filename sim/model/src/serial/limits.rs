@@ -1,4 +1,4 @@
-//! Each limit of the manual is exact: a request at it succeeds, and one just beyond it is refused.
+//! These limits are exact: a request at it succeeds, and one just beyond it is refused.
 
 use serde_json::json;
 
