@@ -24,18 +24,10 @@ pub fn build(sources: &Sources, wanted: &[&Engine]) -> io::Result<PathBuf> {
 /// # Errors
 /// As [`build`].
 pub fn build_in(sources: &Sources, home: &Path, aim: Aim<'_>, wanted: &[&Engine]) -> io::Result<PathBuf> {
-    let [tree, programs] = make_in(sources, home)?;
+    let [tree, _] = make_in(sources, home)?;
     // The libraries are those of the plain engines. The product is outside the simulator's workspace, so cargo tells the
-    // copy from the sources by its path. Only the programs have the same names.
-    let built = engines::build(&tree.join("sim"), &engines::target()?, aim, wanted)?;
-    fs::create_dir_all(&programs)?;
-    for engine in wanted {
-        // A rename also replaces a program that runs.
-        let fresh = programs.join(format!("{}.{}", engine.package, std::process::id()));
-        fs::copy(built.join(engine.package), &fresh)?;
-        fs::rename(fresh, programs.join(engine.package))?;
-    }
-    Ok(programs)
+    // copy from the sources by its path.
+    engines::build(&tree.join("sim"), &engines::target()?, aim, wanted)
 }
 
 /// Builds the product's own program from a copy of these sources; returns where it is.

@@ -4,6 +4,8 @@
 //! in the environment would silently replace them.
 
 use std::ffi::{OsStr, OsString};
+use std::fs;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -100,9 +102,9 @@ pub fn llvm_tool(name: &str) -> io::Result<PathBuf> {
 /// Those of the disk.
 pub fn empty(directory: &Path) -> io::Result<()> {
     if directory.exists() {
-        std::fs::remove_dir_all(directory)?;
+        fs::remove_dir_all(directory)?;
     }
-    std::fs::create_dir_all(directory)
+    fs::create_dir_all(directory)
 }
 
 /// The cargo that runs this program.
@@ -155,8 +157,20 @@ pub fn build(workspace: &Path, target: &Path, aim: Aim<'_>, engines: &[&Engine])
         programs.push(host);
     }
     build.env_remove("RUSTFLAGS").env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}"));
+    // The copies of the sources build programs of the same names. So each workspace keeps its own, one build at a time.
+    fs::create_dir_all(target)?;
+    let lock = fs::File::create(target.join("engines.lock"))?;
+    lock.lock()?;
     finish(build)?;
-    Ok(programs.join("release"))
+    let name = BuildHasherDefault::<DefaultHasher>::default().hash_one(workspace);
+    let (built, own) = (programs.join("release"), programs.join(format!("engines/{name:016x}")));
+    fs::create_dir_all(&own)?;
+    for engine in engines {
+        // A rename also replaces a program that runs.
+        fs::copy(built.join(engine.package), own.join("next"))?;
+        fs::rename(own.join("next"), own.join(engine.package))?;
+    }
+    Ok(own)
 }
 
 /// Builds the product's own program from these sources, as its tests do; returns where it is. A debug build checks more,

@@ -2,13 +2,16 @@
 //!
 //! Each seed runs with all bugs that are still missing. A bug counts if it fails a seed alone (`groups.rs`). The
 //! seed must pass without bugs. So a bug is found within the time that a sweep with only this bug takes up to its seed.
+//!
+//! Telling the bugs apart takes most of the time. So each bug first runs alone on the seed that has found it before.
 
 use std::collections::BTreeMap;
-use std::io;
+use std::fs;
+use std::io::{self, Write};
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
-use crate::engines::ENGINES;
+use crate::engines::{self, ENGINES};
 use crate::groups::Groups;
 use crate::planted::{self, Bug, NO_BUG};
 
@@ -21,14 +24,22 @@ struct Progress<'a> {
     costs: BTreeMap<u64, f64>,
     /// The first seed and the checker that have found each bug.
     found: BTreeMap<&'a str, (u64, String)>,
-    /// Whether a seed has failed without a bug.
-    fails: bool,
+    /// The seeds that fail without a bug.
+    fails: Vec<u64>,
 }
 
-impl Progress<'_> {
+impl<'a> Progress<'a> {
     /// The CPU seconds of the sweep before a seed begins.
     fn before(&self, seed: u64) -> f64 {
         self.costs.range(..seed).fold(0.0, |sum, (_, cost)| sum + cost)
+    }
+
+    /// Also adds a line to the file from which the next hunt takes its hints.
+    fn note(&mut self, bug: &'a str, seed: u64, checker: &str, hints: &Path) -> io::Result<()> {
+        eprintln!("seed {seed} finds {bug}");
+        let first = self.found.entry(bug).or_insert((seed, checker.into()));
+        *first = first.clone().min((seed, checker.into()));
+        writeln!(fs::File::options().create(true).append(true).open(hints)?, "{bug} {seed}")
     }
 }
 
@@ -39,45 +50,55 @@ impl Progress<'_> {
 pub fn main(programs: &Path, bugs: &[&Bug], from: u64, seconds: u64) -> io::Result<bool> {
     let (progress, groups) = (Mutex::new(Progress::default()), Groups::default());
     let hold = || progress.lock().unwrap_or_else(PoisonError::into_inner);
+    let run = |seed, bugs: &[&str]| planted::hunt(&bugs.join(","), ENGINES[0], programs, &[], seed, 0);
+    let file = engines::target()?.join("planted/found.txt");
+    let text = fs::read_to_string(&file).unwrap_or_default();
+    let hints = BTreeMap::from_iter(text.lines().filter_map(|line| line.split_once(' ')));
+    let hinted = bugs.iter().filter_map(|bug| Some((&*bug.name, hints.get(&*bug.name)?.parse::<u64>().ok()?)));
+    let hinted = Mutex::new(hinted.filter(|(_, seed)| *seed >= from));
+    let next = || hinted.lock().unwrap_or_else(PoisonError::into_inner).next();
+    on_all_cores(&|| {
+        while let Some((bug, seed)) = next() {
+            run(seed, &[bug])?.found.map_or(Ok(()), |(_, checker)| hold().note(bug, seed, &checker, &file))?;
+        }
+        Ok(())
+    })?;
     let work = || -> io::Result<()> {
         loop {
             let mut state = hold();
             let seed = from + state.costs.len() as u64;
             let missing: Vec<&str> =
                 bugs.iter().map(|bug| &*bug.name).filter(|bug| !state.found.contains_key(bug)).collect();
-            if missing.is_empty() || state.before(seed) >= seconds as f64 {
+            let is_over = missing.is_empty() && state.found.values().all(|(own, _)| *own < seed);
+            if is_over || state.before(seed) >= seconds as f64 {
                 return Ok(());
             }
             state.costs.insert(seed, 0.0);
             drop(state);
-            let run = |bugs: &[&str]| planted::hunt(&bugs.join(","), ENGINES[0], programs, &[], seed, 0);
+            let run = |bugs: &[&str]| run(seed, bugs);
             let plain = run(&[NO_BUG])?;
             hold().costs.insert(seed, plain.seconds);
+            eprintln!("seed {seed}: {:.0} of {seconds} s; {} bugs are missing", hold().before(seed + 1), missing.len());
             if let Some((_, checker)) = plain.found {
                 println!("seed {seed} fails without a bug ({checker}). Fix the product or the checker first.");
-                hold().fails = true;
+                hold().fails.push(seed);
                 continue;
             }
-            let mut found = Vec::new();
             for group in groups.next(&missing) {
-                found.extend(groups.culprits(&group, run(&group)?, &run)?);
-            }
-            for (bug, checker) in found {
-                eprintln!("seed {seed} finds {bug}");
-                let mut state = hold();
-                let first = state.found.entry(bug).or_insert((seed, checker.clone()));
-                *first = first.clone().min((seed, checker));
+                for (bug, checker) in groups.culprits(&group, run(&group)?, &run)? {
+                    hold().note(bug, seed, &checker, &file)?;
+                }
             }
         }
     };
     on_all_cores(&work)?;
 
     let state = hold();
-    let (mut found, mut good) = (0, !state.fails);
+    let (mut found, mut good) = (0, state.fails.is_empty());
     println!("{:<30} {:<15} {:>6} {:>8}", "bug", "found by", "seed", "seconds");
     for bug in bugs {
         let first = state.found.get(&*bug.name).map(|(seed, checker)| (seed, checker, state.before(seed + 1)));
-        match first.filter(|(.., time)| *time <= seconds as f64) {
+        match first.filter(|(seed, _, time)| *time <= seconds as f64 && !state.fails.contains(seed)) {
             Some((seed, checker, time)) => {
                 found += 1;
                 println!("{:<30} {checker:<15} {seed:>6} {time:>8.0}", bug.name);
