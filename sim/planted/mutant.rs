@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// The mutants of one build.
-const MOST: usize = 300;
+const MOST: usize = 1_500;
 
 /// Returns the original value, or that of the mutant if this process runs with it. The first time that they differ, it
 /// says so on the standard error: only such a run can find the mutant.

@@ -14,6 +14,7 @@ use crate::request::{Answer, Request};
 
 /// The answer to a stream is the list of its messages until it has been silent for this time.
 const SILENCE: Duration = Duration::from_millis(100);
+const STREAMS: [&str; 3] = ["/v1/watch", "/v3/watch", "/v3/election/observe"];
 
 pub struct Connection {
     world: World,
@@ -47,6 +48,7 @@ impl Connection {
             ("Host", Some(&address.to_string())),
             (if request.is_etcd() { "Authorization" } else { "X-Consul-Token" }, token),
             ("X-Quorate-Request-Id", request.request_id.as_ref()),
+            ("Cache-Control", request.cache_control.as_ref()),
             ("X-Quorate-Message", request.tag.as_ref()),
         ];
         for (name, value) in headers.into_iter().filter_map(|(name, value)| Some((name, value?))) {
@@ -60,7 +62,7 @@ impl Connection {
         let (_, open) = self.open[port].as_mut()?;
         open.ready().await.ok()?;
         let (head, mut body) = open.send_request(message.body(Full::new(body)).ok()?).await.ok()?.into_parts();
-        if ["/v3/watch", "/v3/election/observe"].contains(&&*request.name) {
+        if STREAMS.iter().any(|path| request.name.starts_with(path)) && head.status.is_success() {
             let mut lines = Vec::new();
             while let Some(Some(Ok(frame))) = self.world.timeout(SILENCE, body.frame()).await {
                 lines.extend(frame.into_data().unwrap_or_default());
@@ -84,6 +86,7 @@ impl Connection {
             last_contact: number("X-Consul-LastContact").map(Duration::from_millis),
             lease: number("X-Quorate-Lease-Ms").map(Duration::from_millis),
             filtered: header("X-Consul-Results-Filtered-By-ACLs").is_some(),
+            age: number("Age").filter(|_| header("X-Cache") == Some("HIT")),
         };
         Some((answer, bytes))
     }

@@ -6,7 +6,8 @@
 //!
 //! [`Serial`] has the models of the features that one client can have for itself. They need no log.
 //!
-//! The simulator runs this under faults, and `tests/one_node` without them. Start with `check.rs`, then `model/mod.rs`.
+//! The simulator runs this under faults, and `tests/one_node` without them. `tests/several_nodes` has what only
+//! happens between nodes. Start with `check.rs`, then `model/mod.rs`.
 
 mod check;
 mod choose;
@@ -22,9 +23,11 @@ mod serial;
 
 pub use check::Violation;
 pub use client::Client;
+pub use connection::Connection;
+pub use expected::{Expected, at_least, exact, ok, status};
 pub use generator::{Generator, NOT_GENERATED};
 pub use history::History;
-pub use request::{Request, Setup};
+pub use request::{Answer, Request, Setup, list, number, text};
 pub use serial::{REAP_INTERVAL, Serial};
 
 /// A panic ends the run, so a poisoned lock is only seen on the way out.

@@ -38,8 +38,10 @@ pub struct Request {
     pub query: Vec<(&'static str, String)>,
     /// A string is sent as its bytes.
     pub body: Value,
-    pub(crate) archive: Bytes,
-    pub(crate) token: String,
+    /// The body, if the other one is null.
+    pub archive: Bytes,
+    pub token: String,
+    pub cache_control: Option<String>,
     /// What identifies a write in the log: see [`crate::log`]. `None` for a read.
     pub(crate) tag: Option<String>,
     pub(crate) request_id: Option<String>,
@@ -118,6 +120,8 @@ pub struct Answer {
     pub lease: Option<Duration>,
     /// `X-Consul-Results-Filtered-By-ACLs`
     pub filtered: bool,
+    /// `Age`, if `X-Cache` is `HIT`.
+    pub age: Option<u64>,
 }
 
 impl Answer {

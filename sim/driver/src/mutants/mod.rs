@@ -1,8 +1,8 @@
 //! `cargo sim mutants`: which small changes of the product does the simulator miss?
 //!
 //! It draws mutants from all that the rules allow, and builds one copy of the sources with a switch for each. Then it
-//! runs seeds of the scenario `model`, and of the default sweep. A mutant runs only on the seeds in which it would
-//! compute another value than the product. It runs alone at first, and then with all others that have survived.
+//! runs the model's tests, on one node and on several, and the default sweep. A mutant is only in the runs in which it
+//! would compute another value than the product. It runs alone at first, and then with all others that have survived.
 
 mod rules;
 
@@ -16,7 +16,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use self::rules::{Mutation, NUMBER};
-use crate::engines::{self, Aim, ENGINES};
+use crate::engines::{self, Aim, ENGINES, Engine};
 use crate::groups::Groups;
 use crate::patch::Sources;
 use crate::planted::{self, Outcome};
@@ -25,7 +25,7 @@ use crate::{copy, sweep, take, take_number};
 const HELP: &str = "\
 Makes mutants of the product by rule, and lists those that no seed finds.
 
-  --draw N    another number draws other mutants, and builds again (1). A draw has 300
+  --draw N    another number draws other mutants, and builds again (1). A draw has 1,500
   --count N   how many of them to run (100)
   --skip N    begins after so many, for a sample that you have not looked at (0)
   --model N   seeds of the scenario `model` (8)
@@ -48,9 +48,11 @@ const AREAS: [&str; 9] = [
     "agent/src/agent/sync_service.rs",
 ];
 /// The mutants of one build, as in `planted/mutant.rs`.
-const BUILT: usize = 300;
+const BUILT: usize = 1_500;
 /// A run that takes longer is in an endless loop, which counts as found.
 const TIMEOUT: Duration = Duration::from_secs(150);
+/// The cases of `model/tests/several_nodes`. Its argument is the name of one.
+const CASES: Engine = Engine { name: "several-nodes", package: "quorate-sim-several-nodes" };
 
 struct Mutant {
     path: String,
@@ -103,10 +105,13 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
         sample.iter().for_each(|number| row(*number, ""));
         return Ok(true);
     }
-    let programs = copy::build_in(&mutate(&mutants)?, &engines::target()?.join("mutants"), Aim::Fast, &ENGINES[..1])?;
+    let programs =
+        copy::build_in(&mutate(&mutants)?, &engines::target()?.join("mutants"), Aim::Fast, &[ENGINES[0], &CASES])?;
+    let cases = String::from_utf8_lossy(&engines::program(&programs, &CASES).output()?.stdout).into_owned();
+    let cases = cases.split_whitespace().map(String::from);
     let with_access = |seed: u64| if seed.is_multiple_of(4) { "--disable acl " } else { "" };
     let alone = (1..=of_model).map(|seed| format!("--scenario model {}--from {seed}", with_access(seed)));
-    let runs = Vec::from_iter(alone.chain((1..=of_sweep).map(|seed| format!("--from {seed}"))));
+    let runs = Vec::from_iter(alone.chain(cases).chain((1..=of_sweep).map(|seed| format!("--from {seed}"))));
     let wanted = sample.iter().map(usize::to_string).collect();
     let Progress { reached, found, fails, .. } =
         Hunt { programs, runs, wanted, groups: Groups::default(), progress: Mutex::default() }.finish()?;
@@ -248,10 +253,12 @@ impl Hunt {
     }
 }
 
-/// Runs one seed with these mutants. Also returns all mutants that it has reached.
+/// Runs one seed or case with these mutants. Also returns all mutants that it has reached.
 fn run(programs: &Path, arguments: &str, mutants: &[&str]) -> io::Result<(Outcome, BTreeSet<String>)> {
-    let mut engine = engines::program(programs, ENGINES[0]);
-    engine.env(planted::SWITCH, mutants.join(",")).args(["--hunt", "0"]).args(arguments.split(' '));
+    let is_case = !arguments.starts_with('-');
+    let mut engine = engines::program(programs, if is_case { &CASES } else { ENGINES[0] });
+    engine.env(planted::SWITCH, mutants.join(",")).args(arguments.split(' '));
+    engine.args(["--hunt", "0"].into_iter().filter(|_| !is_case));
     let (mut child, began) = (engine.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?, Instant::now());
     while child.try_wait()?.is_none() {
         if began.elapsed() > TIMEOUT {
@@ -262,5 +269,9 @@ fn run(programs: &Path, arguments: &str, mutants: &[&str]) -> io::Result<(Outcom
     let output = child.wait_with_output()?;
     let errors = String::from_utf8_lossy(&output.stderr);
     let reached = errors.lines().filter_map(|line| line.strip_prefix("reached ")).map(String::from).collect();
-    Ok((planted::outcome(&output, 0, began), reached))
+    let mut outcome = planted::outcome(&output, 0, began);
+    if is_case {
+        outcome.found = (!output.status.success()).then(|| (0, CASES.name.into()));
+    }
+    Ok((outcome, reached))
 }

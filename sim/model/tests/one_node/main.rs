@@ -4,9 +4,12 @@
 
 #![allow(clippy::unwrap_used, reason = "a test")]
 
+#[path = "../world/mod.rs"]
+#[expect(dead_code, unused_imports, reason = "there are no faults here")]
 mod world;
 
 use std::collections::BTreeSet;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,7 +50,8 @@ fn run(seed: u64, is_serial: bool) -> (Arc<History>, Vec<String>) {
     }
     let scalars = keys.into_iter().map(|(key, value)| FlagValue { flag: "-test", key, value }).collect();
 
-    let (runtime, world) = world::world(seed);
+    let (runtime, site) = world::Site::new(seed);
+    let (_, world) = site.machine(Ipv4Addr::LOCALHOST.into());
     let clock = world.clock.clone();
     let history = Arc::new(History::new(move || Duration::from_nanos(clock.now().0)));
     let generator = Arc::new(Generator::new(&setup, || world.entropy.u64()));
@@ -61,20 +65,24 @@ fn run(seed: u64, is_serial: bool) -> (Arc<History>, Vec<String>) {
         let play = async |number| {
             let mut client = Client::new(world.clone(), generator.clone(), history.clone(), number < WATCHERS);
             while world.clock.now() < end {
-                client.step(PORTS.map(world::address), &|_| true).await;
+                client.step(PORTS.map(address), &|_| true).await;
                 // Requests of the same moment race with each other.
                 world.sleep(Duration::from_millis(world.entropy.below(3) * 50)).await;
             }
         };
         join_all((0..CLIENTS).map(play)).await;
         history.close();
-        let serial = Serial::new(world.clone(), setup.clone(), PORTS.map(world::address));
-        let wrong = if is_serial { serial.run(world::address(ZOOKEEPER)).await } else { Vec::new() };
+        let serial = Serial::new(world.clone(), setup.clone(), PORTS.map(address));
+        let wrong = if is_serial { serial.run(address(ZOOKEEPER)).await } else { Vec::new() };
         node.shutdown().await;
         wrong
     })));
     let replayed = history.check(&setup).into_iter().take(3).map(|one| format!("at {:?}, {}", one.at, one.text));
     (history, replayed.chain(serial).collect())
+}
+
+fn address(port: u16) -> SocketAddr {
+    (Ipv4Addr::LOCALHOST, port).into()
 }
 
 fn asked_seeds() -> Option<Range<u64>> {

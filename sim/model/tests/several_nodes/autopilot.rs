@@ -1,0 +1,124 @@
+//! Autopilot gives votes, removes dead servers, and reports their health (N6).
+
+use std::time::Duration;
+
+use futures_util::future::join;
+use quorate_model::{Expected, list, ok, text};
+use serde_json::{Value, json};
+
+use crate::testbed::{THREE, Testbed};
+use crate::world::Link;
+use crate::{Checked, ensure};
+
+const RAFT: &str = "GET /v1/operator/raft/configuration";
+const HEALTH: &str = "GET /v1/operator/autopilot/health";
+const SETTINGS: &str = "/v1/operator/autopilot/configuration";
+const STABILIZATION: &str = r#"autopilot { server_stabilization_time = "8s" }"#;
+
+/// Exactly these servers. Those with a minus have no vote.
+fn servers(names: &str) -> Expected {
+    let row = |name: &str| json!({"Node": name.trim_start_matches('-'), "Voter": !name.starts_with('-')});
+    ok(json!({"Servers": Value::from_iter(names.split(' ').map(row))})).unordered()
+}
+
+async fn configure(t: &Testbed, field: &str, value: Value) -> Checked {
+    let mut settings = t.at("s1").get(SETTINGS).await?;
+    settings[field] = value;
+    t.at("s1").put(SETTINGS, settings).await.map(drop)
+}
+
+pub async fn votes_and_removals(t: &Testbed) -> Checked {
+    t.found(&THREE, &[STABILIZATION]).await?;
+    let client = t.at("s1");
+    // The fourth vote raises the majority, and the fifth does not.
+    t.join("s4", &[]).await?;
+    client.stays(4.0, RAFT, servers("s1 s2 s3 -s4")).await?;
+    client.soon(5.0, RAFT, servers("s1 s2 s3 s4")).await?;
+    t.join("s5", &[]).await?;
+    client.soon(0.0, RAFT, servers("s1 s2 s3 s4 s5")).await?;
+
+    t.kill("s5").await;
+    client.stays(12.0, RAFT, servers("s1 s2 s3 s4 s5")).await?;
+    client.soon(12.0, RAFT, servers("s1 s2 s3 s4")).await?;
+    let members = client.get("/v1/agent/members").await?;
+    ensure!(list(&members).iter().all(|member| member["Status"] != 4), "a removed server has not left: {members}")?;
+
+    // At `min_quorum`, a dead server stays until another one replaces it.
+    configure(t, "MinQuorum", 4.into()).await?;
+    t.kill("s4").await;
+    client.stays(22.0, RAFT, servers("s1 s2 s3 s4")).await?;
+    t.join("s6", &[]).await?;
+    client.soon(0.0, RAFT, servers("s1 s2 s3 s6")).await?;
+
+    configure(t, "MinQuorum", 3.into()).await?;
+    configure(t, "CleanupDeadServers", false.into()).await?;
+    t.kill("s6").await;
+    client.stays(22.0, RAFT, servers("s1 s2 s3 s6")).await?;
+    configure(t, "CleanupDeadServers", true.into()).await?;
+    client.soon(2.0, RAFT, servers("s1 s2 s3")).await.map(drop)
+}
+
+pub async fn health_of_servers(t: &Testbed) -> Checked {
+    t.found(&THREE, &[STABILIZATION, "autopilot { min_quorum = 0 }"]).await?;
+    let [leader, follower, other] = t.roles().await?;
+    let client = t.at(follower);
+    let report = |is_healthy: bool, status: &str| {
+        let row = |name| json!({"Name": name, "Leader": name == leader, "Healthy": is_healthy || name != other, "SerfStatus": if name == other { status } else { "alive" }});
+        let body = json!({"Healthy": is_healthy, "FailureTolerance": u8::from(is_healthy), "Servers": THREE.map(row)});
+        Expected { status: if is_healthy { 200 } else { 429 }, ..ok(body) }
+    };
+    let since =
+        |report: &Value| Vec::from_iter(list(&report["Servers"]).iter().map(|it| text(&it["StableSince"]).to_string()));
+    let before = since(&client.soon(0.0, HEALTH, report(true, "alive")).await?);
+
+    // One second of silence is no illness. A server that only the leader misses is ill, and not dead.
+    t.cut(&[leader], &[other]);
+    client.stays(1.0, HEALTH, report(true, "alive")).await?;
+    let after = since(&client.soon(3.0, HEALTH, report(false, "alive")).await?);
+    let changed = THREE.into_iter().zip(before.iter().zip(&after)).filter(|(_, (old, new))| {
+        old[..18] != new[..18] || old[18..19].parse::<u8>().unwrap().abs_diff(new[18..19].parse().unwrap()) > 1
+    });
+    ensure!(changed.map(|(name, _)| name).eq([other]), "StableSince was {before:?}, and is {after:?}")?;
+    client.stays(18.0, HEALTH, report(false, "alive")).await?;
+    t.heal();
+    client.soon(5.0, HEALTH, report(true, "alive")).await?;
+
+    // A server that answers in time can lack too many entries.
+    configure(t, "LastContactThreshold", "10s".into()).await?;
+    t.set_links(&[leader], &[other], Link::Slow(Duration::from_millis(900)));
+    for (trailing, is_healthy) in [(250, true), (2, false)] {
+        configure(t, "MaxTrailingLogs", trailing.into()).await?;
+        let writes = async {
+            for _ in 0..40 {
+                t.at(leader).send("PUT /v1/kv/a", Value::Null).await;
+                t.sleep(0.1).await;
+            }
+        };
+        let look = async {
+            t.sleep(3.8).await;
+            client.soon(0.0, HEALTH, report(is_healthy, "alive")).await
+        };
+        join(writes, look).await.1?;
+    }
+    t.heal();
+    configure(t, "MaxTrailingLogs", 250.into()).await?;
+    configure(t, "LastContactThreshold", "60s".into()).await?;
+    t.kill(other).await;
+    client.soon(15.0, HEALTH, report(false, "failed")).await?;
+    client.soon(15.0, RAFT, servers(&format!("{leader} {follower}"))).await.map(drop)
+}
+
+pub async fn read_replicas(t: &Testbed) -> Checked {
+    let (replica, client) = ("read_replica = true", t.at("s1"));
+    t.found(&["s1"], &[r#"autopilot { server_stabilization_time = "2s" }"#]).await?;
+    t.join("s2", &[]).await?;
+    t.join("s3", &[replica]).await?;
+    client.stays(4.0, RAFT, servers("s1 s2 -s3")).await?;
+    let state = client.get("/v1/operator/autopilot/state").await?;
+    ensure!(list(&state["ReadReplicas"]).len() == 1, "autopilot has the state {state}")?;
+    t.join("s4", &[]).await?;
+    t.start("s2", &[replica]).await?;
+    client.soon(20.0, RAFT, servers("s1 -s2 -s3 s4")).await?;
+    t.kill("s3").await;
+    client.soon(20.0, RAFT, servers("s1 -s2 s4")).await.map(drop)
+}

@@ -1,0 +1,157 @@
+//! A request finds a server that can do it, and is done once (R3, R9).
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use futures_util::future::{join, join_all, join3};
+use quorate_model::{list, ok, status};
+use serde_json::{Value, json};
+
+use crate::testbed::{THREE, Testbed};
+use crate::world::Link;
+use crate::{Checked, ensure};
+
+/// No server is removed, or seems to fail.
+const STABLE: &str = r#"autopilot { cleanup_dead_servers = false }"#;
+
+async fn cluster(t: &Testbed) -> Checked {
+    t.found(&THREE, &[STABLE]).await?;
+    t.join("a1", &[]).await
+}
+
+fn others(server: &str) -> Vec<&'static str> {
+    THREE.into_iter().filter(|own| *own != server).collect()
+}
+
+/// Each server in turn, because the agent's first choice is not known.
+pub async fn requests_leave_a_bad_server(t: &Testbed) -> Checked {
+    cluster(t).await?;
+    let agent = t.at("a1");
+    let session = agent.create("/v1/session/create", json!({"TTL": "600s"})).await?;
+    for (round, (server, hears_agent)) in
+        THREE.into_iter().flat_map(|server| [(server, false), (server, true)]).enumerate()
+    {
+        let query = format!("GET /v1/kv/changes?index={}", agent.index("/v1/kv/changes").await);
+        let requests = async {
+            t.sleep(0.5).await;
+            t.cut(&[server], &if hears_agent { others(server) } else { vec!["a1"] });
+            let lines = [
+                (format!("PUT /v1/kv/changes?flags={round}"), Value::Null, status(200)),
+                (format!("PUT /v1/kv/once/{round}?cas=0"), Value::Null, ok(true)),
+                (format!("PUT /v1/session/renew/{session}"), Value::Null, status(200)),
+                ("GET /v1/kv/none".into(), Value::Null, status(404)),
+                (
+                    "PUT /v1/txn".into(),
+                    json!([{"KV": {"Verb": "get", "Key": "none"}}, {"KV": {"Verb": "set", "Key": "a"}}]),
+                    status(409),
+                ),
+            ];
+            // A refusal waits for the open copy, which may have been applied.
+            let limit = |status| if status == 409 { 30.0 } else { 4.0 };
+            let sent = lines.iter().map(|(line, body, expected)| {
+                let expected = if expected.status == 409 { expected.clone().or(status(504)) } else { expected.clone() };
+                agent.within(limit(expected.status), line, body.clone(), expected)
+            });
+            let service = async {
+                agent.put("/v1/agent/service/register", json!({"Name": "web", "Port": round + 1})).await?;
+                agent.soon(3.0, "GET /v1/catalog/service/web", ok(json!([{"ServicePort": round + 1}]))).await
+            };
+            let (answers, synced) = join(join_all(sent), service).await;
+            answers.into_iter().chain([synced]).collect::<Checked<Vec<_>>>()?;
+            // Later requests do not try it first.
+            agent
+                .within(0.1, "PUT /v1/config", json!({"Kind": "service-defaults", "Name": "web"}), status(200))
+                .await?;
+            agent.within(0.1, "GET /v1/kv/a?index=bad", Value::Null, status(400)).await
+        };
+        let (woken, served) =
+            join(agent.within(5.0, &query, Value::Null, ok(json!([{"Flags": round}]))), requests).await;
+        served.and(woken).map_err(|why| {
+            format!("with {server} cut off from {}: {why}", if hears_agent { "the servers" } else { "a1" })
+        })?;
+        t.heal();
+        t.sleep(4.0).await;
+    }
+    t.cut(&["a1"], &THREE);
+    t.sleep(9.0).await;
+    agent.within(20.0, "PUT /v1/kv/late", Value::Null, status(500)).await?;
+    t.heal();
+    agent.soon(20.0, "GET /v1/kv/late", status(404)).await.map(drop)
+}
+
+/// A write without a request id is never sent twice, and one with an id is applied once.
+pub async fn lost_responses(t: &Testbed) -> Checked {
+    cluster(t).await?;
+    let (agent, mut unknown) = (t.at("a1"), 0);
+    for server in THREE {
+        t.set_links(&[server], &["a1"], Link::Reset);
+        let query = agent.send("POST /v1/query", json!({"Name": server, "Service": {"Service": "web"}}));
+        let session = agent.create("/v1/session/create", json!({"Name": server, "TTL": "600s"}));
+        let service = agent.within(0.5, "PUT /v1/agent/service/register", json!({"Name": server}), status(200));
+        let (query, session, service) = join3(query, session, service).await;
+        service?;
+        session?;
+        unknown += u32::from(query.status != 200);
+        ensure!([200, 504].contains(&query.status), "a write whose response is lost: {query:?}")?;
+        t.heal();
+        t.sleep(4.0).await;
+    }
+    let sessions = list(&agent.get("/v1/session/list").await?).len();
+    ensure!(sessions == 3 && unknown > 0, "three writes leave {sessions} sessions, and {unknown} others had no answer")
+}
+
+/// A server that stops finishes the requests of agents, so even a write without an id has a certain outcome.
+pub async fn rolling_restart(t: &Testbed) -> Checked {
+    cluster(t).await?;
+    t.set_links(&["a1"], &THREE, Link::Slow(Duration::from_millis(30)));
+    t.set_links(&THREE, &["a1"], Link::Slow(Duration::from_millis(30)));
+    let (agent, is_over) = (t.at("a1"), Cell::new(false));
+    let writes = async {
+        let mut count = 0;
+        while !is_over.get() {
+            agent
+                .within(
+                    3.0,
+                    "POST /v1/query",
+                    json!({"Name": format!("q{count}"), "Service": {"Service": "web"}}),
+                    status(200),
+                )
+                .await?;
+            count += 1;
+        }
+        let found = list(&agent.get("/v1/query").await?).len();
+        ensure!(found == count, "{count} writes leave {found} rows")
+    };
+    let restarts = async {
+        t.sleep(0.5).await;
+        for server in THREE {
+            t.join(server, &[]).await?;
+        }
+        is_over.set(true);
+        agent.put("/v1/kv/a", Value::Null).await
+    };
+    let query = format!("GET /v1/kv/a?index={}", agent.index("/v1/kv/a").await);
+    let ((written, restarted), woken) =
+        join(join(writes, restarts), agent.expect(&query, Value::Null, status(200))).await;
+    written.and(restarted).and(woken).map(drop)
+}
+
+pub async fn relayed_requests(t: &Testbed) -> Checked {
+    t.found(&THREE, &[STABLE]).await?;
+    let [leader, follower, other] = t.roles().await?;
+    let (client, relayed) = (t.at(other), "quorate_relayed_requests_total");
+    client.put("/v1/kv/a", Value::Null).await?;
+    t.cut(&[leader], &[other]);
+    t.sleep(4.0).await;
+    client.within(0.5, "PUT /v1/kv/a?flags=1", Value::Null, ok(true)).await?;
+    client.within(0.5, "GET /v1/kv/a", Value::Null, ok(json!([{"Flags": 1}]))).await?;
+    // If no other server is better off, it answers itself.
+    t.cut(&[follower], &[other]);
+    t.sleep(3.0).await;
+    client.within(0.5, "GET /v1/kv/a?stale", Value::Null, ok(json!([{"Flags": 0}]))).await?;
+    t.heal();
+    t.sleep(20.0).await;
+    client.put("/v1/kv/a", Value::Null).await?;
+    let counts = [client.metric(relayed).await?, t.at(follower).metric(relayed).await?];
+    ensure!(counts == [2.0, 0.0], "the servers have relayed {counts:?} requests")
+}

@@ -1,0 +1,130 @@
+//! A server decides by its own state only where a newer one cannot decide otherwise (A1, A2, R5, R7).
+
+use std::time::Duration;
+
+use quorate_model::{number, ok, status, text};
+use serde_json::{Value, json};
+
+use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, THREE, Testbed};
+use crate::world::Link;
+use crate::{Checked, ensure};
+
+const KEYS: &str = r#"key_prefix "" { policy = "write" }"#;
+
+/// Each request follows a change that the server does not have yet.
+pub async fn server_that_lags(t: &Testbed) -> Checked {
+    t.found(&THREE, &[DEFAULT_DENY, AGENT_TOKEN]).await?;
+    let [leader, _, slow] = t.roles().await?;
+    t.set_links(&[leader], &[slow], Link::Slow(Duration::from_millis(250)));
+    let (ahead, behind) = (t.at(leader), t.at(slow));
+
+    // A new right counts at once.
+    let transaction = json!([{"KV": {"Verb": "set", "Key": "a"}}]);
+    for (line, body) in [
+        ("PUT /v1/kv/a", Value::Null),
+        ("GET /v1/kv/a", Value::Null),
+        ("GET /v1/kv/a?max_stale=10ms", Value::Null),
+        ("GET /v1/kv/a?index=1", Value::Null),
+        ("PUT /v1/txn", transaction.clone()),
+        ("GET /v1/agent/services", Value::Null),
+    ] {
+        let (token, _) = ahead.create_token(KEYS).await?;
+        behind.with(&token).expect(line, body, status(200)).await?;
+    }
+    let policy = ahead.create("/v1/acl/policy", json!({"Name": "changing"})).await?;
+    let token = ahead.put("/v1/acl/token", json!({"Policies": [{"ID": policy}]})).await?;
+    let (user, session) =
+        (behind.with(text(&token["SecretID"])), ahead.create("/v1/session/create", Value::Null).await?);
+    let grant = async |rules: &str| {
+        ahead.put(&format!("/v1/acl/policy/{policy}"), json!({"Name": "changing", "Rules": rules})).await
+    };
+    let all = format!(r#"{KEYS} session_prefix "" {{ policy = "write" }} operator = "write""#);
+    for (line, body, denied) in [
+        ("PUT /v1/kv/a".into(), Value::Null, 403),
+        ("PUT /v1/txn".into(), transaction, 409),
+        (format!("PUT /v1/lock/l?session={session}"), Value::Null, 403),
+        ("PUT /v1/session/create".into(), Value::Null, 403),
+        ("GET /v1/operator/cluster".into(), Value::Null, 403),
+        ("GET /v1/kv/a?index=1".into(), Value::Null, 403),
+    ] {
+        for (rules, expected) in [(&*all, 200), ("", denied)] {
+            t.sleep(0.5).await;
+            grant(rules).await?;
+            user.expect(&line, body.clone(), status(expected)).await?;
+        }
+    }
+
+    // A session that it does not know yet is not free for all.
+    for is_transaction in [false, true] {
+        let id = ahead.create("/v1/session/create", Value::Null).await?;
+        match is_transaction {
+            true => user.send("PUT /v1/txn", json!([{"Session": {"Verb": "delete", "Session": {"ID": id}}}])).await,
+            false => user.send(&format!("PUT /v1/session/destroy/{id}"), Value::Null).await,
+        };
+        ahead.shows(&format!("/v1/session/info/{id}"), json!([{}])).await?;
+    }
+
+    // A new rule counts at once, and so does its end.
+    ahead.put("/v1/folder/rule/f/", json!({"Format": "json", "Versions": 3})).await?;
+    behind.expect("PUT /v1/kv/f/a", "{".into(), status(400)).await?;
+    ahead.delete("/v1/folder/rule/f/").await?;
+    behind.put("/v1/kv/f/a", "{".into()).await?;
+    let draft =
+        ahead.put("/v1/folder/content/f/", json!({"Draft": "d", "Set": [{"Key": "f/b", "Value": "eA=="}]})).await?;
+    let publish = format!("PUT /v1/folder/draft/f/?name=d&revision={}", number(&draft["Revision"]));
+    user.expect(&publish, Value::Null, status(403)).await?;
+    behind.expect(&publish, Value::Null, status(200)).await?;
+
+    // An index of another server is no index of the future.
+    for (number, target) in ["/v1/kv/a?stale&at=", "/v1/watch?stale&prefix=a&since="].into_iter().enumerate() {
+        ahead.put(&format!("/v1/kv/a?flags={}", number + 1), Value::Null).await?;
+        let index = ahead.index("/v1/kv/a").await;
+        behind.get(&format!("{target}{index}")).await?;
+        behind.refuses(&format!("GET {target}{}", index + 9), Value::Null, "ahead").await?;
+    }
+    for (flags, mode, shown) in [(3, "stale", 2), (4, "max_stale=10ms", 4), (5, "max_stale=5s", 4)] {
+        ahead.put(&format!("/v1/kv/a?flags={flags}"), Value::Null).await?;
+        behind.shows(&format!("/v1/kv/a?{mode}"), json!([{"Flags": shown}])).await?;
+    }
+    Ok(())
+}
+
+pub async fn server_without_a_leader(t: &Testbed) -> Checked {
+    t.found(&THREE, &[DEFAULT_DENY, AGENT_TOKEN, r#"acl { tokens { agent_recovery = "recovery" } }"#]).await?;
+    let (server, unknown) = (t.at("s1"), "20000000-0000-4000-8000-000000000002");
+    let (token, _) = server.create_token(KEYS).await?;
+    server.put("/v1/kv/a", Value::Null).await?;
+    server.create("/v1/session/create", json!({"TTL": "600s"})).await?;
+    t.kill("s2").await;
+    t.kill("s3").await;
+    t.sleep(5.0).await;
+    for (token, line, expected) in [
+        (&*token, "GET /v1/kv/a?stale", 200),
+        (&token, "GET /v1/kv/a?stale&index=1", 200),
+        (&token, "GET /v1/agent/services", 200),
+        (&token, "GET /v1/agent/self", 403),
+        (unknown, "GET /v1/kv/a?stale", 403),
+        (unknown, "GET /v1/agent/services", 403),
+        ("recovery", "GET /v1/agent/self", 200),
+        ("recovery", "GET /v1/kv/a?stale", 403),
+    ] {
+        server.with(token).within(0.1, line, Value::Null, status(expected)).await?;
+    }
+    server.within(0.1, "GET /v1/summary/sessions?stale", Value::Null, status(200)).await?;
+    for (token, line) in [(&*token, "GET /v1/kv/a?max_stale=1s"), (unknown, "PUT /v1/kv/a"), (unknown, "GET /v1/kv/a")]
+    {
+        server.with(token).expect(line, Value::Null, status(500)).await?;
+    }
+    let answer = server.send("GET /v1/kv/a?stale", Value::Null).await;
+    ensure!(answer.last_contact > Some(Duration::from_secs(20)), "without a leader: {answer:?}")?;
+
+    // After its start it may lack entries of its own log, so it calls no token unknown.
+    t.kill("s1").await;
+    t.start("s1", &[]).await?;
+    server.with(unknown).expect("GET /v1/agent/services", Value::Null, status(500)).await?;
+    server
+        .with("recovery")
+        .within(0.1, "GET /v1/agent/self", Value::Null, ok(json!({"Config": {"NodeName": "s1"}})))
+        .await
+        .map(drop)
+}

@@ -1,0 +1,82 @@
+//! What only happens between nodes, or with a rare setting: one fault at a time, and an exact answer to each request.
+//!
+//! The simulator's faults overlap, so its checkers must excuse much. Here nothing excuses a late or wrong answer.
+//! `MODEL_SEEDS=100..200 cargo test --test several_nodes` tries other seeds.
+#![allow(clippy::unwrap_used, reason = "a test")]
+
+mod anti_entropy;
+mod autopilot;
+mod cache;
+mod client;
+mod forward;
+mod lag;
+mod members;
+mod replicas;
+mod restore;
+mod secondary;
+mod settings;
+mod testbed;
+mod upgrade;
+#[path = "../world/mod.rs"]
+mod world;
+
+use self::testbed::Testbed;
+
+/// The error is the first answer that is wrong.
+type Checked<T = ()> = Result<T, String>;
+
+macro_rules! ensure {
+    ($condition:expr, $($why:tt)*) => {
+        if $condition { Ok::<(), String>(()) } else { Err(format!($($why)*)) }
+    };
+}
+use ensure;
+
+fn run(case: impl AsyncFn(&Testbed) -> Checked) {
+    let asked = std::env::var("MODEL_SEEDS").unwrap_or_else(|_| "1..2".into());
+    let (from, to) = asked.split_once("..").expect("MODEL_SEEDS is a range");
+    for seed in from.parse().unwrap()..to.parse().unwrap() {
+        let (runtime, site) = world::Site::new(seed);
+        let testbed = Testbed::new(site);
+        let outcome = runtime.block_on(testbed.world.enter(Box::pin(case(&testbed))));
+        outcome.unwrap_or_else(|why| panic!("seed {seed}: {why}"));
+    }
+}
+
+/// Makes a test of each case. For `cargo sim mutants` it also makes a program, which lists the cases or runs one.
+macro_rules! cases {
+    ($($module:ident: $($case:ident)*;)*) => {
+        $($(
+            #[test]
+            fn $case() {
+                run($module::$case);
+            }
+        )*)*
+
+        #[cfg(not(test))]
+        fn main() {
+            std::panic::set_hook(Box::new(|panic| {
+                eprintln!("{panic}");
+                std::process::exit(1);
+            }));
+            match std::env::args().nth(1).as_deref() {
+                $($(Some(stringify!($case)) => run($module::$case),)*)*
+                _ => println!("{}", stringify!($($($case)*)*)),
+            }
+        }
+    };
+}
+
+cases! {
+    anti_entropy: syncs_with_weak_tokens syncs_without_enforcement repairs_of_the_catalog large_nodes syncs_after_a_cut;
+    autopilot: votes_and_removals health_of_servers read_replicas;
+    cache: cached_answers cache_without_servers bounds_of_the_cache shared_queries;
+    forward: requests_leave_a_bad_server lost_responses rolling_restart relayed_requests;
+    lag: server_that_lags server_without_a_leader;
+    members: hosts_in_the_catalog nodes_without_a_member servers_in_the_catalog coordinates;
+    replicas: copies_follow_their_source beginning_and_end_of_a_copy copy_above_the_quota lost_source;
+    restore: large_restore restore_into_another_cluster interrupted_restore;
+    secondary: down_policies secondary_without_a_copy copies_of_rights secondary_with_own_tokens promotion;
+    settings: key_lists turning_access_control_off query_times ageing_root;
+    upgrade: features_wait_for_their_version;
+}

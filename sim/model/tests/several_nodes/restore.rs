@@ -1,0 +1,139 @@
+//! A restore is whole or changes nothing, and lets no fence go back (R4, G1, G2).
+
+use std::time::Duration;
+
+use futures_util::future::join;
+use quorate_model::{list, number, ok, status};
+use serde_json::{Value, json};
+
+use crate::client::Client;
+use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, THREE, Testbed};
+use crate::world::Link;
+use crate::{Checked, ensure};
+
+/// The smallest step of the indexes in a restore from another cluster.
+const JUMP: u64 = 1 << 40;
+
+/// Writes more than two parts of a backup.
+async fn fill(client: &Client<'_>) -> Checked {
+    for number in 0..6 {
+        client.put(&format!("/v1/kv/large/{number}"), "x".repeat(400_000).into()).await?;
+    }
+    Ok(())
+}
+
+async fn session(client: &Client<'_>, fields: Value) -> Checked<String> {
+    client.create("/v1/session/create", fields).await
+}
+
+pub async fn large_restore(t: &Testbed) -> Checked {
+    t.found(&["s1"], &["limits { kv_max_value_size = 4000000 }"]).await?;
+    let client = t.at("s1");
+    fill(&client).await?;
+    // Together they are more than an entry of the log can have.
+    for key in ["huge/1", "huge/2"] {
+        client.put(&format!("/v1/kv/{key}"), "y".repeat(3_000_000).into()).await?;
+    }
+    let holder = session(&client, json!({"TTL": "10s", "LockDelay": "0s"})).await?;
+    let ephemeral = session(&client, json!({"Behavior": "delete", "LockDelay": "0s"})).await?;
+    client.put(&format!("/v1/kv/held?acquire={holder}"), Value::Null).await?;
+    client.put(&format!("/v1/kv/ephemeral?acquire={ephemeral}"), Value::Null).await?;
+    let backup = client.backup().await?;
+    client.put(&format!("/v1/kv/held?release={holder}"), Value::Null).await?;
+    client.put(&format!("/v1/kv/later?acquire={holder}"), Value::Null).await?;
+    client.delete("/v1/kv/large?recurse").await?;
+    let before = client.index("/v1/kv/?keys").await;
+    client.restore(&backup).await?;
+    let (keys, after) = (client.get("/v1/kv/?keys").await?, client.index("/v1/kv/?keys").await);
+    ensure!(list(&keys).len() == 9 && (before + 1..before + 9).contains(&after), "{keys} at {before}, then {after}")?;
+
+    // The holders of both states may still rely on their locks.
+    let rival = session(&client, Value::Null).await?;
+    let [held, later] = ["held", "later"].map(|key| format!("PUT /v1/kv/{key}?acquire={rival}"));
+    let (first, second) = join(client.stays(19.0, &held, ok(false)), client.stays(19.0, &later, ok(false))).await;
+    first.and(second)?;
+    client.soon(3.0, &held, ok(true)).await?;
+    client.soon(0.0, &later, ok(true)).await.map(drop)
+}
+
+pub async fn restore_into_another_cluster(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN]).await?;
+    let client = t.at("s1");
+    client.put("/v1/kv/a", Value::Null).await?;
+    client.put("/v1/operator/cluster", json!({"EnforceAgentTokens": false})).await?;
+    let (mut backup, mut indexes) = (client.backup().await?, Vec::new());
+    // Twice from the same backup, and then from one of the restored data.
+    for round in 0..3 {
+        t.destroy("s1").await;
+        t.found(&["s1"], &[]).await?;
+        client.restore(&backup).await?;
+        indexes.push(client.index("/v1/kv/a").await);
+        client.with("").expect("GET /v1/kv/a", Value::Null, status(403)).await?;
+        client.refuses("PUT /v1/acl/bootstrap", Value::Null, "").await?;
+        client.shows("/v1/operator/cluster", json!({"ACL": "deny", "EnforceAgentTokens": false})).await?;
+        if round == 1 {
+            backup = client.backup().await?;
+        }
+    }
+    let steps = [indexes[1] - indexes[0], indexes[2] - indexes[1]];
+    ensure!(indexes[0] > JUMP && steps.iter().all(|step| (100_000..JUMP).contains(step)), "rebuilds give {indexes:?}")?;
+
+    // An operator can delay all locks, as a recovery does.
+    client.put("/v1/catalog/register", json!({"Node": "n", "Address": "a"})).await?;
+    let line = format!("PUT /v1/kv/a?acquire={}", session(&client, json!({"Node": "n", "NodeChecks": []})).await?);
+    client.refuses("PUT /v1/operator/cluster", json!({"LockDelay": "49h"}), "at most").await?;
+    client.put("/v1/operator/cluster", json!({"LockDelay": "5s"})).await?;
+    client.shows("/v1/operator/cluster", json!({"LockDelay": "5s", "QuotaBytes": {">=": 1}})).await?;
+    client.stays(4.5, &line, ok(false)).await?;
+    client.soon(2.0, &line, ok(true)).await.map(drop)
+}
+
+/// The server that restores dies after some of its entries. With a slow link, each takes a tenth of a second.
+pub async fn interrupted_restore(t: &Testbed) -> Checked {
+    t.found(&THREE, &[]).await?;
+    let [leader, _, restorer] = t.roles().await?;
+    let (client, mut outcomes) = (t.at(leader), Vec::new());
+    fill(&client).await?;
+    let backup = client.backup().await?;
+    t.set_links(&[restorer], &[leader], Link::Slow(Duration::from_millis(100)));
+    let await_entries = async |count| {
+        let (before, end) = (t.stat(leader, "entries").await?, t.now() + Duration::from_secs(3));
+        while t.stat(leader, "entries").await? < before + count && t.now() < end {
+            t.sleep(0.04).await;
+        }
+        Ok::<_, String>(())
+    };
+    for entries in [3, 6, 9] {
+        let id = session(&client, json!({"TTL": "600s", "NodeChecks": []})).await?;
+        client.delete("/v1/kv/large/0").await?;
+        let kill = async {
+            await_entries(entries).await?;
+            t.kill(restorer).await;
+            Ok::<_, String>(())
+        };
+        let (answer, killed) = join(t.at(restorer).try_restore(&backup), kill).await;
+        killed?;
+        t.join(restorer, &[]).await?;
+        t.sleep(4.0).await;
+        let keys = list(&client.get("/v1/kv/large/?keys").await?).len();
+        let renewal = client.send(&format!("PUT /v1/session/renew/{id}"), Value::Null).await.status;
+        ensure!(
+            [(5, 200), (6, 404)].contains(&(keys, renewal)),
+            "after {entries} entries: {keys} keys, and a renewal gets {renewal}"
+        )?;
+        outcomes.push((answer.status, keys));
+    }
+    ensure!(outcomes[0] == (0, 5) && outcomes[2] == (200, 6), "the restores end with {outcomes:?}")?;
+
+    // Of two restores at a time, the later one wins, and the other one changes nothing.
+    client.put("/v1/kv/a", Value::Null).await?;
+    let second = client.backup().await?;
+    let later = async {
+        await_entries(3).await?;
+        client.restore(&second).await
+    };
+    let (first, later) = join(t.at(restorer).try_restore(&backup), later).await;
+    later.and(ensure!(first.status >= 500, "a restore that was overtaken is answered {first:?}"))?;
+    let stored = number(&client.get("/v1/operator/cluster").await?["StoredBytes"]);
+    client.get("/v1/kv/a").await.and(ensure!(stored < 3_000_000, "{stored} bytes are stored"))
+}

@@ -1,0 +1,255 @@
+//! Rights in a secondary datacenter, whose tokens and config entries are a copy (D4, D5).
+
+use futures_util::future::join;
+use quorate_model::{list, ok, status, text};
+use serde_json::{Value, json};
+
+use crate::client::Client;
+use crate::replicas::{OVERWRITE, WAN, rebuild, reports};
+use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, MANAGEMENT, Testbed};
+use crate::{Checked, ensure};
+
+const PRIMARY: &str = r#"primary_datacenter = "dc1""#;
+const REPLICATION: &str = r#"acl { tokens { replication = "10000000-0000-4000-8000-000000000001" } }"#;
+const WITH_TOKENS: &str = "acl { enable_token_replication = true }";
+const TTL: &str = r#"acl { token_ttl = "4s" }"#;
+const KEYS: &str = r#"key_prefix "" { policy = "write" }"#;
+const UNKNOWN: &str = "20000000-0000-4000-8000-000000000002";
+/// It is answered 404 with the right, and 403 without.
+const READ: &str = "GET /v1/kv/none";
+
+async fn primary(t: &Testbed) -> Checked<Client<'_>> {
+    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, PRIMARY, WAN]).await.map(|()| t.at("s1"))
+}
+
+async fn secondary<'a>(t: &'a Testbed, settings: &[&str]) -> Checked<Client<'a>> {
+    t.join("t1", &[&["bootstrap = true", DEFAULT_DENY, PRIMARY, TTL], settings].concat()).await?;
+    t.sleep(3.0).await;
+    Ok(t.at("t1"))
+}
+
+async fn works(client: &Client<'_>, token: &str, is_allowed: bool) -> Checked {
+    let outcome = client.with(token).expect(READ, Value::Null, status(if is_allowed { 404 } else { 403 })).await;
+    outcome.map(drop).map_err(|why| format!("with {token:?}, {why}"))
+}
+
+/// The table of D4.
+pub async fn down_policies(t: &Testbed) -> Checked {
+    let source = primary(t).await?;
+    let ((used, _), (unused, _)) = (source.create_token(KEYS).await?, source.create_token(KEYS).await?);
+    let (reader, _) = source.create_token(r#"acl = "read""#).await?;
+    let copy = secondary(t, &[&REPLICATION.replace(MANAGEMENT, &reader)]).await?;
+    copy.refuses("PUT /v1/acl/token", json!({"Local": true}), "").await?;
+    for (policy, more, rights) in [
+        ("deny", "", [false; 4]),
+        ("extend-cache", "", [true, false, false, false]),
+        ("allow", "", [true; 4]),
+        ("deny", &*format!("{REPLICATION}\n{WITH_TOKENS}"), [true, true, false, false]),
+    ] {
+        t.join("t1", &[&format!("acl {{ down_policy = {policy:?} }}"), more]).await?;
+        t.sleep(3.0).await;
+        works(&copy, &used, true).await?;
+        works(&copy, "", false).await?;
+        t.cut(&["s1"], &["t1"]);
+        t.sleep(2.0).await;
+        copy.with(&used).within(0.1, READ, Value::Null, status(404)).await?;
+        t.sleep(3.0).await;
+        for (token, is_allowed) in [&used, &unused, UNKNOWN, ""].into_iter().zip(rights) {
+            works(&copy, token, is_allowed).await.map_err(|why| format!("with {policy} {more}: {why}"))?;
+        }
+        t.heal();
+        copy.with(&unused).soon(15.0, READ, status(404)).await?;
+        copy.with("").soon(15.0, READ, status(403)).await?;
+    }
+    // A local token needs no primary, and a refused replication token opens nothing.
+    let local = copy.put("/v1/acl/token", json!({"Local": true, "Policies": [{"Name": "global-management"}]})).await?;
+    let refused = [
+        r#"acl { down_policy = "allow" enable_token_replication = false }"#,
+        &REPLICATION.replace(MANAGEMENT, &reader),
+    ];
+    t.join("t1", &refused).await?;
+    t.sleep(3.0).await;
+    t.join("t1", &[&REPLICATION.replace(MANAGEMENT, UNKNOWN)]).await?;
+    t.sleep(3.0).await;
+    works(&copy, text(&local["SecretID"]), true).await?;
+    works(&copy, &used, false).await?;
+    works(&copy, "", false).await
+}
+
+pub async fn secondary_without_a_copy(t: &Testbed) -> Checked {
+    let source = primary(t).await?;
+    let copy = secondary(t, &[WITH_TOKENS, "ports { dns = 8600 }"]).await?;
+    let (token, delete) = source.create_token(KEYS).await?;
+    let local =
+        source.put("/v1/acl/token", json!({"Local": true, "Policies": [{"Name": "global-management"}]})).await?;
+    for (secret, is_allowed) in [(&*token, true), (UNKNOWN, false), ("", false), (text(&local["SecretID"]), false)] {
+        copy.with(secret).within(1.0, READ, Value::Null, status(if is_allowed { 404 } else { 403 })).await?;
+    }
+    copy.with(&token).put("/v1/kv/a", Value::Null).await?;
+    source.delete(&delete).await?;
+    works(&copy, &token, true).await?;
+    t.sleep(4.5).await;
+    works(&copy, &token, false).await?;
+    reports(t, "t1", "tokens", "refuses acl.tokens.replication").await?;
+
+    // Reading the tokens is enough for their digests, and not for their secrets.
+    let (reader, _) = source.create_token(r#"acl = "read""#).await?;
+    copy.put("/v1/agent/token/replication", json!({"Token": reader})).await?;
+    copy.stays(3.0, "GET /v1/acl/replication", ok(json!({"Running": false}))).await?;
+    copy.put("/v1/agent/token/replication", json!({"Token": MANAGEMENT})).await?;
+    copy.soon(3.0, "GET /v1/acl/replication", ok(json!({"Running": true, "ReplicatedIndex": {">=": 2}}))).await?;
+    t.sleep(1.0).await;
+    t.cut(&["s1"], &["t1"]);
+    t.sleep(5.0).await;
+    works(&copy, MANAGEMENT, true).await?;
+    works(&copy, &token, false).await
+}
+
+/// A change arrives as one batch after a cut, or in a whole copy after a restore.
+pub async fn copies_of_rights(t: &Testbed) -> Checked {
+    let source = primary(t).await?;
+    let copy = secondary(t, &[REPLICATION, WITH_TOKENS, AGENT_TOKEN]).await?;
+    let own = copy
+        .put("/v1/acl/token", json!({"Local": true, "TemplatedPolicies": [{"TemplateName": "builtin/dns"}]}))
+        .await?;
+    let is_equal = async || {
+        for target in ["/v1/acl/policies", "/v1/acl/roles", "/v1/acl/tokens", "/v1/config/service-defaults"] {
+            let mut rows = source.get(target).await?.as_array().unwrap().clone();
+            rows.retain(|row| row["Local"] != true);
+            rows.extend(
+                (target == "/v1/acl/tokens")
+                    .then(|| json!({"Local": true, "TemplatedPolicies": own["TemplatedPolicies"]})),
+            );
+            for row in rows.iter_mut().filter_map(Value::as_object_mut) {
+                row.retain(|field, _| !field.ends_with("Index") && field != "Hash");
+                row.entry("TemplatedPolicies").or_insert(Value::Null);
+            }
+            copy.soon(15.0, &format!("GET {target}"), ok(rows).unordered()).await?;
+        }
+        Ok::<_, String>(())
+    };
+    let (dns, entry) = (
+        json!([{"TemplateName": "builtin/dns"}]),
+        |name, protocol| json!({"Kind": "service-defaults", "Name": name, "Protocol": protocol}),
+    );
+    let mut targets = Vec::new();
+    let policy = |name| json!({"Name": name, "Rules": KEYS, "Datacenters": ["dc2"]});
+    for (kind, row) in [
+        ("policy", policy("a")),
+        ("policy", policy("b")),
+        ("role", json!({"Name": "a"})),
+        ("role", json!({"Name": "b"})),
+    ] {
+        let id = copy.create(&format!("/v1/acl/{kind}"), row).await?;
+        targets.push(format!("/v1/acl/{kind}/{id}"));
+    }
+    let token = source
+        .put("/v1/acl/token", json!({"SecretID": UNKNOWN, "Policies": [{"Name": "a"}], "TemplatedPolicies": dns}))
+        .await?;
+    source.put("/v1/acl/token", json!({"Local": true, "TemplatedPolicies": dns})).await?;
+    works(&copy, UNKNOWN, true).await?;
+    works(&source, UNKNOWN, false).await?;
+    copy.put("/v1/config", entry("web", "http")).await?;
+    source.put("/v1/config", entry("db", "tcp")).await?;
+    is_equal().await?;
+    let backup = source.backup().await?;
+
+    t.cut(&["s1"], &["t1"]);
+    t.sleep(9.0).await;
+    for pair in targets.chunks(2) {
+        for (target, name) in [(&pair[0], "c"), (&pair[1], "a"), (&pair[0], "b")] {
+            let role = json!({"Name": name, "TemplatedPolicies": dns});
+            source.put(target, if target.contains("role") { role } else { policy(name) }).await?;
+        }
+    }
+    source.delete(&format!("/v1/acl/token/{}", text(&token["AccessorID"]))).await?;
+    source.put("/v1/acl/token", json!({"SecretID": UNKNOWN})).await?;
+    source.delete("/v1/config/service-defaults/db").await?;
+    source.put("/v1/config", entry("web", "grpc")).await?;
+    t.heal();
+    is_equal().await?;
+    works(&copy, UNKNOWN, false).await?;
+    source.put(&targets[2], json!({"Name": "b"})).await?;
+    source.delete(&targets[1]).await?;
+    source.delete(&targets[3]).await?;
+    is_equal().await?;
+    let before = copy.get("/v1/acl/policy/name/global-management").await?;
+    source.restore(&backup).await?;
+    is_equal().await?;
+    copy.shows("/v1/acl/policy/name/global-management", before).await?;
+
+    // A change in the primary ends a wait here, and an expiration needs no link.
+    let line = format!("GET /v1/kv/none?index={}", copy.index("/v1/kv/none").await + 9);
+    let revoke = async {
+        t.sleep(1.0).await;
+        source.delete(&targets[0]).await
+    };
+    let (ended, revoked) = join(copy.with(UNKNOWN).within(2.0, &line, Value::Null, status(403)), revoke).await;
+    revoked.and(ended)?;
+    let brief = source.put("/v1/acl/token", json!({"ExpirationTTL": "61s", "Policies": [{"Name": "b"}]})).await?;
+    t.is_at_rest("t1", 2.0).await?;
+    t.cut(&["s1"], &["t1"]);
+    copy.with(text(&brief["SecretID"])).stays(52.0, READ, status(404)).await?;
+    copy.with(text(&brief["SecretID"])).soon(6.0, READ, status(403)).await.map(drop)
+}
+
+pub async fn secondary_with_own_tokens(t: &Testbed) -> Checked {
+    let source = primary(t).await?;
+    let (foreign, _) = source.create_token(KEYS).await?;
+    for (kind, row) in [("policy", json!({"Name": "own"})), ("role", json!({"Name": "own"})), ("token", json!({}))] {
+        t.destroy("t1").await;
+        source.send("PUT /v1/agent/force-leave/t1.dc2?wan=1", Value::Null).await;
+        t.found(&["t1"], &[DEFAULT_DENY]).await?;
+        let copy = t.at("t1");
+        copy.put(&format!("/v1/acl/{kind}"), row).await?;
+        copy.put("/v1/config", json!({"Kind": "service-defaults", "Name": "own"})).await?;
+        t.join("t1", &[PRIMARY, REPLICATION, WITH_TOKENS]).await?;
+        reports(t, "t1", "tokens", "replication.overwrite").await?;
+        reports(t, "t1", "config", "replication.overwrite").await?;
+        works(&copy, &foreign, false).await?;
+    }
+    t.join("t1", &[OVERWRITE]).await?;
+    t.at("t1").with(&foreign).soon(5.0, READ, status(404)).await?;
+    t.at("t1").soon(2.0, "GET /v1/config/service-defaults", ok(json!([]))).await?;
+    t.start_without("t1", "overwrite").await?;
+
+    // An empty primary erases no copy, and one with its backup is followed.
+    let (backup, late) = (source.backup().await?, source.create_token(KEYS).await?.0);
+    t.at("t1").with(&late).soon(10.0, READ, status(404)).await?;
+    rebuild(t, &[DEFAULT_DENY, AGENT_TOKEN, PRIMARY, WAN]).await?;
+    reports(t, "t1", "tokens", "restore a backup in dc1").await?;
+    works(&t.at("t1"), &late, true).await?;
+    source.restore(&backup).await?;
+    t.at("t1").with(&late).soon(5.0, READ, status(403)).await?;
+    works(&t.at("t1"), &foreign, true).await
+}
+
+/// Without token replication, only the former primary has the secrets, and must keep them.
+pub async fn promotion(t: &Testbed) -> Checked {
+    let (first, promoted) = (primary(t).await?, r#"primary_datacenter = "dc2""#);
+    let (token, target) = first.create_token(KEYS).await?;
+    let entry = |name| json!({"Kind": "service-defaults", "Name": name});
+    first.put("/v1/config", entry("old")).await?;
+    let second = secondary(t, &[REPLICATION]).await?;
+    // While both name the other one, neither takes the other's copy.
+    t.join("s1", &[promoted, REPLICATION]).await?;
+    reports(t, "s1", "policies", "no primary datacenter").await?;
+    t.join("t1", &[promoted]).await?;
+    let (new, _) = second.create_token(KEYS).await?;
+    second.put("/v1/config", entry("new")).await?;
+    second.refuses("PUT /v1/acl/bootstrap", Value::Null, "").await?;
+    first.with(&new).soon(10.0, READ, status(404)).await?;
+    first.soon(5.0, "GET /v1/config/service-defaults", ok(json!([{"Name": "new"}, {"Name": "old"}]))).await?;
+    works(&second, &token, true).await?;
+    let digests = second.get("/v1/acl/tokens").await?;
+    ensure!(list(&digests).iter().all(|row| row["SecretID"] != *token), "a copy of digests has a secret")?;
+
+    t.join("s1", &[PRIMARY]).await?;
+    t.join("t1", &[PRIMARY]).await?;
+    first.soon(10.0, &format!("GET {target}"), ok(json!({"SecretID": token}))).await?;
+    first.delete(&target).await?;
+    second.with(&token).soon(10.0, READ, status(403)).await?;
+    works(&second, &new, true).await?;
+    t.is_at_rest("t1", 2.0).await?;
+    t.is_at_rest("s1", 2.0).await
+}

@@ -1,0 +1,112 @@
+//! Settings and clocks that the simulator does not draw.
+
+use futures_util::future::join;
+use quorate_model::{list, ok, status, text};
+use serde_json::{Value, json};
+
+use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, THREE, Testbed};
+use crate::{Checked, ensure};
+
+const CLUSTER: &str = "/v1/operator/cluster";
+
+pub async fn key_lists(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[DEFAULT_DENY, "acl { enable_key_list_policy = true }"]).await?;
+    let server = t.at("s1");
+    server.put("/v1/kv/a/b", Value::Null).await?;
+    for (level, listing) in [("read", 403), ("list", 200), ("write", 200)] {
+        let (token, _) = server.create_token(&format!(r#"key_prefix "a/" {{ policy = "{level}" }}"#)).await?;
+        server.with(&token).get("/v1/kv/a/b").await?;
+        for target in ["/v1/kv/a/?keys", "/v1/kv/a/?recurse", "/v1/watch?prefix=a/"] {
+            server.with(&token).expect(&format!("GET {target}"), Value::Null, status(listing)).await?;
+        }
+    }
+    Ok(())
+}
+
+/// One strict file closes the cluster, and only an operator opens it.
+pub async fn turning_access_control_off(t: &Testbed) -> Checked {
+    t.found(&THREE, &[]).await?;
+    let (server, allow, write) = (t.at("s1"), r#"acl { default_policy = "allow" }"#, "PUT /v1/kv/a");
+    let lower = format!("PUT {CLUSTER}");
+    server.shows(CLUSTER, json!({"ACL": "off", "SettingConflicts": []})).await?;
+    server.refuses(&lower, json!({"ACL": "deny"}), "Only a configuration").await?;
+    server.refuses(&lower, json!({"ACL": "open"}), "Invalid ACL").await?;
+    for name in THREE {
+        t.join(name, &[DEFAULT_DENY, AGENT_TOKEN, allow]).await?;
+    }
+    server.soon(5.0, &format!("GET {CLUSTER}"), ok(json!({"ACL": "allow", "SettingConflicts": []}))).await?;
+    server.with("").expect(write, Value::Null, status(200)).await?;
+    let query = format!("GET /v1/kv/a?index={}", server.index("/v1/kv/a").await);
+    let close = t.join("s2", &[r#"acl { default_policy = "deny" }"#]);
+    let (ended, closed) = join(server.with("").within(8.0, &query, Value::Null, status(403)), close).await;
+    closed.and(ended)?;
+    server.with("").expect(write, Value::Null, status(403)).await?;
+    let conflict =
+        json!([{"Setting": "acl.default_policy", "Values": {"(cluster)": "deny", "s1": "allow", "s2": "deny"}}]);
+    server.soon(10.0, &format!("GET {CLUSTER}"), ok(json!({"ACL": "deny", "SettingConflicts": conflict}))).await?;
+    server.refuses(&lower, json!({"ACL": "allow"}), "s2 asks").await?;
+    for name in THREE {
+        t.start_without(name, "acl").await?;
+        t.sleep(3.0).await;
+    }
+    for (mode, anonymous) in [("deny", 403), ("allow", 200), ("off", 200)] {
+        server.put(CLUSTER, json!({"ACL": mode})).await?;
+        server.shows(CLUSTER, json!({"ACL": mode})).await?;
+        server.with("").expect(write, Value::Null, status(anonymous)).await?;
+    }
+    t.set_clock_offset("s3", 600);
+    let conflict = json!([{"Setting": "clock", "Values": {"s1": "right", "s3": "10m ahead"}}]);
+    server.soon(15.0, &format!("GET {CLUSTER}"), ok(json!({"SettingConflicts": conflict}))).await.map(drop)
+}
+
+pub async fn query_times(t: &Testbed) -> Checked {
+    let settings =
+        r#"default_query_time = "4s" max_query_time = "8s" session_ttl_min = "5s" limits { sessions_per_client = 2 }"#;
+    t.found(&["s1"], &[settings]).await?;
+    let server = t.at("s1");
+    for (wait, seconds) in [("", 4.0), ("&wait=0s", 4.0), ("&wait=1s", 1.0), ("&wait=60s", 8.0)] {
+        let (_, took) = server.timed(&format!("GET /v1/kv/a?index=99{wait}"), Value::Null).await;
+        ensure!((seconds..=seconds * 17.0 / 16.0).contains(&took), "a query with {wait:?} takes {took} s")?;
+    }
+    let create =
+        async |ttl: &str, expected| server.expect("PUT /v1/session/create", json!({"TTL": ttl}), expected).await;
+    server.refuses("PUT /v1/session/create", json!({"TTL": "4999ms"}), "Invalid Session TTL").await?;
+    create("5s", status(200)).await?;
+    let second = create("24h", status(200)).await?;
+    create("5s", status(429)).await?;
+    // The count survives a restart, and a session that ends makes room.
+    t.join("s1", &[]).await?;
+    create("5s", status(429)).await?;
+    server.put(&format!("/v1/session/destroy/{}", text(&second["ID"])), Value::Null).await?;
+    create("60s", status(200)).await?;
+    t.sleep(12.0).await;
+    create("60s", status(200)).await?;
+    create("60s", status(429)).await.map(drop)
+}
+
+/// The root lives for ten years, and is replaced in the last one. Its predecessor stays while its certificates can.
+pub async fn ageing_root(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[]).await?;
+    let (server, roots, day) = (t.at("s1"), "GET /v1/connect/ca/roots", 24 * 3600);
+    let count = |count| ok(json!({"Roots": vec![json!({}); count]}));
+    let first = server.soon(5.0, roots, count(1)).await?;
+    for (days, expected) in [(3280, 1), (3290, 2), (3292, 2), (3294, 1)] {
+        t.set_clock_offset("s1", days * day);
+        t.sleep(3.0).await;
+        server.soon(12.0, roots, count(expected)).await?;
+    }
+    let second = server.get("/v1/connect/ca/roots").await?;
+    ensure!(
+        first["ActiveRootID"] != second["ActiveRootID"] && first["TrustDomain"] == second["TrustDomain"],
+        "{second}"
+    )?;
+    // A root of a clock that was ahead is not valid yet.
+    t.set_clock_offset("s1", 0);
+    t.join("s1", &[]).await?;
+    let third = server.soon(12.0, roots, count(2)).await?;
+    ensure!(
+        list(&third["Roots"]).iter().any(|root| root["Active"] == true && root["ID"] != second["ActiveRootID"]),
+        "{third}"
+    )?;
+    t.is_at_rest("s1", 3.0).await
+}

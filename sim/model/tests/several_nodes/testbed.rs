@@ -1,0 +1,229 @@
+//! Real nodes on machines in memory, which a case starts, kills and cuts off.
+//!
+//! The name of a node says what it is: `a1` is a client agent, `s1` a server of dc1, `t1` of dc2, and `u1` of dc3.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::path::Path;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use quorate_model::{number, status, text};
+use quorate_node::config::{Config, Flags};
+use quorate_node::node::{self, Node, OpenCheckpoint};
+use quorate_node::storage::CheckpointStore;
+use quorate_node::storage::checkpoint::MemoryCheckpoint;
+use quorate_node::world::{Instant, World};
+
+use crate::client::Client;
+use crate::world::{Link, Machine, Site};
+use crate::{Checked, ensure};
+
+/// The token of every [`Client`], unless it is given another one.
+pub const MANAGEMENT: &str = "10000000-0000-4000-8000-000000000001";
+pub const DEFAULT_DENY: &str = r#"acl {
+    enabled = true
+    default_policy = "deny"
+    tokens { initial_management = "10000000-0000-4000-8000-000000000001" }
+}"#;
+pub const AGENT_TOKEN: &str = r#"acl { tokens { agent = "10000000-0000-4000-8000-000000000001" } }"#;
+pub const THREE: [&str; 3] = ["s1", "s2", "s3"];
+const EVERY_NODE: &str = r#"
+    data_dir = "/data"
+    retry_interval = "1s"
+    retry_interval_wan = "1s"
+    disable_coordinates = true
+    ports { dns = -1 }
+    raft_logstore { wal { segment_size_mb = 8 } }"#;
+
+pub struct Testbed {
+    site: Arc<Site>,
+    /// That of the clients. Its links have no faults.
+    pub world: World,
+    hosts: RefCell<BTreeMap<&'static str, Rc<Host>>>,
+}
+
+struct Host {
+    machine: Arc<Machine>,
+    world: World,
+    checkpoint: Arc<MemoryCheckpoint>,
+    /// In HCL. Later ones count before earlier ones.
+    settings: RefCell<Vec<String>>,
+    version: RefCell<Option<u8>>,
+    node: RefCell<Option<Node>>,
+}
+
+pub fn ip(name: &str) -> IpAddr {
+    [10, 0, name.as_bytes()[0], name.as_bytes()[1] - b'0'].into()
+}
+
+impl Testbed {
+    pub fn new(site: Arc<Site>) -> Testbed {
+        Testbed { world: site.machine(ip("c1")).1, site, hosts: RefCell::default() }
+    }
+
+    pub fn at(&self, node: &'static str) -> Client<'_> {
+        Client::new(self, node)
+    }
+
+    pub fn now(&self) -> Instant {
+        self.world.clock.now()
+    }
+
+    pub async fn sleep(&self, seconds: f64) {
+        self.world.sleep(Duration::from_secs_f64(seconds)).await;
+    }
+
+    pub fn pick<T: Copy>(&self, among: &[T]) -> T {
+        among[self.world.entropy.below(among.len() as u64) as usize]
+    }
+
+    /// A new machine has the settings of its kind, and joins the first server of its datacenter.
+    fn host(&self, name: &'static str) -> Rc<Host> {
+        let create = || {
+            let (machine, world) = self.site.machine(ip(name));
+            let (first, datacenter) =
+                [("t1", 2), ("u1", 3)].into_iter().find(|it| it.0[..1] == name[..1]).unwrap_or(("s1", 1));
+            let (address, is_server) = (ip(name), !name.starts_with('a'));
+            let mut own = format!(
+                "node_name = \"{name}\"\nserver = {is_server}\ndatacenter = \"dc{datacenter}\"\n\
+                 bind_addr = \"{address}\"\nclient_addr = \"{address}\"\n"
+            );
+            own.extend((name != first).then(|| format!("retry_join = [\"{}\"]\n", ip(first))));
+            own.extend((datacenter > 1).then(|| format!("retry_join_wan = [\"{}\"]", ip("s1"))));
+            let (settings, checkpoint, version, node) =
+                (vec![EVERY_NODE.into(), own].into(), Arc::default(), None.into(), None.into());
+            Rc::new(Host { machine, world, checkpoint, settings, version, node })
+        };
+        self.hosts.borrow_mut().entry(name).or_insert_with(create).clone()
+    }
+
+    /// Starts or restarts a node. These settings come behind those that it has had.
+    pub async fn start(&self, name: &'static str, settings: &[&str]) -> Checked {
+        self.stop(name).await;
+        let host = self.host(name);
+        host.settings.borrow_mut().extend(settings.iter().map(|text| text.to_string()));
+        let flags = Flags { hcl: host.settings.borrow().clone(), ..Flags::default() };
+        let failed = |error| format!("{name} does not start: {error}");
+        let mut config = Config::load(&host.world, &flags).await.map_err(failed)?;
+        config.supported_version = host.version.borrow().unwrap_or(config.supported_version);
+        let checkpoint: Arc<dyn CheckpointStore> = host.checkpoint.clone();
+        let open: OpenCheckpoint = Box::new(|_, _| Box::pin(async { Ok(checkpoint) }));
+        let node = host.world.enter(node::start_with(host.world.clone(), config, open)).await.map_err(failed)?;
+        host.node.replace(Some(node));
+        Ok(())
+    }
+
+    /// Restarts a node without the settings that contain this text.
+    pub async fn start_without(&self, name: &'static str, text: &str) -> Checked {
+        self.host(name).settings.borrow_mut().retain(|settings| !settings.contains(text));
+        self.start(name, &[]).await
+    }
+
+    /// Starts the servers of a datacenter, and waits until all have a leader.
+    pub async fn found(&self, servers: &[&'static str], settings: &[&str]) -> Checked {
+        let expect = format!("bootstrap_expect = {}", servers.len());
+        let settings = [&[&*expect], settings].concat();
+        join_all(servers.iter().map(|server| self.start(server, &settings))).await.into_iter().collect::<Checked>()?;
+        for server in servers {
+            self.at(server).soon(20.0, "GET /v1/status/peers", status(200)).await?;
+            self.at(server).soon(20.0, "GET /v1/catalog/services?consistent", status(200)).await?;
+        }
+        self.sleep(3.0).await;
+        Ok(())
+    }
+
+    /// Starts a node, and gives it the time to join.
+    pub async fn join(&self, name: &'static str, settings: &[&str]) -> Checked {
+        self.start(name, settings).await?;
+        self.sleep(3.0).await;
+        Ok(())
+    }
+
+    /// Its next processes support no newer cluster version.
+    pub fn set_version(&self, name: &'static str, version: u8) {
+        self.host(name).version.replace(Some(version));
+    }
+
+    pub fn set_clock_offset(&self, name: &'static str, seconds: u64) {
+        self.host(name).machine.clock_offset.store(seconds, Relaxed);
+    }
+
+    /// Stops a node as SIGTERM does.
+    pub async fn stop(&self, name: &'static str) {
+        let host = self.host(name);
+        if let Some(node) = host.node.take() {
+            host.world.enter(Box::pin(node.shutdown())).await;
+            self.kill(name).await;
+        }
+    }
+
+    pub async fn leave(&self, name: &'static str) -> Checked {
+        let host = self.host(name);
+        let node = host.node.take().expect("it runs");
+        host.world.enter(Box::pin(node.leave())).await.map_err(|error| format!("{name} cannot leave: {error}"))?;
+        host.node.replace(Some(node));
+        self.stop(name).await;
+        Ok(())
+    }
+
+    pub async fn kill(&self, name: &'static str) {
+        let host = self.host(name);
+        host.machine.kill();
+        host.world.enter(async { drop(host.node.take()) }).await;
+        host.machine.kill();
+        self.sleep(0.001).await;
+    }
+
+    /// The machine is lost, with its data and its settings.
+    pub async fn destroy(&self, name: &'static str) {
+        self.kill(name).await;
+        self.hosts.borrow_mut().remove(name);
+    }
+
+    /// A file below the data directory.
+    pub async fn read_file(&self, name: &'static str, path: &str) -> String {
+        let bytes = self.host(name).world.disk.read_all(&Path::new("/data").join(path), usize::MAX).await;
+        String::from_utf8(bytes.unwrap_or_default()).unwrap()
+    }
+
+    /// Sets the links from each of some nodes to each of others.
+    pub fn set_links(&self, from: &[&str], to: &[&str], link: Link) {
+        let pairs = from.iter().flat_map(|from| to.iter().map(move |to| ((ip(from), ip(to)), link)));
+        self.site.network.links.lock().unwrap().extend(pairs.filter(|((from, to), _)| from != to));
+    }
+
+    pub fn cut(&self, some: &[&str], others: &[&str]) {
+        self.set_links(some, others, Link::Cut);
+        self.set_links(others, some, Link::Cut);
+    }
+
+    pub fn heal(&self) {
+        self.site.network.links.lock().unwrap().clear();
+    }
+
+    /// The leader of three servers, and then the others.
+    pub async fn roles(&self) -> Checked<[&'static str; 3]> {
+        let (address, mut servers) = (self.at("s1").get("/v1/status/leader").await?, THREE);
+        servers.sort_by_key(|server| !text(&address).starts_with(&format!("{}:", ip(server))));
+        Ok(servers)
+    }
+
+    /// A number of the section `state` of `/v1/agent/self`.
+    pub async fn stat(&self, server: &'static str, name: &str) -> Checked<u64> {
+        Ok(number(&self.at(server).get("/v1/agent/self").await?["Stats"]["state"][name]))
+    }
+
+    /// A cluster at rest writes nothing: all that repairs a copy has come to an end.
+    pub async fn is_at_rest(&self, server: &'static str, seconds: f64) -> Checked {
+        self.sleep(3.0).await;
+        let before = self.stat(server, "entries").await?;
+        self.sleep(seconds).await;
+        let written = self.stat(server, "entries").await? - before;
+        ensure!(written == 0, "at rest, {server} has written {written} entries in {seconds} s")
+    }
+}
