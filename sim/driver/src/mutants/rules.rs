@@ -122,11 +122,11 @@ impl Visit<'_> for Finder<'_> {
 
     fn visit_stmt(&mut self, statement: &Stmt) {
         let source = self.source(statement);
-        let has_effect = |own: &Expr| {
-            matches!(
-                own,
-                Expr::MethodCall(_) | Expr::Call(_) | Expr::Assign(_) | Expr::Binary(_) | Expr::Try(_) | Expr::Await(_)
-            )
+        let is_call = |own: &Expr| matches!(own, Expr::MethodCall(_) | Expr::Call(_));
+        let has_effect = |own: &Expr| match own {
+            // The old value of a variable may have been moved, and then the mutant would not compile.
+            Expr::Assign(both) => !(matches!(*both.left, Expr::Path(_)) && is_call(&both.right)),
+            own => is_call(own) || matches!(own, Expr::Binary(_) | Expr::Try(_) | Expr::Await(_)),
         };
         // A value that is not dropped can keep a future from being `Send`.
         if matches!(statement, Stmt::Expr(own, Some(_)) if has_effect(own)) && !source.starts_with("drop(") {

@@ -10,6 +10,7 @@ mod cache;
 mod client;
 mod forward;
 mod lag;
+mod locks;
 mod members;
 mod replicas;
 mod restore;
@@ -73,6 +74,7 @@ cases! {
     cache: cached_answers cache_without_servers bounds_of_the_cache shared_queries;
     forward: requests_leave_a_bad_server lost_responses rolling_restart relayed_requests;
     lag: server_that_lags server_without_a_leader;
+    locks: queue_of_a_lock many_leases leases_and_leaders remote_sessions;
     members: hosts_in_the_catalog nodes_without_a_member servers_in_the_catalog coordinates;
     replicas: copies_follow_their_source beginning_and_end_of_a_copy copy_above_the_quota lost_source;
     restore: large_restore restore_into_another_cluster interrupted_restore;
