@@ -52,8 +52,10 @@ pub fn target() -> io::Result<PathBuf> {
 /// What to build for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Aim<'a> {
-    /// Fast engines.
+    /// Engines that are built soon.
     Fast,
+    /// Engines that take longer to build, and run almost twice as fast.
+    Optimized,
     /// Engines whose product counts the lines that it runs.
     Counted,
     /// Engines that write profiles of how they run into this directory.
@@ -139,6 +141,7 @@ pub fn build(workspace: &Path, target: &Path, aim: Aim<'_>, engines: &[&Engine])
     let mut flags = FLAGS.map(String::from).to_vec();
     match aim {
         Aim::Fast => {}
+        Aim::Optimized => _ = build.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "2"),
         Aim::Counted => {
             build.env("RUSTC_WRAPPER", std::env::current_exe()?).env(crate::coverage::WRAPPER, "1");
         }

@@ -23,6 +23,9 @@ use std::process::ExitCode;
 
 use engines::{Aim, ENGINES, Engine};
 
+/// From so many seeds on, a sweep has optimized engines.
+const LONG_SWEEP: u64 = 50;
+
 fn main() -> ExitCode {
     let mut arguments: Vec<String> = std::env::args().skip(1).collect();
     let done = match arguments.first().map(String::as_str) {
@@ -65,8 +68,10 @@ fn each(wanted: &[&Engine], arguments: &[String]) -> io::Result<bool> {
     // The engines' own programs do not know it, and repeat the name of a bug where they say how to run them again.
     let (tuned, arguments): (Vec<String>, Vec<String>) = arguments.iter().cloned().partition(|word| word == "--tuned");
     let sabotage = take(&mut arguments.clone(), "--sabotage");
+    let seeds = take(&mut arguments.clone(), "--seeds").and_then(|count| count.parse::<u64>().ok());
+    let aim = if seeds >= Some(LONG_SWEEP) { Aim::Optimized } else { Aim::Fast };
     let programs = match (&sabotage, tuned.is_empty()) {
-        (None, true) => engines::build(&engines::workspace(), &engines::target()?, Aim::Fast, wanted)?,
+        (None, true) => engines::build(&engines::workspace(), &engines::target()?, aim, wanted)?,
         (None, false) => tuned::build()?,
         (Some(bug), true) => planted::build(bug, wanted)?,
         (Some(_), false) => {

@@ -16,7 +16,7 @@ use std::process::Output;
 use std::time::Instant;
 
 use crate::copy;
-use crate::engines::{self, ENGINES, Engine};
+use crate::engines::{self, Aim, ENGINES, Engine};
 use crate::fixes;
 use crate::patch::Sources;
 use crate::sweep;
@@ -85,7 +85,8 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
         let seconds = crate::take_number(&mut arguments, "--seconds", sweep::SECONDS)?;
         let from = crate::take_number(&mut arguments, "--from", 1)?;
         let chosen = choose(&bugs, &arguments)?;
-        return sweep::main(&copy::build(&sources, &ENGINES[..1])?, &chosen, from, seconds);
+        let programs = copy::build_in(&sources, &engines::target()?.join("planted"), Aim::Optimized, &ENGINES[..1])?;
+        return sweep::main(&programs, &chosen, from, seconds);
     }
     let seconds = crate::take_number(&mut arguments, "--seconds", SECONDS)?;
     let starts = crate::take_number(&mut arguments, "--starts", 1)?.max(1);

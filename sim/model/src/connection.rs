@@ -86,7 +86,8 @@ impl Connection {
             last_contact: number("X-Consul-LastContact").map(Duration::from_millis),
             lease: number("X-Quorate-Lease-Ms").map(Duration::from_millis),
             filtered: header("X-Consul-Results-Filtered-By-ACLs").is_some(),
-            age: number("Age").filter(|_| header("X-Cache") == Some("HIT")),
+            cache: header("X-Cache").map(String::from),
+            age: number("Age"),
         };
         Some((answer, bytes))
     }

@@ -44,7 +44,7 @@ pub struct Request {
     pub cache_control: Option<String>,
     /// What identifies a write in the log: see [`crate::log`]. `None` for a read.
     pub(crate) tag: Option<String>,
-    pub(crate) request_id: Option<String>,
+    pub request_id: Option<String>,
     /// Whether its answer has an index that a blocking query can wait for.
     pub(crate) blocks: bool,
     /// Whether the generator has made it invalid in any state.
@@ -120,7 +120,9 @@ pub struct Answer {
     pub lease: Option<Duration>,
     /// `X-Consul-Results-Filtered-By-ACLs`
     pub filtered: bool,
-    /// `Age`, if `X-Cache` is `HIT`.
+    /// `X-Cache`
+    pub cache: Option<String>,
+    /// `Age`
     pub age: Option<u64>,
 }
 

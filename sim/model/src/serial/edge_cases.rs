@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{Checked, Serial, all};
 use crate::expected::ok;
-use crate::request::{Request, text};
+use crate::request::{Request, list, text};
 
 /// In place of the pattern of an answer.
 const REFUSED: &str = "refused";
@@ -58,6 +58,10 @@ const CASES: &[(&str, &str, &str)] = &[
     ("PUT /v1/folder/rule/e/nul%00/", r#"{"Versions": 2}"#, ANY),
     ("PUT /v1/kv/e/nul%00/a%00b", "1", "true"),
     ("GET /v1/folder/log/e/nul%00/", "", r#"[{"Keys": [{"Key": "e/nul\u0000/a\u0000b"}]}]"#),
+    ("PUT /v1/kv/e/json/", "", REFUSED),
+    ("PUT /v1/folder/rule/e/json/", r#"{"Format": "json"}"#, ANY),
+    ("PUT /v1/kv/e/json/", "", "true"),
+    ("PUT /v1/kv/e/json/empty", "", REFUSED),
     // No name of a prepared query hides the id of another.
     ("POST /v1/query", r#"{"Name": "edge", "Service": {"Service": "s"}}"#, ANY),
     ("POST /v1/query", r#"{"Name": "$ID", "Service": {"Service": "s"}}"#, REFUSED),
@@ -138,6 +142,10 @@ pub async fn run(s: &mut Serial) -> Checked {
     values.extend(["$1", "$2"].map(|name| (name, s.world.entropy.uuid().to_string())));
     values.push(("$REVISIONS", r#""CreateRevision": 2, "ModRevision": 3, "Version": 2"#.into()));
     let mut wrong = Vec::new();
+    // One with review would refuse the deletion of all keys.
+    for rule in list(&s.call("GET /v1/folder/rules", Value::Null).await?) {
+        s.call(&format!("DELETE /v1/folder/rule/{}", text(&rule["Prefix"])), Value::Null).await?;
+    }
     for (line, body, pattern) in CASES {
         let fill =
             |text: &&str| values.iter().rev().fold(text.to_string(), |text, (name, value)| text.replace(name, value));

@@ -160,6 +160,9 @@ pub async fn repairs_of_the_catalog(t: &Testbed) -> Checked {
         agent.put("/v1/agent/service/deregister/web", Value::Null).await?;
     }
 
+    server.put("/v1/catalog/register", json!({"Node": "a1", "Address": ip("a1"), "NodeMeta": {"a": "b"}})).await?;
+    server.soon(2.5, SYNCED, ok(json!({"Node": {"Meta": {"a": null}}}))).await?;
+
     // What others register goes within two minutes, or at once if a backup has brought it back.
     let health = server.get("/v1/health/service/consul").await?;
     for node in ["a1", "s1"] {
@@ -214,7 +217,13 @@ pub async fn large_nodes(t: &Testbed) -> Checked {
         .await?;
     agent.within(0.1, &format!("PUT {REGISTER}"), service("small"), status(200)).await?;
     server.shows("/v1/catalog/services", json!({"small": []})).await?;
-    server.shows("/v1/catalog/service/huge", json!([])).await.map(drop)
+    server.shows("/v1/catalog/service/huge", json!([])).await?;
+    agent.put(REGISTER, service("huge")).await?;
+    // So does the quota, and an agent says so at once.
+    server.put("/v1/operator/cluster", json!({"QuotaBytes": 1})).await?;
+    agent.within(0.1, &format!("PUT {REGISTER}"), service("late"), status(500)).await?;
+    server.put("/v1/operator/cluster", json!({"QuotaBytes": 0})).await?;
+    server.soon(16.0, "GET /v1/catalog/service/late", ok(json!([{}]))).await.map(drop)
 }
 
 pub async fn syncs_after_a_cut(t: &Testbed) -> Checked {

@@ -24,7 +24,9 @@ async fn answers(client: &Client<'_>, target: &str, port: u64, ages: Option<[u64
     let has_port = answer.body[0]["ServicePort"] == port || answer.body["Nodes"][0]["Service"]["Port"] == port;
     let has_age =
         ages.map_or(answer.age.is_none(), |[least, most]| answer.age.is_some_and(|age| (least..=most).contains(&age)));
-    ensure!(has_port && has_age, "{target} lacks the port {port} or the age {ages:?}: {answer:?}").map(|()| answer)
+    let is_marked = answer.cache.as_deref() == Some(if ages.is_some() { "HIT" } else { "MISS" });
+    ensure!(has_port && has_age && is_marked, "{target} lacks the port {port} or the age {ages:?}: {answer:?}")
+        .map(|()| answer)
 }
 
 pub async fn cached_answers(t: &Testbed) -> Checked {

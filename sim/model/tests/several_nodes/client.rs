@@ -41,6 +41,12 @@ impl<'a> Client<'a> {
         client
     }
 
+    pub fn request_id(&self, id: &str) -> Self {
+        let mut client = self.clone();
+        client.template.request_id = Some(id.into());
+        client
+    }
+
     fn exchange(&self, line: &str, body: Value, archive: Bytes) -> LocalBoxFuture<'a, (Answer, Bytes)> {
         let (method, target) = line.split_once(' ').expect("a line has two words");
         let mut request = self.template.clone();

@@ -72,6 +72,7 @@ pub async fn requests_leave_a_bad_server(t: &Testbed) -> Checked {
         t.heal();
         t.sleep(4.0).await;
     }
+    agent.shows(&format!("/v1/session/info/{session}"), json!([{"Node": "a1"}])).await?;
     t.cut(&["a1"], &THREE);
     t.sleep(9.0).await;
     agent.within(20.0, "PUT /v1/kv/late", Value::Null, status(500)).await?;
@@ -154,4 +155,21 @@ pub async fn relayed_requests(t: &Testbed) -> Checked {
     client.put("/v1/kv/a", Value::Null).await?;
     let counts = [client.metric(relayed).await?, t.at(follower).metric(relayed).await?];
     ensure!(counts == [2.0, 0.0], "the servers have relayed {counts:?} requests")
+}
+
+/// A body that is too large to keep goes to one server, and never half to another one.
+pub async fn streamed_bodies(t: &Testbed) -> Checked {
+    cluster(t).await?;
+    let agent = t.at("a1");
+    agent.put("/v1/kv/a", Value::Null).await?;
+    let (backup, mut statuses) = (agent.backup().await?, Vec::new());
+    for server in THREE {
+        agent.delete("/v1/kv/a").await?;
+        t.set_links(&[server], &["a1"], Link::Reset);
+        statuses.push(agent.try_restore(&backup).await.status);
+        t.heal();
+        t.sleep(4.0).await;
+    }
+    statuses.sort_unstable();
+    ensure!(statuses[0] == 200 && statuses[2] == 504, "restores through an agent get {statuses:?}")
 }

@@ -128,3 +128,25 @@ pub async fn server_without_a_leader(t: &Testbed) -> Checked {
         .await
         .map(drop)
 }
+
+pub async fn leases_at_a_server_that_lags(t: &Testbed) -> Checked {
+    t.found(&THREE, &[DEFAULT_DENY, AGENT_TOKEN, "ports { etcd = 2379 }"]).await?;
+    let [leader, _, slow] = t.roles().await?;
+    t.set_links(&[leader], &[slow], Link::Slow(Duration::from_millis(250)));
+    let (ahead, behind) = (t.at(leader), t.at(slow));
+    let renewed = |ttl: u64| ok(json!({"result": {"TTL": ttl}}));
+    // It knows no lease of this id, then an earlier one, and then not the token.
+    for ttl in [60, 70] {
+        ahead.send("POST /v3/lease/revoke", json!({"ID": 7})).await;
+        ahead.expect("POST /v3/lease/grant", json!({"ID": 7, "TTL": ttl}), status(200)).await?;
+        behind.expect("POST /v3/lease/keepalive", json!({"ID": 7}), renewed(ttl)).await?;
+    }
+    let (token, _) = ahead.create_token(r#"etcd_key_prefix "" { policy = "write" }"#).await?;
+    behind.with(&token).expect("POST /v3/lease/keepalive", json!({"ID": 7}), renewed(70)).await?;
+    t.sleep(20.0).await;
+    let left = number(&behind.expect("POST /v3/lease/timetolive", json!({"ID": 7}), status(200)).await?["TTL"]);
+    ensure!((48..=50).contains(&left), "after 20 s, a lease of 70 s has {left} left")?;
+    ahead.expect("POST /v3/kv/put", json!({"key": "YQ=="}), status(200)).await?;
+    behind.expect("POST /v3/kv/range", json!({"key": "YQ==", "serializable": true}), ok(json!({"count": 0}))).await?;
+    behind.expect("POST /v3/kv/range", json!({"key": "YQ=="}), ok(json!({"count": 1}))).await.map(drop)
+}

@@ -14,12 +14,14 @@ mod locks;
 mod members;
 mod replicas;
 mod restore;
+mod retention;
 mod secondary;
 mod settings;
 mod testbed;
 mod upgrade;
 #[path = "../world/mod.rs"]
 mod world;
+mod zookeeper;
 
 use self::testbed::Testbed;
 
@@ -72,13 +74,15 @@ cases! {
     anti_entropy: syncs_with_weak_tokens syncs_without_enforcement repairs_of_the_catalog large_nodes syncs_after_a_cut;
     autopilot: votes_and_removals health_of_servers read_replicas;
     cache: cached_answers cache_without_servers bounds_of_the_cache shared_queries;
-    forward: requests_leave_a_bad_server lost_responses rolling_restart relayed_requests;
-    lag: server_that_lags server_without_a_leader;
+    forward: requests_leave_a_bad_server lost_responses rolling_restart relayed_requests streamed_bodies;
+    lag: server_that_lags server_without_a_leader leases_at_a_server_that_lags;
     locks: queue_of_a_lock many_leases leases_and_leaders remote_sessions;
     members: hosts_in_the_catalog nodes_without_a_member servers_in_the_catalog coordinates;
     replicas: copies_follow_their_source beginning_and_end_of_a_copy copy_above_the_quota lost_source;
-    restore: large_restore restore_into_another_cluster interrupted_restore;
+    restore: large_restore restore_into_another_cluster interrupted_restore delays_after_a_recovery;
+    retention: short_history rows_that_end long_history_of_etcd;
     secondary: down_policies secondary_without_a_copy copies_of_rights secondary_with_own_tokens promotion;
-    settings: key_lists turning_access_control_off query_times ageing_root;
+    settings: key_lists turning_access_control_off query_times ageing_root first_token;
     upgrade: features_wait_for_their_version;
+    zookeeper: znodes_at_a_server_that_lags sessions_of_zookeeper;
 }

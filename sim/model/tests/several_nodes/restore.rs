@@ -137,3 +137,45 @@ pub async fn interrupted_restore(t: &Testbed) -> Checked {
     let stored = number(&client.get("/v1/operator/cluster").await?["StoredBytes"]);
     client.get("/v1/kv/a").await.and(ensure!(stored < 3_000_000, "{stored} bytes are stored"))
 }
+
+/// Holders of a semaphore may still run after a restore or a recovery, and so may those of any lock after a recovery.
+pub async fn delays_after_a_recovery(t: &Testbed) -> Checked {
+    const CONTENDER: u64 = 0xe0f6_9a2b_aa41_4de0;
+    t.found(&THREE, &[]).await?;
+    let client = t.at("s1");
+    let contend = async |ttl: &str| {
+        let id = session(&client, json!({"TTL": ttl, "LockDelay": "0s"})).await?;
+        client.expect(&format!("PUT /v1/kv/pool/{id}?acquire={id}&flags={CONTENDER}"), Value::Null, ok(true)).await?;
+        Ok::<_, String>(id)
+    };
+    let list_holders = async |ids: &[&str], is_written: bool| {
+        let index = number(&client.send("GET /v1/kv/pool/.lock", Value::Null).await.body[0]["ModifyIndex"]);
+        client.expect(&format!("PUT /v1/kv/pool/.lock?cas={index}"), ids.join(",").into(), ok(is_written)).await
+    };
+    let first = contend("5s").await?;
+    list_holders(&[&first], true).await?;
+    client.restore(&client.backup().await?).await?;
+    let second = contend("40s").await?;
+    t.sleep(9.0).await;
+    list_holders(&[&second], false).await?;
+    list_holders(&[], true).await?;
+    t.sleep(1.5).await;
+    list_holders(&[&second], true).await?;
+
+    let before = client.index("/v1/kv/pool/.lock").await;
+    for server in THREE {
+        t.kill(server).await;
+    }
+    t.prepare_recovery("s1").await;
+    t.join("s1", &[]).await?;
+    client.soon(10.0, "GET /v1/session/list", ok(json!([]))).await?;
+    let (after, third) = (client.index("/v1/kv/pool/.lock").await, contend("600s").await?);
+    ensure!(after > before + JUMP, "a recovery leads from the index {before} to {after}")?;
+    list_holders(&[&third], false).await?;
+    for (key, flags) in [(format!("pool/other/{third}"), 0), ("pool/other".into(), CONTENDER)] {
+        client.expect(&format!("PUT /v1/kv/{key}?acquire={third}&flags={flags}"), Value::Null, ok(false)).await?;
+    }
+    client.stays(70.0, &format!("PUT /v1/kv/a?acquire={third}"), ok(false)).await?;
+    client.expect(&format!("PUT /v1/lock/a?session={third}&wait=15s"), Value::Null, status(200)).await?;
+    list_holders(&[&third], true).await.map(drop)
+}

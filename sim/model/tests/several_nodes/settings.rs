@@ -110,3 +110,27 @@ pub async fn ageing_root(t: &Testbed) -> Checked {
     )?;
     t.is_at_rest("s1", 3.0).await
 }
+
+pub async fn first_token(t: &Testbed) -> Checked {
+    t.join("s1", &["bootstrap = true", r#"acl { enabled = true default_policy = "deny" }"#]).await?;
+    let (anybody, bootstrap) = (t.at("s1").with(""), "PUT /v1/acl/bootstrap");
+    for _ in 0..2 {
+        let token = anybody.expect(bootstrap, Value::Null, status(200)).await?;
+        anybody.with(text(&token["SecretID"])).put("/v1/kv/a", Value::Null).await?;
+        let refusal = anybody.expect(bootstrap, Value::Null, status(403)).await?;
+        let index = text(&refusal).split([' ', ')']).find(|word| word.parse::<u64>().is_ok());
+        t.write_file("s1", "acl-bootstrap-reset", index.unwrap_or_default().into()).await;
+    }
+    let admin = anybody.with(text(&anybody.put("/v1/acl/bootstrap", Value::Null).await?["SecretID"]));
+    let (target, mut policy) = (
+        "/v1/acl/policy/00000000-0000-0000-0000-000000000001",
+        admin.get("/v1/acl/policy/name/global-management").await?,
+    );
+    policy["Name"] = "renamed".into();
+    admin.put(target, policy.clone()).await?;
+    policy["Rules"] = "".into();
+    admin.refuses(&format!("PUT {target}"), policy, "built in").await?;
+    admin.refuses(&format!("DELETE {target}"), Value::Null, "").await?;
+    admin.refuses("DELETE /v1/acl/token/00000000-0000-0000-0000-000000000002", Value::Null, "").await?;
+    admin.refuses("PUT /v1/acl/role", json!({"Name": ""}), "").await
+}

@@ -14,10 +14,11 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use quorate_model::{number, status, text};
 use quorate_node::config::{Config, Flags};
+use quorate_node::error;
 use quorate_node::node::{self, Node, OpenCheckpoint};
 use quorate_node::storage::CheckpointStore;
 use quorate_node::storage::checkpoint::MemoryCheckpoint;
-use quorate_node::world::{Instant, World};
+use quorate_node::world::{Instant, OpenMode, World};
 
 use crate::client::Client;
 use crate::world::{Link, Machine, Site};
@@ -50,7 +51,8 @@ pub struct Testbed {
 struct Host {
     machine: Arc<Machine>,
     world: World,
-    checkpoint: Arc<MemoryCheckpoint>,
+    /// Before a recovery, and after it.
+    checkpoints: [Arc<MemoryCheckpoint>; 2],
     /// In HCL. Later ones count before earlier ones.
     settings: RefCell<Vec<String>>,
     version: RefCell<Option<u8>>,
@@ -59,6 +61,12 @@ struct Host {
 
 pub fn ip(name: &str) -> IpAddr {
     [10, 0, name.as_bytes()[0], name.as_bytes()[1] - b'0'].into()
+}
+
+/// A checkpoint in memory does not move when a recovery sets the old data aside.
+async fn open_checkpoint(world: World, both: [Arc<MemoryCheckpoint>; 2]) -> error::Result<Arc<dyn CheckpointStore>> {
+    let files = world.disk.list(Path::new("/data/raft")).await.unwrap_or_default();
+    Ok(both[usize::from(files.iter().any(|name| name.starts_with("replaced-")))].clone())
 }
 
 impl Testbed {
@@ -95,9 +103,9 @@ impl Testbed {
             );
             own.extend((name != first).then(|| format!("retry_join = [\"{}\"]\n", ip(first))));
             own.extend((datacenter > 1).then(|| format!("retry_join_wan = [\"{}\"]", ip("s1"))));
-            let (settings, checkpoint, version, node) =
-                (vec![EVERY_NODE.into(), own].into(), Arc::default(), None.into(), None.into());
-            Rc::new(Host { machine, world, checkpoint, settings, version, node })
+            let (settings, checkpoints, version, node) =
+                (vec![EVERY_NODE.into(), own].into(), Default::default(), None.into(), None.into());
+            Rc::new(Host { machine, world, checkpoints, settings, version, node })
         };
         self.hosts.borrow_mut().entry(name).or_insert_with(create).clone()
     }
@@ -111,8 +119,8 @@ impl Testbed {
         let failed = |error| format!("{name} does not start: {error}");
         let mut config = Config::load(&host.world, &flags).await.map_err(failed)?;
         config.supported_version = host.version.borrow().unwrap_or(config.supported_version);
-        let checkpoint: Arc<dyn CheckpointStore> = host.checkpoint.clone();
-        let open: OpenCheckpoint = Box::new(|_, _| Box::pin(async { Ok(checkpoint) }));
+        let checkpoints = host.checkpoints.clone();
+        let open: OpenCheckpoint = Box::new(move |world, _| Box::pin(open_checkpoint(world, checkpoints.clone())));
         let node = host.world.enter(node::start_with(host.world.clone(), config, open)).await.map_err(failed)?;
         host.node.replace(Some(node));
         Ok(())
@@ -189,6 +197,18 @@ impl Testbed {
     pub async fn read_file(&self, name: &'static str, path: &str) -> String {
         let bytes = self.host(name).world.disk.read_all(&Path::new("/data").join(path), usize::MAX).await;
         String::from_utf8(bytes.unwrap_or_default()).unwrap()
+    }
+
+    pub async fn write_file(&self, name: &'static str, path: &str, text: String) {
+        let file = self.host(name).world.disk.open(&Path::new("/data").join(path), OpenMode::Create).await;
+        file.unwrap().write_at(0, text.into()).await.unwrap();
+    }
+
+    /// The next process of a server continues alone.
+    pub async fn prepare_recovery(&self, name: &'static str) {
+        let id = self.read_file(name, "node-id").await;
+        let peers = serde_json::json!([{"id": id.trim(), "address": format!("{}:8300", ip(name))}]);
+        self.write_file(name, "raft/peers.json", peers.to_string()).await;
     }
 
     /// Sets the links from each of some nodes to each of others.

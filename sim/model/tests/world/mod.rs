@@ -50,6 +50,8 @@ impl Site {
     }
 
     fn advance(&self) {
+        // The next timer may wake nobody, because its task awaits it later. Then this one brings the runtime back here.
+        spawn(async {});
         loop {
             let (at, timers) = self.timers.lock().unwrap().pop_first().expect("all tasks wait for each other");
             if timers.iter().any(|timer| !timer.is_closed()) {

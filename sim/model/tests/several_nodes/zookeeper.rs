@@ -1,0 +1,167 @@
+//! Sessions of ZooKeeper's protocol at servers that lag or have no leader (Z1, Z2, Z4).
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use quorate_model::{ok, status};
+use quorate_node::zookeeper::client::{Client, Reply};
+use quorate_node::zookeeper::wire::{EVENT, Hello, Writer, opcode};
+use serde_json::json;
+
+use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, MANAGEMENT, THREE, Testbed, ip};
+use crate::world::Link;
+use crate::{Checked, ensure};
+
+const PORT: &str = "ports { zookeeper = 2181 }";
+const ZNODES: &str = r#"znode_prefix "/" { policy = "write" }"#;
+const NO_AUTH: i32 = -102;
+const EPHEMERAL: i32 = 1;
+const TIMEOUT: Duration = Duration::from_secs(6);
+
+struct Session<'a> {
+    testbed: &'a Testbed,
+    client: Client,
+    hello: Hello,
+    events: usize,
+}
+
+impl<'a> Session<'a> {
+    async fn open(testbed: &'a Testbed, server: &str, earlier: Option<&Hello>) -> Checked<Session<'a>> {
+        let new = Hello { timeout: TIMEOUT.as_millis() as i32, password: vec![0; 16], ..Hello::default() };
+        let stream =
+            testbed.world.net.connect(SocketAddr::new(ip(server), 2181)).await.map_err(|error| error.to_string())?;
+        let (client, hello) =
+            Client::connect(stream, 0, earlier.unwrap_or(&new)).await.map_err(|error| error.to_string())?;
+        Ok(Session { testbed, client, hello, events: 0 })
+    }
+
+    /// `None` if the connection ends.
+    async fn next(&mut self) -> Option<Reply> {
+        self.testbed.world.timeout(TIMEOUT * 3, self.client.receive()).await.expect("a connection hangs").ok()
+    }
+
+    async fn call(&mut self, opcode: i32, fields: impl FnOnce(&mut Writer) -> &mut Writer) -> Option<Reply> {
+        self.client.queue(1, opcode, fields);
+        self.client.flush().await.ok()?;
+        loop {
+            match self.next().await? {
+                Reply { xid: EVENT, .. } => self.events += 1,
+                reply => return Some(reply),
+            }
+        }
+    }
+
+    async fn expect(
+        &mut self,
+        code: i32,
+        opcode: i32,
+        fields: impl FnOnce(&mut Writer) -> &mut Writer,
+    ) -> Checked<Reply> {
+        let reply = self.call(opcode, fields).await;
+        reply
+            .clone()
+            .filter(|reply| reply.error == code)
+            .ok_or(format!("{opcode} is answered {reply:?}, and not {code}"))
+    }
+
+    async fn log_in(&mut self, token: &str) -> Checked {
+        self.expect(0, opcode::AUTH, |out| out.int(0).bytes("digest").bytes(format!("quorate:{token}"))).await.map(drop)
+    }
+
+    async fn create(&mut self, code: i32, path: &str, flags: i32) -> Checked {
+        let open = |out: &mut Writer| _ = out.bytes(path).bytes("").int(1).int(31).bytes("world").bytes("anyone");
+        self.expect(code, opcode::CREATE, |out| {
+            open(out);
+            out.int(flags)
+        })
+        .await
+        .map(drop)
+    }
+}
+
+pub async fn znodes_at_a_server_that_lags(t: &Testbed) -> Checked {
+    t.found(&THREE, &[DEFAULT_DENY, AGENT_TOKEN, PORT]).await?;
+    let [leader, _, slow] = t.roles().await?;
+    t.set_links(&[leader], &[slow], Link::Slow(Duration::from_millis(150)));
+    let (admin, mut session) = (t.at(leader), Session::open(t, slow, None).await?);
+    let policy = admin.create("/v1/acl/policy", json!({"Name": "changing"})).await?;
+    let grant = async |rules: &str| {
+        admin.put(&format!("/v1/acl/policy/{policy}"), json!({"Name": "changing", "Rules": rules})).await
+    };
+    let token = admin.put("/v1/acl/token", json!({"Policies": [{"ID": policy}]})).await?;
+    session.log_in(quorate_model::text(&token["SecretID"])).await?;
+    for (rules, path, code) in [(ZNODES, "/a", 0), ("", "/b", NO_AUTH), (ZNODES, "/c", 0)] {
+        grant(rules).await?;
+        session.create(code, path, 0).await?;
+        t.sleep(0.5).await;
+    }
+    grant("").await?;
+    t.sleep(0.5).await;
+    let before = t.stat(leader, "entries").await?;
+    session.create(NO_AUTH, "/d", 0).await?;
+    ensure!(t.stat(leader, "entries").await? == before, "a client without rights writes to the log")?;
+
+    // A read shows a write of another server, and only a read that asks for a watch sets one.
+    grant(ZNODES).await?;
+    let mut writer = Session::open(t, leader, None).await?;
+    writer.log_in(MANAGEMENT).await?;
+    writer.create(0, "/e", 0).await?;
+    session.client.queue(1, opcode::GET_DATA, |out| out.bytes("/a").flag(false));
+    session.expect(0, opcode::GET_DATA, |out| out.bytes("/e").flag(true)).await?;
+    ensure!(session.next().await.is_some_and(|reply| reply.error == 0), "a read lacks an acknowledged write")?;
+    for path in ["/a", "/e"] {
+        writer.expect(0, opcode::DELETE, |out| out.bytes(path).int(-1)).await?;
+    }
+    session.expect(0, opcode::SYNC, |out| out.bytes("/")).await?;
+    ensure!(session.events == 1, "one watch gives {} events", session.events)?;
+
+    // Whoever may not change an access list does not see its hashes.
+    let mut reader = Session::open(t, leader, None).await?;
+    reader.log_in(quorate_model::text(&token["SecretID"])).await?;
+    writer
+        .expect(0, opcode::SET_ACL, |out| {
+            out.bytes("/c").int(2).int(1).bytes("world").bytes("anyone").int(31).bytes("digest").bytes("u:hash").int(-1)
+        })
+        .await?;
+    let shown = reader.expect(0, opcode::GET_ACL, |out| out.bytes("/c")).await?.body;
+    ensure!(shown.windows(3).any(|text| text == b"u:x"), "an access list is {shown:?}")?;
+    session.expect(0, opcode::CLOSE_SESSION, |out| out).await.map(drop)
+}
+
+pub async fn sessions_of_zookeeper(t: &Testbed) -> Checked {
+    t.found(&THREE, &[PORT]).await?;
+    let [leader, follower, other] = t.roles().await?;
+    let (observer, children) = (t.at(leader), |names: &[&str]| ok(json!({"Children": names})));
+    // A session that moves loses its old connection, and keeps its nodes. They are more than one entry removes.
+    let mut old = Session::open(t, follower, None).await?;
+    old.create(0, "/many", 0).await?;
+    for number in 0..1_010 {
+        old.client.queue(2, opcode::CREATE, |out| {
+            out.bytes(format!("/many/{number}")).bytes("").int(1).int(31).bytes("world").bytes("anyone").int(EPHEMERAL)
+        });
+    }
+    old.client.flush().await.map_err(|error| error.to_string())?;
+    for _ in 0..1_010 {
+        old.next().await.ok_or("a connection ends")?;
+    }
+    let (mut session, moved) = (Session::open(t, other, Some(&old.hello)).await?, t.now());
+    ensure!(old.next().await.is_none() && t.now().since(moved) < TIMEOUT / 6, "a session has two connections")?;
+    for _ in 0..5 {
+        t.sleep(2.0).await;
+        session.expect(0, opcode::PING, |out| out).await?;
+    }
+
+    // A server without a leader answers no ping, and ends the connection before the session can expire.
+    t.cut(&[other], &[leader, follower]);
+    let cut = t.now();
+    t.sleep(1.5).await;
+    let (reply, took) = (session.call(opcode::PING, |out| out).await, t.now().since(cut));
+    ensure!(reply.is_none() && took < TIMEOUT * 2 / 3, "without a leader, a ping gets {reply:?} after {took:?}")?;
+    observer.stays(2.0, "GET /v1/zookeeper/nodes?path=/many/1009", status(200)).await?;
+    observer.soon(2.0, "GET /v1/zookeeper/nodes?path=/many", children(&[])).await?;
+    ensure!(Session::open(t, leader, Some(&old.hello)).await?.hello.timeout == 0, "a session outlives its end")?;
+
+    let (mut silent, opened) = (Session::open(t, leader, None).await?, t.now());
+    let (reply, took) = (silent.next().await, t.now().since(opened));
+    ensure!(reply.is_none() && (TIMEOUT..TIMEOUT * 7 / 6).contains(&took), "a silent client is dropped after {took:?}")
+}
