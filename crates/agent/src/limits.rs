@@ -223,6 +223,8 @@ pub(crate) const RELAY_POLL: Duration = Duration::from_millis(500);
 pub(crate) const SERVER_SLOW: Duration = Duration::from_secs(1);
 /// A server that takes longer for a probe would fail a DNS lookup too, so names with another source do not wait for it.
 pub(crate) const SERVER_DOWN: Duration = DNS_LOOK;
+/// After so long without a healthy server, cached answers are read again. It is half of the 10 s that R7 allows.
+pub(crate) const SERVER_OUTAGE: Duration = Duration::from_secs(5);
 /// How old a count of applied entries may be to go into a request id. Longer than it takes to leave a server.
 pub(crate) const ENTRIES_MAX_AGE: Duration = Duration::from_secs(3);
 

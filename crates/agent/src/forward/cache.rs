@@ -77,7 +77,8 @@ struct Answer {
     head: response::Parts,
     body: Bytes,
     index: u64,
-    read: Instant,
+    /// When its request was sent.
+    asked: Instant,
     /// The share of [`Inner::room`]. A refusal has none, because it is not cached.
     _room: Option<OwnedSemaphorePermit>,
 }
@@ -257,7 +258,7 @@ async fn refresh(
     head: &Parts,
     known: &watch::Sender<Known>,
 ) {
-    // After a failure the query does not wait, to notice soon when a server answers again.
+    // After a failure or an outage the query does not wait, to notice soon when a server answers again.
     let mut index = 0;
     while let Some(here) = inner.upgrade() {
         let lost = matches!(&*known.borrow(), Known::Answer(_, Some(_)));
@@ -269,7 +270,21 @@ async fn refresh(
         let wait = limits::KEPT_LOOK.as_secs();
         let Some(request) = with(head, &format!("index={index}&wait={wait}s")) else { break };
         let before = known.borrow().clone();
-        let pause = match (read(forwarder, &room, request).await, before) {
+        let outdated = async {
+            match &before {
+                Known::Answer(answer, _) if index > 0 => forwarder.inner.health.recovered_since(answer.asked).await,
+                _ => std::future::pending().await,
+            }
+        };
+        let next = tokio::select! {
+            biased;
+            () = outdated => {
+                index = 0;
+                continue;
+            }
+            next = read(forwarder, &room, request) => next,
+        };
+        let pause = match (next, before) {
             (Known::Answer(answer, lost), _) => {
                 // An index of 1 means that a query cannot wait for this answer.
                 index = if answer.index > 1 { answer.index } else { 0 };
@@ -295,6 +310,7 @@ async fn refresh(
 }
 
 async fn read(forwarder: &Forwarder, room: &Arc<Semaphore>, request: Parts) -> Known {
+    let asked = forwarder.now();
     let (head, body) = match forwarder.send(request, Content::nothing()).await {
         Ok(answer) => answer.into_parts(),
         Err(error) => return Known::Failed(Err(error)),
@@ -307,7 +323,7 @@ async fn read(forwarder: &Forwarder, room: &Arc<Semaphore>, request: Parts) -> K
     let index = head.headers.get(INDEX).and_then(|index| index.to_str().ok()?.parse().ok()).unwrap_or(0);
     let size = u32::try_from(body.len() / 1024 + 1).unwrap_or(u32::MAX);
     let place = head.status.is_success().then(|| room.clone().try_acquire_many_owned(size));
-    let answer = |room| Arc::new(Answer { head, body, index, read: forwarder.now(), _room: room });
+    let answer = |room| Arc::new(Answer { head, body, index, asked, _room: room });
     match place {
         None => Known::Failed(Ok(answer(None))),
         Some(Ok(place)) => Known::Answer(answer(Some(place)), None),
@@ -322,11 +338,13 @@ impl Answer {
     }
 
     /// How long ago the answer was certainly the newest. A query does not fail at a server that is cut off from the
-    /// leader: only the probes show that.
+    /// leader: only the probes show that. And after an outage, a probe can be answered before the query is.
     fn age(&self, lost: Option<Instant>, forwarder: &Forwarder) -> Duration {
-        let now = forwarder.now();
-        let unwatched = (self.index <= 1).then_some(self.read);
-        let since = [lost, unwatched, forwarder.inner.health.leaderless_since(now)].into_iter().flatten().min();
+        let (now, health) = (forwarder.now(), &forwarder.inner.health);
+        // In this order, because the outage can end in between.
+        let leaderless = health.leaderless_since(now);
+        let unwatched = (self.index <= 1 || health.has_recovered_since(self.asked)).then_some(self.asked);
+        let since = [lost, unwatched, leaderless].into_iter().flatten().min();
         since.map_or(Duration::ZERO, |since| now.since(since))
     }
 

@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use super::{AGENT, ITSELF, Inner, Server};
 use crate::limits;
 use crate::store::Store;
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, PoisonError};
 use crate::world::Instant;
 
 const PROBE: &str = "/v1/status/leader?probe";
@@ -47,33 +47,10 @@ pub(super) struct Health {
     statuses: watch::Sender<BTreeMap<Server, Status>>,
     /// Each open request holds a clone of its server's pointer.
     used: Mutex<BTreeMap<Server, Arc<()>>>,
-    contact: Mutex<Contact>,
-}
-
-/// When probes have found a server with a leader.
-#[derive(Default)]
-struct Contact {
-    /// When the last such probe was sent, or else the first probe.
-    last: Option<Instant>,
-    /// The beginning and the end of the last time without one.
-    gap: Option<(Instant, Instant)>,
-}
-
-impl Contact {
-    fn confirm(&mut self, sent: Instant, now: Instant) {
-        self.gap = self.silent_since(now).map(|since| (since, now)).or(self.gap);
-        self.last = self.last.max(Some(sent));
-    }
-
-    fn silent_since(&self, now: Instant) -> Option<Instant> {
-        self.last.filter(|last| now.since(*last) > limits::SERVER_DOWN + limits::SERVER_PROBE_INTERVAL)
-    }
-
-    /// A gap counts a little longer, because a probe can be answered before the queries have fetched what they missed.
-    fn lost_since(&self, now: Instant) -> Option<Instant> {
-        let recent = self.gap.filter(|(_, end)| now.since(*end) < limits::SERVER_DOWN);
-        recent.map(|(since, _)| since).or(self.silent_since(now))
-    }
+    /// When the last probe was sent that found a healthy server, or else the first probe.
+    healthy: Mutex<Option<Instant>>,
+    /// When a probe last found one after more than [`limits::SERVER_OUTAGE`] without any.
+    recovered: watch::Sender<Instant>,
 }
 
 impl Health {
@@ -94,11 +71,19 @@ impl Health {
 
     /// Since when no probe has found a server with a leader. `None` if one has recently.
     pub fn leaderless_since(&self, now: Instant) -> Option<Instant> {
-        self.contact().lost_since(now)
+        let healthy = *self.healthy.lock().unwrap_or_else(PoisonError::into_inner);
+        healthy.filter(|healthy| now.since(*healthy) > limits::SERVER_DOWN + limits::SERVER_PROBE_INTERVAL)
     }
 
-    fn contact(&self) -> MutexGuard<'_, Contact> {
-        self.contact.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Whether an outage, or a pause of this process, has ended after this moment.
+    pub fn has_recovered_since(&self, moment: Instant) -> bool {
+        *self.recovered.borrow() > moment
+    }
+
+    /// Waits until [`Health::has_recovered_since`].
+    pub async fn recovered_since(&self, moment: Instant) {
+        // The sender outlives this future.
+        let _ = self.recovered.subscribe().wait_for(|recovered| *recovered > moment).await;
     }
 
     /// Waits until a status changes after this call.
@@ -193,7 +178,7 @@ async fn probe(inner: &Inner, server: Server) {
 
 async fn exchange(inner: &Inner, server: Server) -> Option<Status> {
     let (sent, cluster) = (inner.world.clock.now(), inner.identity.cluster());
-    inner.health.contact().last.get_or_insert(sent);
+    inner.health.healthy.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(sent);
     let request = Request::get(PROBE).header(ITSELF, "true").header(AGENT, &inner.name).body(Body::empty()).ok()?;
     let (head, body) = inner.link(server).await.ok()?.send_request(request).await.ok()?.into_parts();
     let leader = Limited::new(body, limits::RPC_ERROR_TEXT).collect().await.ok()?.to_bytes();
@@ -207,7 +192,12 @@ async fn exchange(inner: &Inner, server: Server) -> Option<Status> {
     if let Some(epoch) = number(EPOCH) {
         inner.generation.observe_epoch(cluster, epoch);
     }
-    inner.health.contact().confirm(sent, inner.world.clock.now());
+    let mut healthy = inner.health.healthy.lock().unwrap_or_else(PoisonError::into_inner);
+    let now = inner.world.clock.now();
+    if healthy.is_some_and(|last| now.since(last) > limits::SERVER_OUTAGE) {
+        inner.health.recovered.send_replace(now);
+    }
+    *healthy = healthy.max(Some(sent));
     Some(Status::Healthy)
 }
 
@@ -224,23 +214,4 @@ pub fn probe_response(store: &Store, request: &Request<Body>) -> Option<Response
         response.headers_mut().insert(ENTRIES, store.entries().into());
     }
     Some(response)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use super::*;
-
-    #[test]
-    fn the_first_probe_after_a_pause_does_not_make_cached_answers_new() {
-        let (mut contact, at) = (Contact::default(), |millis| Instant(0) + Duration::from_millis(millis));
-        contact.confirm(at(1_000), at(1_010));
-        assert_eq!(contact.lost_since(at(1_500)), None);
-        for sent in [15_000, 15_500, 16_000, 16_500] {
-            contact.confirm(at(sent), at(sent + 10));
-            assert_eq!(contact.lost_since(at(sent + 20)), Some(at(1_000)));
-        }
-        assert_eq!(contact.lost_since(at(17_100)), None);
-    }
 }
