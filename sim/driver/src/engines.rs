@@ -165,13 +165,16 @@ pub fn build(workspace: &Path, target: &Path, aim: Aim<'_>, engines: &[&Engine])
     let lock = fs::File::create(target.join("engines.lock"))?;
     lock.lock()?;
     finish(build)?;
-    let name = BuildHasherDefault::<DefaultHasher>::default().hash_one(workspace);
+    let name = BuildHasherDefault::<DefaultHasher>::default().hash_one((workspace, std::mem::discriminant(&aim)));
     let (built, own) = (programs.join("release"), programs.join(format!("engines/{name:016x}")));
     fs::create_dir_all(&own)?;
     for engine in engines {
-        // A rename also replaces a program that runs.
-        fs::copy(built.join(engine.package), own.join("next"))?;
-        fs::rename(own.join("next"), own.join(engine.package))?;
+        let (new, old) = (built.join(engine.package), own.join(engine.package));
+        if fs::read(&old).ok() != Some(fs::read(&new)?) {
+            // A rename also replaces a program that runs.
+            fs::copy(new, own.join("next"))?;
+            fs::rename(own.join("next"), old)?;
+        }
     }
     Ok(own)
 }

@@ -39,8 +39,13 @@ impl<'a> Progress<'a> {
         eprintln!("seed {seed} finds {bug}");
         let first = self.found.entry(bug).or_insert((seed, checker.into()));
         *first = first.clone().min((seed, checker.into()));
-        writeln!(fs::File::options().create(true).append(true).open(hints)?, "{bug} {seed}")
+        add_hint(hints, bug, &first.0.to_string())
     }
+}
+
+/// The last line of a bug counts.
+fn add_hint(file: &Path, bug: &str, seed: &str) -> io::Result<()> {
+    writeln!(fs::File::options().create(true).append(true).open(file)?, "{bug} {seed}")
 }
 
 /// Hunts the bugs and prints a table. Returns whether all bugs without arguments were found, and no seed fails by itself.
@@ -95,16 +100,19 @@ pub fn main(programs: &Path, bugs: &[&Bug], from: u64, seconds: u64) -> io::Resu
 
     let state = hold();
     let (mut found, mut good) = (0, state.fails.is_empty());
+    let has_passed = |seed: &u64| state.costs.contains_key(seed) && !state.fails.contains(seed);
     println!("{:<30} {:<15} {:>6} {:>8}", "bug", "found by", "seed", "seconds");
     for bug in bugs {
         let first = state.found.get(&*bug.name).map(|(seed, checker)| (seed, checker, state.before(seed + 1)));
-        match first.filter(|(seed, _, time)| *time <= seconds as f64 && !state.fails.contains(seed)) {
+        match first.filter(|(seed, _, time)| *time <= seconds as f64 && has_passed(seed)) {
             Some((seed, checker, time)) => {
                 found += 1;
                 println!("{:<30} {checker:<15} {seed:>6} {time:>8.0}", bug.name);
             }
             None => {
                 good &= !bug.arguments.is_empty();
+                // A hint beyond the last seed must not keep the next hunt from looking.
+                add_hint(&file, &bug.name, "none")?;
                 println!("{:<30} MISSED {}", bug.name, bug.arguments.join(" "));
             }
         }

@@ -271,7 +271,8 @@ fn run(programs: &Path, arguments: &str, mutants: &[&str]) -> io::Result<(Outcom
     let reached = errors.lines().filter_map(|line| line.strip_prefix("reached ")).map(String::from).collect();
     let mut outcome = planted::outcome(&output, 0, began);
     if is_case {
-        outcome.found = (!output.status.success()).then(|| (0, CASES.name.into()));
+        outcome.found =
+            (!output.status.success()).then(|| (0, output.status.code().map_or("timeout", |_| CASES.name).into()));
     }
     Ok((outcome, reached))
 }

@@ -216,7 +216,7 @@ pub async fn large_nodes(t: &Testbed) -> Checked {
         .refuses(&format!("PUT {REGISTER}"), json!({"Name": "huge", "Tags": vec!["x".repeat(200); 350]}), "too large")
         .await?;
     agent.within(0.1, &format!("PUT {REGISTER}"), service("small"), status(200)).await?;
-    server.shows("/v1/catalog/services", json!({"small": []})).await?;
+    server.shows("/v1/catalog/service/small", json!([{}])).await?;
     server.shows("/v1/catalog/service/huge", json!([])).await?;
     agent.put(REGISTER, service("huge")).await?;
     // So does the quota, and an agent says so at once.
@@ -244,10 +244,11 @@ pub async fn syncs_after_a_cut(t: &Testbed) -> Checked {
     server.soon(10.0, "GET /v1/catalog/service/web", ok(json!([{"Address": ip("a1")}]))).await?;
     server.soon(2.0, "GET /v1/catalog/service/old", ok(json!([]))).await?;
 
-    // A check that replaces another one leaves no moment in which its service passes.
+    // A check that replaces another one comes first. Otherwise its service would pass for a moment.
     let with_check = |id| json!({"Name": "db", "Check": {"CheckID": id, "TTL": "1h"}});
     agent.put(REGISTER, with_check("first")).await?;
+    let first = server.index("/v1/health/checks/db").await;
     agent.put(&format!("{REGISTER}?replace-existing-checks"), with_check("second")).await?;
-    server.shows("/v1/health/checks/db", json!([{"CheckID": "second"}])).await?;
+    server.shows("/v1/health/checks/db", json!([{"CheckID": "second", "CreateIndex": first + 1}])).await?;
     t.is_at_rest("s1", 3.0).await
 }

@@ -75,9 +75,11 @@ pub async fn health_of_servers(t: &Testbed) -> Checked {
     t.cut(&[leader], &[other]);
     client.stays(1.0, HEALTH, report(true, "alive")).await?;
     let after = since(&client.soon(3.0, HEALTH, report(false, "alive")).await?);
-    let changed = THREE.into_iter().zip(before.iter().zip(&after)).filter(|(_, (old, new))| {
-        old[..18] != new[..18] || old[18..19].parse::<u8>().unwrap().abs_diff(new[18..19].parse().unwrap()) > 1
-    });
+    let seconds = |time: &str| time[11..19].split(':').fold(0, |sum, part| sum * 60 + part.parse::<u64>().unwrap());
+    let changed = THREE
+        .into_iter()
+        .zip(before.iter().zip(&after))
+        .filter(|(_, (old, new))| seconds(old).abs_diff(seconds(new)) > 1);
     ensure!(changed.map(|(name, _)| name).eq([other]), "StableSince was {before:?}, and is {after:?}")?;
     client.stays(18.0, HEALTH, report(false, "alive")).await?;
     t.heal();

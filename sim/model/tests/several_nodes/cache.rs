@@ -1,11 +1,14 @@
 //! The cache of a client agent, and the blocking queries that it combines (R7, R8).
 
+use std::time::Duration;
+
 use futures_util::future::{join, join_all};
 use quorate_model::{Answer, list, status, text};
 use serde_json::{Value, json};
 
 use crate::client::Client;
-use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, Testbed};
+use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, THREE, Testbed};
+use crate::world::Link;
 use crate::{Checked, ensure};
 
 const WEB: &str = "/v1/catalog/service/web?cached";
@@ -184,8 +187,31 @@ pub async fn shared_queries(t: &Testbed) -> Checked {
         "waits of 4 s take {:?}",
         Vec::from_iter(took.iter().map(|it| it.1))
     )?;
-    t.world.timeout(std::time::Duration::from_secs(1), query(&agent, index, 0.0)).await;
+    t.world.timeout(Duration::from_secs(1), query(&agent, index, 0.0)).await;
     t.sleep(1.0).await;
     let waits = t.stat("s1", "blocked_queries").await?;
     ensure!(waits == idle, "a query without a client still waits")
+}
+
+/// The first probe after a pause is answered before the cache has caught up, because its query needs a majority.
+pub async fn cache_after_a_pause(t: &Testbed) -> Checked {
+    t.found(&THREE, &[]).await?;
+    t.join("a1", &[]).await?;
+    t.set_links(&THREE, &THREE, Link::Slow(Duration::from_millis(100)));
+    let agent = t.at("a1");
+    register(t, 1).await?;
+    answers(&agent, WEB, 1, None).await?;
+    t.pause("a1", 15);
+    register(t, 2).await?;
+    register(t, 3).await?;
+    for _ in 0..100 {
+        let Answer { body, age, .. } = agent.send(&format!("GET {WEB}"), Value::Null).await;
+        ensure!(body[0]["ServicePort"] == 3 || age > Some(10), "after a pause, {body} has the age {age:?}")?;
+        t.sleep(0.02).await;
+    }
+    answers(&agent, WEB, 3, Some([0, 0])).await?;
+    // An answer that has not changed is new again, too.
+    t.pause("a1", 6);
+    t.sleep(8.0).await;
+    answers(&agent, WEB, 3, Some([0, 0])).await.map(drop)
 }

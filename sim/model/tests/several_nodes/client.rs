@@ -129,9 +129,13 @@ impl<'a> Client<'a> {
     /// Repeats a request until it has this answer.
     pub async fn soon(&self, seconds: f64, line: &str, expected: Expected) -> Checked<Value> {
         let deadline = self.testbed.now() + Duration::from_secs_f64(seconds);
+        let pause = Duration::from_secs_f64(POLL.max(seconds / 40.0));
         loop {
             match self.expect(line, Value::Null, expected.clone()).await {
-                Err(_) if self.testbed.now() < deadline => self.testbed.sleep(POLL.max(seconds / 40.0)).await,
+                Err(_) if self.testbed.now() < deadline => self.testbed.world.sleep(pause).await,
+                Ok(_) if self.testbed.now() > deadline + pause * 2 => {
+                    return Err(format!("{} takes more than {seconds} s for {line}", self.node));
+                }
                 outcome => return outcome.map_err(|why| format!("after {seconds} s, {why}")),
             }
         }

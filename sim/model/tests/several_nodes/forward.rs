@@ -11,7 +11,7 @@ use crate::testbed::{THREE, Testbed};
 use crate::world::Link;
 use crate::{Checked, ensure};
 
-/// No server is removed, or seems to fail.
+/// No server is removed.
 const STABLE: &str = r#"autopilot { cleanup_dead_servers = false }"#;
 
 async fn cluster(t: &Testbed) -> Checked {
@@ -77,7 +77,8 @@ pub async fn requests_leave_a_bad_server(t: &Testbed) -> Checked {
     t.sleep(9.0).await;
     agent.within(20.0, "PUT /v1/kv/late", Value::Null, status(500)).await?;
     t.heal();
-    agent.soon(20.0, "GET /v1/kv/late", status(404)).await.map(drop)
+    agent.soon(20.0, "GET /v1/kv/late", status(404)).await?;
+    agent.stays(3.0, "GET /v1/kv/late", status(404)).await
 }
 
 /// A write without a request id is never sent twice, and one with an id is applied once.
@@ -157,7 +158,7 @@ pub async fn relayed_requests(t: &Testbed) -> Checked {
     ensure!(counts == [2.0, 0.0], "the servers have relayed {counts:?} requests")
 }
 
-/// A body that is too large to keep goes to one server, and never half to another one.
+/// A body that is too large to keep goes to one server only, so its outcome can be unknown.
 pub async fn streamed_bodies(t: &Testbed) -> Checked {
     cluster(t).await?;
     let agent = t.at("a1");
@@ -166,9 +167,11 @@ pub async fn streamed_bodies(t: &Testbed) -> Checked {
     for server in THREE {
         agent.delete("/v1/kv/a").await?;
         t.set_links(&[server], &["a1"], Link::Reset);
-        statuses.push(agent.try_restore(&backup).await.status);
+        let status = agent.try_restore(&backup).await.status;
         t.heal();
         t.sleep(4.0).await;
+        ensure!(agent.get("/v1/kv/a").await.is_ok() || status == 504, "a restore gets {status}, and is not done")?;
+        statuses.push(status);
     }
     statuses.sort_unstable();
     ensure!(statuses[0] == 200 && statuses[2] == 504, "restores through an agent get {statuses:?}")

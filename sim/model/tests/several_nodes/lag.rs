@@ -58,8 +58,11 @@ pub async fn server_that_lags(t: &Testbed) -> Checked {
     for is_transaction in [false, true] {
         let id = ahead.create("/v1/session/create", Value::Null).await?;
         match is_transaction {
-            true => user.send("PUT /v1/txn", json!([{"Session": {"Verb": "delete", "Session": {"ID": id}}}])).await,
-            false => user.send(&format!("PUT /v1/session/destroy/{id}"), Value::Null).await,
+            true => {
+                user.expect("PUT /v1/txn", json!([{"Session": {"Verb": "delete", "Session": {"ID": id}}}]), status(409))
+                    .await?
+            }
+            false => user.expect(&format!("PUT /v1/session/destroy/{id}"), Value::Null, status(403)).await?,
         };
         ahead.shows(&format!("/v1/session/info/{id}"), json!([{}])).await?;
     }

@@ -98,10 +98,12 @@ pub async fn leases_and_leaders(t: &Testbed) -> Checked {
 
     let survivor = t.roles().await?[0];
     let others = Vec::from_iter([leader, second, third].into_iter().filter(|server| *server != survivor));
+    let brief = session(&client, "4s", "0s").await?;
     t.cut(&[survivor], &["a1", others[0], others[1]]);
     t.cut(&others[..1], &others[1..]);
     t.sleep(20.0).await;
     t.heal();
+    t.at(survivor).soon(5.0, &format!("PUT /v1/session/renew/{brief}"), status(200)).await?;
     client.soon(20.0, &format!("GET /v1/session/info/{endless}"), exists()).await?;
     client.stays(8.0, "GET /v1/health/state/critical", ok(json!([]))).await
 }

@@ -23,7 +23,15 @@ mod upgrade;
 mod world;
 mod zookeeper;
 
+use std::cell::Cell;
+use std::panic;
+use std::sync::Once;
+use std::time::Duration;
+
 use self::testbed::Testbed;
+
+/// Of a case, in virtual time.
+const TIMEOUT: Duration = Duration::from_secs(1_200);
 
 /// The error is the first answer that is wrong.
 type Checked<T = ()> = Result<T, String>;
@@ -35,13 +43,28 @@ macro_rules! ensure {
 }
 use ensure;
 
+thread_local! {
+    /// All nodes of a case run on its thread.
+    static HAS_PANICKED: Cell<bool> = const { Cell::new(false) };
+}
+
 fn run(case: impl AsyncFn(&Testbed) -> Checked) {
+    static HOOK: Once = Once::new();
+    HOOK.call_once(|| {
+        let print = panic::take_hook();
+        panic::set_hook(Box::new(move |info| {
+            HAS_PANICKED.set(true);
+            print(info);
+        }));
+    });
     let asked = std::env::var("MODEL_SEEDS").unwrap_or_else(|_| "1..2".into());
     let (from, to) = asked.split_once("..").expect("MODEL_SEEDS is a range");
     for seed in from.parse().unwrap()..to.parse().unwrap() {
         let (runtime, site) = world::Site::new(seed);
         let testbed = Testbed::new(site);
-        let outcome = runtime.block_on(testbed.world.enter(Box::pin(case(&testbed))));
+        let bounded = testbed.world.timeout(TIMEOUT, Box::pin(case(&testbed)));
+        let outcome = runtime.block_on(testbed.world.enter(bounded)).unwrap_or(Err("it does not end".into()));
+        assert!(!HAS_PANICKED.get(), "seed {seed}: a task has panicked");
         outcome.unwrap_or_else(|why| panic!("seed {seed}: {why}"));
     }
 }
@@ -58,10 +81,6 @@ macro_rules! cases {
 
         #[cfg(not(test))]
         fn main() {
-            std::panic::set_hook(Box::new(|panic| {
-                eprintln!("{panic}");
-                std::process::exit(1);
-            }));
             match std::env::args().nth(1).as_deref() {
                 $($(Some(stringify!($case)) => run($module::$case),)*)*
                 _ => println!("{}", stringify!($($($case)*)*)),
@@ -73,7 +92,7 @@ macro_rules! cases {
 cases! {
     anti_entropy: syncs_with_weak_tokens syncs_without_enforcement repairs_of_the_catalog large_nodes syncs_after_a_cut;
     autopilot: votes_and_removals health_of_servers read_replicas;
-    cache: cached_answers cache_without_servers bounds_of_the_cache shared_queries;
+    cache: cached_answers cache_without_servers cache_after_a_pause bounds_of_the_cache shared_queries;
     forward: requests_leave_a_bad_server lost_responses rolling_restart relayed_requests streamed_bodies;
     lag: server_that_lags server_without_a_leader leases_at_a_server_that_lags;
     locks: queue_of_a_lock many_leases leases_and_leaders remote_sessions;

@@ -69,7 +69,7 @@ pub async fn restore_into_another_cluster(t: &Testbed) -> Checked {
         client.restore(&backup).await?;
         indexes.push(client.index("/v1/kv/a").await);
         client.with("").expect("GET /v1/kv/a", Value::Null, status(403)).await?;
-        client.refuses("PUT /v1/acl/bootstrap", Value::Null, "").await?;
+        client.refuses("PUT /v1/acl/bootstrap", Value::Null, "no longer allowed").await?;
         client.shows("/v1/operator/cluster", json!({"ACL": "deny", "EnforceAgentTokens": false})).await?;
         if round == 1 {
             backup = client.backup().await?;

@@ -57,7 +57,7 @@ pub async fn short_history(t: &Testbed) -> Checked {
         (format!("folder/content/p/?at={deleted}"), ok(keys(&[("p/a", 1)]))),
         (format!("folder/content/v/?since={first}"), ok(lost("v", false))),
         (format!("folder/content/v/?since={ruled}"), ok(lost("v", false))),
-        (format!("folder/content/v/?since={}", last + 9), ok(lost("v", true)).or(status(400))),
+        (format!("folder/content/v/?since={}", last + 9), ok(lost("v", true))),
         (format!("folder/content/p/?since={first}"), ok(lost("p", true))),
         (format!("folder/content/p/?since={deleted}"), ok(json!({"Complete": false, "Keys": [], "Deleted": []}))),
     ] {
@@ -96,7 +96,7 @@ pub async fn rows_that_end(t: &Testbed) -> Checked {
     report("silent").await?;
     report("repeats").await?;
 
-    // More keys expire than one entry deletes. A restore gives them the time that they had left.
+    // More keys expire than one entry deletes.
     for number in 0..140 {
         client.put(&format!("/v1/kv/e/{number}?expire=100s"), Value::Null).await?;
     }
@@ -119,7 +119,10 @@ pub async fn rows_that_end(t: &Testbed) -> Checked {
     repeated.refuses("PUT /v1/kv/a?cas=0", Value::Null, "Unknown outcome").await?;
     without_born.expect("PUT /v1/kv/b?cas=0", Value::Null, ok(false)).await?;
 
-    client.put("/v1/kv/brief?expire=20s", Value::Null).await?;
+    // A restore gives a key the time that it had left.
+    client.put("/v1/kv/brief?expire=30s", Value::Null).await?;
+    t.sleep(10.0).await;
+    client.put("/v1/kv/other", Value::Null).await?;
     let backup = client.backup().await?;
     client.soon(21.0, "GET /v1/kv/brief", status(404)).await?;
     client.restore(&backup).await?;

@@ -39,7 +39,7 @@ pub async fn down_policies(t: &Testbed) -> Checked {
     let ((used, _), (unused, _)) = (source.create_token(KEYS).await?, source.create_token(KEYS).await?);
     let (reader, _) = source.create_token(r#"acl = "read""#).await?;
     let copy = secondary(t, &[&REPLICATION.replace(MANAGEMENT, &reader)]).await?;
-    copy.refuses("PUT /v1/acl/token", json!({"Local": true}), "").await?;
+    copy.refuses("PUT /v1/acl/token", json!({"Local": true}), "token").await?;
     for (policy, more, rights) in [
         ("deny", "", [false; 4]),
         ("extend-cache", "", [true, false, false, false]),
@@ -105,7 +105,7 @@ pub async fn secondary_without_a_copy(t: &Testbed) -> Checked {
     works(&copy, &token, false).await
 }
 
-/// A change arrives as one batch after a cut, or in a whole copy after a restore.
+/// Changes arrive one by one, together after a cut, and after a restore.
 pub async fn copies_of_rights(t: &Testbed) -> Checked {
     let source = primary(t).await?;
     let copy = secondary(t, &[REPLICATION, WITH_TOKENS, AGENT_TOKEN]).await?;
@@ -173,10 +173,8 @@ pub async fn copies_of_rights(t: &Testbed) -> Checked {
     source.delete(&targets[1]).await?;
     source.delete(&targets[3]).await?;
     is_equal().await?;
-    let before = copy.get("/v1/acl/policy/name/global-management").await?;
     source.restore(&backup).await?;
     is_equal().await?;
-    copy.shows("/v1/acl/policy/name/global-management", before).await?;
 
     // A change in the primary ends a wait here, and an expiration needs no link.
     let line = format!("GET /v1/kv/none?index={}", copy.index("/v1/kv/none").await + 9);
@@ -237,7 +235,7 @@ pub async fn promotion(t: &Testbed) -> Checked {
     t.join("t1", &[promoted]).await?;
     let (new, _) = second.create_token(KEYS).await?;
     second.put("/v1/config", entry("new")).await?;
-    second.refuses("PUT /v1/acl/bootstrap", Value::Null, "").await?;
+    second.refuses("PUT /v1/acl/bootstrap", Value::Null, "no longer allowed").await?;
     first.with(&new).soon(10.0, READ, status(404)).await?;
     first.soon(5.0, "GET /v1/config/service-defaults", ok(json!([{"Name": "new"}, {"Name": "old"}]))).await?;
     works(&second, &token, true).await?;

@@ -130,7 +130,9 @@ pub async fn first_token(t: &Testbed) -> Checked {
     admin.put(target, policy.clone()).await?;
     policy["Rules"] = "".into();
     admin.refuses(&format!("PUT {target}"), policy, "built in").await?;
-    admin.refuses(&format!("DELETE {target}"), Value::Null, "").await?;
-    admin.refuses("DELETE /v1/acl/token/00000000-0000-0000-0000-000000000002", Value::Null, "").await?;
-    admin.refuses("PUT /v1/acl/role", json!({"Name": ""}), "").await
+    admin.refuses(&format!("DELETE {target}"), Value::Null, "cannot be deleted").await?;
+    admin
+        .refuses("DELETE /v1/acl/token/00000000-0000-0000-0000-000000000002", Value::Null, "cannot be deleted")
+        .await?;
+    admin.refuses("PUT /v1/acl/role", json!({"Name": ""}), "ame").await
 }

@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_model::{number, status, text};
+use quorate_model::{status, text};
 use quorate_node::config::{Config, Flags};
 use quorate_node::error;
 use quorate_node::node::{self, Node, OpenCheckpoint};
@@ -187,6 +187,11 @@ impl Testbed {
         self.sleep(0.001).await;
     }
 
+    /// Stops the process of a node for some seconds, from now on.
+    pub fn pause(&self, name: &'static str, seconds: u64) {
+        self.host(name).machine.pause(Duration::from_secs(seconds));
+    }
+
     /// The machine is lost, with its data and its settings.
     pub async fn destroy(&self, name: &'static str) {
         self.kill(name).await;
@@ -235,7 +240,8 @@ impl Testbed {
 
     /// A number of the section `state` of `/v1/agent/self`.
     pub async fn stat(&self, server: &'static str, name: &str) -> Checked<u64> {
-        Ok(number(&self.at(server).get("/v1/agent/self").await?["Stats"]["state"][name]))
+        let own = self.at(server).get("/v1/agent/self").await?;
+        text(&own["Stats"]["state"][name]).parse().map_err(|_| format!("{server} shows no {name}"))
     }
 
     /// A cluster at rest writes nothing: all that repairs a copy has come to an end.

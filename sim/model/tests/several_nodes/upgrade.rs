@@ -39,9 +39,11 @@ pub async fn features_wait_for_their_version(t: &Testbed) -> Checked {
         client.soon(15.0, &format!("GET {CLUSTER}"), ok(shown)).await?;
         t.sleep(3.0).await;
         for (first, line, body) in &features {
+            let is_limit = body.get("Service").or(body.get("Description")).is_some();
+            let cause = if is_limit { "bytes" } else { "upgrade" };
             match *first <= version {
                 true => client.expect(line, body.clone(), status(200)).await.map(drop),
-                false => client.refuses(line, body.clone(), "").await,
+                false => client.refuses(line, body.clone(), cause).await,
             }
             .map_err(|why| format!("at version {version}, with {:.90}: {why}", body.to_string()))?;
         }
@@ -55,5 +57,5 @@ pub async fn features_wait_for_their_version(t: &Testbed) -> Checked {
     t.found(&["t1"], &[]).await?;
     t.at("t1").restore(&backups[1]).await?;
     let refusal = t.at("t1").try_restore(&backups[2]).await;
-    crate::ensure!(refusal.status >= 400, "a cluster of version 8 restores a backup of version 9")
+    crate::ensure!(refusal.body.to_string().contains("needs cluster version 9"), "a newer backup gets {refusal:?}")
 }

@@ -1,8 +1,10 @@
 //! Machines in memory. Their clock jumps to the next timer whenever all tasks wait, so no test waits for time.
+#![allow(unexpected_cfgs, reason = "only `cargo sim` sets `tokio_unstable`")]
 
 mod network;
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -32,6 +34,8 @@ pub struct Machine {
     pub ip: IpAddr,
     /// How far its wall clock is ahead, in seconds.
     pub clock_offset: AtomicU64,
+    /// Its tasks stand still until this time.
+    resumes: Arc<AtomicU64>,
     tasks: Mutex<Vec<AbortHandle>>,
 }
 
@@ -39,12 +43,16 @@ impl Site {
     pub fn new(seed: u64) -> (Runtime, Arc<Site>) {
         let site = Arc::new(Site { random: (seed << 32).into(), ..Site::default() });
         let idle = site.clone();
-        (Builder::new_current_thread().on_thread_park(move || idle.advance()).build().unwrap(), site)
+        let mut runtime = Builder::new_current_thread();
+        #[cfg(tokio_unstable)]
+        runtime.rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()));
+        (runtime.on_thread_park(move || idle.advance()).build().unwrap(), site)
     }
 
     /// A machine with an empty disk.
     pub fn machine(self: &Arc<Self>, ip: IpAddr) -> (Arc<Machine>, World) {
-        let own = Arc::new(Machine { site: self.clone(), ip, clock_offset: 0.into(), tasks: Mutex::default() });
+        let (clock_offset, resumes, tasks) = Default::default();
+        let own = Arc::new(Machine { site: self.clone(), ip, clock_offset, resumes, tasks });
         let (clock, net, entropy, spawn) = (own.clone(), own.clone(), self.clone(), own.clone());
         (own, World { clock, net, disk: Arc::new(MemoryDisk::default()), entropy, spawn })
     }
@@ -77,6 +85,10 @@ impl Site {
 }
 
 impl Machine {
+    pub fn pause(&self, time: Duration) {
+        self.resumes.store((self.now() + time).0, Relaxed);
+    }
+
     /// Ends all its tasks, as `kill -9` does.
     pub fn kill(&self) {
         self.tasks.lock().unwrap().drain(..).for_each(|task| task.abort());
@@ -124,7 +136,12 @@ fn spawn(task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
 }
 
 impl Spawn for Machine {
-    fn spawn(&self, task: BoxTask) -> Box<dyn Abort> {
+    fn spawn(&self, mut task: BoxTask) -> Box<dyn Abort> {
+        let (site, resumes, mut pause) = (self.site.clone(), self.resumes.clone(), None);
+        let task = poll_fn(move |cx| match Instant(resumes.load(Relaxed)) {
+            end if end > site.now() => pause.insert(site.sleep_until(end)).as_mut().poll(cx),
+            _ => task.as_mut().poll(cx),
+        });
         let (task, mut tasks) = (spawn(task), self.tasks.lock().unwrap());
         if tasks.len() == tasks.capacity() {
             tasks.retain(|task| !task.is_finished());
