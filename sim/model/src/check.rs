@@ -153,7 +153,9 @@ impl<'a> Checker<'a> {
         let (moments, last) = (&self.moments, *window.end());
         let is_last = move |at: &usize| {
             let (own, next) = (&moments[*at], &moments[last.min(at + 1)]);
-            *at == last || !Arc::ptr_eq(&own.model, &next.model) || own.entry.compacted != next.entry.compacted
+            // Other clients move etcd's revisions, too.
+            let bounds = |moment: &Moment| (moment.entry.compacted, moment.entry.etcd_revision);
+            *at == last || !Arc::ptr_eq(&own.model, &next.model) || bounds(own) != bounds(next)
         };
         window.rev().filter(is_last).map(move |at| (&*moments[at].model, Past(&moments[..=at])))
     }

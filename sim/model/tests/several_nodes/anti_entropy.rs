@@ -244,6 +244,14 @@ pub async fn syncs_after_a_cut(t: &Testbed) -> Checked {
     server.soon(10.0, "GET /v1/catalog/service/web", ok(json!([{"Address": ip("a1")}]))).await?;
     server.soon(2.0, "GET /v1/catalog/service/old", ok(json!([]))).await?;
 
+    // A row that fills a page does not hide those behind it.
+    let mut large = service("large");
+    large["Tags"] = json!(["x".repeat(256 << 10)]);
+    t.join("s1", &["limits { txn_max_req_len = 2000000 }"]).await?;
+    agent.put(REGISTER, large).await?;
+    server.put("/v1/catalog/deregister", json!({"Node": "a1", "ServiceID": "web"})).await?;
+    server.soon(4.0, "GET /v1/catalog/service/web", ok(json!([{}]))).await?;
+
     // A check that replaces another one comes first. Otherwise its service would pass for a moment.
     let with_check = |id| json!({"Name": "db", "Check": {"CheckID": id, "TTL": "1h"}});
     agent.put(REGISTER, with_check("first")).await?;

@@ -75,9 +75,10 @@ pub async fn many_leases(t: &Testbed) -> Checked {
     let lines = Vec::from_iter(sessions.into_iter().flatten().map(|id| lock(&id, 1)));
     let waits = join_all(lines.iter().map(|line| client.within(1.1, line, Value::Null, status(LOCKED)))).await;
     ensure!(waits.into_iter().collect::<Checked<Vec<_>>>()?.len() == 270, "a session was refused")?;
-    t.sleep(4.8).await;
+    t.sleep(4.9).await;
     client.shows("/v1/session/list", vec![json!({}); 271].into()).await?;
-    client.soon(0.3, "GET /v1/session/list", ok(json!([{}]))).await?;
+    t.sleep(0.15).await;
+    client.shows("/v1/session/list", json!([{}])).await?;
     t.is_at_rest("s1", 1.0).await
 }
 

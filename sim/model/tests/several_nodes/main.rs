@@ -99,9 +99,9 @@ cases! {
     members: hosts_in_the_catalog nodes_without_a_member servers_in_the_catalog coordinates;
     replicas: copies_follow_their_source beginning_and_end_of_a_copy copy_above_the_quota lost_source;
     restore: large_restore restore_into_another_cluster interrupted_restore delays_after_a_recovery;
-    retention: short_history rows_that_end long_history_of_etcd;
+    retention: short_history rows_that_end long_history_of_etcd indexes_over_a_restart;
     secondary: down_policies secondary_without_a_copy copies_of_rights secondary_with_own_tokens promotion;
-    settings: key_lists turning_access_control_off query_times ageing_root first_token;
-    upgrade: features_wait_for_their_version;
+    settings: key_lists turning_access_control_off query_times ageing_root first_token least_rights;
+    upgrade: features_wait_for_their_version backups_of_releases;
     zookeeper: znodes_at_a_server_that_lags sessions_of_zookeeper;
 }

@@ -82,7 +82,11 @@ pub async fn restore_into_another_cluster(t: &Testbed) -> Checked {
     client.put("/v1/catalog/register", json!({"Node": "n", "Address": "a"})).await?;
     let line = format!("PUT /v1/kv/a?acquire={}", session(&client, json!({"Node": "n", "NodeChecks": []})).await?);
     client.refuses("PUT /v1/operator/cluster", json!({"LockDelay": "49h"}), "at most").await?;
+    let own = session(&client, json!({"Node": "n", "NodeChecks": []})).await?;
+    let relock = json!([{"KV": {"Verb": "lock", "Key": "held", "Session": own}}]);
+    client.put("/v1/txn", relock.clone()).await?;
     client.put("/v1/operator/cluster", json!({"LockDelay": "5s"})).await?;
+    client.put("/v1/txn", relock).await?;
     client.shows("/v1/operator/cluster", json!({"LockDelay": "5s", "QuotaBytes": {">=": 1}})).await?;
     client.stays(4.5, &line, ok(false)).await?;
     client.soon(2.0, &line, ok(true)).await.map(drop)

@@ -148,5 +148,46 @@ pub async fn long_history_of_etcd(t: &Testbed) -> Checked {
         let is_whole = sizes.iter().all(|size| size % (count / 25) == 0 && *size < 1_200);
         ensure!(is_whole && sizes.iter().sum::<usize>() == count, "a watch gets {sizes:?} events")?;
     }
-    Ok(())
+    // A range without an end has its first key, and the first revision is not compacted.
+    client.expect("POST /v3/kv/put", json!({"key": "eg=="}), status(200)).await?;
+    let from_there = json!({"create_request": {"key": "eg==", "range_end": "AA==", "start_revision": 1}});
+    client
+        .expect("POST /v3/watch", from_there, ok(json!([{}, {"result": {"events": [{"kv": {"key": "eg=="}}]}}])))
+        .await
+        .map(drop)
+}
+
+/// An index rises only with its own rows, and a restart from a checkpoint keeps it.
+pub async fn indexes_over_a_restart(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[r#"raft_snapshot_interval = "1s" raft_trailing_logs = 1"#]).await?;
+    let (client, id) = (t.at("s1"), t.world.entropy.uuid().to_string());
+    let node =
+        |name: &str| json!({"Node": name, "Address": "a", "Service": {"Service": name}, "Check": {"Name": name}});
+    let mut first = node("a");
+    first["ID"] = id.clone().into();
+    client.put("/v1/catalog/register", first).await?;
+    client.put("/v1/kv/a/x", Value::Null).await?;
+    for name in [&id, &id[..8]] {
+        client.shows(&format!("/v1/catalog/node/{name}"), json!({"Node": {"Node": "a"}})).await?;
+    }
+    let targets =
+        ["kv/a/x", "kv/a/?recurse", "kv/a/?keys", "kv/?keys", "catalog/nodes", "catalog/services", "health/service/a"];
+    let indexes = async || join_all(targets.map(async |target| t.at("s1").index(&format!("/v1/{target}")).await)).await;
+    let before = indexes().await;
+    client.put("/v1/kv/b/y", Value::Null).await?;
+    let after = indexes().await;
+    let risen = Vec::from_iter(targets.iter().zip(before.iter().zip(&after)).filter(|(_, (old, new))| old != new));
+    ensure!(risen.len() == 1 && *risen[0].0 == "kv/?keys", "another key changes the indexes {risen:?}")?;
+    for line in ["DELETE /v1/kv/a/x", "DELETE /v1/kv/?recurse", "PUT /v1/catalog/deregister"] {
+        client.expect(line, json!({"Node": "a"}), status(200)).await?;
+        t.sleep(3.0).await;
+        let before = indexes().await;
+        t.join("s1", &[]).await?;
+        let after = indexes().await;
+        ensure!(before == after, "after {line} and a restart, the indexes {before:?} are {after:?}")?;
+    }
+    // The first bookmark of a stream has the newest revision, also if nothing of it was for the stream.
+    let since = client.index("/v1/catalog/nodes").await;
+    client.put("/v1/kv/b/y", Value::Null).await?;
+    client.shows(&format!("/v1/watch?prefix=a/&since={since}"), json!([{"Index": since + 1}])).await.map(drop)
 }

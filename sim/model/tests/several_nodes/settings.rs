@@ -136,3 +136,39 @@ pub async fn first_token(t: &Testbed) -> Checked {
         .await?;
     admin.refuses("PUT /v1/acl/role", json!({"Name": ""}), "ame").await
 }
+
+/// A refusal says which right is missing, and no write needs more than it changes.
+pub async fn least_rights(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[DEFAULT_DENY]).await?;
+    let (admin, id) = (t.at("s1"), t.world.entropy.uuid());
+    let rules = r#"service "web" { policy = "write" } query_prefix "" { policy = "read" } key_prefix "f/" { policy = "write" }"#;
+    let [first, second] =
+        [admin.create_token(rules).await?, admin.create_token(rules).await?].map(|it| admin.with(&it.0));
+    let mut row = json!({"Node": "n", "ID": id, "Address": "a"});
+    for (line, body, words) in [
+        ("PUT /v1/kv/a", Value::Null, r#"lacks the right key:write on \"a\""#),
+        ("PUT /v1/catalog/register", row.clone(), "lacks the right node:write"),
+        ("GET /v1/operator/cluster", Value::Null, "lacks the right operator:read"),
+    ] {
+        first.refuses(line, body, words).await?;
+    }
+    admin.put("/v1/catalog/register", row.clone()).await?;
+    row["Service"] = json!({"Service": "web"});
+    first.put("/v1/catalog/register", row).await?;
+    let template = json!({"Template": {"Type": "name_prefix_match"}, "Service": {"Service": "web"}});
+    admin.expect("POST /v1/query", template, status(200)).await?;
+    first.shows("/v1/query", json!([{}])).await?;
+
+    // Whoever has written any version of a draft cannot publish it.
+    admin.put("/v1/folder/rule/f/", json!({"Review": true, "Versions": 2})).await?;
+    let mut revision = Value::Null;
+    for (author, key) in [(&first, "f/a"), (&second, "f/b")] {
+        revision =
+            author.put("/v1/folder/content/f/", json!({"Draft": "d", "Set": [{"Key": key}]})).await?["Revision"].take();
+    }
+    let publish = format!("/v1/folder/draft/f/?name=d&revision={revision}");
+    for author in [&first, &second] {
+        author.refuses(&format!("PUT {publish}"), Value::Null, "Review required").await?;
+    }
+    admin.put(&publish, Value::Null).await.map(drop)
+}

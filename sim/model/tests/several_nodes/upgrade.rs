@@ -59,3 +59,18 @@ pub async fn features_wait_for_their_version(t: &Testbed) -> Checked {
     let refusal = t.at("t1").try_restore(&backups[2]).await;
     crate::ensure!(refusal.body.to_string().contains("needs cluster version 9"), "a newer backup gets {refusal:?}")
 }
+
+/// Their digests cover every field of their rows.
+pub async fn backups_of_releases(t: &Testbed) -> Checked {
+    let releases: [&[u8]; 3] = [
+        include_bytes!("../../../../tests/upgrade/d675fcd.snap"),
+        include_bytes!("../../../../tests/upgrade/6d5a829.snap"),
+        include_bytes!("../../../../tests/upgrade/58f2a5b.snap"),
+    ];
+    for backup in releases {
+        t.destroy("s1").await;
+        t.found(&["s1"], &[]).await?;
+        t.at("s1").restore(&backup.into()).await?;
+    }
+    Ok(())
+}
