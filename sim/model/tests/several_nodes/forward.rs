@@ -86,6 +86,8 @@ pub async fn lost_responses(t: &Testbed) -> Checked {
     cluster(t).await?;
     let (agent, mut unknown) = (t.at("a1"), 0);
     for server in THREE {
+        // Between two probes, which would find the broken link first.
+        t.sleep(0.13).await;
         t.set_links(&[server], &["a1"], Link::Reset);
         let query = agent.send("POST /v1/query", json!({"Name": server, "Service": {"Service": "web"}}));
         let session = agent.create("/v1/session/create", json!({"Name": server, "TTL": "600s"}));
@@ -144,7 +146,7 @@ pub async fn relayed_requests(t: &Testbed) -> Checked {
     let (client, relayed) = (t.at(other), "quorate_relayed_requests_total");
     client.put("/v1/kv/a", Value::Null).await?;
     t.cut(&[leader], &[other]);
-    t.sleep(4.0).await;
+    t.sleep(6.0).await;
     client.within(0.5, "PUT /v1/kv/a?flags=1", Value::Null, ok(true)).await?;
     client.within(0.5, "GET /v1/kv/a", Value::Null, ok(json!([{"Flags": 1}]))).await?;
     // If no other server is better off, it answers itself.
@@ -166,6 +168,7 @@ pub async fn streamed_bodies(t: &Testbed) -> Checked {
     let (backup, mut statuses) = (agent.backup().await?, Vec::new());
     for server in THREE {
         agent.delete("/v1/kv/a").await?;
+        t.sleep(0.13).await;
         t.set_links(&[server], &["a1"], Link::Reset);
         let status = agent.try_restore(&backup).await.status;
         t.heal();
