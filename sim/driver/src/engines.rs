@@ -52,9 +52,9 @@ pub fn target() -> io::Result<PathBuf> {
 /// What to build for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Aim<'a> {
-    /// Engines that are built soon.
+    /// Engines with a short build.
     Fast,
-    /// Engines that take longer to build, and run almost twice as fast.
+    /// Engines that take longer to build, and run faster.
     Optimized,
     /// Engines whose product counts the lines that it runs.
     Counted,

@@ -34,7 +34,7 @@ impl<'a> Progress<'a> {
         self.costs.range(..seed).fold(0.0, |sum, (_, cost)| sum + cost)
     }
 
-    /// Also adds a line to the file from which the next hunt takes its hints.
+    /// Records that a seed finds a bug, also in the hints for the next hunt.
     fn note(&mut self, bug: &'a str, seed: u64, checker: &str, hints: &Path) -> io::Result<()> {
         eprintln!("seed {seed} finds {bug}");
         let first = self.found.entry(bug).or_insert((seed, checker.into()));

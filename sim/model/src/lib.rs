@@ -24,7 +24,7 @@ mod serial;
 pub use check::Violation;
 pub use client::Client;
 pub use connection::Connection;
-pub use expected::{Expected, at_least, exact, ok, status};
+pub use expected::{Expected, ok, status};
 pub use generator::{Generator, NOT_GENERATED};
 pub use history::History;
 pub use request::{Answer, Request, Setup, list, number, text};

@@ -272,7 +272,7 @@ fn run(programs: &Path, arguments: &str, mutants: &[&str]) -> io::Result<(Outcom
     let mut outcome = planted::outcome(&output, 0, began);
     if is_case {
         outcome.found =
-            (!output.status.success()).then(|| (0, output.status.code().map_or("timeout", |_| CASES.name).into()));
+            (!output.status.success()).then(|| (0, output.status.code().map_or("killed", |_| CASES.name).into()));
     }
     Ok((outcome, reached))
 }

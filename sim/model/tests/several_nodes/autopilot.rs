@@ -71,7 +71,7 @@ pub async fn health_of_servers(t: &Testbed) -> Checked {
         |report: &Value| Vec::from_iter(list(&report["Servers"]).iter().map(|it| text(&it["StableSince"]).to_string()));
     let before = since(&client.soon(0.0, HEALTH, report(true, "alive")).await?);
 
-    // One second of silence is no illness. A server that only the leader misses is ill, and not dead.
+    // A server stays healthy through one second of silence. If only the leader misses it, it is unhealthy but not dead.
     t.cut(&[leader], &[other]);
     client.stays(1.0, HEALTH, report(true, "alive")).await?;
     let after = since(&client.soon(3.0, HEALTH, report(false, "alive")).await?);

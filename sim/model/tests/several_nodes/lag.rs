@@ -78,7 +78,7 @@ pub async fn server_that_lags(t: &Testbed) -> Checked {
     user.expect(&publish, Value::Null, status(403)).await?;
     behind.expect(&publish, Value::Null, status(200)).await?;
 
-    // An index of another server is no index of the future.
+    // It accepts an index that another server has given out.
     for (number, target) in ["/v1/kv/a?stale&at=", "/v1/watch?stale&prefix=a&since="].into_iter().enumerate() {
         ahead.put(&format!("/v1/kv/a?flags={}", number + 1), Value::Null).await?;
         let index = ahead.index("/v1/kv/a").await;

@@ -14,7 +14,7 @@ const KEYS: &str = "GET /v1/kv/g/?recurse";
 const STATUS: &str = "/v1/operator/datacenters";
 pub const WAN: &str = "ports { serf_wan = 8302 }";
 
-/// Soon the last error of a replica contains these words. No words stand for no error.
+/// Soon the last error of a replica contains these words. With an empty text, it has no error.
 pub async fn reports(t: &Testbed, server: &'static str, kind: &str, words: &str) -> Checked {
     let mut shown = Value::Null;
     for _ in 0..60 {
@@ -39,7 +39,7 @@ pub async fn rebuild(t: &Testbed, settings: &[&str]) -> Checked {
     Ok(())
 }
 
-/// The model is a map from keys to flags. Random writes meet random faults, and only changed keys get a new index.
+/// The model is a map from keys to flags. Random writes meet each fault in turn, and only changed keys get a new index.
 pub async fn copies_follow_their_source(t: &Testbed) -> Checked {
     t.found(&["s1"], &[WAN, "history { revisions = 12 }"]).await?;
     t.found(&["t1"], &[COPY]).await?;
@@ -150,7 +150,7 @@ pub async fn beginning_and_end_of_a_copy(t: &Testbed) -> Checked {
     copy.soon(10.0, "PUT /v1/kv/g/u1?flags=2", status(200)).await?;
     t.is_at_rest("t1", 2.0).await?;
 
-    // Its data descend from those of dc3 now, so that may follow it unasked.
+    // Its data descend from those of dc3 now, so dc3 may copy them without `replication.overwrite`.
     t.start("u1", &[&COPY.replace("dc1", "dc2")]).await?;
     t.at("u1").soon(10.0, KEYS, ok(json!([{"Flags": 2}]))).await.map(drop)
 }

@@ -60,7 +60,7 @@ pub async fn features_wait_for_their_version(t: &Testbed) -> Checked {
     crate::ensure!(refusal.body.to_string().contains("needs cluster version 9"), "a newer backup gets {refusal:?}")
 }
 
-/// Their digests cover every field of their rows.
+/// A restore checks the digest of a backup, so it fails if the hash of a row has changed since that release.
 pub async fn backups_of_releases(t: &Testbed) -> Checked {
     let releases: [&[u8]; 3] = [
         include_bytes!("../../../../tests/upgrade/d675fcd.snap"),
