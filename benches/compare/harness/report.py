@@ -63,6 +63,10 @@ class Report:
         self.paragraphs.append("\n".join([lines[0], "|---" * len(head) + "|", *lines[1:]]))
 
     def described_versions(self) -> list[str]:
+        """A system needs its name only if another one is another version of the same program."""
+        distinct = list(dict.fromkeys(self.versions.values()))
+        if len({text.split()[0] for text in distinct}) == len(distinct):
+            return distinct
         return [text if text.startswith(name) else f"{name}: {text}" for name, text in self.versions.items()]
 
     def list_errors(self) -> None:
@@ -76,18 +80,15 @@ class Report:
         if counts:
             rows = [[*key, f"{count:,}", examples[key]] for key, count in counts.items()]
             self.table(["failed requests", "case", "kind", "number", "example"], rows)
-        else:
-            self.note("No request failed.")
 
     def setting(self) -> str:
-        versions = "".join(f" {version}." for version in self.described_versions())
-        rounds = f", and a figure is the median of {self.rounds} round(s)" if self.rounds else ""
-        return f"Servers and load share {machine()}. A measurement takes {self.seconds:g} s{rounds}.{versions}"
+        rounds = f"median of {self.rounds} rounds" if (self.rounds or 1) > 1 else "one round"
+        return f"{rounds} of {self.seconds:g} s on {machine()}; {', '.join(self.described_versions())}."
 
     def write(self) -> str:
         """Writes both files, and returns the Markdown."""
         self.list_errors()
-        text = "\n\n".join([f"# {self.name}", self.setting(), *self.paragraphs]) + "\n"
+        text = "\n\n".join([f"# {self.name}: {self.setting()}", *self.paragraphs]) + "\n"
         raw = {
             "machine": machine(),
             "versions": self.versions,

@@ -13,7 +13,7 @@ def run(bench: Bench) -> None:
     round_trip = bench.sizes["round-trip-ms"] / 1000
     bench.report.note(
         "One client in dc1 reads and writes a key of dc2, on warm connections. A relay delays each packet, so that a "
-        f"round trip takes {duration(round_trip)}. The target is one round trip."
+        f"round trip takes {duration(round_trip)}."
     )
     program = bench.installed("quorate")["quorate"]
     dc1 = Datacenter(program, bench.data, client_agent=True)

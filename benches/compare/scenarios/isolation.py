@@ -23,8 +23,7 @@ def run(bench: Bench) -> None:
     bench.report.note(
         f"{clients} clients read or write in dc1: alone, while requests wait for a dc2 that is stopped with SIGSTOP, "
         "and while clients retry after dc1 has given up on it. The CPU time is all that the server uses, divided by "
-        "the local requests. So it includes the refusals of the retries, which are listed as failed requests. The "
-        "target is a ratio of at most 1.2 while requests wait."
+        "the local requests. So it includes the refusals of the retries, which are listed as failed requests."
     )
     program = bench.installed("quorate")["quorate"]
     dc1 = Datacenter(program, bench.data)

@@ -10,7 +10,7 @@ from harness.report import duration, megabytes
 from harness.support import progress
 
 SERVICES, NODES, RATE = 10_000, 5_000, 500
-MEMORY_SAMPLES = 10
+MEMORY_SAMPLES = 2
 
 
 def run(bench: Bench) -> None:
