@@ -1,4 +1,4 @@
-// Behaviour of the official client that programs rely on. docs/compatibility.md names these programs.
+// Behaviour of the official client that programs rely on. tests/api/habits lists more.
 package main
 
 import (
@@ -10,7 +10,7 @@ import (
 )
 
 func habits(client *api.Client) {
-	// A program finds out whether a transaction can have 128 operations by asking for a missing key.
+	// Vault and OpenBao find out whether a transaction can have 128 operations by asking for a missing key.
 	var many api.TxnOps
 	for range 128 {
 		many = append(many, &api.TxnOp{KV: &api.KVTxnOp{Verb: api.KVGetOrEmpty, Key: "go/habits/none"}})
@@ -19,12 +19,12 @@ func habits(client *api.Client) {
 	must(err)
 	check(ok && len(answer.Results) == 128 && len(answer.Errors) == 0, "a transaction of 128 operations", answer)
 
-	// A program stores a state as a whole if it fits, and in pieces if the error says "too large".
+	// OpenTofu and Terraform store a state as a whole if it fits, and in pieces if the error says "too large".
 	state := api.KVTxnOps{{Verb: api.KVSet, Key: "go/habits/state", Value: bytes.Repeat([]byte("x"), 512*1024)}}
 	_, _, _, err = client.KV().Txn(state, nil)
 	check(err != nil && strings.Contains(err.Error(), "too large"), "a state that is too large", err)
 
-	// A program that may write only under its lock checks the lock first in a transaction. If the lock is lost for any
+	// Vault and OpenBao write only under their lock, and check it first in a transaction. If the lock is lost for any
 	// reason, operation 0 fails.
 	const lock = "go/habits/lock"
 	session, _, err := client.Session().Create(&api.SessionEntry{TTL: "10s"}, nil)
@@ -45,7 +45,7 @@ func habits(client *api.Client) {
 	must(err)
 	check(!write(), "a write under a lock that is lost")
 
-	// A program compares two answers about a service, so both must list the instances in the same order.
+	// Traefik compares two answers about a service, so both must list the instances in the same order.
 	for number, id := range []string{"c", "a", "d", "b"} {
 		_, err := client.Catalog().Register(&api.CatalogRegistration{
 			Node: fmt.Sprint("go-habits-", number%2), Address: "10.0.0.1",
