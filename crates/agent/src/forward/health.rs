@@ -133,11 +133,17 @@ impl Health {
 pub(super) async fn monitor(inner: Arc<Inner>) {
     let (inner, mut members) = (&*inner, inner.members.clone());
     let (mut probes, mut probed) = (FuturesUnordered::new(), BTreeSet::new());
+    let mut was_needed = members.are_needed();
     loop {
         let changed = inner.health.changed();
         inner.generation.observe_cluster(inner.identity.cluster());
         let needed = members.are_needed();
+        // No status need change when a server begins to lag, but its waiting queries must be relayed.
+        if needed && !std::mem::replace(&mut was_needed, true) {
+            inner.health.statuses.send_modify(|_| ());
+        }
         if !needed {
+            was_needed = false;
             // Each connection ends after its last answer.
             inner.links.lock().unwrap_or_else(PoisonError::into_inner).clear();
         }

@@ -4,12 +4,14 @@
 //! as a client agent of the other servers until it has caught up. It probes them only while it lags. If none of them is
 //! better off, it answers itself.
 
+use http::request::Parts;
 use http::{HeaderMap, HeaderName};
 
 use super::health::Status;
+use super::shared_queries::shortened;
 use super::{Forwarder, Servers};
 use crate::store::Store;
-use crate::world::World;
+use crate::world::{Instant, World};
 
 /// The header of a request that a server has relayed. No request is relayed twice.
 pub const RELAYED: HeaderName = HeaderName::from_static("x-quorate-relayed");
@@ -37,6 +39,17 @@ impl Relay {
     pub fn route(&self, headers: &HeaderMap) -> Option<&Forwarder> {
         let is_better = self.forwarder.inner.health.has(Status::Healthy) && is_needed(&self.store);
         (is_better && !headers.contains_key(RELAYED)).then_some(&self.forwarder)
+    }
+
+    /// Waits until a blocking query must be relayed. Returns it with what is left of its wait, which ends at `until`.
+    pub async fn take_over(&self, head: &Parts, until: Instant) -> Parts {
+        loop {
+            let changed = self.forwarder.inner.health.changed();
+            if self.route(&head.headers).is_some() {
+                return shortened(head, until, self.forwarder.now());
+            }
+            changed.await;
+        }
     }
 
     /// The number of requests that were relayed.

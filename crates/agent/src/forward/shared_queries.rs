@@ -127,7 +127,7 @@ async fn copies(answer: Result<Response<Body>>, count: usize) -> Vec<Option<Resu
 }
 
 /// The query with the rest of its time. If no time is left, it does not wait.
-fn shortened(head: &Parts, until: Instant, now: Instant) -> Parts {
+pub(super) fn shortened(head: &Parts, until: Instant, now: Instant) -> Parts {
     let parameters = match until.since(now).as_millis() {
         0 => "index=0".to_string(),
         left => format!("wait={left}ms"),

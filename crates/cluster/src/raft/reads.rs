@@ -73,7 +73,7 @@ impl Reads {
             Ok(self.published.applied(round.index).await)
         };
         let read = self.world.timeout(limits::READ_WAIT, read).await;
-        read.unwrap_or_else(|| Err(if is_confirmed { lagging() } else { no_quorum() }))
+        read.unwrap_or_else(|| Err(if is_confirmed { lagging() } else { unconfirmed() }))
     }
 
     /// The index that such a state must have applied.
@@ -81,7 +81,7 @@ impl Reads {
     /// # Errors
     /// As [`Reads::linearizable`].
     pub(super) async fn index(&self) -> Result<u64> {
-        let round = self.world.timeout(limits::READ_WAIT, self.queued()).await.unwrap_or_else(|| Err(no_quorum()));
+        let round = self.world.timeout(limits::READ_WAIT, self.queued()).await.unwrap_or_else(|| Err(unconfirmed()));
         round.map(|round| round.index)
     }
 
@@ -109,7 +109,7 @@ pub(super) async fn run(raft: Raft, mut waiting: Queue) {
     while waiting.recv_many(&mut reads, limits::READ_QUEUE).await > 0 {
         // The time-out ends a round that waits for a lost majority, so that the next one can begin.
         let round = raft.inner.world.timeout(limits::READ_ROUND, round(&raft)).await;
-        let round = round.unwrap_or_else(|| Err(no_quorum()));
+        let round = round.unwrap_or_else(|| Err(unconfirmed()));
         for read in reads.drain(..) {
             // The reader may be gone.
             let _ = read.send(round.clone());
@@ -145,6 +145,10 @@ async fn here(raft: &Raft) -> Result<u64> {
 
 fn no_quorum() -> Error {
     Error::Retry("No cluster leader: the leader cannot reach a majority of the servers".into())
+}
+
+fn unconfirmed() -> Error {
+    Error::Retry("No cluster leader: this server cannot reach the leader, or the leader cannot reach a majority".into())
 }
 
 fn lagging() -> Error {

@@ -161,10 +161,14 @@ impl Store {
         self.inner.watch.unchanged_between(scope, from, to)
     }
 
-    fn wait_time(&self, asked: Option<Duration>) -> Duration {
+    /// The wait that the settings give a blocking query, without its jitter.
+    pub fn query_time(&self, asked: Option<Duration>) -> Duration {
         let settings = &self.inner.settings;
-        let wait = asked.filter(|wait| !wait.is_zero()).unwrap_or(settings.default_query_time);
-        let wait = wait.min(settings.max_query_time);
+        asked.filter(|wait| !wait.is_zero()).unwrap_or(settings.default_query_time).min(settings.max_query_time)
+    }
+
+    fn wait_time(&self, asked: Option<Duration>) -> Duration {
+        let wait = self.query_time(asked);
         let spread = u64::try_from((wait / limits::WAIT_JITTER_FRACTION).as_millis()).unwrap_or(u64::MAX);
         wait + Duration::from_millis(self.inner.world.entropy.below(spread.saturating_add(1)))
     }

@@ -28,7 +28,7 @@ use super::server::body;
 use super::server::held;
 use super::server::reply::{self, Response};
 use super::ui;
-use super::{Call, Edge, Incoming, Source, extract};
+use super::{Call, Edge, Incoming, Source, extract, on_its_own};
 use crate::api::intention;
 use crate::api::phrase::INVALID_PATH;
 use crate::forward::{AGENT, ITSELF, ORIGIN, RELAYED};
@@ -282,6 +282,34 @@ pub(super) fn serve_here(
     incoming: Incoming,
     body: Body,
 ) -> BoxFuture<'static, Response> {
+    match gate::relayable_wait(edge, &incoming) {
+        None => start(edge, place, incoming, body),
+        Some(wait) => wait_or_relay(edge.clone(), place, incoming, wait),
+    }
+}
+
+/// Answers a blocking query here, until this server lags and another one must do it.
+fn wait_or_relay(edge: Arc<Edge>, place: usize, incoming: Incoming, wait: Duration) -> BoxFuture<'static, Response> {
+    let (route, source, until) = (incoming.route, incoming.source.clone(), edge.world.clock.now() + wait);
+    let head = on_its_own(incoming.head.clone());
+    let here = start(&edge, place, incoming, Body::empty());
+    async move {
+        let Some(relay) = &edge.relay else { return here.await };
+        let head = tokio::select! {
+            biased;
+            answer = here => return answer,
+            head = relay.take_over(&head, until) => head,
+        };
+        let elsewhere = match Incoming::parse(route, head, source) {
+            Ok(incoming) => serve_here(&edge, place, incoming, Body::empty()),
+            Err(refused) => refuse(&edge, place, refused),
+        };
+        elsewhere.await
+    }
+    .boxed()
+}
+
+fn start(edge: &Arc<Edge>, place: usize, incoming: Incoming, body: Body) -> BoxFuture<'static, Response> {
     match gate::admit(edge, incoming) {
         Ok(Admitted::Here(call, handler)) => {
             let count = counter(edge, place, call.waits);
@@ -312,7 +340,8 @@ async fn answered(call: Box<Call>, handler: Bound, body: Body) -> Response {
     let (account, is_read) = (call.account.clone(), call.route.method == Method::GET);
     let left_out = call.left_out();
     // A server needs no cache, but clients read this header.
-    let is_miss = call.peer.is_some() && call.route.declares("cached") && call.query.has("cached");
+    let is_first = call.peer.is_some() || call.head.headers.contains_key(RELAYED);
+    let is_miss = is_first && call.route.declares("cached") && call.query.has("cached");
     let mut answer = match admitted {
         Err(refused) => {
             body::discard(&call.edge.world, &call.head.headers, body);

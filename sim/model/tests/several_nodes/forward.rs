@@ -149,6 +149,8 @@ pub async fn relayed_requests(t: &Testbed) -> Checked {
     t.sleep(6.0).await;
     client.within(0.5, "PUT /v1/kv/a?flags=1", Value::Null, ok(true)).await?;
     client.within(0.5, "GET /v1/kv/a", Value::Null, ok(json!([{"Flags": 1}]))).await?;
+    let cached = client.send("GET /v1/catalog/services?cached", Value::Null).await;
+    ensure!(cached.cache.as_deref() == Some("MISS"), "a relayed answer has no X-Cache")?;
     // If no other server is better off, it answers itself.
     t.cut(&[follower], &[other]);
     t.sleep(3.0).await;
@@ -157,7 +159,41 @@ pub async fn relayed_requests(t: &Testbed) -> Checked {
     t.sleep(20.0).await;
     client.put("/v1/kv/a", Value::Null).await?;
     let counts = [client.metric(relayed).await?, t.at(follower).metric(relayed).await?];
-    ensure!(counts == [2.0, 0.0], "the servers have relayed {counts:?} requests")
+    ensure!(counts == [3.0, 0.0], "the servers have relayed {counts:?} requests")
+}
+
+/// A query that waits at a server follows it to another one, and keeps its deadline (R8).
+pub async fn relayed_waits(t: &Testbed) -> Checked {
+    t.found(&THREE, &[STABLE]).await?;
+    let [leader, follower, other] = t.roles().await?;
+    for key in ["a", "b", "quiet"] {
+        t.at(leader).put(&format!("/v1/kv/{key}"), Value::Null).await?;
+    }
+    for server in [follower, other] {
+        let client = t.at(server);
+        let round = async |flags: u64| {
+            let index = client.index("/v1/kv/?recurse").await;
+            let wait =
+                async |query| client.timed(&format!("GET /v1/kv/{query}index={index}&wait=16s"), Value::Null).await;
+            let change = async {
+                t.sleep(1.0).await;
+                t.cut(&[leader], &[server]);
+                t.at(leader).put(&format!("/v1/kv/a?flags={flags}"), Value::Null).await
+            };
+            let (waits, changed) = join(join_all(["a?", "b?", "a?stale&"].map(wait)), change).await;
+            t.heal();
+            t.sleep(15.0).await;
+            let seen = Vec::from_iter(waits.iter().map(|(answer, took)| (answer.body[0]["Flags"] == flags, *took)));
+            let right = [(true, 1.0..7.0), (false, 16.0..17.5), (false, 16.0..17.5)];
+            let is_right = seen.iter().zip(right).all(|(seen, right)| seen.0 == right.0 && right.1.contains(&seen.1));
+            changed?;
+            ensure!(is_right, "a changed key, an unchanged one and a stale read see the change, and take: {seen:?}")
+        };
+        // This query is still open at the second cut, and keeps the probes going.
+        let quiet = format!("GET /v1/kv/quiet?index={}&wait=60s", client.index("/v1/kv/quiet").await);
+        join(client.send(&quiet, Value::Null), async { round(1).await.and(round(2).await) }).await.1?;
+    }
+    Ok(())
 }
 
 /// A body that is too large to keep goes to one server only, so its outcome can be unknown.

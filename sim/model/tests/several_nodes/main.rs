@@ -93,7 +93,8 @@ cases! {
     anti_entropy: syncs_with_weak_tokens syncs_without_enforcement repairs_of_the_catalog large_nodes syncs_after_a_cut;
     autopilot: votes_and_removals health_of_servers read_replicas;
     cache: cached_answers cache_without_servers cache_after_a_pause bounds_of_the_cache shared_queries;
-    forward: requests_leave_a_bad_server lost_responses rolling_restart relayed_requests streamed_bodies;
+    forward: requests_leave_a_bad_server lost_responses rolling_restart relayed_requests relayed_waits
+        streamed_bodies;
     lag: server_that_lags server_without_a_leader leases_at_a_server_that_lags;
     locks: queue_of_a_lock many_leases leases_and_leaders remote_sessions;
     members: hosts_in_the_catalog nodes_without_a_member servers_in_the_catalog coordinates;

@@ -29,7 +29,7 @@ use crate::http::server::body::Limit;
 use crate::http::server::reply::{Failure, Response};
 use crate::http::transit::Transit;
 use crate::http::v1::near::FORWARDED_FOR;
-use crate::http::{Call, ENDLESS, Edge, Incoming, ServerCall, extract, on_its_own};
+use crate::http::{Call, ENDLESS, Edge, Incoming, ServerCall, extract, may_wait, on_its_own};
 use crate::limits;
 use crate::secret::Secret;
 use crate::store::{AuthorizedStore, Caller, Confirm};
@@ -106,12 +106,24 @@ pub fn caller_of(edge: &Edge, query: &Query, headers: &HeaderMap, peer: Option<I
     caller(edge.names.clone(), Secret(token(edge, query, headers)), headers, peer)
 }
 
-/// The way to another server, if this one lags. A client that asks for `stale` data of any age gets that of this server.
+/// The way to another server, if this one lags.
 fn relay<'a>(edge: &'a Edge, incoming: &Incoming) -> Option<&'a Forwarder> {
-    let Incoming { route, head, query, .. } = incoming;
-    let forwarder = edge.relay.as_ref()?.route(&head.headers).filter(|_| !matches!(route.handler, Handler::Node(_)))?;
+    edge.relay.as_ref()?.route(&incoming.head.headers).filter(|_| can_relay(incoming))
+}
+
+/// A client that asks for `stale` data of any age gets that of this server.
+fn can_relay(Incoming { route, query, .. }: &Incoming) -> bool {
     let has = |name: &str| route.declares(name) && query.has(name);
-    (!has("stale") || has("max_stale")).then_some(forwarder)
+    !matches!(route.handler, Handler::Node(_)) && (!has("stale") || has("max_stale"))
+}
+
+/// The wait of a blocking query that this server answers, and must relay if it begins to lag (R8).
+pub(in crate::http) fn relayable_wait(edge: &Edge, incoming: &Incoming) -> Option<Duration> {
+    let Incoming { route, head, query, .. } = incoming;
+    let is_query = may_wait(&head.uri) && route.method == Method::GET && !ENDLESS.contains(&route.path);
+    let options = (is_query && route.declares("index") && can_relay(incoming)).then(|| query.read_options())?.ok()?;
+    let Backend::Server(store) = &edge.backend else { return None };
+    (options.index > 0 && relay(edge, incoming).is_none()).then(|| store.unchecked().query_time(options.wait))
 }
 
 /// Who sends a request. Only the headers of a request that an agent has forwarded are believed.
