@@ -135,12 +135,13 @@ impl Raft {
         if taken && before != self.whereabouts() { Ok(()) } else { told }
     }
 
-    /// Transfers the leadership if this server has it and another voter exists. If this fails, the others hold an
-    /// election.
+    /// Transfers the leadership if this server has it, and hears a majority with another voter. If this fails, the
+    /// others hold an election.
     pub async fn step_down(&self) {
         let others = self.servers_here().iter().filter(|server| server.voter).count() > 1;
         if others
             && self.lead().is_ok()
+            && self.knows_leader()
             && let Err(error) = self.hand_over_here(None).await
         {
             tracing::warn!(%error, "could not hand over the lead");
