@@ -118,9 +118,10 @@ impl<'a> Checker<'a> {
             }
             return;
         }
-        let admitted = |(model, _): (&Model, _)| model.admit(request).is_ok_and(|own| own == write.resolved);
+        let window = || self.models(first.min(position - 1)..=position - 1).map(|(model, _)| model);
+        let admitted = |request: &Request| window().any(|own| own.admit(request).is_ok_and(|it| it == write.resolved));
         let mut wrong = Vec::new();
-        if !self.models(first.min(position - 1)..=position - 1).any(admitted) {
+        if !admitted(request) && !window().find_map(|own| own.creation(request)).is_some_and(|plain| admitted(&plain)) {
             let (now, resolved) = (model.admit(request), &write.resolved);
             wrong.push(format!("A1: a write is in the log with {resolved}, and the model admits it as {now:?}"));
         }

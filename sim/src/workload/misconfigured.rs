@@ -1,4 +1,4 @@
-//! One server's file lacks access control in a cluster with default deny. Nobody gets in through it (A1), also while it
+//! One server's file lacks access control in a cluster with default deny. Nobody gets in through it (A6), also while it
 //! joins or restarts.
 //!
 //! In the storm the file keeps its `acl.tokens`, so all other clients use this server like any other, and check it. In
@@ -114,7 +114,7 @@ impl Workload for Misconfigured {
         }
         match client.get::<Vec<String>>("/v1/kv/misconfigured/?keys").await? {
             keys if keys.len() == 1 => Ok(()),
-            keys => Err(format!("A1: a write without rights was applied: {keys:?}")),
+            keys => Err(format!("A6: a write without rights was applied: {keys:?}")),
         }
     }
 }
@@ -122,7 +122,7 @@ impl Workload for Misconfigured {
 async fn hide_secret(client: &mut Client) -> Result<(), String> {
     let cluster: Value = client.get(CLUSTER).await?;
     if cluster["ACL"] != "deny" {
-        return Err(format!("A1: the cluster does not know its default policy: {cluster}"));
+        return Err(format!("A6: the cluster does not know its default policy: {cluster}"));
     }
     client.put(SECRET, json!("hidden")).await.map(drop)
 }
@@ -146,7 +146,7 @@ async fn intrude(client: &Client, server: &Node, token: &str) -> Result<(), Stri
         let reply = intruder.send(method.clone(), path, body, TIMEOUT).await;
         if let Reply::Answer { status: 200, .. } = reply {
             let sentence = format!("{} answers {method} {path} without rights with 200", server.machine.name);
-            client.shared.contradict("A1", sentence);
+            client.shared.contradict("A6", sentence);
         }
         reply
     });
@@ -155,7 +155,7 @@ async fn intrude(client: &Client, server: &Node, token: &str) -> Result<(), Stri
             reached::note(Situation::WrongConfiguration);
             Ok(())
         }
-        reply => Err(format!("A1: {} answers a read without rights with {reply:?}", server.machine.name)),
+        reply => Err(format!("A6: {} answers a read without rights with {reply:?}", server.machine.name)),
     }
 }
 

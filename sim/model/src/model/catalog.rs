@@ -71,6 +71,13 @@ pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<E
 }
 
 impl Model {
+    /// `SkipNodeUpdate` for a missing node becomes a plain registration. A server checks its rights a moment later.
+    pub fn creation(&self, request: &Request) -> Option<Request> {
+        let mut plain = request.clone();
+        let skips = plain.body.as_object_mut()?.remove("SkipNodeUpdate")? == true;
+        (skips && self.node(text(&plain.body["Node"])).is_none()).then_some(plain)
+    }
+
     pub(super) fn node(&self, name: &str) -> Option<&Value> {
         self.tables.nodes.get(&name.to_ascii_lowercase()).map(|row| &**row)
     }
