@@ -12,7 +12,7 @@ ui_config {
 }
 
 # Choose one of three roles, and remove the "#" from its lines. Without a role the agent has no data_dir, and does not
-# start. So it cannot leave the data of a client agent there, which a server would refuse.
+# start. So it never runs in a role that nobody chose.
 
 # Role: the only server, for this host alone.
 #data_dir         = "/var/lib/quorate"

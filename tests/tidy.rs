@@ -67,7 +67,7 @@ const PRODUCT: [&str; 2] = ["src", "crates"];
 /// The largest number of lines in a file. A reader must be able to understand a file as a whole.
 const MAX_LINES: usize = 800;
 
-/// fjall opens files and starts threads itself, so the code around it may do so, too.
+/// fjall opens files itself, so the code around it may do so, too.
 const OPENS_FILES: &[&str] =
     &["crates/cluster/src/storage/checkpoint/fjall.rs", "crates/cluster/src/storage/checkpoint/verify.rs"];
 

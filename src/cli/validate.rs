@@ -9,7 +9,7 @@ use clap::Args;
 use super::agent::flags::format;
 use super::context::Context;
 use quorate_agent::config::raw::Format;
-use quorate_agent::config::{Config, Flags};
+use quorate_agent::config::{Config, FlagValue, Flags};
 use quorate_node::node;
 
 /// Checks configuration files
@@ -25,6 +25,9 @@ pub struct Validate {
     /// The format of the files [default: from their names]
     #[arg(long, value_name = "json|hcl", value_parser = format)]
     config_format: Option<Format>,
+    /// The directory for data, if the agent gets it as a flag
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<String>,
     /// Print nothing if the configuration is valid
     #[arg(long)]
     quiet: bool,
@@ -37,7 +40,9 @@ pub async fn run(cx: &mut Context, validate: Validate) -> anyhow::Result<ExitCod
     if validate.paths.is_empty() {
         bail!("Must specify at least one config file or directory");
     }
-    let flags = Flags { paths: validate.paths, format: validate.config_format, ..Flags::default() };
+    let data_dir = validate.data_dir.map(|dir| FlagValue { flag: "-data-dir", key: "data_dir", value: dir.into() });
+    let scalars = Vec::from_iter(data_dir);
+    let flags = Flags { paths: validate.paths, format: validate.config_format, scalars, ..Flags::default() };
     let config = Config::load(&cx.world, &flags).await.context("Config validation failed")?;
     node::check(&config).context("Config validation failed")?;
     if !validate.quiet {

@@ -74,6 +74,7 @@ fn a_wrong_jwt_gets_no_token_and_is_never_repeated() {
         (jwt(1, json!({})), "signature"),
         (jwt(0, json!({"iat": 1, "exp": now() - 600})), "expired"),
         (jwt(0, json!({"nbf": now() + 500})), "not valid yet"),
+        (jwt(0, json!({"iat": null, "exp": now() + 600})), "without iat or nbf"),
         (jwt(0, json!({"iat": null, "exp": null})), "never end"),
         (jwt(0, json!({"aud": ["bank"]})), "audience"),
         (jwt(0, json!({"job": "other"})), "Permission denied"),

@@ -53,7 +53,8 @@ impl Inner {
         let down = self.known().into_iter().all(|server| self.health.status(server) == Status::Down);
         down.then(|| {
             Error::Retry(format!(
-                "Datacenter {name} is unreachable: none of its servers answers on its WAN port (quorate members -wan)"
+                "Datacenter {name} is unreachable: none of its servers answers on its WAN port (quorate members -wan). \
+                 If it was built anew, force-leave -wan its former servers"
             ))
         })
     }

@@ -140,7 +140,13 @@ impl Verifier {
         if now - skew > end {
             return Err("token is expired (exp)".into());
         }
-        if start.is_some_and(|start| now + skew < start) { Err("token not valid yet (nbf)".into()) } else { Ok(()) }
+        match (start.filter(|start| now + skew < *start), latest) {
+            (None, _) => Ok(()),
+            (_, Some(_)) => Err("token not valid yet (nbf)".into()),
+            (_, None) => {
+                Err("token not valid yet (nbf): without iat or nbf, it begins NotBeforeLeeway before exp".into())
+            }
+        }
     }
 
     fn check_parties(&self, claims: &Value) -> Result<(), String> {

@@ -9,12 +9,13 @@ pub fn explain(error: &io::Error) -> String {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
     match inner {
         Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
-            "its certificate is not signed by a trusted authority, or it has another key (encrypt)".into()
+            "its certificate is not signed by a trusted authority; between agents, it may have another key (encrypt)"
+                .into()
         }
         _ if let Some(advice) = advice(error) => advice,
         Some(Error::InvalidCertificate(why)) => format!("its certificate is not accepted: {why}"),
         Some(Error::AlertReceived(alert)) if is_distrust(*alert) => {
-            "it wants a certificate that it trusts, or has another key (encrypt)".into()
+            "it wants a certificate that it trusts; between agents, it may have another key (encrypt)".into()
         }
         Some(Error::InvalidMessage(_)) => "it does not encrypt".into(),
         _ => error.to_string(),
