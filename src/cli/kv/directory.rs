@@ -57,8 +57,12 @@ async fn entry(cx: &Context, root: &Path, inside: &Path, name: String) -> anyhow
         }
         target => target.with_context(|| unreadable(&path))?,
     };
-    if !target.starts_with(inside) {
+    let Ok(below) = target.strip_prefix(inside) else {
         bail!("the link {} leaves {}: copy its target there, or remove it", path.display(), root.display());
+    };
+    // `.git/config` of a build job can have its credentials.
+    if let Some(name) = LEFT_OUT.iter().find(|name| below.iter().any(|part| part == **name)) {
+        bail!("the link {} leads into {name}, which is never pushed: remove it", path.display());
     }
     match disk.file_type(&target).await.with_context(|| unreadable(&path))? {
         FileType::Dir => Ok((name, None)),

@@ -114,8 +114,9 @@ async fn publish(cx: &mut Context, publish: Publish) -> anyhow::Result<ExitCode>
     }
     let (old, new) = (values(&prefix, &now), values(&prefix, &drafted));
     let secrets = Secrets::read(&client, &now, &options).await?;
-    Changes::between(&prefix, &old, &new).print(&mut cx.out, &publish.detail, &secrets)?;
+    let changes = Changes::between(&prefix, &old, &new);
+    changes.print(&mut cx.out, &publish.detail, &secrets)?;
     let revision = super::busy(cx, "publishing", client.folder_publish(&prefix, &name, reviewed)).await?;
     writeln!(cx.out, "Success! Published revision {revision} of {prefix}")?;
-    publish.wait.run(cx, &client, &prefix, &Target::published(revision)).await
+    publish.wait.run(cx, &client, &prefix, &Target { revision, change: changes.request() }).await
 }

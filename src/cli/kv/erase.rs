@@ -11,8 +11,8 @@ use crate::cli::http_flags::HttpFlags;
 
 /// Erases a leaked value from all versions, drafts and the history
 ///
-/// It erases each old value that contains the text. Write a new value first, because the current one is never erased.
-/// Backups that were saved earlier still have it.
+/// It erases each old value that contains the text, and discards each draft that does. Write a new value first, because
+/// the current one is never erased. Backups that were saved earlier still have it.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate kv erase app/db.yaml -             reads the text from standard input\n  \
@@ -46,7 +46,11 @@ pub async fn run(cx: &mut Context, erase: Erase) -> anyhow::Result<ExitCode> {
         bail!("TEXT is empty: give the leaked text, or use -all");
     }
     let client = erase.http.client(cx).await?;
-    match client.folder_erase(key, erase.recurse, Bytes::copy_from_slice(leaked)).await? {
+    let outcome = client.folder_erase(key, erase.recurse, Bytes::copy_from_slice(leaked)).await?;
+    for draft in &outcome.discarded {
+        writeln!(cx.out, "Discarded the draft {draft:?}, which had the text: push it again without it")?;
+    }
+    match outcome.erased {
         0 => writeln!(cx.out, "Nothing to erase: no old value matches")?,
         erased => writeln!(cx.out, "Success! Old values erased: {erased}")?,
     }

@@ -7,8 +7,9 @@ use anyhow::bail;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 
-use super::changes::{Changes, Detail, Secrets, is_marker, values};
+use super::changes::{Changes, Detail, Secrets, Values, is_marker, values};
 use super::rollout::{Target, Wait};
+use super::sync::collides;
 use super::{directory, folder};
 use crate::api::folder::{self as api, Content};
 use crate::cli::context::Context;
@@ -96,6 +97,7 @@ pub async fn push(cx: &mut Context, push: Push) -> anyhow::Result<ExitCode> {
     if new.is_empty() {
         bail!("{} has no files: to empty a folder, use kv delete -recurse", push.dir.display());
     }
+    check_collisions(&prefix, old.keys().filter(|_| !push.prune), &new, "use -prune")?;
     let mut changes = Changes::between(&prefix, &old, &new);
     let kept = if push.prune { 0 } else { changes.drop_deletions() };
     if kept > 0 {
@@ -108,8 +110,12 @@ pub async fn rollback(cx: &mut Context, mut rollback: Rollback) -> anyhow::Resul
     let (client, prefix, to) = (rollback.http.client(cx).await?, folder(&rollback.prefix), rollback.to);
     let now = rollback.submit.base(&client, &prefix, &rollback.http).await?;
     let past = Selection { at: Some(to), ..Selection::default() };
-    let then = client.folder_content(&prefix, &past, &rollback.http.read_options()).await?.data;
-    let (mut old, mut new) = (values(&prefix, &now), values(&prefix, &then));
+    let (mut old, mut new) = (values(&prefix, &now), Values::new());
+    // So the versions of keys with other beginnings need not reach back so far.
+    for name in rollback.only.iter().map(String::as_str).chain(rollback.only.is_empty().then_some("")) {
+        let then = client.folder_content(&format!("{prefix}{name}"), &past, &rollback.http.read_options()).await?;
+        new.extend(values(&prefix, &then.data));
+    }
     if old.is_empty() && new.is_empty() {
         bail!("there is no key under {prefix:?}, now or at revision {to}: name a folder, and one key of it with -only");
     }
@@ -117,11 +123,28 @@ pub async fn rollback(cx: &mut Context, mut rollback: Rollback) -> anyhow::Resul
         bail!("-only: there is no key {:?}, now or at revision {to}", format!("{prefix}{name}"));
     }
     if !rollback.only.is_empty() {
-        old.retain(|name, _| rollback.only.contains(name));
         new.retain(|name, _| rollback.only.contains(name));
+        let others = old.keys().filter(|name| !rollback.only.contains(name));
+        check_collisions(&prefix, others, &new, "name it with -only, too")?;
+        old.retain(|name, _| rollback.only.contains(name));
     }
     rollback.submit.message.get_or_insert_with(|| format!("Roll back to revision {to}"));
     rollback.submit.run(cx, &client, &rollback.http, &prefix, &now, &Changes::between(&prefix, &old, &new)).await
+}
+
+/// Refuses a change that would put a file beside a directory of the same name. No host could apply the folder.
+fn check_collisions<'a>(
+    prefix: &str,
+    kept: impl Iterator<Item = &'a String>,
+    new: &Values,
+    cure: &str,
+) -> anyhow::Result<()> {
+    match kept.filter(|name| !new.contains_key(*name)).find(|name| collides(name, new)) {
+        Some(name) => {
+            bail!("the key {:?} and a new one cannot both be files: delete it, or {cure}", format!("{prefix}{name}"))
+        }
+        None => Ok(()),
+    }
 }
 
 impl Submit {
@@ -171,6 +194,6 @@ impl Submit {
             (_, draft) if draft.is_empty() => writeln!(cx.out, "Success! Published revision {revision} of {prefix}")?,
             (_, draft) => writeln!(cx.out, "Success! Stored the draft {draft:?} of {prefix} as revision {revision}")?,
         }
-        self.wait.run(cx, client, prefix, &Target { revision, draft: change.draft, canary: change.canary }).await
+        self.wait.run(cx, client, prefix, &Target { revision, change }).await
     }
 }

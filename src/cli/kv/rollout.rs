@@ -1,5 +1,6 @@
 //! Which hosts have applied a revision: `quorate kv status`, and `-wait` of the commands that publish.
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
@@ -8,10 +9,11 @@ use quorate_api::filter::{self, Filter};
 
 use super::{folder, printable};
 use crate::api::duration::GoDuration;
-use crate::api::folder::{Draft, Host, HostStatus};
+use crate::api::folder::{Draft, Host, HostStatus, Push};
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 use crate::cli::table;
+use crate::client::folder::Selection;
 use crate::client::http::Http;
 use crate::client::kv::ReadOptions;
 use crate::limits;
@@ -51,9 +53,8 @@ pub struct Wait {
 /// What the hosts should apply.
 pub struct Target {
     pub revision: u64,
-    /// Empty for a published revision.
-    pub draft: String,
-    pub canary: String,
+    /// The change that has made the revision, as a draft or published.
+    pub change: Push,
 }
 
 const FAILED: u8 = 2;
@@ -99,27 +100,40 @@ impl Wait {
         let timeout = self.timeout.map_or(limits::ROLLOUT_TIMEOUT, |timeout| timeout.to_std().unwrap_or_default());
         let (deadline, least) = (cx.world.clock.now() + timeout, self.hosts.unwrap_or(1));
         let (mut options, mut printed) = (ReadOptions::default(), String::new());
+        let (draft, mut checked) = (&target.change.draft, target.revision);
         loop {
             let left = deadline.since(cx.world.clock.now());
             options.wait = Some(left.clamp(limits::ROLLOUT_POLL, limits::ROLLOUT_QUERY));
             let read = async {
                 let status = http.folder_status(prefix, &options).await?;
                 let mut drafts = Vec::new();
-                if !target.draft.is_empty() || status.data.hosts.iter().any(|host| !host.draft.is_empty()) {
+                if !draft.is_empty() || status.data.hosts.iter().any(|host| !host.draft.is_empty()) {
                     drafts = http.folder_drafts(prefix, &ReadOptions::default()).await?.data;
                 }
-                Ok::<_, crate::error::Error>((status, drafts))
+                let has_moved = draft.is_empty() && status.data.revision != checked;
+                let undone = if has_moved { target.undone(http, prefix).await? } else { None };
+                Ok::<_, crate::error::Error>((status, drafts, undone))
             };
             let (line, missing) = match read.await {
-                Ok((status, mut drafts)) => {
-                    options.index = status.index;
+                Ok((status, _, Some(key))) => bail!(
+                    "revision {} has replaced {} during the wait, by a write or a restore: {key:?} differs. See kv log",
+                    status.data.revision,
+                    target.revision
+                ),
+                Ok((status, mut drafts, None)) => {
+                    (options.index, checked) = (status.index, status.data.revision);
                     drafts.retain(|draft| draft.prefix == prefix);
-                    if !target.draft.is_empty() && !drafts.iter().any(|draft| draft.revision == target.revision) {
-                        bail!("somebody has published, replaced or discarded the draft {:?}", target.draft);
+                    if !draft.is_empty() && !drafts.iter().any(|draft| draft.revision == target.revision) {
+                        bail!("somebody has published, replaced or discarded the draft {draft:?}");
                     }
                     let progress = target.progress(&status.data.hosts, &drafts);
                     let summary = progress.summary(target, least);
                     if !progress.failed.is_empty() || (progress.waiting.is_empty() && progress.applied >= least) {
+                        for host in progress.others.iter().filter(|host| !host.error.is_empty()) {
+                            let text =
+                                format!("{} has failed with the draft {:?}: {}", host.host, host.draft, host.error);
+                            writeln!(cx.err, "Warning: the canary {}", printable(&text))?;
+                        }
                         writeln!(cx.out, "{summary}")?;
                         return Ok(if progress.failed.is_empty() { ExitCode::SUCCESS } else { FAILED.into() });
                     }
@@ -151,28 +165,43 @@ struct Progress<'a> {
     applied: usize,
     waiting: Vec<&'a HostStatus>,
     failed: Vec<&'a HostStatus>,
+    /// The canaries of other drafts.
+    others: Vec<&'a HostStatus>,
 }
 
 impl Target {
     pub fn published(revision: u64) -> Target {
-        Target { revision, draft: String::new(), canary: String::new() }
+        Target { revision, change: Push::default() }
+    }
+
+    /// A key of the change that the folder no longer has as it was published. Hosts with a later revision lack it.
+    async fn undone(&self, http: &Http, prefix: &str) -> crate::error::Result<Option<&str>> {
+        if self.change.set.is_empty() && self.change.delete.is_empty() {
+            return Ok(None);
+        }
+        let now = http.folder_content(prefix, &Selection::default(), &ReadOptions::default()).await?.data;
+        let now = BTreeMap::from_iter(now.keys.iter().map(|entry| (&entry.key, &entry.value)));
+        let written = self.change.set.iter().map(|set| (&set.key, Some(&set.value)));
+        let mut all = written.chain(self.change.delete.iter().map(|key| (key, None)));
+        Ok(all.find(|(key, value)| now.get(key).copied() != *value).map(|(key, _)| key.as_str()))
     }
 
     /// The canaries of other `drafts` do not count, because their reports name no published revision.
     fn progress<'a>(&self, hosts: &'a [HostStatus], drafts: &[Draft]) -> Progress<'a> {
         // A report has no Meta. So a canary that is chosen by it is known only once it has reported.
-        let by_name = filter::paths(&self.canary).iter().all(|path| path == "Host");
-        let canary = Filter::<Host>::parse(&self.canary).ok().filter(|_| by_name);
+        let by_name = filter::paths(&self.change.canary).iter().all(|path| path == "Host");
+        let canary = Filter::<Host>::parse(&self.change.canary).ok().filter(|_| by_name);
         let selects = |host: &HostStatus| {
             canary.as_ref().is_some_and(|canary| canary.wants(&Host { host: host.host.clone(), ..Host::default() }))
         };
         let mut progress = Progress::default();
         for host in hosts {
-            let elsewhere = host.draft != self.draft && drafts.iter().any(|draft| draft.name == host.draft);
-            match host.draft == self.draft && host.revision >= self.revision {
+            let elsewhere = host.draft != self.change.draft && drafts.iter().any(|draft| draft.name == host.draft);
+            match host.draft == self.change.draft && host.revision >= self.revision {
                 true if host.error.is_empty() => progress.applied += 1,
                 true => progress.failed.push(host),
-                false if !elsewhere && selects(host) => progress.waiting.push(host),
+                false if elsewhere => progress.others.push(host),
+                false if selects(host) => progress.waiting.push(host),
                 false => {}
             }
         }
@@ -185,7 +214,7 @@ impl Progress<'_> {
     fn summary(&self, target: &Target, least: usize) -> String {
         let behind = self.waiting.iter().filter(|host| !self.failed.iter().any(|failed| failed.host == host.host));
         let all = (self.applied + self.failed.len() + behind.count()).max(least);
-        let mut text = match &*target.draft {
+        let mut text = match &*target.change.draft {
             "" => format!("{} of {all} hosts have {}", self.applied, target.revision),
             draft => format!("{} of {all} canaries have the draft {draft:?}", self.applied),
         };

@@ -119,6 +119,20 @@ async fn set(cx: &mut Context, set: Set) -> anyhow::Result<()> {
     let Set { versions, format, secret, review, .. } = set;
     let prefix = super::key(&set.prefix).to_owned();
     let rule = Rule { prefix, versions, format: format.unwrap_or_default(), schema, secret, review };
-    set.http.client(cx).await?.folder_set_rule(&rule).await?;
+    let client = set.http.client(cx).await?;
+    let rules = client.folder_rules(&set.http.read_options()).await?.data;
+    client.folder_set_rule(&rule).await?;
+    let before = rules.iter().filter(|old| rule.prefix.starts_with(&old.prefix)).max_by_key(|old| old.prefix.len());
+    if let Some(old) = before {
+        for (flag, _) in
+            [("-secret", old.secret && !secret), ("-review", old.review && !review)].iter().filter(|it| it.1)
+        {
+            writeln!(
+                cx.err,
+                "Warning: these keys had {flag} from the rule of {:?}: repeat the flag to keep it",
+                old.prefix
+            )?;
+        }
+    }
     Ok(writeln!(cx.out, "Success! Set the rule of: {}", rule.prefix)?)
 }

@@ -130,6 +130,25 @@ fn a_push_refuses_an_empty_directory_and_a_link_that_leaves_it() {
     desk.write("outside", "private");
     symlink("../outside", desk.path("in/link")).unwrap();
     has(&desk.exits(1, "push in app"), "the link in/link leaves in");
+    fs::remove_file(desk.path("in/link")).unwrap();
+    desk.write("in/.git/config", "private");
+    symlink(".git/config", desk.path("in/link")).unwrap();
+    has(&desk.exits(1, "push in app"), "leads into .git");
+}
+
+#[test]
+fn a_file_becomes_a_directory_or_the_reverse_only_with_prune() {
+    let desk = Desk::new();
+    desk.write("file/conf", "1");
+    desk.write("directory/conf/a", "1");
+    desk.kv("push file app");
+    for dir in ["directory", "file"] {
+        has(&desk.exits(1, &format!("push -dry-run {dir} app")), "cannot both be files");
+        let before = desk.revision();
+        desk.kv(&format!("push -prune {dir} app"));
+        let only = if dir == "file" { "conf/a" } else { "conf" };
+        has(&desk.exits(1, &format!("rollback -to={before} -only={only} app")), "cannot both be files");
+    }
 }
 
 #[test]
@@ -151,9 +170,16 @@ fn secrets_are_masked_until_asked_for_and_can_be_erased() {
     desk.write("leaked", "hunter2\n");
     desk.exits(1, "erase app/keys/db @leaked");
     desk.kv("put app/keys/db new");
-    has(&desk.kv("erase app/keys/db @leaked"), "Success!");
+    desk.write("in/new", "half of a change");
+    desk.kv("push -draft=d in app");
+    has(&desk.kv("erase app/keys/db @leaked"), "Discarded the draft \"d\"");
+    assert_eq!(desk.agent.get("/v1/folder/drafts/app/").text(), "[]");
     let log = desk.kv("log -patch -show-secrets app/");
     assert!(!log.contains("hunter2"), "{log}");
+    desk.kv("put app/plain 2");
+    has(&desk.exits(1, &format!("rollback -to={} app", first + 1)), "erased");
+    has(&desk.kv(&format!("rollback -to={} -only=plain app", first + 1)), "+1");
+    has(&desk.kv("rule set app/keys/more/"), "Warning: these keys had -secret from the rule of \"app/keys/\"");
     has(&desk.exits(1, "rule delete app/keys"), "no rule has the prefix");
     desk.kv("rule delete app/keys/");
 }

@@ -22,6 +22,9 @@ fn a_host_reads_its_whole_folder_again_only_for_new_rights_or_a_new_rule() {
     assert_eq!(field(&host.get("/v1/folder/rules"), "Prefix"), json!(["app/"]));
     assert_eq!(host.get("/v1/folder/content/app/")["Keys"], json!([]));
     assert_eq!(host.send("GET", "/v1/folder/content/other/", "").status, 403);
+    // `kv sync` would delete the files that it no longer sees.
+    assert_eq!(host.send("GET", "/v1/folder/content/app/?host=h", "").status, 403);
+    assert_eq!(host.send("GET", "/v1/folder/content/app/web/?host=h", "").status, 200);
 
     root.put("/v1/kv/app/db", 1);
     root.put("/v1/kv/app/web/old", 1);

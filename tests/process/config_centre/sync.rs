@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::ErrorKind;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 use std::process::{Child, Command};
 
@@ -138,8 +138,18 @@ fn foreign_files_stay_and_no_key_leaves_the_directory() {
         push(&desk, &bad, &Files::new());
     }
     has(&desk.exits(1, "sync -once other out"), "has the files of \"app/\"");
-    desk.kv("delete -recurse app/");
+    desk.kv("put app/taken 1");
     desk.kv("sync -once app out");
+    desk.kv("delete app/taken");
+    fs::remove_file(desk.path("out/taken")).unwrap();
+    desk.write("out/taken", "mine");
+    desk.kv("sync -once app out");
+    assert_eq!(desk.read("out/taken").unwrap(), "mine");
+    fs::remove_file(desk.path("out/taken")).unwrap();
+    desk.kv("delete -recurse app/");
+    has(&desk.exits(1, "sync -once app out"), "the folder is empty");
+    assert_eq!(visible(&desk.path("out")), good);
+    desk.kv("sync -once -allow-empty app out");
     assert_eq!(Vec::from_iter(visible(&desk.path("out")).into_keys()), ["mine", "sub/mine"]);
 }
 
@@ -156,10 +166,17 @@ fn the_command_runs_until_it_has_succeeded_once_for_these_files() {
     desk.write("out/a", "edited");
     desk.kv(sync);
     assert_eq!(desk.read("out/a").unwrap(), "quoted");
+    assert!(Command::new("sed").args(["-i", "s/quoted/edited/"]).arg(desk.path("out/a")).status().unwrap().success());
+    desk.kv(sync);
+    assert_eq!(desk.read("out/a").unwrap(), "quoted");
+    assert_eq!(desk.read("runs").unwrap(), "run\n".repeat(4));
     has(&desk.exits(1, "sync -once -command-timeout=10ms app out sleep 600"), "was killed after 10ms");
 
     desk.kv("rule set -secret app/");
     fs::remove_file(desk.path("ready")).unwrap();
+    desk.exits(1, sync);
+    assert_eq!(fs::metadata(desk.path("out/a")).unwrap().mode() & 0o077, 0);
+    fs::set_permissions(desk.path("out/a"), fs::Permissions::from_mode(0o644)).unwrap();
     desk.exits(1, sync);
     assert_eq!(fs::metadata(desk.path("out/a")).unwrap().mode() & 0o077, 0);
     let status = desk.exits(2, "status app");
@@ -170,7 +187,7 @@ fn the_command_runs_until_it_has_succeeded_once_for_these_files() {
 fn the_last_files_stay_without_a_cluster_and_with_an_empty_one() {
     let mut desk = Desk::new();
     let logged = |desk: &Desk, text: &str| wait_until(text, || desk.read("log").unwrap().contains(text));
-    // A new cluster must not reach this revision by its start alone.
+    // The new cluster has a lower revision.
     for value in 0..30 {
         desk.agent.put("/v1/kv/app/a", value.to_string());
     }
@@ -192,7 +209,7 @@ fn the_last_files_stay_without_a_cluster_and_with_an_empty_one() {
 
     let port = desk.agent.http.port();
     desk.agent = Agent::spawn_on(&["agent".into(), "-dev".into(), format!("-http-port={port}")], port);
-    logged(&desk, "this cluster has never had the folder");
+    logged(&desk, "the folder is empty");
     assert_eq!(visible(&desk.path("out")), good);
     desk.kv("put app/c 3");
     wait_until("the new folder", || desk.read("out/c").is_some());
@@ -202,4 +219,65 @@ fn the_last_files_stay_without_a_cluster_and_with_an_empty_one() {
     assert!(Command::new("kill").arg(running.0.id().to_string()).status().unwrap().success());
     assert!(running.0.wait().unwrap().success());
     has(&desk.kv("status app"), "No host reports");
+}
+
+#[test]
+fn a_wait_fails_if_its_change_is_undone_and_not_for_another_one() {
+    let desk = Desk::new();
+    let report = |revision| {
+        let report = json!({"Host": "h", "Revision": revision}).to_string();
+        assert_eq!(desk.agent.put("/v1/folder/report/app/", report).status, 200);
+    };
+    desk.kv("put app/a old");
+    let backup = desk.agent.get("/v1/snapshot").body;
+    let changes: [(&dyn Fn(), i32); 3] = [
+        (&|| drop(desk.kv("put app/other 1")), 0),
+        (&|| drop(desk.kv("put app/a old")), 1),
+        (&|| assert_eq!(desk.agent.put("/v1/snapshot", backup.clone()).status, 200), 1),
+    ];
+    for (round, (change, code)) in changes.into_iter().enumerate() {
+        desk.write("in/a", &round.to_string());
+        let mut push = Running::start(&desk, "push -wait in app");
+        wait_until("the push", || desk.read("log").unwrap().contains("Waiting"));
+        change();
+        report(desk.revision());
+        assert_eq!(push.0.wait().unwrap().code(), Some(code), "{:?}", desk.read("log"));
+        assert_eq!(desk.read("log").unwrap().contains("\"app/a\" differs"), code == 1);
+    }
+    let future = json!({"Host": "h", "Revision": desk.revision() + 1_000}).to_string();
+    has(&desk.agent.put("/v1/folder/report/app/", future).text(), "there is no revision");
+}
+
+#[test]
+fn a_wait_names_a_canary_that_has_failed() {
+    let desk = Desk::new();
+    desk.write("in/a", "1");
+    desk.kv("push -draft=d -canary=Host_==_canary in app");
+    desk.kv("put app/b 1");
+    desk.exits(1, "sync -once -host=canary app canary false");
+    desk.kv("sync -once -host=other app other");
+    has(&desk.kv("status -wait app"), "Warning: the canary canary has failed with the draft \"d\"");
+}
+
+#[test]
+fn a_sync_takes_a_new_token_from_its_file() {
+    let acl = r#"-hcl=acl { enabled = true, default_policy = "deny", tokens { initial_management = "root" } }"#;
+    let desk = Desk { agent: Agent::start(&["-dev", acl]), dir: tempfile::tempdir().unwrap() };
+    desk.kv("put -token=root app/a 1");
+    desk.write("token", "expired");
+    let _running = Running::start(&desk, "sync -token-file=token app out");
+    wait_until("the refusal", || desk.read("log").unwrap().contains("403"));
+    desk.write("token", "root");
+    wait_until("the file", || desk.read("out/a").is_some());
+}
+
+#[test]
+fn the_canary_of_a_first_draft_returns_to_an_empty_folder() {
+    let desk = Desk::new();
+    desk.write("in/a", "1");
+    let _running = Running::start(&desk, "sync -host=canary app out");
+    desk.kv("push -draft=d -canary=Host_==_canary -wait in app");
+    assert_eq!(desk.read("out/a").unwrap(), "1");
+    desk.kv("draft discard app d");
+    wait_until("the file to go", || desk.read("out/a").is_none());
 }

@@ -151,11 +151,13 @@ pub struct Host {
 }
 
 /// The answer of `PUT /v1/folder/erase/:key`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Erased {
     /// The number of values.
     pub erased: u64,
+    /// The names of the drafts that had one of them.
+    pub discarded: Vec<String>,
 }
 
 /// The body of `PUT /v1/folder/report/:prefix`.

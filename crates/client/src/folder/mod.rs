@@ -132,14 +132,14 @@ impl Http {
     }
 
     /// Erases the old values of a key that contain `leaked`, or all of them if it is empty. With `recurse`, the key is
-    /// a prefix. Returns their number.
+    /// a prefix. Drafts with such a value are discarded.
     ///
     /// # Errors
     /// As [`Http::folder_rules`]. Also if a current value contains these bytes.
-    pub async fn folder_erase(&self, key: &str, recurse: bool, leaked: Bytes) -> Result<u64> {
+    pub async fn folder_erase(&self, key: &str, recurse: bool, leaked: Bytes) -> Result<Erased> {
         let path = if recurse { path("erase", key).with("recurse", None) } else { path("erase", key) };
         let reply = self.change_folder(Method::PUT, path, leaked).await?;
-        Ok(self.outcome::<Erased>(&reply)?.erased)
+        self.outcome(&reply)
     }
 
     /// Says which revision a host has. Repeat it every minute, or the cluster forgets the host.

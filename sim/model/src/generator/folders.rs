@@ -65,7 +65,7 @@ impl Draw<'_> {
     }
 
     pub fn report(&mut self) {
-        let (host, revision) = (self.pick(HOSTS), self.index(&self.request.name));
+        let (host, revision) = (self.pick(HOSTS), self.index(&self.request.name) + u64::from(self.chance(20)));
         let (draft, error) = (self.pick(&["", "", DRAFTS[0]]), self.pick(&["", "", "failed"]));
         self.request.body = json!({"Host": host, "Revision": revision, "Draft": draft, "Error": error});
     }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{Checked, Serial};
 use crate::choose::Choose;
-use crate::expected::{at_least, ok, status};
+use crate::expected::{ok, status};
 use crate::generator::base64;
 use crate::request::number;
 
@@ -23,7 +23,7 @@ struct Version {
 
 pub async fn run(s: &mut Serial) -> Checked {
     s.call("PUT /v1/folder/rule/erase/", json!({"Prefix": "erase/", "Versions": 100})).await?;
-    let (mut versions, mut draft, mut drafted) = (Vec::<Version>::new(), BTreeMap::new(), Value::Null);
+    let (mut versions, mut draft, mut drafted) = (Vec::<Version>::new(), BTreeMap::<&str, &str>::new(), Value::Null);
     for _ in 0..60 {
         let (key, value) = (s.pick(&KEYS), s.pick(&VALUES));
         let current = versions.iter().position(|own| own.key == key && own.is_current);
@@ -53,12 +53,12 @@ pub async fn run(s: &mut Serial) -> Checked {
                 let mut expected = status(409);
                 if leaked.is_empty() || !versions.iter().any(|own| own.is_current && leaks(own.key, own.value)) {
                     let old = versions.iter_mut().filter(|own| !own.is_current && leaks(own.key, own.value));
-                    let (erased, before) = (old.map(|own| own.value = None).count(), draft.len());
-                    draft.retain(|own, value| leaked.is_empty() || !leaks(own, Some(value)));
-                    if draft.len() < before {
-                        drafted = at_least(number(&drafted) + 1);
-                    }
-                    expected = ok(json!({"Erased": erased + before - draft.len()}));
+                    let erased = old.map(|own| own.value = None).count();
+                    let drafts =
+                        draft.iter().filter(|(own, value)| !leaked.is_empty() && leaks(own, Some(value))).count();
+                    draft.retain(|_, _| drafts == 0);
+                    let discarded = Vec::from_iter((drafts > 0).then_some("d"));
+                    expected = ok(json!({"Erased": erased + drafts, "Discarded": discarded}));
                 }
                 let line = format!("PUT /v1/folder/erase/{key}{}", if recurse { "?recurse" } else { "" });
                 s.expect(&line, leaked.into(), expected).await?;
@@ -69,7 +69,7 @@ pub async fn run(s: &mut Serial) -> Checked {
             }
         }
         let drafts = Value::from_iter((!draft.is_empty()).then(|| json!({"Keys": draft.len(), "Revision": drafted})));
-        drafted = s.expect("GET /v1/folder/drafts/erase/", Value::Null, ok(drafts)).await?[0]["Revision"].clone();
+        s.expect("GET /v1/folder/drafts/erase/", Value::Null, ok(drafts)).await?;
     }
     Ok(())
 }

@@ -86,10 +86,18 @@ impl Directory {
         Ok(self.current().await?.map(|now| now.manifest.revision))
     }
 
+    pub async fn has_files(&self) -> anyhow::Result<bool> {
+        Ok(self.current().await?.is_some_and(|now| !now.manifest.files.is_empty()))
+    }
+
     /// Makes the directory show these files, and returns the path of their generation. After an error it shows either
     /// these or the former ones.
     pub async fn show(&self, revision: u64, files: &Files<'_>) -> anyhow::Result<PathBuf> {
         names::check(&self.prefix, files.keys())?;
+        let current = self.current().await?;
+        if let Some(now) = &current {
+            self.relink(now, files).await?;
+        }
         let tops = files.keys().map(|name| names::top(name)).collect::<BTreeSet<_>>();
         for top in tops {
             let path = self.root.join(top);
@@ -97,7 +105,6 @@ impl Directory {
                 bail!("{} was not written by kv sync, and a key needs its name: move it away", path.display());
             }
         }
-        let current = self.current().await?;
         let unchanged = self.unchanged(current.as_ref(), files).await;
         let name = match &current {
             Some(now) if unchanged.len() == files.len() && now.manifest.files.len() == files.len() => now.name.clone(),
@@ -149,13 +156,27 @@ impl Directory {
         Ok(manifest.filter(|manifest| names::check("", manifest.files.keys()).is_ok()))
     }
 
+    /// Undoes an edit that has replaced our link by a file, as `sed -i` does. Without its key, the file is foreign.
+    async fn relink(&self, now: &Generation, files: &Files<'_>) -> anyhow::Result<()> {
+        for name in now.manifest.files.keys().filter(|name| !name.contains('/') && files.contains_key(*name)) {
+            let path = self.root.join(name);
+            if self.file_type(&path).await? == Some(FileType::File) {
+                // The program may have read the edit.
+                self.remove(&self.root.join(APPLIED)).await?;
+                self.remove(&path).await?;
+            }
+        }
+        self.link_names(&now.name).await.map(drop)
+    }
+
     /// The files that the current generation has already. Their bytes are compared, so that an edit is undone.
     async fn unchanged(&self, current: Option<&Generation>, files: &Files<'_>) -> BTreeSet<String> {
         let mut unchanged = BTreeSet::new();
         let Some(now) = current else { return unchanged };
         for (name, file) in files.iter().filter(|(name, file)| now.manifest.files.get(*name) == Some(&file.private)) {
-            let stored = self.world.disk.read_all(&self.root.join(&now.name).join(name), file.bytes.len()).await;
-            if stored.is_ok_and(|stored| stored == file.bytes) {
+            let (disk, path) = (&self.world.disk, self.root.join(&now.name).join(name));
+            let is_equal = disk.read_all(&path, file.bytes.len()).await.is_ok_and(|stored| stored == file.bytes);
+            if is_equal && (!file.private || disk.make_private(&path).await.is_ok()) {
                 unchanged.insert(name.clone());
             }
         }

@@ -16,7 +16,7 @@ use anyhow::{Context as _, bail};
 use clap::Args;
 use quorate_base::backoff::Backoff;
 
-pub use names::RESERVED;
+pub use names::{RESERVED, collides};
 
 use super::changes::is_marker;
 use super::{folder, printable};
@@ -60,6 +60,9 @@ pub struct Sync {
     /// Let the umask decide who reads the files of secret keys, too [default: only the owner]
     #[arg(long)]
     share_secrets: bool,
+    /// Delete all files if the folder is empty [default: keep them, and report an error]
+    #[arg(long)]
+    allow_empty: bool,
     /// The folder
     prefix: String,
     /// The directory
@@ -75,18 +78,26 @@ fn pair(text: &str) -> Result<(String, String), &'static str> {
     pair.map(|(key, value)| (key.into(), value.into())).ok_or("write it like ring:canary")
 }
 
+impl Sync {
+    async fn connect(&self, cx: &Context) -> anyhow::Result<(Http, Follower)> {
+        let http = self.http.client(cx).await?;
+        let host = self.host.clone().unwrap_or_else(|| cx.world.net.host_name());
+        let host = api::Host { host, meta: self.meta.iter().cloned().collect() };
+        let follower = Follower::new(&http, &folder(&self.prefix), host, self.http.read_options().consistency);
+        Ok((http, follower))
+    }
+}
+
 /// The exit code of `-once` for files that may be old.
 const STALE: u8 = 2;
 
 pub async fn run(cx: &mut Context, sync: Sync) -> anyhow::Result<ExitCode> {
     let timeout = sync.command_timeout.to_std().filter(|timeout| !timeout.is_zero());
     let timeout = timeout.context("-command-timeout must be above 0")?;
-    let (http, prefix) = (sync.http.client(cx).await?, folder(&sync.prefix));
-    let name = sync.host.clone().unwrap_or_else(|| cx.world.net.host_name());
-    let identity = api::Host { host: name.clone(), meta: sync.meta.iter().cloned().collect() };
-    let follower = Follower::new(&http, &prefix, identity, sync.http.read_options().consistency);
+    let token = sync.http.token(cx).await?;
+    let ((http, follower), prefix) = (sync.connect(cx).await?, folder(&sync.prefix));
     let directory = Directory::open(&cx.world, &sync.dir, &prefix).await?;
-    let mut host = Host { sync, timeout, prefix, http, follower, directory };
+    let mut host = Host { sync, timeout, prefix, token, http, follower, directory, is_canary: false };
     let ended = (cx.ended)();
     if host.sync.once {
         return tokio::select! {
@@ -99,6 +110,7 @@ pub async fn run(cx: &mut Context, sync: Sync) -> anyhow::Result<ExitCode> {
         () = ended => {}
     }
     // Otherwise `push -wait` would wait for this host until its report expires.
+    let name = host.follower.report().host;
     cx.world.timeout(limits::SYNC_FAREWELL, host.http.folder_forget(&host.prefix, &name)).await;
     Ok(ExitCode::SUCCESS)
 }
@@ -107,9 +119,13 @@ struct Host {
     sync: Sync,
     timeout: Duration,
     prefix: String,
+    /// That of `http`. Its file can get a new one.
+    token: Option<String>,
     http: Http,
     follower: Follower,
     directory: Directory,
+    /// Whether this process has written the files of a draft last.
+    is_canary: bool,
 }
 
 impl Host {
@@ -168,10 +184,16 @@ impl Host {
                 printable(&format!("{error:#}"))
             );
             cx.world.sleep(pause).await;
+            if let Ok(token) = self.sync.http.token(cx).await
+                && token != self.token
+                && let Ok(connected) = self.sync.connect(cx).await
+            {
+                ((self.http, self.follower), self.token) = (connected, token);
+            }
         }
     }
 
-    async fn apply(&self, cx: &mut Context) -> Report {
+    async fn apply(&mut self, cx: &mut Context) -> Report {
         let mut report = self.follower.report();
         if let Err(error) = self.try_apply(cx, &report).await {
             report.error = format!("{error:#}");
@@ -180,12 +202,14 @@ impl Host {
         report
     }
 
-    async fn try_apply(&self, cx: &mut Context, report: &Report) -> anyhow::Result<()> {
+    async fn try_apply(&mut self, cx: &mut Context, report: &Report) -> anyhow::Result<()> {
         let (files, revision, words) = (self.files(), self.follower.revision(), &self.sync.command);
-        if let Some(own) = self.directory.revision().await?.filter(|own| files.is_empty() && *own > revision) {
-            bail!("this cluster has never had the folder, so the files of {own} stay: push it, or restore a backup");
+        // A new cluster, the wrong backup and a mistyped deletion all look like this.
+        if files.is_empty() && !self.sync.allow_empty && !self.is_canary && self.directory.has_files().await? {
+            bail!("the folder is empty, so the files stay: push it, restore a backup, or use -allow-empty");
         }
         let generation = self.directory.show(revision, &files).await?;
+        self.is_canary = !report.draft.is_empty();
         if words.is_empty() || self.directory.is_applied(&generation, words).await {
             return Ok(());
         }

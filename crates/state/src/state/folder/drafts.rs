@@ -3,6 +3,7 @@
 //! A change is a list of [`Edit`]s. What does not fit into one entry is staged first, as an upload. One entry then
 //! commits it: it writes all keys in one revision, or stores them as a draft, which a later entry publishes.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -291,16 +292,13 @@ impl State {
         step.touch(Subject::Folder, prefix.clone());
     }
 
-    /// A draft that loses a key gets a new revision, so it must be reviewed again. An empty one is discarded.
-    pub(super) fn erase_from_drafts(&mut self, keys: &[(Key, u64)], step: &Step<'_>) {
-        let Drafts { heads, edits } = &mut self.folders_mut().drafts;
-        let erased = keys.iter().filter(|(key, id)| edits.remove(edit_key(*id, key).as_bytes()).is_some());
-        let ids = std::collections::BTreeSet::from_iter(erased.map(|(_, id)| *id));
-        for (key, draft) in heads.clone().prefix(b"", None).filter(|(_, draft)| ids.contains(&draft.id)) {
-            match count(edits, &draft.id.to_be_bytes()) {
-                0 => heads.remove(key.as_bytes()),
-                _ => heads.insert(key.clone(), Draft { revision: step.revision, ..Draft::clone(draft) }),
-            };
+    /// Discards the drafts that have these keys. The rest of a draft would be a change that nobody has written.
+    pub(super) fn erase_drafts(&mut self, keys: &[(Key, u64)], step: &mut Step<'_>) {
+        let Drafts { heads, edits } = self.folders.drafts.clone();
+        let found = keys.iter().filter(|(key, id)| edits.get(edit_key(*id, key).as_bytes()).is_some());
+        let ids = BTreeSet::from_iter(found.map(|(_, id)| *id));
+        for (_, draft) in heads.prefix(b"", None).filter(|(_, draft)| ids.contains(&draft.id)) {
+            self.discard(&draft.prefix, &draft.name, step);
         }
     }
 }

@@ -89,7 +89,14 @@ impl State {
         check_length(prefix)?;
         check_name("host", host)?;
         let (key, until) = (row_key(prefix.as_bytes(), host.as_bytes()), step.time + REPORT_TTL);
-        if report.is_some() {
+        if let Some(Report { revision, .. }) = report {
+            // The host would count as up to date in every rollout until then.
+            let newest = self.revision().max(1);
+            if *revision > newest {
+                return Err(Error::Request(format!(
+                    "there is no revision {revision}, the newest is {newest}: report the one that the host has read"
+                )));
+            }
             self.wake_at(until, step);
         }
         let reports = &mut self.folders_mut().reports;

@@ -220,7 +220,7 @@ impl State {
                 versions.rows.insert(row, erased);
             }
         }
-        self.erase_from_drafts(&erasure.drafts, step);
+        self.erase_drafts(&erasure.drafts, step);
         self.kv.history.forget(erasure.history, usize::MAX);
         step.touch(Subject::Folder, Key::from(""));
     }

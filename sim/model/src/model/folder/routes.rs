@@ -117,7 +117,7 @@ pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -
 fn read_content(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -> Refusable<Expected> {
     let (prefix, tables) = (&*request.name, &model.tables);
     let sees = |key: &str| rights.allows("key", key, Level::Read);
-    require(rights.allows_some("key", prefix, Level::Read), 403)?;
+    require(if request.has("host") { sees(prefix) } else { rights.allows_some("key", prefix, Level::Read) }, 403)?;
     let mut keys =
         request.number("at").map_or_else(|| Ok(tables.keys.clone()), |at| model.keys_at(prefix, at, past))?;
     let selects = |draft: &&Value| match text(&draft["Canary"]).split_once(" == ") {
@@ -209,6 +209,7 @@ pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<E
         ("PUT", "draft") => return publish(model, request, write),
         (_, "draft") => drop(folders.drafts.remove(&name)),
         ("PUT", _) => {
+            require(number(&request.body["Revision"]) < model.revision, 400)?;
             folders.reports.insert(name.clone(), request.body.clone().into());
             model.timers.reports.insert(name, model.time + REPORT_TTL);
         }

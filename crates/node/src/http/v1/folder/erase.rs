@@ -47,7 +47,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
             refused => return kv::done(refused),
         }
     }
-    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&api::Erased { erased }, call.style())))
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&erased, call.style())))
 }
 
 /// The bytes, and their text as Windows saves it in UTF-16.
@@ -57,8 +57,8 @@ fn forms(leaked: &[u8]) -> Vec<Vec<u8>> {
     wide.into_iter().flatten().chain([leaked.to_vec()]).collect()
 }
 
-/// Where the bytes are, and in how many values. Without bytes, it finds all old values.
-fn search(state: &State, prefix: &Key, recurse: bool, leaked: &[u8]) -> Result<(Erasure, u64), Failure> {
+/// Where the bytes are, and the answer. Without bytes, it finds all old values.
+fn search(state: &State, prefix: &Key, recurse: bool, leaked: &[u8]) -> Result<(Erasure, api::Erased), Failure> {
     let (prefix, forms) = (prefix.as_bytes(), forms(leaked));
     let finders = Vec::from_iter(forms.iter().map(Finder::new));
     let is_named = |key: &Key| key.as_bytes() == prefix || (recurse && key.as_bytes().starts_with(prefix));
@@ -68,7 +68,7 @@ fn search(state: &State, prefix: &Key, recurse: bool, leaked: &[u8]) -> Result<(
         let text = format!("The current value of \"{key}\" has these bytes. Nothing was erased: replace it first");
         return Err(Failure::new(StatusCode::CONFLICT, text));
     }
-    let mut found = Erasure::default();
+    let (mut found, mut discarded) = (Erasure::default(), Vec::new());
     let mut versions = state.versions().under(prefix).take_while(|(key, _)| is_named(key)).peekable();
     while let Some((key, version)) = versions.next() {
         let is_old = versions.peek().is_some_and(|(next, _)| *next == key);
@@ -79,7 +79,9 @@ fn search(state: &State, prefix: &Key, recurse: bool, leaked: &[u8]) -> Result<(
     for draft in state.drafts(b"").filter(|_| !leaked.is_empty()) {
         let edits = state.edits_of(draft).filter(|edit| is_named(&edit.key));
         let leaks = edits.filter(|edit| edit.value.as_ref().is_some_and(|value| has(&value.bytes)));
-        found.drafts.extend(leaks.map(|edit| (edit.key.clone(), draft.id)));
+        let leaks = Vec::from_iter(leaks.map(|edit| (edit.key.clone(), draft.id)));
+        discarded.extend((!leaks.is_empty()).then(|| draft.name.clone()));
+        found.drafts.extend(leaks);
     }
     let (history, mut erased) = (state.kv().history(), found.versions.len() + found.drafts.len());
     let counted = BTreeSet::from_iter(found.versions.iter().map(|(key, _)| key));
@@ -89,5 +91,5 @@ fn search(state: &State, prefix: &Key, recurse: bool, leaked: &[u8]) -> Result<(
             erased += usize::from(!counted.contains(&change.key));
         }
     }
-    Ok((found, erased as u64))
+    Ok((found, api::Erased { erased: erased as u64, discarded }))
 }

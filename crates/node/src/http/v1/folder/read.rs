@@ -181,8 +181,8 @@ impl Selection {
 
     fn content(&self, state: &State, sight: &Authorizer) -> Result<api::Content, Failure> {
         let prefix = self.prefix.as_bytes();
-        // An empty folder in place of a refusal would make a host delete its files.
-        if !sight.rights().allows_some(Resource::Key, prefix, Access::Read) {
+        // A part of the folder in place of a refusal would make a host delete its other files.
+        if self.host.is_some() || !sight.rights().allows_some(Resource::Key, prefix, Access::Read) {
             sight.demand(Resource::Key, prefix, Access::Read)?;
         }
         let table = match self.at {
