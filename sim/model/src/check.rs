@@ -121,7 +121,7 @@ impl<'a> Checker<'a> {
         let window = || self.models(first.min(position - 1)..=position - 1).map(|(model, _)| model);
         let admitted = |request: &Request| window().any(|own| own.admit(request).is_ok_and(|it| it == write.resolved));
         let mut wrong = Vec::new();
-        if !admitted(request) && !window().find_map(|own| own.creation(request)).is_some_and(|plain| admitted(&plain)) {
+        if !admitted(request) && !window().filter_map(|own| own.resolve(request)).any(|own| admitted(&own)) {
             let (now, resolved) = (model.admit(request), &write.resolved);
             wrong.push(format!("A1: a write is in the log with {resolved}, and the model admits it as {now:?}"));
         }

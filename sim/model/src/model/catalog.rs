@@ -37,7 +37,7 @@ pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<Val
         return model.authorize_node("node", name, rights).or_else(by_part).map(|()| Value::Null);
     }
     let (node, old) = (node_of(body), model.node(name));
-    let skips = body["SkipNodeUpdate"] == true && old.is_some();
+    let skips = body["Skips"].as_bool().unwrap_or(body["SkipNodeUpdate"] == true && old.is_some());
     let is_same = |old: &Value| {
         (node["ID"].is_null() || node["ID"] == old["ID"])
             && node["Address"] == old["Address"]
@@ -71,11 +71,11 @@ pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<E
 }
 
 impl Model {
-    /// `SkipNodeUpdate` for a missing node becomes a plain registration. A server checks its rights a moment later.
-    pub fn creation(&self, request: &Request) -> Option<Request> {
-        let mut plain = request.clone();
-        let skips = plain.body.as_object_mut()?.remove("SkipNodeUpdate")? == true;
-        (skips && self.node(text(&plain.body["Node"])).is_none()).then_some(plain)
+    /// A registration with the decision whether it skips its node. A server checks its rights a moment later.
+    pub fn resolve(&self, request: &Request) -> Option<Request> {
+        let mut resolved = (request.body["SkipNodeUpdate"] == true).then(|| request.clone())?;
+        resolved.body["Skips"] = self.node(text(&request.body["Node"])).is_some().into();
+        Some(resolved)
     }
 
     pub(super) fn node(&self, name: &str) -> Option<&Value> {

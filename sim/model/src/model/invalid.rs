@@ -19,7 +19,8 @@ pub fn check(request: &Request) -> Refusable<()> {
     require(!EXCLUSIVE.iter().any(|pair| pair.iter().all(|name| request.has(name))), 400)?;
     match request.route {
         "/v1/kv/{*key}" => require(request.number("limit").is_none_or(|limit| (1..=MAX_PAGE).contains(&limit)), 400),
-        "/v1/txn" => require(list(body).len() <= MAX_OPERATIONS, 413),
+        // A server reads a large body only for a token with some right.
+        "/v1/txn" if list(body).len() > MAX_OPERATIONS => Err(status(413).or(status(403))),
         "/v1/query" | "/v1/query/{id}" => require(body["Name"] != "" || body["Session"] != "", 500),
         "/v3/kv/txn" if is_too_long(body) || has_duplicates(&body["success"]) || has_duplicates(&body["failure"]) => {
             Err(Expected { body: Some(json!({"code": 3})), ..status(400) })
