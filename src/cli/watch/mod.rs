@@ -29,7 +29,8 @@ use quorate_agent::agent::watches::plan::{FLAG, Kind, Plan, Target};
 /// command fails. If the data changes several times while the command runs, the next run gets only the newest data.
 ///
 /// -type=events follows the event stream: every change, once and in order, with one line of JSON for each index.
-/// Without a command, the lines are printed. After a lost connection, the stream continues at the same place.
+/// Without a command, the lines are printed. After a lost connection, the stream continues at the same place. It
+/// leaves out what the token may not read at the time.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate watch -type=key -key=web/port\n  \

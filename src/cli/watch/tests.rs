@@ -40,7 +40,7 @@ fn a_handler_is_told_at_once_and_of_each_change_but_of_nothing_twice() {
         &[
             (200, "X-Consul-Index: 5\r\n", r#"[ {"Key": "a/b"} ]"#),
             OK,
-            (200, "X-Consul-Index: 5\r\n", r#"[{"Key":"a/time is up"}]"#),
+            (200, "X-Consul-Index: 5\r\n", r#"[{"Key":"a/b"}]"#),
             (200, "X-Consul-Index: 8\r\n", r#"[{"Key":"a/b"}]"#),
             (404, "X-Consul-Index: 9\r\n", ""),
             OK,

@@ -121,11 +121,8 @@ struct Seen {
 }
 
 impl Seen {
-    /// Whether a result is new. It is not if it has the same index or the same content as the last one.
+    /// Whether a result is new. With other rights, it can be so at the same index.
     fn is_news(&mut self, index: u64, json: &Bytes) -> bool {
-        if index == self.index {
-            return false;
-        }
         // If the index goes back, another server answers, or a backup was restored. Then read everything again.
         self.index = if index < self.index { 0 } else { index };
         if self.last.as_ref() == Some(json) {
@@ -148,6 +145,7 @@ mod tests {
             (5, "1", false, 5),
             (7, "1", false, 7),
             (8, "2", true, 8),
+            (8, "4", true, 8),
             (3, "3", true, 0),
             (3, "3", false, 3),
             (2, "3", false, 0),
