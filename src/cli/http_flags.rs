@@ -36,7 +36,7 @@ pub struct HttpFlags {
     /// The token for access control [env: CONSUL_HTTP_TOKEN]
     #[arg(long, hide_env_values = true)]
     token: Option<String>,
-    /// A file with the token [env: CONSUL_HTTP_TOKEN_FILE]
+    /// A file with the token; it is read again after a refusal [env: CONSUL_HTTP_TOKEN_FILE]
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
     /// The datacenter to ask [default: the agent's own]
@@ -121,24 +121,24 @@ impl HttpFlags {
         Ok(all)
     }
 
-    /// The token from the flags or the environment. Flags come first.
+    /// The token from the flags or the environment. Flags come first, and in the environment the file, as in Consul.
     ///
     /// # Errors
     /// If the file cannot be read.
     pub async fn token(&self, cx: &Context) -> anyhow::Result<Option<String>> {
-        let file = match (&self.token, &self.token_file) {
-            (Some(_), Some(_)) => bail!("use -token or -token-file, not both"),
-            (Some(token), None) => return Ok(Some(token.clone())),
-            (None, Some(file)) => Some(file.clone()),
-            (None, None) => match (cx.var)("CONSUL_HTTP_TOKEN") {
-                Some(token) => return Ok(Some(token)),
-                None => (cx.var)("CONSUL_HTTP_TOKEN_FILE").map(PathBuf::from),
-            },
-        };
-        let Some(file) = file else { return Ok(None) };
+        if self.token.is_some() && self.token_file.is_some() {
+            bail!("use -token or -token-file, not both");
+        }
+        let variable = || (cx.var)("CONSUL_HTTP_TOKEN").filter(|_| self.token_file.is_none());
+        let Some(file) = self.token_file(cx) else { return Ok(self.token.clone().or_else(variable)) };
         let text =
             quorate_api::text::decode(&cx.file(&file).await?).map_err(|why| anyhow::anyhow!("the token file {why}"))?;
-        Ok(Some(text.trim().to_owned()).filter(|token| !token.is_empty()))
+        Ok(Some(text.trim().to_owned()).filter(|token| !token.is_empty()).or_else(variable))
+    }
+
+    fn token_file(&self, cx: &Context) -> Option<PathBuf> {
+        let variable = || (cx.var)("CONSUL_HTTP_TOKEN_FILE").filter(|file| !file.is_empty() && self.token.is_none());
+        self.token_file.clone().or_else(|| variable().map(PathBuf::from))
     }
 
     /// Creates a client. It connects at its first request.
@@ -146,8 +146,13 @@ impl HttpFlags {
     /// # Errors
     /// As [`HttpFlags::address`] and [`HttpFlags::token`].
     pub async fn client(&self, cx: &Context) -> anyhow::Result<Http> {
-        let (address, token) = (self.address(cx).await?, self.token(cx).await?);
-        Ok(Http::new(cx.world.clone(), address, token.as_deref())?.in_datacenter(self.datacenter.clone()))
+        let token = self.token(cx).await?;
+        Ok(self.client_with(cx, token.as_deref()).await?.with_token_file(self.token_file(cx)))
+    }
+
+    /// The same with this token.
+    pub(super) async fn client_with(&self, cx: &Context, token: Option<&str>) -> anyhow::Result<Http> {
+        Ok(Http::new(cx.world.clone(), self.address(cx).await?, token)?.in_datacenter(self.datacenter.clone()))
     }
 
     /// Creates a client for a command about the agent itself, which no request can reach in another datacenter.

@@ -53,9 +53,17 @@ fn pair(text: &str) -> Result<(String, String), &'static str> {
 pub async fn login(cx: &mut Context, login: Login) -> anyhow::Result<ExitCode> {
     let bearer_token = cx.text(&format!("@{}", login.bearer_token_file.display())).await?.trim().into();
     let asked = api::Login { auth_method: login.method, bearer_token, meta: BTreeMap::from_iter(login.meta) };
-    let acl = Client::new(login.http.client(cx).await?, login.http.datacenter.clone(), false);
-    let secret = acl.login(&asked).await?.base.secret_id;
-    let written = small::replace(&cx.world, &login.token_sink_file, |_| secret.into_bytes()).await;
+    // A login needs no token. Its file may be the one that this command is to write.
+    let token = login.http.token(cx).await.unwrap_or_default();
+    let acl = async |token| {
+        anyhow::Ok(Client::new(login.http.client_with(cx, token).await?, login.http.datacenter.clone(), false))
+    };
+    let secret = acl(token.as_deref()).await?.login(&asked).await?.base.secret_id;
+    let written = small::replace(&cx.world, &login.token_sink_file, |_| secret.clone().into_bytes()).await;
+    if written.is_err() {
+        // Nobody would have the token. The first error is the cause.
+        let _ = acl(Some(&secret)).await?.logout().await;
+    }
     written.with_context(|| format!("cannot write {}", login.token_sink_file.display()))?;
     Ok(ExitCode::SUCCESS)
 }

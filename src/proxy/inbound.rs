@@ -25,23 +25,30 @@ use crate::world::Connection;
 pub(super) struct Policy {
     intentions: Vec<Intention>,
     allows_by_default: bool,
+    /// Whether the agent refuses the proxy's token.
+    is_refused: bool,
 }
 
 impl Policy {
     fn read(client: &Http, reply: &Reply) -> Result<Arc<Policy>> {
         // The token was revoked, so the proxy would never hear of a new denial.
         if reply.status == StatusCode::FORBIDDEN {
-            return Ok(Arc::default());
+            return Ok(Arc::new(Policy { is_refused: true, ..Policy::default() }));
         }
         let found: BTreeMap<String, Option<Vec<Intention>>> = watch::json(client, reply)?;
         // Consul has only the second header.
         let default = reply.headers.get(DEFAULT_HEADER).or_else(|| reply.headers.get("x-consul-default-acl-policy"));
         let intentions = found.into_values().flatten().flatten().collect();
-        Ok(Arc::new(Policy { intentions, allows_by_default: default.is_some_and(|default| default == ALLOW) }))
+        let allows_by_default = default.is_some_and(|default| default == ALLOW);
+        Ok(Arc::new(Policy { intentions, allows_by_default, is_refused: false }))
     }
 
     fn decide(&self, client: &str) -> Decision {
-        decide(&self.intentions, client, self.allows_by_default)
+        let mut decision = decide(&self.intentions, client, self.allows_by_default);
+        if self.is_refused {
+            decision.reason = "The agent refuses the token of this proxy, so the intentions are not known".into();
+        }
+        decision
     }
 }
 

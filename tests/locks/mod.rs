@@ -8,5 +8,6 @@ mod command;
 mod faults;
 mod holder;
 mod recipes;
+mod rights;
 mod semaphore;
 mod weaker;

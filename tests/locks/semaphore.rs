@@ -63,3 +63,15 @@ fn the_keys_are_as_consuls_clients_know_them() {
     }
     assert_eq!(agent.get(&format!("/v1/kv/job/{ours}")).json()[0]["Session"], ours.as_str());
 }
+
+#[test]
+fn a_waiter_whose_key_was_deleted_takes_a_place_that_counts() {
+    let (agent, log) = (Agent::start(&["-dev"]), Log::new());
+    let start = |script| Holder::start(&log, agent.http, &["-n=2"], script);
+    let _holders = [start("echo start; sleep 600"), start("echo start; sleep 600")];
+    wait_until("two holders", || log.lines().len() == 2);
+    let mut waiter = start("sleep 0.5");
+    wait_until("the waiter's key", || agent.get("/v1/kv/job/?keys").json().as_array().unwrap().len() == 4);
+    assert_eq!(agent.request("DELETE", "/v1/kv/job/?recurse", b"").status, 200);
+    assert_eq!(waiter.wait(), Some(0), "{}", waiter.said());
+}

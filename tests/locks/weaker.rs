@@ -10,14 +10,19 @@ use crate::support::{Agent, wait_until};
 
 /// A proxy that hides what Consul does not have.
 fn consul(agent: &Agent) -> SocketAddr {
+    proxy(agent, [b"/v1/lock/", b"/v1/none/"], [b"x-quorate-", b"x-unknown-"])
+}
+
+/// A proxy that replaces a word in requests, and one in answers.
+fn proxy(agent: &Agent, request: [&'static [u8]; 2], answer: [&'static [u8]; 2]) -> SocketAddr {
     let (listener, to) = (TcpListener::bind("127.0.0.1:0").unwrap(), agent.http);
     let address = listener.local_addr().unwrap();
     thread::spawn(move || {
         for client in listener.incoming().map_while(Result::ok) {
             let Ok(server) = TcpStream::connect(to) else { continue };
             let (from, into) = (client.try_clone().unwrap(), server.try_clone().unwrap());
-            thread::spawn(move || copy(from, into, b"/v1/lock/", b"/v1/none/"));
-            thread::spawn(move || copy(server, client, b"x-quorate-", b"x-unknown-"));
+            thread::spawn(move || copy(from, into, request[0], request[1]));
+            thread::spawn(move || copy(server, client, answer[0], answer[1]));
         }
     });
     address
@@ -69,4 +74,16 @@ fn at_a_consul_the_child_dies_with_its_command_too() {
     let child = first.child();
     signal("KILL", first.pid());
     wait_for_end_of(child);
+}
+
+#[test]
+fn a_loss_that_is_noticed_only_after_the_child_is_a_failure() {
+    let (agent, log) = (Agent::start(&["-dev"]), Log::new());
+    // The watch of the key fails, because it asks an unknown datacenter.
+    let deaf = proxy(&agent, [b"index=", b"dc=no&"], [b"none", b"none"]);
+    let mut holder = Holder::start(&log, deaf, &[], "sleep 0.5; echo 0; while [ ! -e $DIR/go ]; do sleep 0.02; done");
+    log.wait_for("0");
+    assert_eq!(agent.request("DELETE", "/v1/kv/job/.lock", b"").status, 200);
+    log.touch("go");
+    assert_eq!(holder.wait(), Some(1), "{}", holder.said());
 }

@@ -166,3 +166,16 @@ fn a_client_without_a_token_does_not_learn_where_kubernetes_is() {
     assert_eq!(response.text().trim(), "cannot ask Kubernetes about the token: the server's log says why");
     wait_until("the cause", || agent.log().contains("tokenreviews: 403 Forbidden"));
 }
+
+#[test]
+fn a_login_needs_no_token_file_and_leaves_no_token_that_nobody_has() {
+    let (agent, dir) = (agent_with(json!({"JWTValidationPubKeys": [FIRST_PEM]})), tempfile::tempdir().unwrap());
+    std::fs::write(dir.path().join("jwt"), jwt(0, json!({}))).unwrap();
+    let tokens = || agent.get("/v1/acl/tokens?authmethod=ci&token=root").json().as_array().unwrap().len();
+    for (sink, succeeds) in [("missing/token", false), ("token", true)] {
+        let mut login = std::process::Command::new(crate::support::program());
+        login.args(["login", "-method=ci", "-bearer-token-file=jwt", &format!("-token-sink-file={sink}")]);
+        login.env("CONSUL_HTTP_ADDR", agent.http.to_string()).env("CONSUL_HTTP_TOKEN_FILE", sink).current_dir(&dir);
+        assert_eq!((login.output().unwrap().status.success(), tokens()), (succeeds, usize::from(succeeds)));
+    }
+}

@@ -1,18 +1,21 @@
 //! A connection to an agent. It sends one request after the other, and limits every wait and the size of every answer.
 //!
 //! An agent can close an idle connection. If a request cannot be sent for this reason, it is sent again on a new
-//! connection. This is safe, because the agent has not seen it. No other request is repeated.
+//! connection. This is safe, because the agent has not seen it. So is a refused one, if the file of its token
+//! has a new token. No other request is repeated.
 
 use std::error::Error as _;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use http_body_util::{BodyExt, Either, Full};
 use hyper::body::{Body, Incoming};
 use hyper::client::conn::http1::{self, SendRequest};
-use hyper::header::{HOST, HeaderName, HeaderValue};
+use hyper::header::{HOST, HeaderName};
 use hyper::{HeaderMap, Method, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use tokio::sync::Mutex;
@@ -20,6 +23,7 @@ use tokio::sync::Mutex;
 use super::address::Address;
 use super::path;
 use super::snapshot::Pieces;
+use super::token::Token;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::tls;
@@ -29,7 +33,7 @@ use crate::world::{BoxStream, Instant, Task, World};
 pub struct Http {
     world: World,
     address: Address,
-    token: Option<HeaderValue>,
+    token: Arc<Token>,
     /// The datacenter of requests that name none. `None` is the agent's own.
     datacenter: Option<String>,
     /// Locked during a request, so other users of this client wait.
@@ -137,13 +141,12 @@ impl Http {
     /// # Errors
     /// `Request` if the token contains bytes that a header cannot contain.
     pub fn new(world: World, address: Address, token: Option<&str>) -> Result<Http> {
-        let token = token.map(|token| -> Result<HeaderValue> {
-            let mut value = HeaderValue::from_str(token)
-                .map_err(|_| Error::Request("the token contains invalid characters".into()))?;
-            value.set_sensitive(true);
-            Ok(value)
-        });
-        Ok(Http { world, address, token: token.transpose()?, datacenter: None, connection: Mutex::new(None) })
+        Ok(Http { world, address, token: Token::new(token)?.into(), datacenter: None, connection: Mutex::new(None) })
+    }
+
+    /// Reads this file when a request is refused with 403, and repeats the request if the file has another token.
+    pub fn with_token_file(self, file: Option<PathBuf>) -> Http {
+        Http { token: self.token.with_file(file).into(), ..self }
     }
 
     /// Makes every request go to this datacenter, unless it names one itself.
@@ -181,6 +184,18 @@ impl Http {
     /// `Retry` if nothing was sent, or if the answer to a read was lost. `Unknown` if the answer to a write was lost.
     /// `TooLarge` if the answer exceeds [`limits::CLIENT_REPLY`].
     pub async fn send(&self, request: Request) -> Result<Reply> {
+        let mut is_repeated = false;
+        loop {
+            let sent = self.token.get();
+            let reply = self.send_once(&request).await?;
+            if is_repeated || !self.token.is_replaced(&self.world, sent, reply.status).await {
+                return Ok(reply);
+            }
+            is_repeated = true;
+        }
+    }
+
+    async fn send_once(&self, request: &Request) -> Result<Reply> {
         let mut connection = self.connection.lock().await;
         // The place stays empty during the request. If the request fails or is dropped, the connection cannot be used
         // again.
@@ -191,10 +206,10 @@ impl Http {
         };
         let patience = request.patience;
         let exchange = async {
-            match self.exchange(&mut used, &request).await {
+            match self.exchange(&mut used, request).await {
                 Err(Failure::Unsent(_)) if !fresh => {
                     used = self.connect().await.map_err(Failure::Known)?;
-                    self.exchange(&mut used, &request).await
+                    self.exchange(&mut used, request).await
                 }
                 outcome => outcome,
             }
@@ -215,6 +230,16 @@ impl Http {
     /// # Errors
     /// As [`Http::send`].
     pub(super) async fn open(&self, request: &Request) -> Result<Opened> {
+        let sent = self.token.get();
+        match self.open_once(request).await? {
+            Opened::Reply(reply) if self.token.is_replaced(&self.world, sent, reply.status).await => {
+                self.open_once(request).await
+            }
+            opened => Ok(opened),
+        }
+    }
+
+    async fn open_once(&self, request: &Request) -> Result<Opened> {
         let mut connection = self.connect().await?;
         let opening = async {
             let response = self.begin(&mut connection, self.message(request).map_err(Failure::Known)?).await?;
@@ -310,7 +335,7 @@ impl Http {
             .map_err(|_| Error::Request(format!("the path is too long: {} bytes", request.path.len())))?;
         let host = self.address.socket().map_or_else(|| self.address.to_string(), |_| "localhost".into());
         let mut builder = hyper::Request::builder().method(&request.method).uri(uri).header(HOST, host);
-        if let Some(token) = &self.token {
+        if let Some(token) = self.token.get() {
             builder = builder.header(TOKEN, token);
         }
         if let Some(headers) = builder.headers_mut() {

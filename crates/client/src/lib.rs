@@ -119,6 +119,7 @@ pub mod session;
 pub mod snapshot;
 mod status;
 pub mod stream;
+mod token;
 pub mod txn;
 
 #[cfg(test)]

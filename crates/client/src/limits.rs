@@ -19,6 +19,8 @@ pub(crate) const SNAPSHOT_STALL: Duration = Duration::from_secs(120);
 pub const CLIENT_CONNECT: Duration = Duration::from_secs(5);
 /// How long the client waits for an answer. Longer than a server waits for a leader and then for the outcome.
 pub const CLIENT_PATIENCE: Duration = Duration::from_secs(30);
+/// The largest file with a token.
+pub(crate) const TOKEN_FILE: usize = 64 * 1024;
 /// How long the client waits for the reason why a connection has ended.
 pub const CLIENT_CAUSE: Duration = Duration::from_millis(100);
 /// Largest answer that the client accepts. A much larger list of keys is a mistake.

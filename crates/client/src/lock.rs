@@ -271,6 +271,8 @@ impl Guard {
                         None => return Loss::Taken(format!("{} was released by somebody else", self.key)),
                     }
                 }
+                // The session would live on, and nobody would notice that the key is taken away.
+                Some(Err(error)) if error.http_status() == Some(403) => return Loss::Taken(error.to_string()),
                 Some(Err(_)) | None => world.sleep(limits::LOCK_RETRY).await,
             }
         }

@@ -109,7 +109,7 @@ impl Semaphore {
     /// Gives a place to a session. It is safe to repeat this.
     async fn take(&self, session: Uuid, contest: &Contest<'_>) -> Result<Option<Taken>> {
         let places = &self.places;
-        let fence = self.contend(session, contest).await?;
+        let mut fence = self.contend(session, contest).await?;
         let own = session.to_string();
         let (mut index, mut refused) = (0, None);
         loop {
@@ -124,6 +124,11 @@ impl Semaphore {
                     continue;
                 }
             };
+            // Somebody has deleted the key. A place without it counts for nobody.
+            if !found.contenders.contains(&own) {
+                (fence, index) = (self.contend(session, contest).await?, 0);
+                continue;
+            }
             if found.holders.holders.contains_key(&own) {
                 return Ok(Some(Taken { fence }));
             }

@@ -20,7 +20,9 @@ use super::argv::go_bool;
 use super::context::Context;
 use super::http_flags::HttpFlags;
 use crate::api::duration::GoDuration;
+use crate::client::http::Http;
 use crate::client::keeper::Loss;
+use crate::client::kv::ReadOptions;
 use crate::world::real::Signals;
 use crate::world::real::supervise::{self, Exit, Job, Margins};
 use attend::{Attendance, Reason};
@@ -129,7 +131,7 @@ pub async fn run(cx: &mut Context, lock: Lock) -> anyhow::Result<ExitCode> {
             Err(reason) => (None, Some(reason)),
         }
     };
-    give_up(cx, &lock, &wanted, held, reason.as_ref()).await?;
+    let was_held = give_up(cx, &lock, &client, &wanted, held, reason.as_ref()).await?;
     match (reason, exit) {
         (Some(Reason::Lost(loss)), _) => bail!("Lost the lock at {prefix}: {loss}. CHILD was stopped"),
         (Some(Reason::Late(why)), _) => {
@@ -140,6 +142,7 @@ pub async fn run(cx: &mut Context, lock: Lock) -> anyhow::Result<ExitCode> {
         (Some(Reason::Unsupervised), _) => bail!("The supervisor of CHILD was killed, so CHILD was too"),
         (Some(Reason::Unstarted(why)), _) => bail!("Cannot run CHILD: {why}"),
         (_, Some(Exit::Code(supervise::CANNOT_RUN))) if !lock.shell => bail!("CHILD was not run"),
+        _ if !was_held => bail!("Lost the lock at {prefix} before CHILD ended: its key was deleted or released"),
         (_, Some(Exit::Code(0))) => Ok(ExitCode::SUCCESS),
         (_, Some(_)) if lock.child_exit_code => Ok(ExitCode::from(2)),
         _ => Ok(ExitCode::SUCCESS),
@@ -166,19 +169,23 @@ fn job(cx: &Context, lock: &Lock, held: &Held, ttl: Duration) -> anyhow::Result<
     Ok(Job { words, shell, pass_stdin, vars, margins: Margins::of(ttl) })
 }
 
-/// Frees the lock after the child has ended, and removes its key if nobody else uses it.
+/// Frees the lock after the child has ended, and removes its key if nobody else uses it. Returns whether it was held.
 async fn give_up(
     cx: &mut Context,
     lock: &Lock,
+    client: &Http,
     wanted: &Wanted,
     held: Held,
     reason: Option<&Reason>,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<bool> {
     // The session is gone, and perhaps the agent does not answer.
     if matches!(reason, Some(Reason::Late(_) | Reason::Lost(Loss::Ended | Loss::RanOut(_)))) {
-        return Ok(());
+        return Ok(false);
     }
-    let key = held.key();
+    let (key, session, options) = (held.key(), held.keeper().session().to_string(), ReadOptions::default());
+    // A release says `false` also if it was repeated, so it cannot tell.
+    let read = cx.world.timeout(crate::client::limits::LOCK_FAREWELL, client.kv_get(&key, &options)).await;
+    let was_held = read.and_then(|read| read.ok()?.data?.session) == Some(session);
     let released = held.release().await;
     let released =
         released.with_context(|| format!("{key} was not released; it becomes free when its session expires"))?;
@@ -189,5 +196,5 @@ async fn give_up(
     if wanted.remove().await.unwrap_or(false) {
         say(cx, lock, format_args!("Deleted the key: nobody uses it"))?;
     }
-    Ok(())
+    Ok(was_held || released)
 }

@@ -78,26 +78,18 @@ fn pair(text: &str) -> Result<(String, String), &'static str> {
     pair.map(|(key, value)| (key.into(), value.into())).ok_or("write it like ring:canary")
 }
 
-impl Sync {
-    async fn connect(&self, cx: &Context) -> anyhow::Result<(Http, Follower)> {
-        let http = self.http.client(cx).await?;
-        let host = self.host.clone().unwrap_or_else(|| cx.world.net.host_name());
-        let host = api::Host { host, meta: self.meta.iter().cloned().collect() };
-        let follower = Follower::new(&http, &folder(&self.prefix), host, self.http.read_options().consistency);
-        Ok((http, follower))
-    }
-}
-
 /// The exit code of `-once` for files that may be old.
 const STALE: u8 = 2;
 
 pub async fn run(cx: &mut Context, sync: Sync) -> anyhow::Result<ExitCode> {
     let timeout = sync.command_timeout.to_std().filter(|timeout| !timeout.is_zero());
     let timeout = timeout.context("-command-timeout must be above 0")?;
-    let token = sync.http.token(cx).await?;
-    let ((http, follower), prefix) = (sync.connect(cx).await?, folder(&sync.prefix));
+    let (http, prefix) = (sync.http.client(cx).await?, folder(&sync.prefix));
+    let name = sync.host.clone().unwrap_or_else(|| cx.world.net.host_name());
+    let identity = api::Host { host: name.clone(), meta: sync.meta.iter().cloned().collect() };
+    let follower = Follower::new(&http, &prefix, identity, sync.http.read_options().consistency);
     let directory = Directory::open(&cx.world, &sync.dir, &prefix).await?;
-    let mut host = Host { sync, timeout, prefix, token, http, follower, directory, is_canary: false };
+    let mut host = Host { sync, timeout, prefix, http, follower, directory, is_canary: false };
     let ended = (cx.ended)();
     if host.sync.once {
         return tokio::select! {
@@ -110,7 +102,6 @@ pub async fn run(cx: &mut Context, sync: Sync) -> anyhow::Result<ExitCode> {
         () = ended => {}
     }
     // Otherwise `push -wait` would wait for this host until its report expires.
-    let name = host.follower.report().host;
     cx.world.timeout(limits::SYNC_FAREWELL, host.http.folder_forget(&host.prefix, &name)).await;
     Ok(ExitCode::SUCCESS)
 }
@@ -119,8 +110,6 @@ struct Host {
     sync: Sync,
     timeout: Duration,
     prefix: String,
-    /// That of `http`. Its file can get a new one.
-    token: Option<String>,
     http: Http,
     follower: Follower,
     directory: Directory,
@@ -184,12 +173,6 @@ impl Host {
                 printable(&format!("{error:#}"))
             );
             cx.world.sleep(pause).await;
-            if let Ok(token) = self.sync.http.token(cx).await
-                && token != self.token
-                && let Ok(connected) = self.sync.connect(cx).await
-            {
-                ((self.http, self.follower), self.token) = (connected, token);
-            }
         }
     }
 
