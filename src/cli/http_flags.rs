@@ -136,7 +136,7 @@ impl HttpFlags {
         Ok(Some(text.trim().to_owned()).filter(|token| !token.is_empty()).or_else(variable))
     }
 
-    fn token_file(&self, cx: &Context) -> Option<PathBuf> {
+    pub(super) fn token_file(&self, cx: &Context) -> Option<PathBuf> {
         let variable = || (cx.var)("CONSUL_HTTP_TOKEN_FILE").filter(|file| !file.is_empty() && self.token.is_none());
         self.token_file.clone().or_else(|| variable().map(PathBuf::from))
     }

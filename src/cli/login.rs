@@ -53,8 +53,9 @@ fn pair(text: &str) -> Result<(String, String), &'static str> {
 pub async fn login(cx: &mut Context, login: Login) -> anyhow::Result<ExitCode> {
     let bearer_token = cx.text(&format!("@{}", login.bearer_token_file.display())).await?.trim().into();
     let asked = api::Login { auth_method: login.method, bearer_token, meta: BTreeMap::from_iter(login.meta) };
-    // A login needs no token. Its file may be the one that this command is to write.
-    let token = login.http.token(cx).await.unwrap_or_default();
+    // A login needs no token, and its file may not exist yet.
+    let is_sink = login.http.token_file(cx).as_ref() == Some(&login.token_sink_file);
+    let token = if is_sink { None } else { login.http.token(cx).await? };
     let acl = async |token| {
         anyhow::Ok(Client::new(login.http.client_with(cx, token).await?, login.http.datacenter.clone(), false))
     };

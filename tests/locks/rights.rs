@@ -42,7 +42,7 @@ fn a_holder_that_cannot_watch_its_key_stops_its_child() {
     log.wait_for("0");
     cluster.set_rules(SESSIONS);
     assert_eq!(holder.wait(), Some(1));
-    assert!(holder.said().contains("403"), "{}", holder.said());
+    assert!(holder.said().contains("403") && holder.said().contains("CHILD was stopped"), "{}", holder.said());
 }
 
 #[test]
@@ -68,10 +68,15 @@ fn a_watch_sees_its_keys_again_when_its_rights_return() {
     watch.args(["watch", "-type=keyprefix", "-prefix=job/", "cat"]).stdout(out.reopen().unwrap());
     watch.env("CONSUL_HTTP_ADDR", cluster.agent.http.to_string()).env("CONSUL_HTTP_TOKEN", &cluster.token()[0]);
     let mut watch = watch.spawn().unwrap();
-    let shows = |text: &str| wait_until(text, || std::fs::read_to_string(&out).unwrap().contains(text));
-    shows("null");
-    cluster.set_rules(KEYS);
-    shows("job/a");
+    let shows = |text: &str| std::fs::read_to_string(&out).unwrap().contains(text);
+    wait_until("the empty list", || shows("null"));
+    // A change of rights wakes only a query that waits already.
+    let mut padding = String::new();
+    wait_until("the key", || {
+        padding.push(' ');
+        cluster.set_rules(&format!("{KEYS}{padding}"));
+        shows("job/a")
+    });
     watch.kill().unwrap();
     watch.wait().unwrap();
 }

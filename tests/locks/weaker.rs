@@ -85,5 +85,6 @@ fn a_loss_that_is_noticed_only_after_the_child_is_a_failure() {
     log.wait_for("0");
     assert_eq!(agent.request("DELETE", "/v1/kv/job/.lock", b"").status, 200);
     log.touch("go");
-    assert_eq!(holder.wait(), Some(1), "{}", holder.said());
+    assert_eq!(holder.wait(), Some(1));
+    assert!(holder.said().contains("before CHILD ended"), "{}", holder.said());
 }

@@ -45,12 +45,14 @@ impl Error {
     /// The HTTP status with which an agent refused a request of the client, such as 400, 403 or 404. `None` if there
     /// was no such answer, for example because the agent could not be reached.
     pub fn http_status(&self) -> Option<u16> {
-        // A variant holds only a text. The client begins it with `HOST:PORT answered STATUS`.
+        // A variant holds only a text. The client begins it with `HOST:PORT answered STATUS`, or with a socket.
         let (Error::Request(text) | Error::TooLarge(text) | Error::Retry(text) | Error::Unknown(text)) = self else {
             return None;
         };
         let (address, rest) = text.split_once(' ')?;
-        address.rsplit_once(':')?.1.parse::<u16>().ok()?;
+        if !address.starts_with("unix://") {
+            address.rsplit_once(':')?.1.parse::<u16>().ok()?;
+        }
         let status = rest.strip_prefix("answered ")?.split([' ', ':']).next()?;
         status.parse().ok().filter(|status| (100..1000).contains(status))
     }
@@ -93,6 +95,7 @@ mod tests {
             ("a:1 answered a write with neither true nor false", None),
             ("the address \"a:1 answered 403: \" is wrong", None),
             ("nobody answered 403", None),
+            ("unix:///run/agent.sock answered 403: ACL not found", Some(403)),
             ("", None),
         ] {
             let error = Error::Request(text.into());

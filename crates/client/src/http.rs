@@ -15,7 +15,7 @@ use bytes::{Bytes, BytesMut};
 use http_body_util::{BodyExt, Either, Full};
 use hyper::body::{Body, Incoming};
 use hyper::client::conn::http1::{self, SendRequest};
-use hyper::header::{HOST, HeaderName};
+use hyper::header::{HOST, HeaderName, HeaderValue};
 use hyper::{HeaderMap, Method, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use tokio::sync::Mutex;
@@ -168,6 +168,11 @@ impl Http {
     /// The world that this client uses.
     pub fn world(&self) -> &World {
         &self.world
+    }
+
+    /// It changes if its file has a new one.
+    pub(super) fn token(&self) -> Option<HeaderValue> {
+        self.token.get()
     }
 
     pub(super) fn datacenter(&self) -> Option<&str> {

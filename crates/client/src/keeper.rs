@@ -63,7 +63,7 @@ pub enum Loss {
     Ended,
     /// The lease ended before a renewal succeeded, for this reason.
     RanOut(String),
-    /// The session no longer holds the lock, for this reason.
+    /// The session no longer holds the lock, or cannot know it, for this reason.
     Taken(String),
 }
 

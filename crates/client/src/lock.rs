@@ -242,8 +242,8 @@ impl Guard {
         self.fence.map(|fence| Under { lock: self.key.clone(), fence })
     }
 
-    /// Waits until the lock is lost. This happens when the session ends or another session holds the key, and at the
-    /// latest when the lease ends.
+    /// Waits until the lock is lost. This happens when the session ends or another session holds the key, when the
+    /// token may not read the key for 5 seconds, and at the latest when the lease ends.
     pub async fn lost(&self) -> Loss {
         tokio::select! {
             biased;
@@ -255,13 +255,13 @@ impl Guard {
     /// Watches the key until another session holds it.
     async fn monitor(&self) -> Loss {
         let world = self.http.world();
-        let mut index = 0;
+        let (mut index, mut refused) = (0, None);
         loop {
             let left = self.until().map_or(Duration::ZERO, |until| until.since(world.clock.now()));
             // The keeper deals with an agent that does not answer.
             match world.timeout(left, self.http.kv_get(&self.key, &beyond(index, left / 2))).await {
                 Some(Ok(answer)) => {
-                    index = next_index(index, &answer);
+                    (index, refused) = (next_index(index, &answer), None);
                     let Some(pair) = answer.data else {
                         return Loss::Taken(format!("{} was deleted", self.key));
                     };
@@ -272,13 +272,31 @@ impl Guard {
                     }
                 }
                 // The session would live on, and nobody would notice that the key is taken away.
-                Some(Err(error)) if error.http_status() == Some(403) => return Loss::Taken(error.to_string()),
+                Some(Err(error)) if error.is_permission_denied() => {
+                    let now = world.clock.now();
+                    if now.since(*refused.get_or_insert(now)) >= limits::LOCK_REFUSAL {
+                        return Loss::Taken(format!("{} cannot be watched: {error}", self.key));
+                    }
+                    index = 0;
+                    world.sleep(limits::LOCK_RETRY).await;
+                }
                 Some(Err(_)) | None => world.sleep(limits::LOCK_RETRY).await,
             }
         }
     }
 
-    /// Releases the lock and ends the session. Returns `false` if the lock was already lost.
+    /// Asks the servers whether this session holds the key.
+    ///
+    /// # Errors
+    /// As [`Http::send`].
+    pub async fn is_held(&self) -> Result<bool> {
+        let (world, options) = (self.http.world(), beyond(0, Duration::ZERO));
+        let read = persist(world, world.clock.now() + limits::LOCK_FAREWELL, || self.http.kv_get(&self.key, &options));
+        Ok(read.await?.data.and_then(|pair| pair.session) == Some(self.keeper.session().to_string()))
+    }
+
+    /// Releases the lock and ends the session. Returns `false` if the lock was already lost, or if the request had to
+    /// be repeated.
     ///
     /// # Errors
     /// As [`Http::send`]. The lock becomes free when its lease ends.

@@ -109,8 +109,10 @@ impl Semaphore {
     /// Gives a place to a session. It is safe to repeat this.
     async fn take(&self, session: Uuid, contest: &Contest<'_>) -> Result<Option<Taken>> {
         let places = &self.places;
-        let mut fence = self.contend(session, contest).await?;
         let own = session.to_string();
+        let taken =
+            || Error::Request(format!("another session holds {}, which bears the name of this one", places.key(&own)));
+        let mut fence = self.contend(session, contest).await?.ok_or_else(taken)?.fence;
         let (mut index, mut refused) = (0, None);
         loop {
             let wait = contest.left().min(limits::LOCK_TURN);
@@ -126,7 +128,13 @@ impl Semaphore {
             };
             // Somebody has deleted the key. A place without it counts for nobody.
             if !found.contenders.contains(&own) {
-                (fence, index) = (self.contend(session, contest).await?, 0);
+                match self.contend(session, contest).await? {
+                    _ if contest.left().is_zero() => return Ok(None),
+                    Some(taken) => fence = taken.fence,
+                    // A lock-delay runs, or the session has ended.
+                    None => places.http.world().sleep(limits::LOCK_RETRY).await,
+                }
+                index = 0;
                 continue;
             }
             if found.holders.holders.contains_key(&own) {
@@ -151,16 +159,14 @@ impl Semaphore {
         }
     }
 
-    /// Locks the session's own key and returns the fence.
-    async fn contend(&self, session: Uuid, contest: &Contest<'_>) -> Result<Option<u64>> {
+    /// Locks the session's own key, if it can.
+    async fn contend(&self, session: Uuid, contest: &Contest<'_>) -> Result<Option<Taken>> {
         let (http, key) = (&self.places.http, self.places.key(&session.to_string()));
         let when = When::Acquire(session.to_string());
         let options = PutOptions { flags: SEMAPHORE_FLAGS, when, ..PutOptions::default() };
         let put = || http.kv_put_fenced(&key, Bytes::new(), &options);
-        match persist(http.world(), contest.last_try(), put).await? {
-            (true, fence) => Ok(fence),
-            (false, _) => Err(Error::Request(format!("another session holds {key}, which bears the name of this one"))),
-        }
+        let (is_locked, fence) = persist(http.world(), contest.last_try(), put).await?;
+        Ok(is_locked.then_some(Taken { fence }))
     }
 
     /// Deletes PREFIX/.lock if nobody holds the semaphore. Otherwise returns `false`.
@@ -317,6 +323,16 @@ impl Place {
                 Some(Err(_)) | None => world.sleep(limits::LOCK_RETRY).await,
             }
         }
+    }
+
+    /// Asks the servers whether this session is among the holders.
+    ///
+    /// # Errors
+    /// As [`Http::send`].
+    pub async fn is_held(&self) -> Result<bool> {
+        let world = self.places.http.world();
+        let read = persist(world, world.clock.now() + limits::LOCK_FAREWELL, || self.places.find(0, Duration::ZERO));
+        Ok(read.await?.0.holders.holders.contains_key(&self.keeper.session().to_string()))
     }
 
     /// Releases the place and ends the session, which deletes the holder's key. Returns `false` if the place was

@@ -80,6 +80,13 @@ impl Held {
         }
     }
 
+    pub async fn is_held(&self) -> Result<bool> {
+        match self {
+            Held::One(guard) => guard.is_held().await,
+            Held::Several(place) => place.is_held().await,
+        }
+    }
+
     pub async fn release(self) -> Result<bool> {
         match self {
             Held::One(guard) => guard.release().await,

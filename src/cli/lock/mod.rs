@@ -20,9 +20,7 @@ use super::argv::go_bool;
 use super::context::Context;
 use super::http_flags::HttpFlags;
 use crate::api::duration::GoDuration;
-use crate::client::http::Http;
 use crate::client::keeper::Loss;
-use crate::client::kv::ReadOptions;
 use crate::world::real::Signals;
 use crate::world::real::supervise::{self, Exit, Job, Margins};
 use attend::{Attendance, Reason};
@@ -131,7 +129,10 @@ pub async fn run(cx: &mut Context, lock: Lock) -> anyhow::Result<ExitCode> {
             Err(reason) => (None, Some(reason)),
         }
     };
-    let was_held = give_up(cx, &lock, &client, &wanted, held, reason.as_ref()).await?;
+    let was_held = match give_up(cx, &lock, &wanted, held, reason.as_ref()).await {
+        Err(_) if matches!(reason, Some(Reason::Lost(_))) => false,
+        outcome => outcome?,
+    };
     match (reason, exit) {
         (Some(Reason::Lost(loss)), _) => bail!("Lost the lock at {prefix}: {loss}. CHILD was stopped"),
         (Some(Reason::Late(why)), _) => {
@@ -142,7 +143,7 @@ pub async fn run(cx: &mut Context, lock: Lock) -> anyhow::Result<ExitCode> {
         (Some(Reason::Unsupervised), _) => bail!("The supervisor of CHILD was killed, so CHILD was too"),
         (Some(Reason::Unstarted(why)), _) => bail!("Cannot run CHILD: {why}"),
         (_, Some(Exit::Code(supervise::CANNOT_RUN))) if !lock.shell => bail!("CHILD was not run"),
-        _ if !was_held => bail!("Lost the lock at {prefix} before CHILD ended: its key was deleted or released"),
+        _ if !was_held => bail!("Lost the lock at {prefix} before CHILD ended: somebody has deleted or released it"),
         (_, Some(Exit::Code(0))) => Ok(ExitCode::SUCCESS),
         (_, Some(_)) if lock.child_exit_code => Ok(ExitCode::from(2)),
         _ => Ok(ExitCode::SUCCESS),
@@ -173,7 +174,6 @@ fn job(cx: &Context, lock: &Lock, held: &Held, ttl: Duration) -> anyhow::Result<
 async fn give_up(
     cx: &mut Context,
     lock: &Lock,
-    client: &Http,
     wanted: &Wanted,
     held: Held,
     reason: Option<&Reason>,
@@ -182,10 +182,8 @@ async fn give_up(
     if matches!(reason, Some(Reason::Late(_) | Reason::Lost(Loss::Ended | Loss::RanOut(_)))) {
         return Ok(false);
     }
-    let (key, session, options) = (held.key(), held.keeper().session().to_string(), ReadOptions::default());
     // A release says `false` also if it was repeated, so it cannot tell.
-    let read = cx.world.timeout(crate::client::limits::LOCK_FAREWELL, client.kv_get(&key, &options)).await;
-    let was_held = read.and_then(|read| read.ok()?.data?.session) == Some(session);
+    let (key, was_held) = (held.key(), held.is_held().await);
     let released = held.release().await;
     let released =
         released.with_context(|| format!("{key} was not released; it becomes free when its session expires"))?;
@@ -196,5 +194,5 @@ async fn give_up(
     if wanted.remove().await.unwrap_or(false) {
         say(cx, lock, format_args!("Deleted the key: nobody uses it"))?;
     }
-    Ok(was_held || released)
+    Ok(released || was_held.with_context(|| format!("cannot tell whether {key} was held to the end"))?)
 }

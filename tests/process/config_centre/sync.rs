@@ -267,8 +267,20 @@ fn a_sync_takes_a_new_token_from_its_file() {
     desk.write("token", "expired");
     let _running = Running::start(&desk, "sync -token-file=token app out");
     wait_until("the refusal", || desk.read("log").unwrap().contains("403"));
+
+    let rules = r#"key_prefix "app/" { policy = "read" } key "app/a" { policy = "deny" }"#;
+    desk.agent.put("/v1/acl/policy?token=root", json!({"Name": "host", "Rules": rules}).to_string());
+    let token = desk.agent.put("/v1/acl/token?token=root", json!({"Policies": [{"Name": "host"}]}).to_string()).json();
+    desk.kv("put -token=root app/b 1");
+    desk.write("token", token["SecretID"].as_str().unwrap());
+    wait_until("the file", || desk.read("out/b").is_some());
+    assert_eq!(desk.read("out/a"), None);
+
     desk.write("token", "root");
-    wait_until("the file", || desk.read("out/a").is_some());
+    let path = format!("/v1/acl/token/{}?token=root", token["AccessorID"].as_str().unwrap());
+    assert_eq!(desk.agent.request("DELETE", &path, b"").status, 200);
+    desk.kv("put -token=root app/b 2");
+    wait_until("the file that only the new token may read", || desk.read("out/a").is_some());
 }
 
 #[test]

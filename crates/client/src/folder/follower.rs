@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use hyper::header::HeaderValue;
+
 use super::Selection;
 use crate::api::folder::{Content, Entry, Host, Report};
 use crate::error::Result;
@@ -25,6 +27,8 @@ pub struct Follower {
     /// Whether `keys` are the published ones at `revision`, so that changes since then are enough.
     incremental: bool,
     failures: u32,
+    /// The token with which `keys` were read.
+    token: Option<HeaderValue>,
 }
 
 impl Follower {
@@ -41,6 +45,7 @@ impl Follower {
             index: 0,
             incremental: false,
             failures: 0,
+            token: http.token(),
         }
     }
 
@@ -81,13 +86,15 @@ impl Follower {
         let wait = Some(wait.max(Duration::from_millis(1)));
         let options = ReadOptions { consistency: self.consistency, index: self.index, wait, datacenter: None };
         let mut answer = self.http.folder_content(&self.prefix, &selection, &options).await?;
-        // An older revision is from a server that lags, or from a new cluster. Only the leader can tell.
-        if answer.data.revision < self.revision {
+        // An older revision is from a server that lags, or from a new cluster. Only the leader can tell. And another
+        // token can see other keys.
+        let token = self.http.token();
+        if answer.data.revision < self.revision || token != self.token {
             selection.since = None;
             let options = ReadOptions { consistency: Consistency::Consistent, ..ReadOptions::default() };
             answer = self.http.folder_content(&self.prefix, &selection, &options).await?;
         }
-        self.index = answer.index.max(1);
+        (self.index, self.token) = (answer.index.max(1), token);
         Ok(self.apply(answer.data))
     }
 
