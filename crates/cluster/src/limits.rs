@@ -350,6 +350,8 @@ pub const RPC_POOL: usize = 4_096;
 
 /// How long a stopping node tries to leave its cluster. The rest of `LEAVE_WAIT` is for all other steps.
 pub const LEAVE_TRIES: Duration = Duration::from_secs(10);
+/// After a failed leave, a server that is stopping has this long before it would join again.
+pub(crate) const REJOIN_PAUSE: Duration = Duration::from_secs(30);
 /// Largest of the small files beside the log. The largest has the status and the output of all checks of an agent.
 pub const SMALL_FILE: usize = 64 * MIB;
 /// The same for each port that other nodes call: that of a server, and that for gossip.

@@ -124,3 +124,17 @@ pub async fn read_replicas(t: &Testbed) -> Checked {
     t.kill("s3").await;
     client.soon(20.0, RAFT, servers("s1 -s2 s4")).await.map(drop)
 }
+
+/// A server that could not leave is a server like any other.
+pub async fn failed_leave(t: &Testbed) -> Checked {
+    t.found(&THREE, &["autopilot { cleanup_dead_servers = false }"]).await?;
+    let [leader, follower, other] = t.roles().await?;
+    t.cut(&[other], &[leader, follower]);
+    ensure!(t.leave(other).await.is_err(), "a server leaves without the others")?;
+    let all = t.at(leader).get("/v1/operator/raft/configuration").await?;
+    let own = list(&all["Servers"]).iter().find(|server| server["Node"] == other).ok_or("it is missing")?;
+    t.at(leader).delete(&format!("/v1/operator/raft/peer?id={}", text(&own["ID"]))).await?;
+    t.sleep(10.0).await;
+    t.heal();
+    t.at(leader).soon(60.0, RAFT, servers(&THREE.join(" "))).await.map(drop)
+}

@@ -91,7 +91,7 @@ macro_rules! cases {
 
 cases! {
     anti_entropy: syncs_with_weak_tokens syncs_without_enforcement repairs_of_the_catalog large_nodes syncs_after_a_cut;
-    autopilot: votes_and_removals health_of_servers read_replicas;
+    autopilot: votes_and_removals health_of_servers read_replicas failed_leave;
     cache: cached_answers cache_without_servers cache_after_a_pause bounds_of_the_cache shared_queries;
     forward: requests_leave_a_bad_server lost_responses rolling_restart relayed_requests relayed_waits
         streamed_bodies;

@@ -173,8 +173,9 @@ impl Testbed {
     pub async fn leave(&self, name: &'static str) -> Checked {
         let host = self.host(name);
         let node = host.node.take().expect("it runs");
-        host.world.enter(Box::pin(node.leave())).await.map_err(|error| format!("{name} cannot leave: {error}"))?;
+        let left = host.world.enter(Box::pin(node.leave())).await;
         host.node.replace(Some(node));
+        left.map_err(|error| format!("{name} cannot leave: {error}"))?;
         self.stop(name).await;
         Ok(())
     }

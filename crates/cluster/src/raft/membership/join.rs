@@ -57,9 +57,9 @@ pub(crate) struct Joining {
     pub(crate) discovery: Discovery,
     /// The reason why this server has given up.
     pub(crate) gave_up: watch::Sender<Option<Error>>,
-    /// Whether this server is leaving. Each round of joining holds the lock, so that an earlier request to join cannot
+    /// Until when this server is leaving. Each round of joining holds the lock, so that an earlier request to join cannot
     /// take effect after the server has left.
-    pub(crate) leaving: tokio::sync::Mutex<bool>,
+    pub(crate) leaving: tokio::sync::Mutex<Instant>,
     /// Other servers without a cluster, and when they last answered.
     met: Mutex<BTreeMap<Uuid, (Member, Instant)>>,
     /// Members of a cluster that have greeted this server. It can ask them to join, even if the configuration does not
@@ -392,8 +392,10 @@ pub(crate) async fn run(raft: Raft) {
         }
         let lead = raft.leads_in();
         let leaving = joining.leaving.lock().await;
-        if *leaving {
-            return;
+        if world.clock.now() < *leaving {
+            drop(leaving);
+            world.sleep(limits::GREETING_PAUSE).await;
+            continue;
         }
         let greetings = raft.greet().await;
         joining.set_answered(&greetings);

@@ -89,7 +89,8 @@ impl Raft {
         }
         // Boxed, because this large future is rarely needed and would make all its callers' futures large.
         let leaving = Box::pin(async {
-            *self.inner.joining.leaving.lock().await = true;
+            let leaving = &self.inner.joining.leaving;
+            *leaving.lock().await = self.inner.world.clock.now() + limits::LEAVE_TRIES + limits::REJOIN_PAUSE;
             while let Err(error) = self.try_to_leave().await {
                 if !matches!(error, Error::Retry(_) | Error::Unknown(_)) {
                     return Err(error);
@@ -97,6 +98,7 @@ impl Raft {
                 tracing::info!(%error, "cannot leave the cluster yet, trying again");
                 self.inner.world.sleep(limits::MEMBERSHIP_RETRY).await;
             }
+            *leaving.lock().await = crate::world::Instant(u64::MAX);
             self.inner.links.cluster.leave().await
         });
         match self.inner.world.timeout(limits::LEAVE_TRIES, leaving).await {
