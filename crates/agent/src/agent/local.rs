@@ -6,6 +6,7 @@
 //! As in the catalog, ids that differ only in case are the same.
 
 mod kept;
+mod load;
 mod sidecars;
 mod tokens;
 mod unsent;
@@ -373,14 +374,14 @@ impl Local {
     ) -> Result<()> {
         // All changes or none: a mistake in one definition must not leave half of the others.
         let mut new = Local { rules, ..self.clone() };
-        let defined: BTreeSet<String> = services.iter().map(|service| service.own_id().to_ascii_lowercase()).collect();
+        let defined = load::distinct("service", services.iter().map(|service| service.own_id().to_ascii_lowercase()));
         let gone =
             new.services.iter().filter(|(id, own)| own.source == Source::Configuration && !defined.contains(*id));
         let gone: Vec<String> = gone.map(|(id, _)| id.clone()).collect();
         // A sidecar comes before its service.
         gone.iter().rev().try_for_each(|id| new.deregister(id, now))?;
         services.sort_by_key(sidecars::needs_port);
-        let named: BTreeSet<String> = services.iter().flat_map(check_ids).chain(checks.iter().map(own_id)).collect();
+        let named = load::distinct("check", services.iter().flat_map(check_ids).chain(checks.iter().map(own_id)));
         let gone = new.checks.iter().filter(|(id, own)| own.source == Source::Configuration && !named.contains(*id));
         let gone: Vec<String> = gone.map(|(id, _)| id.clone()).collect();
         gone.iter().for_each(|id| new.drop_check(id, now));
@@ -393,6 +394,7 @@ impl Local {
             let name = check.name.clone();
             new.register_check(check, Source::Configuration, now).map_err(|refused| refused.about("check", &name))?;
         }
+        new.plan_forbidden(now);
         *self = new;
         Ok(())
     }
@@ -411,6 +413,12 @@ impl Local {
         {
             let own = &self.checks[&id];
             let what = match &own.work {
+                // The configuration has changed. Without the check, its service would count as healthy.
+                Work::Probe(probe) if let Err(refused) = self.permit(&own.work, own.source) => {
+                    self.plan(&id, Some(now + probe.interval));
+                    self.stand(&id, Status::Critical, refused.text().into(), now);
+                    continue;
+                }
                 Work::Probe(probe) => What::Probe(probe.clone()),
                 Work::Follow { node, service } => {
                     What::Follow { node: node.clone().unwrap_or_default(), service: service.clone() }
@@ -462,6 +470,7 @@ impl Local {
             let after = own.definition.deregister_critical_service_after.to_std().unwrap_or_default();
             let after = after.max(limits::DEREGISTER_MIN);
             own.definition.deregister_critical_service_after.0 > 0
+                && self.permit(&own.work, own.source).is_ok()
                 && own.critical.is_some_and(|since| now.since(since) >= after)
         };
         let over = self.checks.values().filter(over).map(|own| own.check.service_id.clone());
@@ -508,6 +517,7 @@ impl Local {
             }
         }
         self.checks.values_mut().for_each(|own| own.turns.clear());
+        self.plan_forbidden(now);
     }
 
     /// Creates a check from its definition, and returns it with its id in lower case.
@@ -522,15 +532,7 @@ impl Local {
             true => Work::Nothing,
             false => Work::of(&definition, &self.rules).map_err(Refused::Invalid)?,
         };
-        let (allowed, key) = match source {
-            Source::Program => (self.rules.remote_scripts, "enable_script_checks"),
-            Source::Configuration => (self.rules.local_scripts, "enable_local_script_checks"),
-        };
-        if work.runs_commands() && !allowed {
-            let text =
-                format!("this agent runs no commands for checks: set {key} to true in its configuration to allow it");
-            return Err(Refused::Denied(text));
-        }
+        self.permit(&work, source)?;
         let check = taken::check(&definition, &work, service).map_err(Refused::Invalid)?;
         let judge = Judge::of(&definition);
         let id = check.id.to_ascii_lowercase();

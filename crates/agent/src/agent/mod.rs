@@ -173,30 +173,18 @@ impl Agent {
         let Setup { servers, tokens, node, server, gossip, dir, defined, sidecar_ports } = setup;
         let now = world.clock.now();
         let mut local = Local::new(node.name.clone(), defined.rules).with_sidecar_ports(sidecar_ports);
-        let mut states = files::States::new();
+        let (mut stored, mut states) = (Vec::new(), files::States::new());
         let files = match dir {
             None => None,
             Some(dir) => {
                 let mut files = Files::open(world, dir).await?;
-                let (kept, before) = files.load().await?;
-                for kept in kept {
-                    let done = match kept {
-                        Kept::Service(service) if is_left_out(server, &service) => continue,
-                        Kept::Service(service) => local.register(*service, Source::Program, false, now),
-                        Kept::Check(check) => local.register_check(*check, Source::Program, now),
-                    };
-                    if let Err(refused) = done {
-                        tracing::warn!(why = refused.text(), "a stored registration is not valid any more");
-                    }
-                }
-                // These definitions are on the disk already.
-                local.unkept().iter().for_each(|(item, _, change)| local.kept(item, *change));
-                states = before;
+                (stored, states) = files.load().await?;
                 Some(AsyncMutex::new(files))
             }
         };
-        let Defined { rules, services, checks, certificates } = defined.without_reserved(server);
-        local.reload(rules, services, checks, now).map_err(|refused| Error::Operator(refused.text().into()))?;
+        stored.retain(|kept| !matches!(kept, Kept::Service(service) if is_left_out(server, service)));
+        let Defined { services, checks, certificates, .. } = defined.without_reserved(server);
+        local.load(stored, services, checks, now).map_err(|refused| Error::Operator(refused.text().into()))?;
         local.remember(states, now);
         let inner = Arc::new(Inner {
             world: world.clone(),

@@ -47,9 +47,10 @@ struct Runner {
     running: BTreeMap<String, Due>,
     files: BTreeMap<Item, Kept>,
     states: States,
+    configuration: Configuration,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct Configuration {
     services: Vec<ServiceDefinition>,
@@ -109,8 +110,9 @@ impl goldenscript::Runner for Runner {
             }
             "end-maintenance" => local.maintain(Some(first.as_str()).filter(|id| !id.is_empty()), None, now),
             "reload" => {
-                let Configuration { services, checks } = json(&first)?;
-                local.reload(self.rules, services, checks, now)
+                let new: Configuration = json(&first)?;
+                let Configuration { services, checks } = new.clone();
+                local.reload(self.rules, services, checks, now).inspect(|()| self.configuration = new)
             }
             "wait" => {
                 let until = now + std::time::Duration::from_secs_f64(first.parse()?);
@@ -142,12 +144,8 @@ impl goldenscript::Runner for Runner {
                     self.states = local.states();
                 }
                 *local = Local::new("n1".into(), self.rules);
-                let (checks, services): (Vec<_>, Vec<_>) =
-                    self.files.values().cloned().partition(|kept| matches!(kept, Kept::Check(_)));
-                let done = services.into_iter().chain(checks).try_for_each(|kept| match kept {
-                    Kept::Service(service) => local.register(*service, Source::Program, false, now),
-                    Kept::Check(check) => local.register_check(*check, Source::Program, now),
-                });
+                let Configuration { services, checks } = self.configuration.clone();
+                let done = local.load(self.files.values().cloned().collect(), services, checks, now);
                 local.remember(self.states.clone(), now);
                 done
             }
@@ -218,7 +216,8 @@ fn scripts() {
         let rules = CheckRules::default();
         let local = Local::new("n1".into(), rules);
         let (running, files, states) = Default::default();
-        let mut runner = Runner { local, rules, now: Instant(0), running, files, states };
+        let mut runner =
+            Runner { configuration: Configuration::default(), local, rules, now: Instant(0), running, files, states };
         goldenscript::run(&mut runner, file.unwrap().path()).unwrap();
     }
 }

@@ -1,0 +1,86 @@
+//! The start of an agent: the stored definitions of programs meet those of the configuration.
+
+use std::collections::BTreeSet;
+
+use super::{Kept, Local, Refused, Result, Source, own_id};
+use crate::agent::work::Work;
+use crate::api::definition::{CheckDefinition, ServiceDefinition};
+use crate::world::Instant;
+
+impl Local {
+    /// Registers what was stored, and the configuration. A check of either can belong to a service of the other.
+    pub(in crate::agent) fn load(
+        &mut self,
+        stored: Vec<Kept>,
+        services: Vec<ServiceDefinition>,
+        checks: Vec<CheckDefinition>,
+        now: Instant,
+    ) -> Result<()> {
+        let (services_first, checks_next): (Vec<_>, Vec<_>) =
+            stored.into_iter().partition(|kept| matches!(kept, Kept::Service(_)));
+        let mut waiting = Vec::new();
+        for kept in services_first.into_iter().chain(checks_next) {
+            match &kept {
+                Kept::Check(check) if !check.service_id.is_empty() && self.service(&check.service_id).is_none() => {
+                    waiting.push(kept);
+                }
+                _ => self.restore(kept, now),
+            }
+        }
+        // These definitions are on the disk already.
+        self.unkept.clear();
+        self.reload(self.rules, services, checks, now)?;
+        for kept in waiting {
+            // It is stored again, or removed with its service.
+            self.keep(kept.item());
+            if !matches!(&kept, Kept::Check(check) if self.check(&own_id(check)).is_some()) {
+                self.restore(kept, now);
+            }
+        }
+        Ok(())
+    }
+
+    fn restore(&mut self, kept: Kept, now: Instant) {
+        // A command that is no longer allowed is refused when it is due.
+        let (item, is_allowed) = (kept.item(), std::mem::replace(&mut self.rules.remote_scripts, true));
+        let done = match kept {
+            Kept::Service(service) => self.register(*service, Source::Program, false, now),
+            Kept::Check(check) => self.register_check(*check, Source::Program, now),
+        };
+        self.rules.remote_scripts = is_allowed;
+        if let Err(refused) = done {
+            tracing::warn!(?item, why = refused.text(), "a stored registration is not valid any more");
+        }
+    }
+
+    /// Makes the checks due whose commands are not allowed, so that they become critical at once.
+    pub(super) fn plan_forbidden(&mut self, now: Instant) {
+        let forbidden = self.checks.iter().filter(|(_, own)| self.permit(&own.work, own.source).is_err());
+        for id in Vec::from_iter(forbidden.map(|(id, _)| id.clone())) {
+            self.plan(&id, Some(now));
+        }
+    }
+
+    /// Refuses a command that the configuration does not allow.
+    pub(super) fn permit(&self, work: &Work, source: Source) -> Result<()> {
+        let (is_allowed, key) = match source {
+            Source::Program => (self.rules.remote_scripts, "enable_script_checks"),
+            Source::Configuration => (self.rules.local_scripts, "enable_local_script_checks"),
+        };
+        if is_allowed || !work.runs_commands() {
+            return Ok(());
+        }
+        let text =
+            format!("this agent runs no commands for checks: set {key} to true in its configuration to allow it");
+        Err(Refused::Denied(text))
+    }
+}
+
+/// The ids of the configuration. As in Consul, the last definition of an id counts.
+pub(super) fn distinct(kind: &str, ids: impl Iterator<Item = String>) -> BTreeSet<String> {
+    let mut all = BTreeSet::new();
+    for id in ids.filter_map(|id| all.replace(id)) {
+        tracing::warn!(id, "the configuration has this id of a {kind} twice, and only the last one counts");
+    }
+    all
+}
