@@ -28,7 +28,7 @@ use crate::limits;
     quorate exec uptime\n  \
     quorate exec -service=web -tag=canary 'systemctl restart web'\n  \
     quorate exec -node='^db-' - <backup.sh           a script; its first line can name the program\n\n\
-    Exits with 0 if the command succeeded on all hosts, and with 2 if not.")]
+    Exits with 0 if the command succeeded on all hosts that answered, and with 2 if not.")]
 pub struct Exec {
     /// Only nodes whose name matches this regular expression
     #[arg(long, default_value = "", hide_default_value = true, value_name = "PATTERN")]
@@ -152,6 +152,12 @@ impl Watch<'_> {
             if left.is_zero() {
                 let all = self.hosts.len();
                 writeln!(cx.out, "{} / {all} node(s) completed / acknowledged", all - running)?;
+                if all == 0 {
+                    writeln!(
+                        cx.err,
+                        "Warning: no host has answered: check the filters, and the agents' settings and tokens"
+                    )?;
+                }
                 let well = self.hosts.values().all(|host| host.code == Some(0));
                 return Ok(if well { ExitCode::SUCCESS } else { ExitCode::from(2) });
             }

@@ -44,7 +44,8 @@ pub struct List {
 
 /// Registers services from files or flags
 ///
-/// The files have the format of an agent's configuration: one `service`, or a list of `services`.
+/// The files have the format of an agent's configuration: one `service`, or a list of `services`. Other keys are
+/// ignored, so a check belongs inside its service.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate services register web.json\n  \

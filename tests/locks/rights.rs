@@ -47,16 +47,21 @@ fn a_holder_that_cannot_watch_its_key_stops_its_child() {
 
 #[test]
 fn a_holder_keeps_its_lock_with_the_next_token_of_its_file() {
-    let (cluster, log, file) = (Cluster::new(), Log::new(), tempfile::NamedTempFile::new().unwrap());
-    let ([first, accessor], flag) = (cluster.token(), format!("-token-file={}", file.path().display()));
-    std::fs::write(&file, first).unwrap();
-    let script = "echo 0; while [ ! -e $DIR/go ]; do sleep 0.02; done";
-    let mut holder = Holder::start(&log, cluster.agent.http, &[&flag], script);
-    log.wait_for("0");
-    std::fs::write(&file, &cluster.token()[0]).unwrap();
-    assert_eq!(cluster.agent.request("DELETE", &format!("/v1/acl/token/{accessor}?token=root"), b"").status, 200);
-    log.touch("go");
-    assert_eq!(holder.wait(), Some(0), "{}", holder.said());
+    for holders in ["-n=1", "-n=2"] {
+        let (cluster, log, file) = (Cluster::new(), Log::new(), tempfile::NamedTempFile::new().unwrap());
+        let ([first, accessor], [next, _]) = (cluster.token(), cluster.token());
+        std::fs::write(&file, first).unwrap();
+        let flag = format!("-token-file={}", file.path().display());
+        let script = "echo 0; while [ ! -e $DIR/go ]; do sleep 0.02; done";
+        let mut holder = Holder::start(&log, cluster.agent.http, &[holders, &flag, "-ttl=1m"], script);
+        log.wait_for("0");
+        assert_eq!(cluster.agent.request("DELETE", &format!("/v1/acl/token/{accessor}?token=root"), b"").status, 200);
+        // The holder is refused for a moment.
+        std::thread::sleep(std::time::Duration::from_millis(300));
+        std::fs::write(&file, next).unwrap();
+        log.touch("go");
+        assert_eq!(holder.wait(), Some(0), "{}", holder.said());
+    }
 }
 
 #[test]

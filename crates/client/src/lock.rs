@@ -20,7 +20,7 @@ use super::queue::Turn;
 use crate::api::session::Behavior;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::world::Instant;
+use crate::world::{Instant, World};
 
 /// Consul's clients recognize the key of a lock by these flags.
 pub const LOCK_FLAGS: u64 = 0x2ddc_cbc0_58a5_0c18;
@@ -211,6 +211,14 @@ pub(super) fn beyond(index: u64, wait: Duration) -> ReadOptions {
     ReadOptions { consistency: Consistency::Consistent, index, wait, ..ReadOptions::default() }
 }
 
+/// Pauses after a holder was refused the read of its key. Returns `false` if that has lasted too long: its session would
+/// live on, and nobody would notice that the key is taken away.
+pub(super) async fn outlasts_refusal(world: &World, since: &mut Option<Instant>) -> bool {
+    let since = *since.get_or_insert(world.clock.now());
+    world.sleep(limits::LOCK_RETRY).await;
+    world.clock.now().since(since) < limits::LOCK_REFUSAL
+}
+
 /// The index for the next wait. Starts again if the index went back, as it does when a backup is restored in Consul.
 pub(super) fn next_index<T>(index: u64, answer: &Answer<T>) -> u64 {
     if answer.index < index { 0 } else { answer.index }
@@ -271,14 +279,11 @@ impl Guard {
                         None => return Loss::Taken(format!("{} was released by somebody else", self.key)),
                     }
                 }
-                // The session would live on, and nobody would notice that the key is taken away.
                 Some(Err(error)) if error.is_permission_denied() => {
-                    let now = world.clock.now();
-                    if now.since(*refused.get_or_insert(now)) >= limits::LOCK_REFUSAL {
+                    index = 0;
+                    if !outlasts_refusal(world, &mut refused).await {
                         return Loss::Taken(format!("{} cannot be watched: {error}", self.key));
                     }
-                    index = 0;
-                    world.sleep(limits::LOCK_RETRY).await;
                 }
                 Some(Err(_)) | None => world.sleep(limits::LOCK_RETRY).await,
             }

@@ -17,7 +17,7 @@ use super::contend::Contest;
 use super::http::Http;
 use super::keeper::{Keeper, KeeperOptions, Loss};
 use super::kv::{Delete, Pair, PutOptions, Under, When};
-use super::lock::{LOCK_FLAGS, SEMAPHORE_FLAGS, beyond, next_index};
+use super::lock::{LOCK_FLAGS, SEMAPHORE_FLAGS, beyond, next_index, outlasts_refusal};
 use super::patience::persist;
 use crate::api::session::Behavior;
 use crate::error::{Error, Result};
@@ -304,13 +304,16 @@ impl Place {
     async fn monitor(&self) -> Loss {
         let world = self.places.http.world();
         let own = self.keeper.session().to_string();
-        let mut index = 0;
+        let (mut index, mut refused) = (0, None);
         loop {
             let left = self.until().map_or(Duration::ZERO, |until| until.since(world.clock.now()));
             // The keeper deals with an agent that does not answer.
             match world.timeout(left, self.places.find(index, left / 2)).await {
                 Some(Ok((found, _))) if !found.contenders.contains(&own) => {
-                    return Loss::Taken(format!("{} was released by somebody else", self.key()));
+                    return Loss::Taken(format!(
+                        "{} was released by somebody else, or may no longer be read",
+                        self.key()
+                    ));
                 }
                 Some(Ok((found, _))) if !found.holders.holders.contains_key(&own) => {
                     return Loss::Taken(format!(
@@ -318,7 +321,13 @@ impl Place {
                         self.places.key(LOCK)
                     ));
                 }
-                Some(Ok((_, next))) => index = next,
+                Some(Ok((_, next))) => (index, refused) = (next, None),
+                Some(Err(error)) if error.is_permission_denied() => {
+                    index = 0;
+                    if !outlasts_refusal(world, &mut refused).await {
+                        return Loss::Taken(format!("{} cannot be watched: {error}", self.key()));
+                    }
+                }
                 Some(Err(error)) if !error.may_pass() => return Loss::Taken(error.to_string()),
                 Some(Err(_)) | None => world.sleep(limits::LOCK_RETRY).await,
             }

@@ -11,6 +11,8 @@ use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 
 /// Prints all keys with a prefix as JSON, for `import`
+///
+/// Keys that the token may not read are left out, without an error.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate kv export > all.json\n  \

@@ -1,5 +1,6 @@
 //! `quorate kv import`.
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
@@ -13,7 +14,8 @@ use crate::client::kv::PutOptions;
 
 /// Writes keys from the output of `export` or of the HTTP API
 ///
-/// Keys are written one after the other. If the command fails, the printed keys have been written.
+/// Keys are written one after the other. If the command fails, the printed keys have been written. A slash at the
+/// beginning of a key is left out.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate kv import @all.json\n  \
@@ -40,13 +42,16 @@ pub async fn run(cx: &mut Context, import: Import) -> anyhow::Result<ExitCode> {
     }
     let entries: Vec<Entry> = serde_json::from_str(&data).context("Cannot unmarshal data")?;
     // Decodes everything first, so that a damaged file writes no key at all.
-    let mut rows = Vec::with_capacity(entries.len());
+    let (mut rows, mut sources) = (Vec::with_capacity(entries.len()), BTreeMap::new());
     for entry in entries {
         let value = quorate_api::text::decode_base64(entry.value.unwrap_or_default()).map_err(anyhow::Error::msg);
         let value = value.with_context(|| format!("Cannot base64 decode value for key {}", entry.key))?;
         let key = join(&import.prefix, &entry.key);
         if key.is_empty() {
             bail!("an entry has no key");
+        }
+        if let Some(other) = sources.insert(key.clone(), entry.key.clone()).filter(|other| *other != entry.key) {
+            bail!("{other:?} and {:?} would both become {key:?}, so nothing was written: rename one", entry.key);
         }
         rows.push((key, value, entry.flags));
     }
@@ -68,8 +73,7 @@ pub async fn run(cx: &mut Context, import: Import) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Joins both parts as a path, but keeps a trailing slash, because many tools use such keys as folders. Without a
-/// prefix, the key does not change.
+/// Joins both parts as a path, but keeps a trailing slash, because many tools use such keys as folders.
 fn join(prefix: &str, key: &str) -> String {
     match (super::key(prefix).trim_end_matches('/'), super::key(key)) {
         ("", key) => key.to_owned(),

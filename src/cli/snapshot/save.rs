@@ -39,7 +39,7 @@ pub struct Save {
 enum Fact {
     /// The version of the agent
     Version,
-    /// The datacenter of the agent
+    /// The datacenter of the backup
     Dc,
 }
 
@@ -68,7 +68,7 @@ async fn place(save: &Save, client: &Http) -> anyhow::Result<PathBuf> {
     let facts = client.facts().await?;
     let fact = |fact: &Fact| match fact {
         Fact::Version => facts.version.clone(),
-        Fact::Dc => facts.datacenter.clone(),
+        Fact::Dc => save.http.datacenter.clone().filter(|named| !named.is_empty()).unwrap_or(facts.datacenter.clone()),
     };
     Ok(extended(&save.file, &save.append_filename.iter().map(fact).collect::<Vec<_>>()))
 }

@@ -292,4 +292,12 @@ fn the_canary_of_a_first_draft_returns_to_an_empty_folder() {
     assert_eq!(desk.read("out/a").unwrap(), "1");
     desk.kv("draft discard app d");
     wait_until("the file to go", || desk.read("out/a").is_none());
+
+    desk.kv("put app/a published");
+    desk.kv("status -wait app");
+    let backup = Desk::new().agent.get("/v1/snapshot").body;
+    desk.kv("push -draft=d -canary=Host_==_canary -wait in app");
+    assert_eq!(desk.agent.put("/v1/snapshot", backup).status, 200);
+    wait_until("the refusal", || desk.read("log").unwrap().contains("the folder is empty"));
+    assert_eq!(desk.read("out/a").unwrap(), "1");
 }

@@ -223,7 +223,7 @@ impl Answers<'_> {
             };
             let gone = matches!(self.http.session_info(session).await, Ok(None));
             if gone || world.clock.now().since(begun) > limits::EXEC_PATIENCE {
-                tracing::debug!(%error, key, "cannot send the output of a remote command");
+                tracing::warn!(%error, key, "cannot send the output of a remote command");
                 return false;
             }
             world.sleep(limits::TELL_AGAIN).await;

@@ -89,7 +89,7 @@ pub async fn run(cx: &mut Context, sync: Sync) -> anyhow::Result<ExitCode> {
     let identity = api::Host { host: name.clone(), meta: sync.meta.iter().cloned().collect() };
     let follower = Follower::new(&http, &prefix, identity, sync.http.read_options().consistency);
     let directory = Directory::open(&cx.world, &sync.dir, &prefix).await?;
-    let mut host = Host { sync, timeout, prefix, http, follower, directory, is_canary: false };
+    let mut host = Host { sync, timeout, prefix, http, follower, directory, is_first_draft: false };
     let ended = (cx.ended)();
     if host.sync.once {
         return tokio::select! {
@@ -113,8 +113,8 @@ struct Host {
     http: Http,
     follower: Follower,
     directory: Directory,
-    /// Whether this process has written the files of a draft last.
-    is_canary: bool,
+    /// Whether all files are from a draft that this process has written into an empty directory.
+    is_first_draft: bool,
 }
 
 impl Host {
@@ -187,12 +187,13 @@ impl Host {
 
     async fn try_apply(&mut self, cx: &mut Context, report: &Report) -> anyhow::Result<()> {
         let (files, revision, words) = (self.files(), self.follower.revision(), &self.sync.command);
+        let has_published = !self.is_first_draft && self.directory.has_files().await?;
         // A new cluster, the wrong backup and a mistyped deletion all look like this.
-        if files.is_empty() && !self.sync.allow_empty && !self.is_canary && self.directory.has_files().await? {
+        if files.is_empty() && has_published && !self.sync.allow_empty {
             bail!("the folder is empty, so the files stay: push it, restore a backup, or use -allow-empty");
         }
         let generation = self.directory.show(revision, &files).await?;
-        self.is_canary = !report.draft.is_empty();
+        self.is_first_draft = !has_published && !report.draft.is_empty();
         if words.is_empty() || self.directory.is_applied(&generation, words).await {
             return Ok(());
         }
