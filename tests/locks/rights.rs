@@ -8,6 +8,15 @@ use crate::support::{Agent, program, wait_until};
 const SESSIONS: &str = r#"session_prefix "" { policy = "write" }"#;
 const KEYS: &str = r#"key_prefix "job" { policy = "write" }"#;
 
+struct Running(std::process::Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
 struct Cluster {
     agent: Agent,
     policy: String,
@@ -72,7 +81,7 @@ fn a_watch_sees_its_keys_again_when_its_rights_return() {
     let mut watch = std::process::Command::new(program());
     watch.args(["watch", "-type=keyprefix", "-prefix=job/", "cat"]).stdout(out.reopen().unwrap());
     watch.env("CONSUL_HTTP_ADDR", cluster.agent.http.to_string()).env("CONSUL_HTTP_TOKEN", &cluster.token()[0]);
-    let mut watch = watch.spawn().unwrap();
+    let _watch = Running(watch.spawn().unwrap());
     let shows = |text: &str| std::fs::read_to_string(&out).unwrap().contains(text);
     wait_until("the empty list", || shows("null"));
     // A change of rights wakes only a query that waits already.
@@ -82,6 +91,4 @@ fn a_watch_sees_its_keys_again_when_its_rights_return() {
         cluster.set_rules(&format!("{KEYS}{padding}"));
         shows("job/a")
     });
-    watch.kill().unwrap();
-    watch.wait().unwrap();
 }
