@@ -133,6 +133,17 @@ fn a_peers_file_of_consul_recovers_only_when_the_other_servers_are_gone() {
     cluster.start(0);
     wait_until("the data", || get(cluster.http(0), "k").as_deref() == Some("kept"));
     assert_eq!(cluster.peers(), [address]);
+
+    // Another survivor has set its data aside, and then crashed.
+    let raft = cluster.data(1).join("raft");
+    ["wal", "checkpoint"].iter().for_each(|name| fs::remove_dir_all(raft.join(name)).unwrap());
+    let peer =
+        |n: usize| serde_json::json!({"id": cluster.id(n), "address": format!("127.0.0.1:{}", cluster.ports[n].1)});
+    fs::write(raft.join("peers.json"), serde_json::json!([peer(0), peer(1)]).to_string()).unwrap();
+    fs::copy(cluster.data(0).join("cluster-id"), raft.join("recovered-cluster-id")).unwrap();
+    cluster.start(1);
+    wait_until("two voters", || cluster.peers().len() == 2);
+    assert!(!raft.join("peers.json").exists() && !raft.join("recovered-cluster-id").exists());
 }
 
 #[test]

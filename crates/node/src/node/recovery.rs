@@ -23,6 +23,8 @@ use crate::{limits, rpc};
 const PEERS: &str = "raft/peers.json";
 /// The name of the file after the recovery.
 const APPLIED: &str = "raft/peers.applied";
+/// The id of the recovered cluster, while this server sets its data aside. After a crash, nothing else would have it.
+const JOINING: &str = "raft/recovered-cluster-id";
 
 /// The data directory of a stopped server.
 pub struct Offline {
@@ -80,6 +82,10 @@ pub(super) async fn apply(
     let path = dir.join(PEERS);
     let Some(peers) = read_peers(world, &path, data.id).await? else { return Ok(open_checkpoint) };
     let (Some(cluster), Some(last)) = (Cluster::open(world, dir, data.id).await?.id(), data.wal.last()) else {
+        if let Some(recovered) = raft::read_id(world, dir, JOINING).await? {
+            enter_cluster(world, dir, recovered).await?;
+            return finish(world, dir, data).await.map(|()| open_checkpoint);
+        }
         return Err(Error::Operator(format!(
             "this server has no data to recover: remove {}, and it joins as a new server",
             path.display()
@@ -107,6 +113,8 @@ pub(super) async fn apply(
             open_checkpoint = Box::new(|_, _| Box::pin(async { Ok(store) }));
         }
         Outcome::Join(recovered) => {
+            let noted = small::replace(world, &dir.join(JOINING), |_| format!("{recovered}\n").into_bytes()).await;
+            noted.map_err(|error| Error::io(format!("cannot write {}", dir.join(JOINING).display()), &error))?;
             data.wal.close().await;
             let old = set_aside(world, dir, cluster).await?;
             enter_cluster(world, dir, recovered).await?;
@@ -114,15 +122,24 @@ pub(super) async fn apply(
             tracing::warn!(old_data = %old.display(), "another server has recovered the cluster; joining it");
         }
     }
-    original::mark(world, &data::wal(dir)).await?;
-    data.copied = None;
-    let failed = |error| Error::io(format!("cannot rename {}", path.display()), &error);
-    world.disk.rename(&path, &dir.join(APPLIED)).await.map_err(failed)?;
-    world.disk.sync_dir(&dir.join("raft")).await.map_err(failed)?;
+    finish(world, dir, data).await?;
     if let Some(listener) = listener {
         listener.shutdown().await;
     }
     Ok(open_checkpoint)
+}
+
+/// Notes that the recovery is done.
+async fn finish(world: &World, dir: &Path, data: &mut Data) -> Result<()> {
+    original::mark(world, &data::wal(dir)).await?;
+    data.copied = None;
+    let path = dir.join(PEERS);
+    let failed = |error| Error::io(format!("cannot rename {}", path.display()), &error);
+    world.disk.rename(&path, &dir.join(APPLIED)).await.map_err(failed)?;
+    world.disk.sync_dir(&dir.join("raft")).await.map_err(failed)?;
+    // It counts only beside `peers.json` and an empty log.
+    let _ = world.disk.remove(&dir.join(JOINING)).await;
+    Ok(())
 }
 
 /// Makes a server that has set its data aside join the recovered cluster. It must not found another one.
