@@ -46,7 +46,10 @@ impl Engine for Madsim {
     const NAME: &'static str = "madsim";
 
     // madsim replaces the system calls itself, wherever its runtime is entered.
-    fn enter(_seed: u64) {}
+    fn enter(_seed: u64) {
+        // ahash draws its keys once in a process. Inside a run, that would shift all later random numbers.
+        ahash::RandomState::new();
+    }
 
     fn run(scene: Scene) -> Result<Stage, String> {
         let mut config = madsim::Config::default();

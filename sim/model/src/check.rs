@@ -161,6 +161,11 @@ impl<'a> Checker<'a> {
         window.rev().filter(is_last).map(move |at| (&*moments[at].model, Past(&moments[..=at])))
     }
 
+    /// Whether a fault can explain this refusal.
+    fn is_excused(&self, answer: &Answer) -> bool {
+        answer.is_failure() && !self.setup.alone || answer.status == 401 && self.setup.misconfigured
+    }
+
     /// The last moment that began before this time.
     fn position_at(&self, time: Duration) -> usize {
         self.moments.iter().rposition(|moment| moment.entry.at <= time).unwrap_or(0)
@@ -168,7 +173,7 @@ impl<'a> Checker<'a> {
 
     fn write(&self, exchange: &Exchange, tag: &str, received: Instant, answer: &Answer) -> Result<(), String> {
         let request = &exchange.request;
-        let may_fail = answer.is_failure() && !self.setup.alone;
+        let may_fail = self.is_excused(answer);
         if may_fail && answer.is_unknown(request) {
             return Ok(());
         } else if request.is_invalid {
@@ -200,7 +205,7 @@ impl<'a> Checker<'a> {
 
     fn read(&self, exchange: &Exchange, received: Instant, answer: &Answer) -> Result<(), String> {
         let request = &exchange.request;
-        if answer.is_failure() && !self.setup.alone {
+        if self.is_excused(answer) {
             return Ok(());
         }
         let (first, mut last) = (self.oldest(exchange, answer)?, received.entries);

@@ -25,6 +25,8 @@ pub struct Setup {
     pub history: u64,
     /// Whether there are no faults and no other clients. Then no request may fail, and the generator restores backups.
     pub alone: bool,
+    /// Whether the file of a server lacks access control. While it is new, it refuses the routes for ACL with 401 (A6).
+    pub misconfigured: bool,
 }
 
 /// A request to Consul's API, or to the JSON gateway of etcd's.

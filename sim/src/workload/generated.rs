@@ -154,6 +154,7 @@ fn known(setup: &Setup, alone: bool) -> quorate_model::Setup {
         discovery_max_stale: setup.max_stale,
         history: setup.history,
         alone,
+        misconfigured: setup.misconfigured.is_some(),
     }
 }
 
