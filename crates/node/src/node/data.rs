@@ -153,7 +153,8 @@ fn agrees(dir: &Path, kept: Option<Uuid>, config: &Config) -> Result<()> {
 ///
 /// The id is random and stored with the data. A node whose data was lost gets a new id, because it has forgotten its
 /// votes. The id is written after the log was created. So if there is an id but no log, the log was lost, with votes
-/// and entries on which other servers rely. Only the id of Consul or of a client agent never had a log of ours.
+/// and entries on which other servers rely. Only the id of Consul or of a client agent never had a log of ours, and
+/// only a recovery sets one aside.
 async fn identity(world: &World, dir: &Path, config: &Config, copied: bool, is_consuls: bool) -> Result<(Uuid, Wal)> {
     let (log, kept) = (wal(dir), raft::read_id(world, dir, ID).await?);
     agrees(dir, kept, config)?;
@@ -161,6 +162,7 @@ async fn identity(world: &World, dir: &Path, config: &Config, copied: bool, is_c
         && !is_consuls
         && !Wal::exists(world, &log).await?
         && !is_of_client(world, dir).await
+        && !super::recovery::is_joining(world, dir).await
     {
         return Err(Error::Operator(format!("the log of node {kept} is gone: {} holds none. {CURE}", log.display())));
     }

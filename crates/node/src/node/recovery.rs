@@ -129,6 +129,12 @@ pub(super) async fn apply(
     Ok(open_checkpoint)
 }
 
+/// Whether a process has ended while it set its data aside. It has not voted in the recovered cluster yet.
+pub(super) async fn is_joining(world: &World, dir: &Path) -> bool {
+    let exists = async |name| matches!(small::read(world, &dir.join(name)).await, Ok(Some(_)));
+    exists(JOINING).await && exists(PEERS).await
+}
+
 /// Notes that the recovery is done.
 async fn finish(world: &World, dir: &Path, data: &mut Data) -> Result<()> {
     original::mark(world, &data::wal(dir)).await?;
