@@ -1,7 +1,7 @@
 //! A connection to an agent. It sends one request after the other, and limits every wait and the size of every answer.
 //!
 //! An agent can close an idle connection. If a request cannot be sent for this reason, it is sent again on a new
-//! connection. This is safe, because the agent has not seen it. So is a refused one, if the file of its token
+//! connection. This is safe, because the agent has not seen it. A request that gets 403 is sent again if the token file
 //! has a new token. No other request is repeated.
 
 use std::error::Error as _;
@@ -170,7 +170,7 @@ impl Http {
         &self.world
     }
 
-    /// It changes if its file has a new one.
+    /// The current token. It changes when the token file does.
     pub(super) fn token(&self) -> Option<HeaderValue> {
         self.token.get()
     }

@@ -111,7 +111,7 @@ pub async fn rollback(cx: &mut Context, mut rollback: Rollback) -> anyhow::Resul
     let now = rollback.submit.base(&client, &prefix, &rollback.http).await?;
     let past = Selection { at: Some(to), ..Selection::default() };
     let (mut old, mut new) = (values(&prefix, &now), Values::new());
-    // So the versions of keys with other beginnings need not reach back so far.
+    // With -only it reads just these prefixes, because other keys may lack a version of that revision.
     for name in rollback.only.iter().map(String::as_str).chain(rollback.only.is_empty().then_some("")) {
         let then = client.folder_content(&format!("{prefix}{name}"), &past, &rollback.http.read_options()).await?;
         new.extend(values(&prefix, &then.data));

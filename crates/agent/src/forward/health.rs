@@ -138,7 +138,7 @@ pub(super) async fn monitor(inner: Arc<Inner>) {
         let changed = inner.health.changed();
         inner.generation.observe_cluster(inner.identity.cluster());
         let needed = members.are_needed();
-        // No status need change when a server begins to lag, but its waiting queries must be relayed.
+        // Wakes the waiting queries when this server begins to lag, also if no probe changes a status.
         if needed && !std::mem::replace(&mut was_needed, true) {
             inner.health.statuses.send_modify(|_| ());
         }
