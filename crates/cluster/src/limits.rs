@@ -206,6 +206,9 @@ pub(crate) const FITNESS_POLL: Duration = Duration::from_millis(250);
 pub(crate) const SLOW_SYNC: Duration = Duration::from_secs(2);
 /// How long that counts if no other write follows.
 pub(crate) const SLOW_SYNC_MEMORY: Duration = Duration::from_secs(10);
+/// While a write of its log has waited this long, a server is no successor. It is below [`SLOW_SYNC`], because a follower
+/// begins a write later than its leader: if all disks stall together, the leader must stay.
+pub(crate) const SUCCESSOR_STALL: Duration = Duration::from_secs(1);
 /// While a write of the log has waited this long, a server accepts no more entries.
 pub(crate) const DISK_STALL: Duration = Duration::from_secs(5);
 /// After this time it takes no part in raft at all, so that no messages pile up behind the write.

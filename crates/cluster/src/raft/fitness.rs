@@ -134,8 +134,8 @@ impl Raft {
             Some(leader) => self.survey(|id| id != leader, None).await.fit().count(),
             None => 0,
         };
-        let (read_replica, unfit) = (self.inner.read_replica, self.inner.disk_fault().is_some());
-        Role { read_replica, unfit, stalled: self.has_stalled_writes(), fit_peers }
+        let unfit = self.inner.disk_fault().is_some() || self.inner.wal.stall() >= limits::SUCCESSOR_STALL;
+        Role { read_replica: self.inner.read_replica, unfit, stalled: self.has_stalled_writes(), fit_peers }
     }
 
     /// The term in which this server leads, also before it is ready. With a slow network it may never be.

@@ -106,6 +106,19 @@ fn while_all_disks_are_stuck_the_leader_stays_answers_reads_and_names_the_cause(
     });
 }
 
+/// The leader's own write can be a second older.
+#[test]
+fn a_follower_is_no_successor_before_its_stall_would_make_a_leader_resign() {
+    run(3, |world, servers| async move {
+        let [one, two, _] = &servers[..] else { unreachable!() };
+        settle(&world, &servers).await;
+        two.disk.stuck.send_replace(true);
+        one.raft.propose(None, set("a", "1")).await.unwrap();
+        until(&world, || two.raft.inner.wal.stall() >= limits::SLOW_SYNC / 2).await;
+        assert!(two.raft.role(Default::default()).await.unfit);
+    });
+}
+
 #[test]
 fn a_follower_tells_its_leader_how_many_fit_peers_it_reaches() {
     run(3, |world, servers| async move {
