@@ -7,6 +7,7 @@
 
 mod kept;
 mod load;
+mod register;
 mod sidecars;
 mod tokens;
 mod unsent;
@@ -19,7 +20,6 @@ use twox_hash::XxHash3_128;
 
 use super::judge::{self, Judge};
 use super::probe::{Found, Probe};
-use super::taken;
 use super::work::Work;
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::phrase;
@@ -217,71 +217,6 @@ impl Local {
         self.ids_under("").into_iter().chain(self.ids_under(service)).map(|id| &self.checks[&id].check)
     }
 
-    /// Registers a service with its checks, or nothing if one is wrong. Replaces a service with the same id. With
-    /// `replace_checks`, the old checks are removed, otherwise they stay. A check that is registered again keeps its
-    /// status.
-    pub fn register(
-        &mut self,
-        mut definition: ServiceDefinition,
-        source: Source,
-        replace_checks: bool,
-        now: Instant,
-    ) -> Result<()> {
-        self.assign_port(&mut definition)?;
-        let checks = take_checks(&mut definition);
-        let service = taken::service(&definition).map_err(Refused::Invalid)?;
-        let id = service.id.to_ascii_lowercase();
-        let checks = checks.into_iter().map(|check| self.prepare(check, source, Some(&service)));
-        let checks = checks.collect::<Result<Vec<_>>>()?;
-        let new = [Item::Service(id.clone())].into_iter().chain(checks.iter().map(|(id, _)| Item::Check(id.clone())));
-        self.make_room(new)?;
-
-        if replace_checks {
-            let gone = self.ids_under(&id).into_iter().filter(|id| !checks.iter().any(|(new, _)| new == id));
-            gone.for_each(|id| self.drop_check(&id, now));
-        }
-        if self.services.get(&id).is_none_or(|old| old.service != service || old.definition.token != definition.token) {
-            self.tell(Item::Service(id.clone()), now);
-        }
-        // The checks that stay must have the service's new name and tags.
-        for check in self.ids_under(&id) {
-            let own = self.checks.get_mut(&check).expect("it was found a moment ago");
-            if (&own.check.service_name, &own.check.service_tags) != (&service.name, &service.tags) {
-                (own.check.service_name, own.check.service_tags) = (service.name.clone(), service.tags.clone());
-                self.tell(Item::Check(check), now);
-            }
-        }
-        let own = OwnService { service, definition, source };
-        if self.services.get(&id).is_none_or(|old| (&old.definition, old.source) != (&own.definition, source)) {
-            self.keep(Item::Service(id.clone()));
-        }
-        self.services.insert(id, own);
-        checks.into_iter().for_each(|(id, own)| self.put_check(id, own, now));
-        self.follow(now);
-        Ok(())
-    }
-
-    /// Registers a check of the node, or of a service on this node.
-    pub fn register_check(&mut self, definition: CheckDefinition, source: Source, now: Instant) -> Result<()> {
-        if definition.name.is_empty() && (source == Source::Program || definition.id.is_empty()) {
-            return Err(Refused::Invalid("a check needs a Name".into()));
-        }
-        let service = match definition.service_id.as_str() {
-            "" => None,
-            id => Some(self.service(id).ok_or_else(|| unknown("service", id))?.service.clone()),
-        };
-        let (id, mut own) = self.prepare(definition, source, service.as_ref())?;
-        if own.work != Work::Nothing {
-            // As in Consul: a missing time is zero here, but empty in a check that is registered with its service.
-            let times = [&mut own.check.interval, &mut own.check.timeout];
-            times.into_iter().filter(|time| time.is_empty()).for_each(|time| "0s".clone_into(time));
-        }
-        self.make_room([Item::Check(id.clone())])?;
-        self.put_check(id, own, now);
-        self.follow(now);
-        Ok(())
-    }
-
     /// Removes a service with its checks and its sidecar.
     pub fn deregister(&mut self, id: &str, now: Instant) -> Result<()> {
         let key = id.to_ascii_lowercase();
@@ -394,7 +329,7 @@ impl Local {
             let name = check.name.clone();
             new.register_check(check, Source::Configuration, now).map_err(|refused| refused.about("check", &name))?;
         }
-        new.plan_forbidden(now);
+        new.restart_commands(self, now);
         *self = new;
         Ok(())
     }
@@ -518,40 +453,6 @@ impl Local {
         }
         self.checks.values_mut().for_each(|own| own.turns.clear());
         self.plan_forbidden(now);
-    }
-
-    /// Creates a check from its definition, and returns it with its id in lower case.
-    fn prepare(
-        &self,
-        definition: CheckDefinition,
-        source: Source,
-        service: Option<&Service>,
-    ) -> Result<(String, OwnCheck)> {
-        let maintenance = definition.id == NODE_MAINTENANCE || definition.id.starts_with(SERVICE_MAINTENANCE);
-        let work = match maintenance {
-            true => Work::Nothing,
-            false => Work::of(&definition, &self.rules).map_err(Refused::Invalid)?,
-        };
-        self.permit(&work, source)?;
-        let check = taken::check(&definition, &work, service).map_err(Refused::Invalid)?;
-        let judge = Judge::of(&definition);
-        let id = check.id.to_ascii_lowercase();
-        let turns = VecDeque::new();
-        Ok((
-            id,
-            OwnCheck {
-                check,
-                definition,
-                source,
-                work,
-                judge,
-                next: None,
-                run: 0,
-                critical: None,
-                turns,
-                last_change: 0,
-            },
-        ))
     }
 
     /// Adds a check, or replaces the one with its id. The status and output of the old check stay.
@@ -691,19 +592,6 @@ impl Local {
             }
             self.stand(&id, found.status, found.output, now);
         }
-    }
-
-    fn make_room(&self, new: impl IntoIterator<Item = Item>) -> Result<()> {
-        let fresh = new.into_iter().filter(|item| match item {
-            Item::Node => false,
-            Item::Service(id) => !self.services.contains_key(id),
-            Item::Check(id) => !self.checks.contains_key(id),
-        });
-        if self.services.len() + self.checks.len() + fresh.count() > limits::AGENT_ITEMS {
-            let text = format!("an agent has at most {} services and checks", limits::AGENT_ITEMS);
-            return Err(Refused::Denied(text));
-        }
-        Ok(())
     }
 
     /// Takes over the tags that others have changed in the catalog, if the service allows it.

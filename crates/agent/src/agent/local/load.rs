@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::{Kept, Local, Refused, Result, Source, own_id};
+use super::register::Origin;
+use super::{Kept, Local, OwnCheck, Refused, Result, Source, own_id};
 use crate::agent::work::Work;
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::world::Instant;
@@ -41,13 +42,11 @@ impl Local {
     }
 
     fn restore(&mut self, kept: Kept, now: Instant) {
-        // A command that is no longer allowed is refused when it is due.
-        let (item, is_allowed) = (kept.item(), std::mem::replace(&mut self.rules.remote_scripts, true));
+        let item = kept.item();
         let done = match kept {
-            Kept::Service(service) => self.register(*service, Source::Program, false, now),
-            Kept::Check(check) => self.register_check(*check, Source::Program, now),
+            Kept::Service(service) => self.admit(*service, Origin::Stored, false, now),
+            Kept::Check(check) => self.admit_check(*check, Origin::Stored, now),
         };
-        self.rules.remote_scripts = is_allowed;
         if let Err(refused) = done {
             tracing::warn!(?item, why = refused.text(), "a stored registration is not valid any more");
         }
@@ -57,6 +56,20 @@ impl Local {
     pub(super) fn plan_forbidden(&mut self, now: Instant) {
         let forbidden = self.checks.iter().filter(|(_, own)| self.permit(&own.work, own.source).is_err());
         for id in Vec::from_iter(forbidden.map(|(id, _)| id.clone())) {
+            self.plan(&id, Some(now));
+        }
+    }
+
+    /// Makes the checks due whose commands a reload has allowed or forbidden. The result of a command that still runs is
+    /// ignored, and the time without a run does not count towards a deregistration.
+    pub(super) fn restart_commands(&mut self, before: &Local, now: Instant) {
+        let differs = |own: &OwnCheck| self.permit(&own.work, own.source) != before.permit(&own.work, own.source);
+        let changed = self.checks.iter().filter(|(id, own)| before.checks.contains_key(*id) && differs(own));
+        for id in Vec::from_iter(changed.map(|(id, _)| id.clone())) {
+            self.changes += 1;
+            if let Some(own) = self.checks.get_mut(&id) {
+                (own.run, own.critical) = (self.changes, own.critical.map(|_| now));
+            }
             self.plan(&id, Some(now));
         }
     }

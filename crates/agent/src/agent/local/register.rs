@@ -1,0 +1,161 @@
+//! Turns definitions into the services and checks of this node.
+
+use std::collections::VecDeque;
+
+use super::{Item, Local, OwnCheck, OwnService, Refused, Result, Source, take_checks, unknown};
+use super::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
+use crate::agent::judge::Judge;
+use crate::agent::taken;
+use crate::agent::work::Work;
+use crate::api::definition::{CheckDefinition, ServiceDefinition};
+use crate::limits;
+use crate::state::catalog::Service;
+use crate::world::Instant;
+
+/// Where a definition comes from.
+#[derive(Clone, Copy)]
+pub(super) enum Origin {
+    New(Source),
+    /// A program has registered it before a restart. A command that is no longer allowed is refused only when it is due.
+    Stored,
+}
+
+impl Origin {
+    fn source(self) -> Source {
+        match self {
+            Origin::New(source) => source,
+            Origin::Stored => Source::Program,
+        }
+    }
+}
+
+impl Local {
+    /// Registers a service with its checks, or nothing if one is wrong. Replaces a service with the same id. With
+    /// `replace_checks`, the old checks are removed, otherwise they stay. A check that is registered again keeps its
+    /// status.
+    pub fn register(
+        &mut self,
+        definition: ServiceDefinition,
+        source: Source,
+        replace_checks: bool,
+        now: Instant,
+    ) -> Result<()> {
+        self.admit(definition, Origin::New(source), replace_checks, now)
+    }
+
+    /// Registers a check of the node, or of a service on this node.
+    pub fn register_check(&mut self, definition: CheckDefinition, source: Source, now: Instant) -> Result<()> {
+        self.admit_check(definition, Origin::New(source), now)
+    }
+
+    pub(super) fn admit(
+        &mut self,
+        mut definition: ServiceDefinition,
+        origin: Origin,
+        replace_checks: bool,
+        now: Instant,
+    ) -> Result<()> {
+        let source = origin.source();
+        self.assign_port(&mut definition)?;
+        let checks = take_checks(&mut definition);
+        let service = taken::service(&definition).map_err(Refused::Invalid)?;
+        let id = service.id.to_ascii_lowercase();
+        let checks = checks.into_iter().map(|check| self.prepare(check, origin, Some(&service)));
+        let checks = checks.collect::<Result<Vec<_>>>()?;
+        let new = [Item::Service(id.clone())].into_iter().chain(checks.iter().map(|(id, _)| Item::Check(id.clone())));
+        self.make_room(new)?;
+
+        if replace_checks {
+            let gone = self.ids_under(&id).into_iter().filter(|id| !checks.iter().any(|(new, _)| new == id));
+            gone.for_each(|id| self.drop_check(&id, now));
+        }
+        if self.services.get(&id).is_none_or(|old| old.service != service || old.definition.token != definition.token) {
+            self.tell(Item::Service(id.clone()), now);
+        }
+        // The checks that stay must have the service's new name and tags.
+        for check in self.ids_under(&id) {
+            let own = self.checks.get_mut(&check).expect("it was found a moment ago");
+            if (&own.check.service_name, &own.check.service_tags) != (&service.name, &service.tags) {
+                (own.check.service_name, own.check.service_tags) = (service.name.clone(), service.tags.clone());
+                self.tell(Item::Check(check), now);
+            }
+        }
+        let own = OwnService { service, definition, source };
+        if self.services.get(&id).is_none_or(|old| (&old.definition, old.source) != (&own.definition, source)) {
+            self.keep(Item::Service(id.clone()));
+        }
+        self.services.insert(id, own);
+        checks.into_iter().for_each(|(id, own)| self.put_check(id, own, now));
+        self.follow(now);
+        Ok(())
+    }
+
+    pub(super) fn admit_check(&mut self, definition: CheckDefinition, origin: Origin, now: Instant) -> Result<()> {
+        if definition.name.is_empty() && (origin.source() == Source::Program || definition.id.is_empty()) {
+            return Err(Refused::Invalid("a check needs a Name".into()));
+        }
+        let service = match definition.service_id.as_str() {
+            "" => None,
+            id => Some(self.service(id).ok_or_else(|| unknown("service", id))?.service.clone()),
+        };
+        let (id, mut own) = self.prepare(definition, origin, service.as_ref())?;
+        if own.work != Work::Nothing {
+            // As in Consul: a missing time is zero here, but empty in a check that is registered with its service.
+            let times = [&mut own.check.interval, &mut own.check.timeout];
+            times.into_iter().filter(|time| time.is_empty()).for_each(|time| "0s".clone_into(time));
+        }
+        self.make_room([Item::Check(id.clone())])?;
+        self.put_check(id, own, now);
+        self.follow(now);
+        Ok(())
+    }
+
+    /// Creates a check from its definition, and returns it with its id in lower case.
+    fn prepare(
+        &self,
+        definition: CheckDefinition,
+        origin: Origin,
+        service: Option<&Service>,
+    ) -> Result<(String, OwnCheck)> {
+        let maintenance = definition.id == NODE_MAINTENANCE || definition.id.starts_with(SERVICE_MAINTENANCE);
+        let work = match maintenance {
+            true => Work::Nothing,
+            false => Work::of(&definition, &self.rules).map_err(Refused::Invalid)?,
+        };
+        if let Origin::New(source) = origin {
+            self.permit(&work, source)?;
+        }
+        let check = taken::check(&definition, &work, service).map_err(Refused::Invalid)?;
+        let judge = Judge::of(&definition);
+        let id = check.id.to_ascii_lowercase();
+        let turns = VecDeque::new();
+        Ok((
+            id,
+            OwnCheck {
+                check,
+                definition,
+                source: origin.source(),
+                work,
+                judge,
+                next: None,
+                run: 0,
+                critical: None,
+                turns,
+                last_change: 0,
+            },
+        ))
+    }
+
+    fn make_room(&self, new: impl IntoIterator<Item = Item>) -> Result<()> {
+        let fresh = new.into_iter().filter(|item| match item {
+            Item::Node => false,
+            Item::Service(id) => !self.services.contains_key(id),
+            Item::Check(id) => !self.checks.contains_key(id),
+        });
+        if self.services.len() + self.checks.len() + fresh.count() > limits::AGENT_ITEMS {
+            let text = format!("an agent has at most {} services and checks", limits::AGENT_ITEMS);
+            return Err(Refused::Denied(text));
+        }
+        Ok(())
+    }
+}
