@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::body::Body;
 use futures_util::StreamExt;
@@ -51,6 +52,8 @@ pub(super) struct Health {
     healthy: Mutex<Option<Instant>>,
     /// When a probe last found one after more than [`limits::SERVER_OUTAGE`] without any.
     recovered: watch::Sender<Instant>,
+    /// Whether the other servers were needed when the monitor or a request last looked.
+    was_needed: AtomicBool,
 }
 
 impl Health {
@@ -95,6 +98,14 @@ impl Health {
         }
     }
 
+    /// Wakes the waiting queries when this server begins to lag, also if no probe changes a status. Returns `is_needed`.
+    pub fn observe_need(&self, is_needed: bool) -> bool {
+        if !self.was_needed.swap(is_needed, Ordering::Relaxed) && is_needed {
+            self.statuses.send_modify(|_| ());
+        }
+        is_needed
+    }
+
     /// Has a server probed until the result is dropped, also when new requests go elsewhere.
     pub fn track(&self, server: Server) -> Arc<()> {
         self.used.lock().unwrap_or_else(PoisonError::into_inner).entry(server).or_default().clone()
@@ -133,17 +144,12 @@ impl Health {
 pub(super) async fn monitor(inner: Arc<Inner>) {
     let (inner, mut members) = (&*inner, inner.members.clone());
     let (mut probes, mut probed) = (FuturesUnordered::new(), BTreeSet::new());
-    let mut was_needed = members.are_needed();
+    inner.health.observe_need(members.are_needed());
     loop {
         let changed = inner.health.changed();
         inner.generation.observe_cluster(inner.identity.cluster());
-        let needed = members.are_needed();
-        // Wakes the waiting queries when this server begins to lag, also if no probe changes a status.
-        if needed && !std::mem::replace(&mut was_needed, true) {
-            inner.health.statuses.send_modify(|_| ());
-        }
+        let needed = inner.health.observe_need(members.are_needed());
         if !needed {
-            was_needed = false;
             // Each connection ends after its last answer.
             inner.links.lock().unwrap_or_else(PoisonError::into_inner).clear();
         }

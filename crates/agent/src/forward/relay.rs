@@ -37,7 +37,8 @@ impl Relay {
 
     /// The forwarder, if another server should answer a request with these headers.
     pub fn route(&self, headers: &HeaderMap) -> Option<&Forwarder> {
-        let is_better = self.forwarder.inner.health.has(Status::Healthy) && is_needed(&self.store);
+        let health = &self.forwarder.inner.health;
+        let is_better = health.has(Status::Healthy) && health.observe_need(is_needed(&self.store));
         (is_better && !headers.contains_key(RELAYED)).then_some(&self.forwarder)
     }
 
