@@ -98,8 +98,9 @@ impl Raft {
                 tracing::info!(%error, "cannot leave the cluster yet, trying again");
                 self.inner.world.sleep(limits::MEMBERSHIP_RETRY).await;
             }
+            self.inner.links.cluster.leave().await?;
             *leaving.lock().await = crate::world::Instant(u64::MAX);
-            self.inner.links.cluster.leave().await
+            Ok(())
         });
         match self.inner.world.timeout(limits::LEAVE_TRIES, leaving).await {
             Some(left) => left,
