@@ -99,6 +99,11 @@ fn three_copies_of_different_ages_continue_with_the_newest() {
     for number in 0..3 {
         assert!(succeeds(recover(&cluster, number, &["-keep=s0,s1,s2"])).contains("is a copy"));
     }
+    // One has crashed after it moved its checkpoint, and `recover` has created the directory again.
+    let (raft, old) = (cluster.data(0).join("raft"), fs::read_to_string(cluster.data(0).join("cluster-id")).unwrap());
+    fs::create_dir_all(raft.join(format!("replaced-{}/checkpoint/1", old.trim()))).unwrap();
+    fs::remove_dir_all(raft.join("checkpoint")).unwrap();
+    fs::create_dir(raft.join("checkpoint")).unwrap();
     cluster.start(0);
     cluster.start_with(2, &["-bootstrap"]);
     let missing = format!("the server at 127.0.0.1:{} does not take part", cluster.ports[1].1);
@@ -144,6 +149,12 @@ fn a_peers_file_of_consul_recovers_only_when_the_other_servers_are_gone() {
     cluster.start(1);
     wait_until("two voters", || cluster.peers().len() == 2);
     assert!(!raft.join("peers.json").exists() && !raft.join("recovered-cluster-id").exists());
+
+    // It crashed before it removed its note.
+    cluster.kill(1);
+    fs::copy(cluster.data(0).join("cluster-id"), raft.join("recovered-cluster-id")).unwrap();
+    cluster.start(1);
+    wait_until("the note to go", || !raft.join("recovered-cluster-id").exists());
 }
 
 #[test]

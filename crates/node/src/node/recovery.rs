@@ -80,7 +80,9 @@ pub(super) async fn apply(
     mut open_checkpoint: OpenCheckpoint,
 ) -> Result<OpenCheckpoint> {
     let path = dir.join(PEERS);
-    let Some(peers) = read_peers(world, &path, data.id).await? else { return Ok(open_checkpoint) };
+    let Some(peers) = read_peers(world, &path, data.id).await? else {
+        return forget_joining(world, dir).await.map(|()| open_checkpoint);
+    };
     let (Some(cluster), Some(last)) = (Cluster::open(world, dir, data.id).await?.id(), data.wal.last()) else {
         if let Some(recovered) = raft::read_id(world, dir, JOINING).await? {
             enter_cluster(world, dir, recovered).await?;
@@ -143,8 +145,17 @@ async fn finish(world: &World, dir: &Path, data: &mut Data) -> Result<()> {
     let failed = |error| Error::io(format!("cannot rename {}", path.display()), &error);
     world.disk.rename(&path, &dir.join(APPLIED)).await.map_err(failed)?;
     world.disk.sync_dir(&dir.join("raft")).await.map_err(failed)?;
-    // It counts only beside `peers.json` and an empty log.
-    let _ = world.disk.remove(&dir.join(JOINING)).await;
+    forget_joining(world, dir).await
+}
+
+/// Must be done before this server votes again. Beside a later `peers.json`, the note would excuse a lost log.
+async fn forget_joining(world: &World, dir: &Path) -> Result<()> {
+    let path = dir.join(JOINING);
+    let failed = |error| Error::io(format!("cannot remove {}", path.display()), &error);
+    if small::read(world, &path).await.map_err(failed)?.is_some() {
+        world.disk.remove(&path).await.map_err(failed)?;
+        world.disk.sync_dir(&dir.join("raft")).await.map_err(failed)?;
+    }
     Ok(())
 }
 
@@ -171,13 +182,17 @@ async fn set_aside(world: &World, dir: &Path, cluster: Uuid) -> Result<PathBuf> 
     let old = dir.join(format!("raft/replaced-{cluster}"));
     let failed = |error| Error::io(format!("cannot move the old data to {}", old.display()), &error);
     world.disk.create_dir_all(&old).await.map_err(failed)?;
+    // The log moves last: after a crash, a server without a log must have no old checkpoint.
     for (from, name) in [(data::checkpoint(dir), "checkpoint"), (data::wal(dir), "wal")] {
-        match world.disk.rename(&from, &old.join(name)).await {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(failed(error)),
-            _ => {}
+        if let Err(error) = world.disk.rename(&from, &old.join(name)).await {
+            // An earlier attempt has moved it. A look at the data since then has created an empty one.
+            let is_empty = world.disk.list(&from).await.is_ok_and(|names| names.is_empty());
+            if error.kind() != std::io::ErrorKind::NotFound && !is_empty {
+                return Err(failed(error));
+            }
         }
+        world.disk.sync_dir(&old).await.map_err(failed)?;
+        world.disk.sync_dir(&dir.join("raft")).await.map_err(failed)?;
     }
-    world.disk.sync_dir(&old).await.map_err(failed)?;
-    world.disk.sync_dir(&dir.join("raft")).await.map_err(failed)?;
     Ok(old)
 }
