@@ -121,7 +121,7 @@ impl HttpFlags {
         Ok(all)
     }
 
-    /// The token from the flags or the environment. Flags come first, and in the environment the file, as in Consul.
+    /// The token from the flags or the environment. Flags come first, and the environment's file last.
     ///
     /// # Errors
     /// If the file cannot be read.
@@ -129,15 +129,19 @@ impl HttpFlags {
         if self.token.is_some() && self.token_file.is_some() {
             bail!("use -token or -token-file, not both");
         }
-        let variable = || (cx.var)("CONSUL_HTTP_TOKEN").filter(|_| self.token_file.is_none());
-        let Some(file) = self.token_file(cx) else { return Ok(self.token.clone().or_else(variable)) };
+        let Some(file) = self.token_file(cx) else { return Ok(self.token_text(cx)) };
         let text =
             quorate_api::text::decode(&cx.file(&file).await?).map_err(|why| anyhow::anyhow!("the token file {why}"))?;
-        Ok(Some(text.trim().to_owned()).filter(|token| !token.is_empty()).or_else(variable))
+        Ok(Some(text.trim().to_owned()).filter(|token| !token.is_empty()))
+    }
+
+    fn token_text(&self, cx: &Context) -> Option<String> {
+        self.token.clone().or_else(|| (cx.var)("CONSUL_HTTP_TOKEN"))
     }
 
     pub(super) fn token_file(&self, cx: &Context) -> Option<PathBuf> {
-        let variable = || (cx.var)("CONSUL_HTTP_TOKEN_FILE").filter(|file| !file.is_empty() && self.token.is_none());
+        let variable =
+            || (cx.var)("CONSUL_HTTP_TOKEN_FILE").filter(|file| !file.is_empty() && self.token_text(cx).is_none());
         self.token_file.clone().or_else(|| variable().map(PathBuf::from))
     }
 
