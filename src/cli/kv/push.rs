@@ -1,5 +1,6 @@
 //! `quorate kv push` and `quorate kv rollback`. Both print a difference, and then write it as one revision.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -97,13 +98,13 @@ pub async fn push(cx: &mut Context, push: Push) -> anyhow::Result<ExitCode> {
     if new.is_empty() {
         bail!("{} has no files: to empty a folder, use kv delete -recurse", push.dir.display());
     }
-    check_collisions(&prefix, old.keys().filter(|_| !push.prune), &new, "use -prune")?;
+    check_collisions(&prefix, old.keys().filter(|_| !push.prune), &old, &new, "use -prune")?;
     let mut changes = Changes::between(&prefix, &old, &new);
     let kept = if push.prune { 0 } else { changes.drop_deletions() };
     if kept > 0 {
         writeln!(cx.err, "Keys without a file stay: {kept}. -prune deletes them.")?;
     }
-    push.submit.run(cx, &client, &push.http, &prefix, &now, &changes).await
+    push.submit.run(cx, &client, &push.http, &prefix, &now, (&new, &changes)).await
 }
 
 pub async fn rollback(cx: &mut Context, mut rollback: Rollback) -> anyhow::Result<ExitCode> {
@@ -125,21 +126,25 @@ pub async fn rollback(cx: &mut Context, mut rollback: Rollback) -> anyhow::Resul
     if !rollback.only.is_empty() {
         new.retain(|name, _| rollback.only.contains(name));
         let others = old.keys().filter(|name| !rollback.only.contains(name));
-        check_collisions(&prefix, others, &new, "name it with -only, too")?;
+        check_collisions(&prefix, others, &old, &new, "name it with -only, too")?;
         old.retain(|name, _| rollback.only.contains(name));
     }
     rollback.submit.message.get_or_insert_with(|| format!("Roll back to revision {to}"));
-    rollback.submit.run(cx, &client, &rollback.http, &prefix, &now, &Changes::between(&prefix, &old, &new)).await
+    let changes = Changes::between(&prefix, &old, &new);
+    rollback.submit.run(cx, &client, &rollback.http, &prefix, &now, (&new, &changes)).await
 }
 
 /// Refuses a change that would put a file beside a directory of the same name. No host could apply the folder.
 fn check_collisions<'a>(
     prefix: &str,
     kept: impl Iterator<Item = &'a String>,
+    old: &Values,
     new: &Values,
     cure: &str,
 ) -> anyhow::Result<()> {
-    match kept.filter(|name| !new.contains_key(*name)).find(|name| collides(name, new)) {
+    let added: BTreeMap<_, _> =
+        new.keys().filter(|name| !old.contains_key(*name)).map(|name| (name.clone(), ())).collect();
+    match kept.filter(|name| !new.contains_key(*name)).find(|name| collides(name, &added)) {
         Some(name) => {
             bail!("the key {:?} and a new one cannot both be files: delete it, or {cure}", format!("{prefix}{name}"))
         }
@@ -169,7 +174,7 @@ impl Submit {
         http: &HttpFlags,
         prefix: &str,
         now: &Content,
-        changes: &Changes<'_>,
+        (new, changes): (&Values, &Changes<'_>),
     ) -> anyhow::Result<ExitCode> {
         let secrets = Secrets::read(client, now, &http.read_options()).await?;
         changes.print(&mut cx.out, &self.detail, &secrets)?;
@@ -178,7 +183,8 @@ impl Submit {
                 bail!("the draft {draft:?} would change nothing, so it was not stored");
             }
             // A job that is repeated still learns whether the hosts have the folder.
-            return self.wait.run(cx, client, prefix, &Target::published(now.revision)).await;
+            let change = Changes::between(prefix, &Values::new(), new).request();
+            return self.wait.run(cx, client, prefix, &Target { revision: now.revision, change }).await;
         }
         let change = api::Push {
             base: Some(now.revision),

@@ -152,6 +152,16 @@ fn a_file_becomes_a_directory_or_the_reverse_only_with_prune() {
 }
 
 #[test]
+fn a_key_that_already_collides_can_still_be_changed() {
+    let desk = Desk::new();
+    desk.kv("put app/conf 1");
+    desk.kv("put app/conf/a 1");
+    desk.write("in/conf/a", "2");
+    desk.kv("push in app");
+    assert_eq!(desk.kv("get app/conf/a").trim(), "2");
+}
+
+#[test]
 fn secrets_are_masked_until_asked_for_and_can_be_erased() {
     let desk = Desk::new();
     desk.kv("rule set app/");

@@ -249,6 +249,18 @@ fn a_wait_fails_if_its_change_is_undone_and_not_for_another_one() {
 }
 
 #[test]
+fn the_wait_of_a_repeated_push_fails_if_the_files_are_replaced() {
+    let desk = Desk::new();
+    desk.write("in/a", "1");
+    desk.kv("push in app");
+    let mut push = Running::start(&desk, "push -wait in app");
+    wait_until("the push", || desk.read("log").unwrap().contains("Waiting"));
+    desk.kv("put app/a 2");
+    desk.agent.put("/v1/folder/report/app/", json!({"Host": "h", "Revision": desk.revision()}).to_string());
+    assert_eq!(push.0.wait().unwrap().code(), Some(1), "{:?}", desk.read("log"));
+}
+
+#[test]
 fn a_wait_names_a_canary_that_has_failed() {
     let desk = Desk::new();
     desk.write("in/a", "1");
@@ -281,6 +293,20 @@ fn a_sync_takes_a_new_token_from_its_file() {
     assert_eq!(desk.agent.request("DELETE", &path, b"").status, 200);
     desk.kv("put -token=root app/b 2");
     wait_until("the file that only the new token may read", || desk.read("out/a").is_some());
+}
+
+#[test]
+fn a_host_that_began_as_a_canary_keeps_the_published_files() {
+    let desk = Desk::new();
+    let backup = desk.agent.get("/v1/snapshot").body;
+    desk.kv("put app/b published");
+    desk.write("in/a", "1");
+    desk.kv("push -draft=d -canary=Host_==_canary in app");
+    let _running = Running::start(&desk, "sync -host=canary app out");
+    wait_until("the draft", || desk.read("out/a").is_some());
+    assert_eq!(desk.agent.put("/v1/snapshot", backup).status, 200);
+    wait_until("the refusal", || desk.read("log").unwrap().contains("the folder is empty"));
+    assert_eq!(desk.read("out/b").unwrap(), "published");
 }
 
 #[test]

@@ -193,7 +193,8 @@ impl Host {
             bail!("the folder is empty, so the files stay: push it, restore a backup, or use -allow-empty");
         }
         let generation = self.directory.show(revision, &files).await?;
-        self.is_first_draft = !has_published && !report.draft.is_empty();
+        let is_drafted = self.follower.keys().values().all(|entry| entry.modify_index == report.revision);
+        self.is_first_draft = !has_published && !report.draft.is_empty() && is_drafted;
         if words.is_empty() || self.directory.is_applied(&generation, words).await {
             return Ok(());
         }
