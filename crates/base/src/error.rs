@@ -49,11 +49,11 @@ impl Error {
         let (Error::Request(text) | Error::TooLarge(text) | Error::Retry(text) | Error::Unknown(text)) = self else {
             return None;
         };
-        let (address, rest) = text.split_once(' ')?;
+        let (address, rest) = text.split_once(" answered ")?;
         if !address.starts_with("unix://") {
-            address.rsplit_once(':')?.1.parse::<u16>().ok()?;
+            address.rsplit_once(':').filter(|_| !address.contains(' '))?.1.parse::<u16>().ok()?;
         }
-        let status = rest.strip_prefix("answered ")?.split([' ', ':']).next()?;
+        let status = rest.split([' ', ':']).next()?;
         status.parse().ok().filter(|status| (100..1000).contains(status))
     }
 
@@ -96,6 +96,7 @@ mod tests {
             ("the address \"a:1 answered 403: \" is wrong", None),
             ("nobody answered 403", None),
             ("unix:///run/agent.sock answered 403: ACL not found", Some(403)),
+            ("unix:///a b/agent.sock answered 403: ACL not found", Some(403)),
             ("", None),
         ] {
             let error = Error::Request(text.into());
