@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use crate::engines::{self, Aim, Engine};
 use crate::patch::Sources;
 
-/// Directories and files that make a build.
-const PARTS: [&str; 10] =
-    ["src", "crates", "examples", "sim", "jepsen", "benches", "tests", ".cargo", "Cargo.toml", "Cargo.lock"];
+/// Directories and files that make a build. Some tests include pages of the manual.
+const PARTS: [&str; 11] =
+    ["src", "crates", "examples", "sim", "jepsen", "benches", "tests", "docs", ".cargo", "Cargo.toml", "Cargo.lock"];
 
 /// Builds engines from a copy of these sources; returns where they are.
 ///
