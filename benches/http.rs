@@ -20,8 +20,9 @@ struct Server {
 impl Server {
     fn start(args: &[&str]) -> Server {
         let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        let child = Command::new(env!("CARGO_BIN_EXE_quorate"))
-            .args(["agent", "-dns-port=-1", &format!("-http-port={port}")])
+        let mut child = Command::new(env!("CARGO_BIN_EXE_quorate"))
+            .args(["agent", "-bind=127.0.0.1", "-server-port=0", "-serf-lan-port=0", "-dns-port=-1"])
+            .arg(format!("-http-port={port}"))
             .args(args)
             .stdout(Stdio::null())
             .spawn()
@@ -30,6 +31,7 @@ impl Server {
             if let Ok(stream) = TcpStream::connect(("127.0.0.1", port)) {
                 break stream;
             }
+            assert!(child.try_wait().unwrap().is_none(), "the agent has ended");
             std::thread::sleep(Duration::from_millis(10));
         };
         stream.set_nodelay(true).unwrap();
