@@ -1,6 +1,6 @@
 """The program alone is enough, as `cargo install` leaves it.
 
-Packages: bind9-dnsutils
+Packages: bind9-dnsutils curl etcd-client zookeeper
 """
 
 from support import install_program, isolate
@@ -10,4 +10,4 @@ isolate()
 install_program()
 hide_repository()
 tour_with_new_server("quorate")
-print("the program: a service, DNS, a lock and the page work")
+print("the program: a service, DNS, a lock, the page, curl, etcdctl and zkCli work")

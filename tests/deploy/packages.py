@@ -3,7 +3,7 @@
 systemd does not run here. The test starts the command of the unit itself, as the unit's user and with its writable
 directories, and compares the system calls with those that the unit allows.
 
-Packages: bind9-dnsutils binutils dpkg-dev lintian man-db rpm strace systemd
+Packages: bind9-dnsutils binutils curl dpkg-dev etcd-client lintian man-db rpm strace systemd zookeeper
 """
 
 import os
@@ -15,7 +15,7 @@ from pathlib import Path
 
 from harness import run, wait_until
 from support import FILES, LOGS, as_user, child_of, confined, isolate, start
-from tour import NOBODY, dig, hide_repository, tour, tour_with_new_server, wait_for_node
+from tour import NOBODY, PORTS, dig, hide_repository, tour, tour_with_new_server, wait_for_node
 
 CONFIG = Path("/etc/quorate.d/quorate.hcl")
 DATA, BACKUPS = Path("/var/lib/quorate"), Path("/var/backups/quorate")
@@ -123,6 +123,7 @@ def check_package(ending, install, remove, unit, stop):
     early = run(*as_user("quorate"), "quorate", "agent", f"-config-dir={CONFIG.parent}", check=False)
     assert early.returncode == 1 and not any(DATA.iterdir()), f"a start without a role must leave nothing: {early}"
     CONFIG.write_text(mine := choose(CONFIG.read_text(), "# Role: the only server", "# Option for servers"))
+    CONFIG.with_name("ports.hcl").write_text(PORTS)
     service = Service(unit)
     tour("/usr/bin/quorate")
     run("quorate", "kv", "put", "kept", "since the first version")
@@ -151,7 +152,7 @@ def check_package(ending, install, remove, unit, stop):
     assert (DATA / "node-id").owner() == "quorate" and list(BACKUPS.glob("*.snap"))
     run("rm", "-rf", DATA, BACKUPS, CONFIG.parent)
     run("userdel", "quorate")
-    print(f"{ending}: a service, DNS, a lock and the page work; an upgrade keeps data and configuration, a removal the data")
+    print(f"{ending}: the tour works; an upgrade keeps data and configuration, a removal the data")
 
 
 isolate()
