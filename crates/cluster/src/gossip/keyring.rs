@@ -52,7 +52,8 @@ impl Keyring {
             && !ring.configure(&key.0)
         {
             tracing::warn!(
-                "the key in encrypt was removed from the keyring and is not used: set encrypt to the new key"
+                "the key in encrypt was removed from the keyring and is not used: set encrypt to the new key. If it \
+                 is the new key and this agent cannot join, delete the file keyring of the data directory"
             );
         }
         let Encrypt { accepts_plain, connects_plain, .. } = *settings;
@@ -74,7 +75,7 @@ impl Keyring {
     }
 
     /// Writes the file with the keys of a Consul agent, the one in use first. A key in `encrypt` that is not among them
-    /// was replaced, so it counts as removed.
+    /// counts as removed, until another node has it.
     ///
     /// # Errors
     /// A key has a wrong length, or the disk refuses.
@@ -82,8 +83,8 @@ impl Keyring {
         let (Some(first), mut ring) = (keys.first(), Ring::default()) else { return Ok(()) };
         keys.iter().try_for_each(|key| ring.install(key))?;
         ring.choose(first)?;
-        if let Some(old) = settings.key.as_ref().filter(|key| !keys.contains(&key.0)) {
-            ring.install(&old.0).and_then(|()| ring.remove(&old.0))?;
+        if let Some(configured) = &settings.key {
+            ring.presume_removed(&configured.0);
         }
         write(world, file, &ring).await
     }

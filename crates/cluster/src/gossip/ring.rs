@@ -127,6 +127,11 @@ impl Ring {
         Ok(())
     }
 
+    /// Marks an unknown key as removed before all changes. So the mark yields to any node that has the key.
+    pub(super) fn presume_removed(&mut self, key: &[u8]) {
+        self.0.entry(mark(key)).or_insert(Entry { changed: 0, key: None, chosen: 0 });
+    }
+
     /// Merges another copy into this one.
     pub fn join(&mut self, other: &Ring) {
         let mut joined = self.clone();
@@ -201,6 +206,18 @@ mod tests {
         others.remove(&key(1)).unwrap();
         others.join(&away);
         assert_eq!(others.keys(), [&key(2)], "whoever was away does not bring the old key back");
+    }
+
+    #[test]
+    fn a_presumed_removal_does_not_take_the_new_key_from_the_others() {
+        let (mut others, mut late) = (ring(1), ring(1));
+        others.install(&key(2)).unwrap();
+        others.choose(&key(2)).unwrap();
+        late.presume_removed(&key(2));
+        assert!(!late.configure(&key(2)));
+        others.join(&late);
+        late.join(&others);
+        assert_eq!([others.keys(), late.keys()], [[&key(2), &key(1)]; 2]);
     }
 
     #[test]
