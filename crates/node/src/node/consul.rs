@@ -72,21 +72,31 @@ pub(super) async fn is_pending(world: &World, dir: &Path, server: bool) -> Resul
     }
 }
 
+/// Renames what an earlier move has left. A server must do this before it has a log, which would end [`is_pending`].
+///
+/// # Errors
+/// [`Error::Operator`] with a file that cannot be renamed.
+pub(super) async fn put_aside(world: &World, dir: &Path) -> Result<()> {
+    let own = world.disk.list(dir).await.unwrap_or_default();
+    if !own.iter().any(|name| name == IMPORTED) {
+        return Ok(());
+    }
+    // The marker is the last one.
+    for name in OUTDATED.iter().filter(|name| own.iter().any(|own| own == *name)) {
+        let (path, suffix) = (dir.join(name), format!("{}.old", world.clock.wall().0));
+        let failed = |error| Error::io(format!("cannot put {} aside", path.display()), &error);
+        world.disk.rename(&path, &path.with_added_extension(suffix)).await.map_err(failed)?;
+        world.disk.sync_dir(dir).await.map_err(failed)?;
+    }
+    Ok(())
+}
+
 /// Leaves what quorate has stored itself. After a crash, it can be repeated.
 ///
 /// # Errors
 /// [`Error::Operator`] with a file that cannot be read or written.
 pub(super) async fn import(world: &World, dir: &Path, config: &Config) -> Result<()> {
-    let (source, mut own) = (Source { world, dir }, world.disk.list(dir).await.unwrap_or_default());
-    if own.iter().any(|name| name == IMPORTED) {
-        // The marker is the last one.
-        for name in OUTDATED.iter().filter(|name| own.iter().any(|own| own == *name)) {
-            let (path, suffix) = (dir.join(name), format!("{}.old", world.clock.wall().0));
-            let renamed = world.disk.rename(&path, &path.with_added_extension(suffix)).await;
-            renamed.map_err(|error| Error::io(format!("cannot put {} aside", path.display()), &error))?;
-        }
-        own.clear();
-    }
+    let (source, own) = (Source { world, dir }, world.disk.list(dir).await.unwrap_or_default());
     let lacks = |name: &str| !own.iter().any(|own| own == name);
     let (kept, states) = source.registrations().await?;
     let count = kept.len();

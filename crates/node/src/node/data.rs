@@ -75,6 +75,9 @@ pub(super) async fn open(world: &World, dir: &Path, config: &Config) -> Result<D
     made.map_err(|e| Error::io(format!("cannot make {}", raft.display()), &e))?;
     let lock = storage::lock(world, dir).await?;
     make_private(world, dir).await;
+    if is_consuls {
+        consul::put_aside(world, dir).await?;
+    }
     let log = wal(dir);
     let copied = original::is_copy(world, &log).await?;
     let (id, wal) = identity(world, dir, config, copied, is_consuls).await?;
@@ -99,6 +102,7 @@ pub(super) async fn open_client(world: &World, dir: &Path, config: &Config) -> R
     let lock = storage::lock(world, dir).await?;
     make_private(world, dir).await;
     if consul::is_pending(world, dir, false).await? {
+        consul::put_aside(world, dir).await?;
         Box::pin(consul::import(world, dir, config)).await?;
     }
     let kept = raft::read_id(world, dir, ID).await?;
