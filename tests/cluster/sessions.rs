@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use std::thread;
 
 use super::Cluster;
-use crate::support::{Response, request, wait_until};
+use crate::support::grpc::{Grpc, framed};
+use crate::support::{Response, free_port, request, wait_until};
 
 /// Much longer than an election, even on a busy machine.
 const TTL: &str = "10s";
@@ -172,4 +173,25 @@ fn waiters_for_a_lock_keep_their_order_though_the_leader_is_killed() {
     cluster.start(leader);
     cluster.wait_for_leader();
     cluster.wait_for_one_truth();
+}
+
+#[test]
+fn renewals_of_etcd_whose_answers_nobody_reads_leave_a_follower_its_link_to_the_leader() {
+    let mut cluster = Cluster::found();
+    let (follower, port) = (cluster.follower(), free_port());
+    cluster.kill(follower);
+    cluster.start_with(follower, &[&format!("-hcl=ports {{ etcd = {port} }}")]);
+    let read = || cluster.agents[&follower].get("/v1/kv/none").status == 404;
+    wait_until("the follower", read);
+    let etcd = SocketAddr::from(([127, 0, 0, 1], port));
+    wait_until("a lease", || Grpc::open(etcd, "").call("Lease/LeaseGrant", &[8, 120, 16, 7]).is_some());
+    let mut greedy = Grpc::open(etcd, "");
+    let renewals = framed(&[8, 7]).repeat(64);
+    // The first answers use up the window of the connection.
+    for _ in 0..500 {
+        let stream = greedy.begin("Lease/LeaseKeepAlive");
+        greedy.send(stream, &renewals);
+        greedy.flush();
+        wait_until("a read", read);
+    }
 }

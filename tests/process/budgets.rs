@@ -40,6 +40,29 @@ fn a_burst_of_renewals_or_of_new_watches_is_answered_whole() {
 }
 
 #[test]
+fn canceled_watches_keep_no_waits_although_their_client_does_not_read() {
+    let etcd = Etcd::start(&[]);
+    let mut client = Grpc::open(etcd.port, "");
+    let (create, cancel) = (field(1, &[field(1, b"k"), vec![7 << 3, 1]].concat()), field(2, &[1 << 3, 1]));
+    let stream = client.begin("Watch/Watch");
+    client.send(stream, &[framed(&create), framed(&cancel)].concat().repeat(2_300));
+    assert!((0..1_000).all(|_| client.message(stream).is_some()));
+    let waits = &etcd.agent.get("/v1/agent/self").json()["Stats"]["state"]["blocked_queries"];
+    assert!(waits.as_str().unwrap().parse::<usize>().unwrap() < 20, "{waits}");
+}
+
+#[test]
+fn a_transaction_cannot_compare_the_same_keys_thousands_of_times() {
+    let etcd = Etcd::start(&[]);
+    (0..200).for_each(|key| drop(etcd.put(&key.to_string(), "v")));
+    let all = json!({"key": "AA==", "range_end": "AA==", "target": "VERSION", "result": "GREATER", "version": 0});
+    let txn = |count| json!({"success": vec![json!({"request_txn": {"compare": vec![&all; 60]}}); count]});
+    assert_eq!(etcd.call("kv/txn", txn(2))["succeeded"], true);
+    let refusal = etcd.call("kv/txn", txn(60));
+    assert!(refusal["message"].as_str().is_some_and(|text| text.contains("too often")), "{:.200}", refusal.to_string());
+}
+
+#[test]
 fn watchers_that_do_not_read_delay_no_other_connection() {
     let etcd = Etcd::start(&[]);
     let [mut stalled, mut healthy] = [(); 2].map(|()| Grpc::open(etcd.port, ""));

@@ -173,6 +173,9 @@ pub(crate) const ETCD_COMPACTION_GRACE: u64 = 1_000;
 pub(crate) const DUE_ETCD_CHANGES: usize = 4096;
 /// Bytes that a transaction may read beyond the size of all keys.
 pub(crate) const ETCD_REPEATED_READS: usize = 32 * MIB;
+/// How often the comparisons of a transaction may visit all keys, and how many keys they may visit beyond that.
+pub(crate) const ETCD_COMPARE_PASSES: usize = 4;
+pub(crate) const ETCD_COMPARED_KEYS: usize = 500_000;
 /// What it costs to visit a row, beside its key and value, in the bytes of [`MAX_TXN_RESULTS`].
 pub(crate) const ETCD_ROW_OVERHEAD: usize = 64;
 

@@ -12,6 +12,7 @@ use super::messages::{
 };
 use super::requests::Requests;
 use super::status::{self, Status};
+use crate::error::Error;
 use crate::limits;
 use crate::state::etcd::Change;
 use crate::store::etcd::LeaseStatus;
@@ -44,8 +45,11 @@ pub(super) fn keep_alive(call: &Call, requests: Requests) -> Response<Body> {
 
 /// A lease that is gone has the TTL 0.
 async fn renew(call: Call, id: i64) -> Result<LeaseResponse, Status> {
-    let ttl = call.service.keys.renew(&call.caller, id).await?.map_or(0, |lease| lease.ttl.cast_signed());
-    Ok(LeaseResponse { header: call.service.current_header(), id, ttl })
+    let service = call.service.clone();
+    // A stream that is not read is not polled. Its renewals must still end, because they hold calls to the leader.
+    let renewal = service.world.run(Box::pin(async move { call.service.keys.renew(&call.caller, id).await }));
+    let lease = renewal.await.map_err(|lost| Error::Retry(lost.to_string()))??;
+    Ok(LeaseResponse { header: service.current_header(), id, ttl: lease.map_or(0, |lease| lease.ttl.cast_signed()) })
 }
 
 /// A lease that is gone has the TTL -1.

@@ -14,7 +14,7 @@ use std::task::Poll;
 use axum::body::Body;
 use bytes::Bytes;
 use futures_util::StreamExt;
-use futures_util::stream::{self, AbortHandle, BoxStream, SelectAll};
+use futures_util::stream::{self, AbortHandle, Abortable, BoxStream, SelectAll};
 use http::Response;
 use prost::Message;
 
@@ -66,7 +66,7 @@ struct Watches {
     requests: Option<Requests>,
     open: BTreeMap<i64, Open>,
     /// The ids of watches that may have news.
-    wakes: SelectAll<BoxStream<'static, i64>>,
+    wakes: SelectAll<Abortable<BoxStream<'static, i64>>>,
     /// It is filled only when it is empty.
     queue: VecDeque<WatchResponse>,
     next_id: i64,
@@ -108,6 +108,7 @@ impl Drop for Open {
 impl Watches {
     async fn next(&mut self) -> Result<WatchResponse, Status> {
         loop {
+            self.drop_ended();
             if self.queue.is_empty() {
                 self.queued = Permit::default();
                 self.end.take().map_or(Ok(()), Err)?;
@@ -142,6 +143,13 @@ impl Watches {
                     }
                 }
             }
+        }
+    }
+
+    /// An ended watch keeps its wait until `wakes` is polled, which a client can prevent.
+    fn drop_ended(&mut self) {
+        if self.wakes.len() > 2 * self.open.len() {
+            self.wakes = std::mem::take(&mut self.wakes).into_iter().filter(|own| !own.is_aborted()).collect();
         }
     }
 
@@ -204,8 +212,8 @@ impl Watches {
             id = (self.next_id..).find(|id| !self.open.contains_key(id)).unwrap_or_default();
             self.next_id = id + 1;
         }
-        let (own, wakes) = stream::abortable(watch.wakes().map(move |()| id));
-        self.wakes.push(own.boxed());
+        let (own, wakes) = stream::abortable(watch.wakes().map(move |()| id).boxed());
+        self.wakes.push(own);
         let (WatchCreateRequest { progress_notify, prev_kv, fragment, .. }, filters) = (&request, &request.filters);
         let is_filtered = [PUT, DELETE].map(|kind| filters.contains(&kind));
         let options =

@@ -100,7 +100,7 @@ impl EtcdStore {
     /// # Errors
     /// It is invalid or refused, a right is missing, or as [`Store::write`].
     pub async fn transact(&self, caller: &Caller, txn: Txn, consistency: Consistency) -> Result<Transacted, EtcdError> {
-        txn.check_within(self.max_operations).map_err(EtcdError::Invalid)?;
+        self.check(caller, &txn)?;
         let mut executed = self.commit(caller, &txn).await?;
         self.results(caller, &txn, consistency, executed.as_mut()).await
     }
@@ -117,7 +117,7 @@ impl EtcdStore {
         consistency: Consistency,
         size: &(dyn Fn(&[OpResult]) -> usize + Sync),
     ) -> Result<(Transacted, Permit), EtcdError> {
-        txn.check_within(self.max_operations).map_err(EtcdError::Invalid)?;
+        self.check(caller, &txn)?;
         let (mut executed, mut reserved) = (self.commit(caller, &txn).await?, None);
         loop {
             let done = self.results(caller, &txn, consistency, executed.as_mut()).await?;
@@ -129,6 +129,19 @@ impl EtcdStore {
             let acquired = account.acquire(Resource::Answers, size).await;
             reserved = Some(acquired.map_err(|busy| if executed.is_some() { answer_lost() } else { busy })?);
         }
+    }
+
+    /// Refuses a transaction that is invalid, or whose comparisons would delay every server.
+    fn check(&self, caller: &Caller, txn: &Txn) -> Result<(), EtcdError> {
+        txn.check_within(self.max_operations).map_err(EtcdError::Invalid)?;
+        self.store().here(|state| {
+            if !state.etcd().compares_too_much(txn) {
+                return Ok(());
+            }
+            // The refusal tells how many keys a range has.
+            self.permit(caller, state, |rights| acl::etcd::permit_txn(state.etcd(), rights, txn))?;
+            Err(Error::Request(COMPARES_TOO_MUCH.into()).into())
+        })
     }
 
     /// Writes a transaction to the log, unless it only reads.
@@ -240,6 +253,7 @@ impl EtcdStore {
 }
 
 const READS_TOO_MUCH: &str = "the transaction reads more than all keys together: split it, or read no key twice";
+const COMPARES_TOO_MUCH: &str = "the transaction compares the same keys too often: split it, or compare smaller ranges";
 
 fn answer_lost() -> Error {
     Error::Unknown("the transaction is done, but its answer is too large for the history or for this client".into())

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::range::Budget;
-use super::{Compare, KeyRow, KeySpace, Op, Outcome, Page, Put, Query, Refusal, Snapshot, Target, Txn};
-use crate::limits::{ETCD_REPEATED_READS, ETCD_ROW_OVERHEAD, MAX_TXN_RESULTS};
+use super::{Compare, End, KeyRow, KeySpace, Op, Outcome, Page, Put, Query, Refusal, Snapshot, Target, Txn};
+use crate::limits::{ETCD_COMPARE_PASSES, ETCD_COMPARED_KEYS, ETCD_REPEATED_READS, ETCD_ROW_OVERHEAD, MAX_TXN_RESULTS};
 use crate::state::table::Table;
 use crate::state::{Key, Step};
 
@@ -108,6 +108,14 @@ impl KeySpace {
         plan(&self.rows, txn, 0, &mut planned);
         self.check_plan(&planned)?;
         Ok(Execution::run(&mut self.rows.clone(), self.revision(), &planned, budget, past).0)
+    }
+
+    /// Whether the comparisons could visit too many keys. The log has no budget for them, so ask before it.
+    #[doc(hidden)]
+    pub fn compares_too_much(&self, txn: &Txn) -> bool {
+        let ranges = txn.comparisons().filter(|compare| compare.range.end != End::Single);
+        let visits: usize = ranges.map(|compare| self.rows.count_within(&compare.range)).sum();
+        visits > ETCD_COMPARE_PASSES * self.rows.len() + ETCD_COMPARED_KEYS
     }
 
     /// The budget of [`KeySpace::read`] outside of the log.

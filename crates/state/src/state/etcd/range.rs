@@ -163,14 +163,18 @@ impl Table<KeyRow> {
         one.into_iter().chain(many.into_iter().flatten())
     }
 
-    /// Filters, then sorts, then limits. `None` if that takes more than the budget.
-    pub(super) fn read(&self, query: &Query, budget: &mut Budget) -> Option<Page> {
-        let from = query.range.from.as_bytes();
-        let count = match &query.range.end {
+    pub(super) fn count_within(&self, range: &KeyRange) -> usize {
+        let from = range.from.as_bytes();
+        match &range.end {
             End::Single => self.get(from).into_iter().count(),
             End::Before(end) => self.count_from(from).saturating_sub(self.count_from(end.as_bytes())),
             End::Open => self.count_from(from),
-        } as u64;
+        }
+    }
+
+    /// Filters, then sorts, then limits. `None` if that takes more than the budget.
+    pub(super) fn read(&self, query: &Query, budget: &mut Budget) -> Option<Page> {
+        let count = self.count_within(&query.range) as u64;
         if query.count_only {
             return Some(Page { count, ..Page::default() });
         }
