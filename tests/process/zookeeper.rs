@@ -298,3 +298,30 @@ fn a_client_that_does_not_read_delays_nobody_else_and_loses_nothing() {
     assert!(!server.word("srvr").contains("Outstanding: 0\n"), "its replies wait as requests");
     assert!((0..100).all(|_| greedy.reply().unwrap().len() > 500_000));
 }
+
+#[test]
+fn the_unread_replies_of_syncs_and_writes_count_in_the_share_of_their_client() {
+    for is_sync in [true, false] {
+        let server = Server::start(&[]);
+        let mut greedy = server.open();
+        let mut request = Writer::default();
+        request.frame(|out| match is_sync {
+            true => _ = out.int(7).int(opcode::SYNC).bytes("/".repeat(500_000)),
+            false => {
+                out.int(7).int(opcode::MULTI);
+                for _ in 0..1_000 {
+                    out.int(opcode::SET_DATA).flag(false).int(-1).bytes("/").bytes("").int(-1);
+                }
+                out.int(-1).flag(true).int(-1);
+            }
+        });
+        // It ends with the server.
+        std::thread::spawn(move || while greedy.stream.write_all(&request.0).is_ok() {});
+        wait_until("the replies to be counted", || {
+            let metrics = server.agent.get("/v1/agent/metrics?format=prometheus").text();
+            let used =
+                metrics.lines().find_map(|line| line.strip_prefix("quorate_budget_used{resource=\"answer_bytes\"} "));
+            used.unwrap().parse::<f64>().unwrap() > 70_000.0
+        });
+    }
+}

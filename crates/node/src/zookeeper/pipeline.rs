@@ -26,7 +26,7 @@ use crate::limits;
 use crate::secret::Secret;
 use crate::state::zookeeper::{self, Code, Identity};
 use crate::store::zookeeper::{Lease, Read, Session};
-use crate::world::{BoxStream, Instant};
+use crate::world::{BoxStream, Instant, World};
 
 /// With this user, the password of a digest is also a token.
 const TOKEN_USER: &str = "quorate";
@@ -62,6 +62,7 @@ impl Drop for Begun {
 
 /// The frames that are not sent yet.
 pub(super) struct Output<'a> {
+    world: &'a World,
     socket: WriteHalf<BoxStream>,
     lease: &'a Lease,
     pub frames: Writer,
@@ -69,8 +70,8 @@ pub(super) struct Output<'a> {
 }
 
 impl<'a> Output<'a> {
-    pub fn new(socket: WriteHalf<BoxStream>, lease: &'a Lease) -> Output<'a> {
-        Output { socket, lease, frames: Writer::default(), permits: Vec::new() }
+    pub fn new(world: &'a World, socket: WriteHalf<BoxStream>, lease: &'a Lease) -> Output<'a> {
+        Output { world, socket, lease, frames: Writer::default(), permits: Vec::new() }
     }
 
     /// Hands no byte to the socket without a valid lease (Z4).
@@ -82,13 +83,13 @@ impl<'a> Output<'a> {
                 true => Pin::new(&mut self.socket).poll_write(cx, unsent).map(Some),
                 false => Poll::Ready(None),
             });
-            match write.await.transpose()? {
+            match self.world.timeout(limits::IDLE_TIMEOUT, write).await.ok_or(Closed::Silent)?.transpose()? {
                 Some(0) => return Err(Closed::ByClient),
                 written => unsent = &unsent[written.unwrap_or(0)..],
             }
         }
         if !self.frames.0.is_empty() {
-            self.socket.flush().await?;
+            self.world.timeout(limits::IDLE_TIMEOUT, self.socket.flush()).await.ok_or(Closed::Silent)??;
         }
         self.frames.0.clear();
         self.frames.0.shrink_to(limits::ZOOKEEPER_READ);
@@ -248,6 +249,8 @@ impl<'a> Pipeline<'a> {
             requests.push(request);
             pending.push((to, begun));
         }
+        let size = requests.iter().map(replies::written_size).sum();
+        let permit = self.session.client.account.acquire(Resource::Answers, size).await?;
         if self.is_over {
             self.output.lease.release();
         }
@@ -257,6 +260,7 @@ impl<'a> Pipeline<'a> {
             self.promise(written.zxid).await?;
             to.written(&mut self.output.frames, &written);
         }
+        self.output.permits.push(permit);
         Ok(())
     }
 
@@ -268,6 +272,7 @@ impl<'a> Pipeline<'a> {
             Body::Sync(path) => {
                 let (zxid, _) = self.session.read(&[])?;
                 self.promise(zxid).await?;
+                self.output.reserve(&self.session.client.account, path.len()).await?;
                 to.with(&mut self.output.frames, zxid, |out| out.bytes(path));
                 Ok(())
             }

@@ -3,7 +3,7 @@
 use super::wire::opcode::*;
 use super::wire::{EVENT, Writer};
 use crate::limits;
-use crate::state::zookeeper::{Applied, Code, Credentials, Event, Failure, Identity, Written};
+use crate::state::zookeeper::{Applied, Code, Credentials, Event, Failure, Identity, Op, Request, Written};
 use crate::store::zookeeper::Found;
 
 /// The state of a client that gets an event.
@@ -108,6 +108,12 @@ pub(super) fn size(results: &[Result<Found, Code>]) -> Option<usize> {
     let add =
         |sum: usize, result| Some(sum + RESULT_BYTES + size(result)).filter(|sum| *sum <= limits::ZOOKEEPER_REPLY);
     results.iter().try_fold(RESULT_BYTES, add)
+}
+
+/// At least the size of the reply to a write.
+pub(super) fn written_size(request: &Request) -> usize {
+    let size = |op: &Op| RESULT_BYTES + if let Op::Create { path, .. } = op { path.len() } else { 0 };
+    RESULT_BYTES + if let Request::Ops(ops) = request { ops.iter().map(size).sum() } else { 0 }
 }
 
 fn part(out: &mut Writer, opcode: i32, error: i32) -> &mut Writer {

@@ -166,6 +166,12 @@ impl Rights {
         &self.0.bearer
     }
 
+    /// Whether all is denied only because the primary datacenter does not confirm the token.
+    #[doc(hidden)]
+    pub fn is_unconfirmed(&self) -> bool {
+        self.0.bearer == Bearer::PRIMARY_DOWN && self.0.otherwise == Access::Deny
+    }
+
     /// The access to a name. For resources without names it is empty.
     pub fn access(&self, resource: Resource, name: impl AsRef<[u8]>) -> Access {
         let (rules, otherwise) = (&self.0.rules, self.otherwise(resource));

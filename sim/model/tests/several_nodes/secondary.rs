@@ -10,7 +10,7 @@ use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, MANAGEMENT, Testbed};
 use crate::{Checked, ensure};
 
 const PRIMARY: &str = r#"primary_datacenter = "dc1""#;
-const REPLICATION: &str = r#"acl { tokens { replication = "10000000-0000-4000-8000-000000000001" } }"#;
+pub const REPLICATION: &str = r#"acl { tokens { replication = "10000000-0000-4000-8000-000000000001" } }"#;
 const WITH_TOKENS: &str = "acl { enable_token_replication = true }";
 const TTL: &str = r#"acl { token_ttl = "4s" }"#;
 const KEYS: &str = r#"key_prefix "" { policy = "write" }"#;
@@ -18,11 +18,11 @@ const UNKNOWN: &str = "20000000-0000-4000-8000-000000000002";
 /// It is answered 404 with the right, and 403 without.
 const READ: &str = "GET /v1/kv/none";
 
-async fn primary(t: &Testbed) -> Checked<Client<'_>> {
+pub async fn primary(t: &Testbed) -> Checked<Client<'_>> {
     t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, PRIMARY, WAN]).await.map(|()| t.at("s1"))
 }
 
-async fn secondary<'a>(t: &'a Testbed, settings: &[&str]) -> Checked<Client<'a>> {
+pub async fn secondary<'a>(t: &'a Testbed, settings: &[&str]) -> Checked<Client<'a>> {
     t.join("t1", &[&["bootstrap = true", DEFAULT_DENY, PRIMARY, TTL], settings].concat()).await?;
     t.sleep(3.0).await;
     Ok(t.at("t1"))

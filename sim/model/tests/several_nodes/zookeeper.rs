@@ -8,6 +8,7 @@ use quorate_node::zookeeper::client::{Client, Reply};
 use quorate_node::zookeeper::wire::{EVENT, Hello, Writer, opcode};
 use serde_json::json;
 
+use crate::secondary::{REPLICATION, primary, secondary};
 use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, MANAGEMENT, THREE, Testbed, ip};
 use crate::world::Link;
 use crate::{Checked, ensure};
@@ -164,4 +165,26 @@ pub async fn sessions_of_zookeeper(t: &Testbed) -> Checked {
     let (mut silent, opened) = (Session::open(t, leader, None).await?, t.now());
     let (reply, took) = (silent.next().await, t.now().since(opened));
     ensure!(reply.is_none() && (TIMEOUT..TIMEOUT * 7 / 6).contains(&took), "a silent client is dropped after {took:?}")
+}
+
+/// A client must learn that it has lost a watch to the down policy.
+pub async fn watches_without_the_primary(t: &Testbed) -> Checked {
+    let source = primary(t).await?;
+    let ((token, _), (reader, _)) = (source.create_token(ZNODES).await?, source.create_token(r#"acl = "read""#).await?);
+    secondary(t, &[&REPLICATION.replace(MANAGEMENT, &reader), r#"acl { down_policy = "deny" }"#, PORT]).await?;
+    let open = async || {
+        let mut session = Session::open(t, "t1", None).await?;
+        session.log_in(&token).await.map(|()| session)
+    };
+    let (mut holder, mut waiter) = (open().await?, open().await?);
+    holder.create(0, "/a", EPHEMERAL).await?;
+    waiter.expect(0, opcode::GET_DATA, |out| out.bytes("/a").flag(true)).await?;
+    t.cut(&["s1"], &["t1"]);
+    let cut = t.now();
+    while waiter.call(opcode::PING, |out| out).await.is_some() {
+        ensure!(t.now().since(cut) < TIMEOUT * 3, "a watch is used up in silence")?;
+        t.sleep(1.0).await;
+    }
+    let reply = open().await?.call(opcode::SET_WATCHES, |out| out.unsigned(0).int(1).bytes("/a").int(0).int(0)).await;
+    ensure!(reply.is_none(), "a watch that is not set again gets {reply:?}")
 }

@@ -1,6 +1,7 @@
 //! What a connection may do in one state. Its token and the access list of the node must both allow a request.
 
 use crate::acl::{self, Access, Authorizer, Resource};
+use crate::error::Error;
 use crate::state::zookeeper::{Acl, Code, Credentials, Op, Permission, path};
 
 pub struct Rights {
@@ -31,6 +32,16 @@ impl Rights {
 
     pub(super) fn is_unknown(&self) -> bool {
         matches!(self.token, Token::Unknown)
+    }
+
+    /// Fails while the primary datacenter is away. A watch that a passing denial took would never be set again.
+    pub(super) fn confirmed(&self) -> crate::error::Result<()> {
+        match &self.token {
+            Token::Known(rights) if rights.is_unconfirmed() => {
+                Err(Error::Retry("the primary datacenter does not confirm the token".into()))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Whoever can change tokens can also save a backup, so no access list applies to them.

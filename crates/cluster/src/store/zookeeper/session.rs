@@ -115,16 +115,16 @@ impl Session {
     /// Sets the watches of an earlier connection again. Those that have missed an event fire at once.
     pub fn resume_watches(&mut self, resumed: &Resumed) -> Result<u64> {
         let (zxid, result) = self.watching(|reader, table| {
-            resumed.missed(reader.namespace).try_for_each(|(path, watches, missed)| match missed {
+            reader.rights.confirmed()?;
+            let added = resumed.missed(reader.namespace).try_for_each(|(path, watches, missed)| match missed {
                 // No event of it would be sent.
                 _ if reader.rights.demand(path.as_bytes(), Access::Read).is_err() => Ok(()),
                 Some(event) => table.push(event),
                 None => table.add(path, watches),
-            })
+            });
+            added.map_err(|_| Error::Busy("the client has used up its share of the memory for watches".into()))
         })?;
-        result
-            .map(|()| zxid)
-            .map_err(|_| Error::Busy("the client has used up its share of the memory for watches".into()))
+        result.map(|()| zxid)
     }
 
     /// Takes the next events up to a zxid, without those that the client may not read. `None` if there are no more.
@@ -135,6 +135,7 @@ impl Session {
         }
         let view = self.store.store().inner.raft.view();
         let reader = self.reader_after_end(&view.state);
+        reader.rights.confirmed()?;
         events.retain(|event| reader.may_hear(event));
         Ok(Some(events))
     }
