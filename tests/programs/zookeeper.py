@@ -2,8 +2,8 @@
 have left there, and zkCli works on the copy while leaders are killed.
 
 quorate gets pipelines, through a follower. ZooKeeper gets one request at a time, because within a pipeline 3.8.0 can still
-check a write against an access list that the request before has replaced. It is asked at its leader, because a follower stalls
-on these requests and closes the connection. In the short trial, ZooKeeper has one server.
+check a write against an access list that the request before has replaced. It has one server, because the servers of an
+ensemble sometimes stall on these requests until the session ends.
 
 Packages: zookeeper iproute2
 """
@@ -33,16 +33,13 @@ ACLS = [
 ]
 
 
-def start_zookeeper(hosts):
-    members = [f"server.{number}={host.address}:2888:3888" for number, host in enumerate(hosts, 1) if len(hosts) > 1]
-    for number, host in enumerate(hosts, 1):
-        host.write("data/myid", str(number))
-        settings = ["tickTime=2000", "initLimit=10", "syncLimit=5", "admin.enableServer=false", "clientPort=2181"]
-        host.write("zoo.cfg", "\n".join([*settings, "dataDir=data", f"clientPortAddress={host.address}", *members]))
-        # Containers must not vanish at a moment that differs.
-        properties = "-Dzookeeper.extendedTypesEnabled=true -Dznode.container.checkIntervalMs=86400000"
-        properties += f" -Dzookeeper.DigestAuthenticationProvider.superDigest={SUPERUSER}"
-        host.start(f"{JAVA} {properties} org.apache.zookeeper.server.quorum.QuorumPeerMain zoo.cfg")
+def start_zookeeper(host):
+    settings = ["tickTime=2000", "admin.enableServer=false", "clientPort=2181", "dataDir=data"]
+    host.write("zoo.cfg", "\n".join([*settings, f"clientPortAddress={host.address}"]))
+    # Containers must not vanish at a moment that differs.
+    properties = "-Dzookeeper.extendedTypesEnabled=true -Dznode.container.checkIntervalMs=86400000"
+    properties += f" -Dzookeeper.DigestAuthenticationProvider.superDigest={SUPERUSER}"
+    host.start(f"{JAVA} {properties} org.apache.zookeeper.server.quorum.QuorumPeerMain zoo.cfg")
 
 
 def start_quorate(host, hosts, reads="linearizable"):
@@ -231,11 +228,10 @@ def check_local_reads(servers):
 def main():
     prepare()
     servers = [Host(f"quorate{number}") for number in range(3)]
-    ensemble = [Host(f"zookeeper{number}") for number in range(1 if QUICK else 3)]
-    start_zookeeper(ensemble)
+    start_zookeeper(reference := Host("zookeeper"))
     for server in servers:
         start_quorate(server, servers)
-    ours, theirs = find(servers, "follower").address, find(ensemble, "leader", "standalone").address
+    ours, theirs = find(servers, "follower").address, find([reference], "standalone").address
     requests, events = map(sum, zip(*(compare(ours, theirs, seed) for seed in range(SEEDS)), strict=True))
     print(f"{requests:,} requests have the same replies as from ZooKeeper, and the same {events:,} events before them")
     check_import(theirs)
