@@ -249,6 +249,8 @@ fn a_backup_of_several_parts_passes_a_client_agent_and_another_datacenter_both_w
     let run = |verb| client.run(&["snapshot", verb, "-datacenter=dc2", file.to_str().unwrap()]);
     let saved = run("save");
     assert!(saved.status.success(), "{}", stderr(&saved));
+    client.run(&["snapshot", "save", "-datacenter=dc2", "-append-filename=dc", file.to_str().unwrap()]);
+    assert!(dir.path().join("backup-dc2.snap").exists());
     assert_eq!(two.request("DELETE", "/v1/kv/?recurse", b"").status, 200);
     let restored = run("restore");
     assert!(restored.status.success(), "{}", stderr(&restored));

@@ -18,7 +18,7 @@ use crate::support::{Agent, free_port, program, request, wait_until};
 const CLIENTS: usize = 50;
 
 /// The calls of etcd's API, with their paths at the gateway.
-const CALLS: [(&str, &str); 16] = [
+const CALLS: [(&str, &str); 25] = [
     ("KV/Range", "kv/range"),
     ("KV/Put", "kv/put"),
     ("KV/Txn", "kv/txn"),
@@ -34,7 +34,16 @@ const CALLS: [(&str, &str); 16] = [
     ("Maintenance/Status", "maintenance/status"),
     ("Maintenance/Alarm", "maintenance/alarm"),
     ("Maintenance/Defragment", "maintenance/defragment"),
+    ("Maintenance/Hash", "maintenance/hash"),
+    ("Maintenance/HashKV", "maintenance/hashkv"),
+    ("Maintenance/Snapshot", "maintenance/snapshot"),
     ("Auth/Authenticate", "auth/authenticate"),
+    ("/v3lockpb.Lock/Lock", "lock/lock"),
+    ("/v3lockpb.Lock/Unlock", "lock/unlock"),
+    ("/v3electionpb.Election/Campaign", "election/campaign"),
+    ("/v3electionpb.Election/Proclaim", "election/proclaim"),
+    ("/v3electionpb.Election/Leader", "election/leader"),
+    ("/v3electionpb.Election/Resign", "election/resign"),
 ];
 
 /// A list of at most `count` elements between two texts, with spaces up to `size`.
@@ -104,6 +113,7 @@ impl Server {
                 Content::Bytes(_) => vec![vec![7; MAX_BODY]],
                 Content::Json(_) if path == "/v1/txn" => worst_json(("", ""), MAX_BODY),
                 Content::Json(_) if path == "/v1/etcd/import" => worst_json((r#"{"Keys":"#, "}"), 3 << 20),
+                Content::Json(_) if path == "/v1/zookeeper/import" => worst_json((r#"{"Nodes":"#, "}"), 4 << 20),
                 Content::Json(_) if path == "/v1/acl/policy" => {
                     let rules = String::from_iter((0..15_000).map(|n| format!("key \"{n}\"{{policy=\"read\"}}\n")));
                     vec![json!({"Name": "large", "Rules": rules}).to_string().into_bytes()]

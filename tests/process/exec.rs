@@ -58,4 +58,5 @@ fn an_agent_does_nothing_unless_its_operator_allows_it() {
     let (_agent, http) = start(&[]);
     let done = quorate(&["exec", &http, "-wait=500ms", "echo yes"]);
     assert_eq!(stdout(&done), "0 / 0 node(s) completed / acknowledged\n", "{}", stderr(&done));
+    assert!(stderr(&done).contains("no host has answered"), "{}", stderr(&done));
 }
