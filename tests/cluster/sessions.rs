@@ -195,3 +195,17 @@ fn renewals_of_etcd_whose_answers_nobody_reads_leave_a_follower_its_link_to_the_
         wait_until("a read", read);
     }
 }
+
+#[test]
+fn a_follower_does_not_call_a_transaction_refused_whose_answer_is_too_large() {
+    let cluster = Cluster::found();
+    let follower = &cluster.agents[&cluster.follower()];
+    let service = serde_json::json!({"Service": "large", "Tags": ["t".repeat(200 << 10)]});
+    let registration = serde_json::json!({"Node": "n", "Address": "10.0.0.1", "Service": service}).to_string();
+    wait_until("the service", || follower.put("/v1/catalog/register", &registration).status == 200);
+    let get = r#"{"Service": {"Verb": "get", "Node": "n", "Service": {"ID": "large"}}}"#;
+    let body = format!(r#"[{{"KV": {{"Verb": "set", "Key": "k", "Value": ""}}}}, {}]"#, [get; 40].join(", "));
+    let answer = follower.put("/v1/txn", body);
+    assert_eq!(answer.status, 500, "{:.200}", answer.text());
+    wait_until("the key", || follower.get("/v1/kv/k").status == 200);
+}

@@ -1,7 +1,7 @@
 //! The binary encoding of everything that is stored or sent between nodes. No other file names the codec library.
 //!
 //! [`seal`] and [`open`] use one version byte, a CRC-32C of the rest, and bincode. Damaged bytes cause an error, never
-//! a panic, and never an allocation above [`MAX_SEALED`].
+//! a panic, and never an allocation above eight times [`MAX_SEALED`].
 //!
 //! **Later versions can read everything.** An enum gains variants only at its end. A struct gains fields only at its
 //! end, with `#[serde(default)]`. Then every stored type that contains the struct gets the next version, and its
@@ -25,7 +25,7 @@ use grown::Older;
 
 pub use grown::Grown;
 
-/// The largest encoded value in bytes, and the most that bincode may allocate while it decodes one.
+/// The largest encoded value in bytes.
 pub const MAX_SEALED: usize = limits::MAX_ENTRY + 64 * limits::KIB;
 
 /// The version byte and the checksum.
@@ -75,8 +75,9 @@ pub enum CodecError {
     TooLarge(&'static str, usize),
 }
 
+/// The limit stops a length that lies. bincode counts eight bytes for each number and length, also if it is encoded in one.
 fn config() -> impl bincode::config::Config {
-    bincode::config::standard().with_limit::<MAX_SEALED>()
+    bincode::config::standard().with_limit::<{ 8 * MAX_SEALED }>()
 }
 
 /// Encodes a value with its version and checksum.
@@ -204,6 +205,18 @@ mod tests {
     #[test]
     fn what_is_sealed_opens() {
         assert_eq!(open::<Sample>(&seal(&sample()).unwrap()), Ok(sample()));
+    }
+
+    #[test]
+    fn the_largest_value_of_small_numbers_opens() {
+        #[derive(PartialEq, Serialize, Deserialize)]
+        struct Numbers(Vec<u64>);
+        impl Stored for Numbers {
+            const NAME: &'static str = "numbers";
+            const VERSION: u8 = 1;
+        }
+        let numbers = Numbers(vec![1; MAX_SEALED - 10]);
+        assert!(open::<Numbers>(&seal(&numbers).unwrap()).unwrap() == numbers);
     }
 
     #[test]

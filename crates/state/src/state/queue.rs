@@ -235,7 +235,8 @@ impl State {
         Ok(())
     }
 
-    /// Gives a free lock to the first waiter, now or when its delay ends.
+    /// Gives a free lock to the first waiter, now or when its delay ends. All waits end if that would create a key against
+    /// its rule (C3, C4).
     fn hand_over(&mut self, lock: &Key, step: &mut Step<'_>) -> Result<()> {
         if self.kv.get(lock.as_bytes()).is_some_and(|row| row.holder.is_some()) {
             return Ok(());
@@ -243,6 +244,11 @@ impl State {
         let Some(session) = self.queues.of(lock).next().map(|(_, first)| first.session) else { return Ok(()) };
         if let Some(until) = self.delays.until(lock).filter(|until| *until > step.time) {
             self.queues.parked.insert((until, lock.clone()));
+            return Ok(());
+        }
+        if self.kv.get(lock.as_bytes()).is_none() && self.checks_creation(lock) {
+            let waiters = Vec::from_iter(self.queues.of(lock).map(|(place, _)| row_key(lock, place)));
+            waiters.iter().for_each(|key| self.leave(key, step));
             return Ok(());
         }
         self.give(lock, session, step).map(drop)

@@ -26,9 +26,9 @@ use serde::{Deserialize, Serialize};
 
 use super::digest::RowHash;
 use super::table::{self, Row, Table};
-use super::{GROWN, Key, LogTime, RequestId, Response};
-use crate::codec::{Grown, Stored};
-use crate::limits::{MAX_ANSWERS, MAX_INCARNATIONS, OPEN_REQUESTS, REQUEST_MEMORY};
+use super::{GROWN, Key, LogTime, Reply, RequestId, Response};
+use crate::codec::{self, Grown, Stored};
+use crate::limits::{KIB, MAX_ANSWERS, MAX_INCARNATIONS, OPEN_REQUESTS, REQUEST_MEMORY};
 
 /// One life of a writer, from its start to its end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -132,7 +132,10 @@ impl Requests {
 
     /// Stores the result of a first copy, and forgets another writer if there are too many results.
     pub fn remember(&mut self, id: &RequestId, response: &Response) {
-        self.answers.insert(answer_key(id), response.clone());
+        // An answer can be larger than a row, which must also fit into a part of a snapshot.
+        let fits = codec::seal(response).is_ok_and(|row| row.len() <= codec::MAX_SEALED - KIB);
+        let reply = if fits { response.reply.clone() } else { Reply::Forgotten };
+        self.answers.insert(answer_key(id), Response { revision: response.revision, reply });
         // An entry adds at most one incarnation and one answer. Every incarnation has an answer, so forgetting one
         // incarnation makes room for both.
         if self.incarnations.len() > MAX_INCARNATIONS || self.answers.len() > MAX_ANSWERS {

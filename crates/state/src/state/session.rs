@@ -60,7 +60,7 @@ impl Session {
     /// How long the session lives after its creation or last renewal. Zero if it needs no renewal. By default it is
     /// twice the TTL: Consul's sessions can live that long, and clients depend on it.
     pub fn life(&self) -> Duration {
-        if self.exact { self.ttl } else { self.ttl * 2 }
+        if self.exact { self.ttl } else { self.ttl.saturating_mul(2) }
     }
 
     /// The checks that the session depends on.

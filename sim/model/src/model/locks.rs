@@ -196,6 +196,9 @@ impl Model {
     /// Gives each lock that this entry has freed to its first waiter, unless it is delayed.
     pub(super) fn hand_over(&mut self) -> Refusable<()> {
         while let Some(lock) = self.freed.pop_first() {
+            if !self.tables.keys.contains_key(&lock) && !self.is_delayed(&lock) && self.checks_creation(&lock) {
+                self.keep_waiters(|own, _| own != lock);
+            }
             if let Some(first) = self.queue(&lock).first().filter(|_| self.holder(&lock).is_none()).cloned() {
                 self.lock(&lock, None, &first.session)?;
             }

@@ -60,8 +60,8 @@ impl Health {
         for Look { contact, life, .. } in looks {
             let silent = |longest| contact.silence.is_none_or(|silence| silence > longest);
             let (gone, stranger) = (matches!(life, Some(Life::Failed | Life::Left)), *life == Some(Life::Unknown));
-            let late = silent(heartbeat + config.last_contact_threshold);
-            let behind = contact.server.last_index + config.max_trailing_logs < sent;
+            let late = silent(heartbeat.saturating_add(config.last_contact_threshold));
+            let behind = contact.server.last_index.saturating_add(config.max_trailing_logs) < sent;
             let well = contact.server.leader || !(late || behind || gone);
             let new = Record { well: None, healthy: false, since: now, missed: None, stranger };
             let record = self.servers.entry(contact.server.id).or_insert(new);

@@ -67,6 +67,8 @@ impl State {
 
     pub(super) fn expire_keys(&mut self, step: &mut Step<'_>) {
         let due = self.kv.tracking.expiries.by_end.iter().take_while(|(until, _)| *until <= step.time);
+        // A revision grants a lock only once, so the next waiter needs the next entry.
+        let due = due.filter(|(_, key)| !(step.granted.contains(key) && self.queues.waited_for(key)));
         for key in Vec::from_iter(due.take(DUE_KEYS).map(|(_, key)| key.clone())) {
             Tracking::keep(&mut self.kv.tracking, &key);
             // A key that has become a copy ends when its source says so.

@@ -124,6 +124,12 @@ impl State {
         })
     }
 
+    /// Whether a rule could refuse this key with an empty value.
+    pub(in crate::state) fn checks_creation(&self, key: &Key) -> bool {
+        let rule = self.rules().of(key.as_bytes());
+        rule.is_some_and(|(_, rule)| rule.review || rule.format_of(key.as_bytes(), b"").is_some())
+    }
+
     /// Refuses a key whose rule demands a review.
     pub(super) fn check_unreviewed(&self, key: &Key) -> Result<()> {
         let Some((prefix, _)) = self.rules().of(key.as_bytes()).filter(|(_, rule)| rule.review) else { return Ok(()) };

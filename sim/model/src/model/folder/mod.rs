@@ -112,6 +112,11 @@ impl Model {
         if self.tables.keys.contains_key(key) { Ok(()) } else { self.validate_value(key, "") }
     }
 
+    /// Whether a waiter may not create this key.
+    pub(super) fn checks_creation(&self, key: &str) -> bool {
+        self.refuse_reviewed(key).and_then(|()| self.validate_value(key, "")).is_err()
+    }
+
     fn refuse_reviewed(&self, key: &str) -> Refusable<()> {
         require(self.rule(key)["Review"] != true, 400)
     }
@@ -201,7 +206,10 @@ impl Model {
     pub(super) fn expire(&mut self) {
         let (now, Timers { keys, reports }) = (self.time, self.timers.clone());
         for (key, _) in keys.iter().filter(|(_, until)| **until <= now) {
-            self.delete(key, None);
+            // The next waiter needs another revision for its fence.
+            if !(self.granted.contains(key) && self.tables.queues.contains_key(key)) {
+                self.delete(key, None);
+            }
         }
         self.tables.folders.reports.retain(|name, _| reports[name] > now);
         self.timers.reports.retain(|_, until| *until > now);
