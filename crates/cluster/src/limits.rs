@@ -545,6 +545,8 @@ pub(crate) const VALIDATION_WAIT: Duration = Duration::from_secs(10);
 pub(crate) const MAX_DOCUMENT_DEPTH: usize = 128;
 /// The memory that a parsed value may take, with its aliases expanded. A value has at most [`MAX_VALUE_CEILING`].
 pub(crate) const MAX_DOCUMENT: usize = 128 * MIB;
+/// A key of YAML that is a list or a map, as JSON.
+pub(crate) const MAX_COMPOUND_NAME: usize = 4 * KIB;
 /// The steps that the aliases and the schema of one value may take. A step can leave 200 bytes of errors.
 pub(crate) const VALIDATION_STEPS: usize = 2_000_000;
 /// All values of a write share those steps, and each of their bytes adds this many.

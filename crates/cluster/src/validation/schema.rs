@@ -1,5 +1,7 @@
 //! JSON Schema, drafts 4 to 2020-12. A schema can refer only to itself and to the standard's own schemas.
 
+use std::cmp::Ordering;
+
 use boon::{CompileError, Compiler, ErrorKind, InstanceToken, SchemaIndex, Schemas, SchemeUrlLoader, ValidationError};
 use serde_json::{Number, Value};
 
@@ -46,7 +48,11 @@ impl Schema {
     ) -> Result<(), Invalid> {
         self.plan.charge(document, budget)?;
         let Err(error) = self.schemas.validate(document, self.root) else { return Ok(()) };
-        let Some((mut path, cause)) = first_cause(&error) else { return Ok(()) };
+        let Some(cause) = first_cause(&error) else { return Ok(()) };
+        let mut path = Vec::from_iter(cause.instance_location.tokens.iter().map(|token| match token {
+            InstanceToken::Prop(name) => name.to_string(),
+            InstanceToken::Item(number) => number.to_string(),
+        }));
         let place = if path.is_empty() { "the document".into() } else { format!("/{}", path.join("/")) };
         if let ErrorKind::AdditionalProperties { got } = &cause.kind {
             path.extend(got.first().map(ToString::to_string));
@@ -68,21 +74,25 @@ impl Schema {
 
 /// The innermost cause with the first path. The library finds them in the order of a hash map. `None` if the error
 /// comes only from rounding.
-fn first_cause<'e, 's, 'v>(error: &'e ValidationError<'s, 'v>) -> Option<(Vec<String>, &'e ValidationError<'s, 'v>)> {
-    let name = |token: &InstanceToken<'_>| match token {
-        InstanceToken::Prop(name) => name.to_string(),
-        InstanceToken::Item(number) => number.to_string(),
-    };
+fn first_cause<'e, 's, 'v>(error: &'e ValidationError<'s, 'v>) -> Option<&'e ValidationError<'s, 'v>> {
     let inner = error.causes.iter().map(first_cause);
     let inner: Vec<_> = match &error.kind {
         ErrorKind::MultipleOf { got, want } if is_multiple(got, want) => return None,
-        kind if error.causes.is_empty() || matches!(kind, ErrorKind::MinContains { .. }) => {
-            return Some((error.instance_location.tokens.iter().map(name).collect(), error));
-        }
+        kind if error.causes.is_empty() || matches!(kind, ErrorKind::MinContains { .. }) => return Some(error),
         ErrorKind::AnyOf | ErrorKind::OneOf(_) | ErrorKind::Contains => inner.collect::<Option<_>>()?,
         _ => inner.flatten().collect(),
     };
-    inner.into_iter().min_by(|a, b| a.0.cmp(&b.0))
+    inner.into_iter().min_by(|a, b| compare_paths(&a.instance_location.tokens, &b.instance_location.tokens))
+}
+
+/// Many errors can share one long name, so it is neither copied nor read.
+fn compare_paths(one: &[InstanceToken<'_>], other: &[InstanceToken<'_>]) -> Ordering {
+    let compare = |tokens: (&InstanceToken<'_>, &InstanceToken<'_>)| match tokens {
+        (InstanceToken::Prop(a), InstanceToken::Prop(b)) if !std::ptr::eq::<str>(&**a, &**b) => str::cmp(a, b),
+        (InstanceToken::Item(a), InstanceToken::Item(b)) => a.cmp(b),
+        _ => Ordering::Equal,
+    };
+    one.iter().zip(other).map(compare).find(|order| order.is_ne()).unwrap_or(one.len().cmp(&other.len()))
 }
 
 /// The library divides in binary, where 19.99 is no multiple of 0.01.

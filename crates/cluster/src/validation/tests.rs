@@ -94,6 +94,12 @@ fn small_texts_cannot_take_much_memory_or_stack() {
     let level = |n: usize| format!("a{}: &a{} [*a{n}, *a{n}, *a{n}, *a{n}]\n", n + 1, n + 1);
     let laughs = format!("a0: &a0 x\n{}", String::from_iter((0..40).map(level)));
     assert!(verdict(Format::Yaml, "", laughs).contains("expands to more than"));
+    let keys = |levels| format!("- {}a{}\n", "{".repeat(levels), "}".repeat(levels));
+    assert_eq!(verdict(Format::Yaml, "", keys(2)), "valid");
+    assert!(verdict(Format::Yaml, "", keys(20)).contains("as a key has at most"));
+    let errors = json!({"x".repeat(250_000): vec![1; 100_000]}).to_string();
+    let explained = verdict(Format::Json, r#"{"additionalProperties": {"items": {"type": "string"}}}"#, errors);
+    assert!(explained.starts_with("1: /xxx"), "{explained:.100}");
     let recursive = r##"{"items": {"$ref": "#"}}"##;
     for (format, text) in [
         (Format::Json, "[".repeat(50_000) + &"]".repeat(50_000)),

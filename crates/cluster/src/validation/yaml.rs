@@ -11,6 +11,7 @@ use serde_json::Value;
 use super::Invalid;
 use super::cost::Budget;
 use super::tree::{Kind, Node, check_bounds};
+use crate::limits::MAX_COMPOUND_NAME;
 
 /// A list or a map that has not ended yet.
 struct Open {
@@ -36,7 +37,10 @@ pub fn documents(text: &str, budget: &mut Budget) -> Result<Vec<Node>, Invalid> 
             }
             Event::SequenceEnd | Event::MappingEnd => {
                 let Some(Open { line, anchor, children }) = open.pop() else { continue };
-                let kind = if event == Event::SequenceEnd { Kind::List(children) } else { map(&children)? };
+                let before = size;
+                let kind = if event == Event::SequenceEnd { Kind::List(children) } else { map(&children, &mut size)? };
+                check_bounds(line, 0, size)?;
+                budget.spend((size - before) / 128)?;
                 (Node::new(line, kind)?, anchor)
             }
             Event::Scalar(text, style, anchor, tag) => {
@@ -63,12 +67,21 @@ pub fn documents(text: &str, budget: &mut Budget) -> Result<Vec<Node>, Invalid> 
     Ok(if documents.is_empty() { vec![Node::scalar(1, Value::Null)] } else { documents })
 }
 
-fn map(children: &[Node]) -> Result<Kind, Invalid> {
+/// A key that is no text is named by its JSON, whose escapes double at each level. These names are added to `size`.
+fn map(children: &[Node], size: &mut usize) -> Result<Kind, Invalid> {
     let (mut fields, mut merged) = (BTreeMap::<Rc<str>, Node>::new(), Vec::new());
     for [key, value] in children.as_chunks().0 {
         let name = match key.to_json() {
             Value::String(name) => name,
-            other => other.to_string(),
+            other => {
+                let name = other.to_string();
+                if name.len() > MAX_COMPOUND_NAME {
+                    let cause = format!("a list or a map as a key has at most {MAX_COMPOUND_NAME} bytes");
+                    return Err(Invalid::new(key.line, cause));
+                }
+                *size += name.len();
+                name
+            }
         };
         if name == "<<" {
             merged.extend(if let Kind::List(all) = &*value.kind { &all[..] } else { std::slice::from_ref(value) });
