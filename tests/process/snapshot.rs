@@ -97,7 +97,7 @@ fn a_backup_that_was_saved_under_writes_comes_back_as_one_state_and_nothing_goes
         wait_until("more", || now().iter().zip(&after).all(|(now, then)| now > then));
     });
     assert!(fs::metadata(&file).unwrap().permissions().mode() & 0o077 == 0, "it is nobody else's to read");
-    assert!(!dir.path().join("backup.snap.unverified").exists());
+    assert!(fs::read_dir(dir.path()).unwrap().all(|file| !text(&file.as_ref().unwrap().path()).contains("unverified")));
     agent.put("/v1/kv/later", "1");
     let highest = agent.get("/v1/kv/?keys").index();
     assert!(meta(&file)["Revision"].as_u64().unwrap() < highest);
@@ -233,6 +233,7 @@ fn a_good_file_is_never_replaced_by_a_bad_one() {
 
     // The file of a killed `save` does not disturb the next one.
     fs::write(dir.path().join("backup.snap.unverified"), "half").unwrap();
+    fs::write(dir.path().join("backup.snap.unverified-0123456789abcdef"), "half").unwrap();
     saved(&agent, &file);
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
     let nowhere = agent.run(&["snapshot", "save", text(&dir.path().join("none/backup.snap"))]);

@@ -1,6 +1,5 @@
 //! `quorate snapshot save`: writes a backup next to the file, checks it, and then renames it.
 
-use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -18,7 +17,7 @@ use crate::world::OpenMode;
 
 /// Saves a backup to a file
 ///
-/// The backup is first written to FILE.unverified, read back and checked. Then it is renamed to FILE. So a bad backup
+/// The backup is first written to FILE.unverified-ID, read back and checked. Then it is renamed to FILE. So a bad backup
 /// never replaces an old one.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
@@ -90,23 +89,19 @@ fn extended(path: &Path, facts: &[String]) -> PathBuf {
 /// Writes a backup, checks it, and renames it.
 async fn keep(cx: &Context, path: &Path, download: Download) -> anyhow::Result<Meta> {
     let disk = &cx.world.disk;
-    let mut unverified = path.as_os_str().to_os_string();
-    unverified.push(".unverified");
-    let unverified = PathBuf::from(unverified);
-    // A killed command may have left this file.
-    match disk.remove(&unverified).await {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            return Err(error).with_context(|| format!("cannot remove {}", unverified.display()));
-        }
-        _ => {}
+    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let prefix = format!("{}.unverified", path.file_name().unwrap_or_default().to_string_lossy());
+    // Killed commands leave such files. One that still runs fails without its own, and cannot take another one's for it.
+    for name in disk.list(dir).await.unwrap_or_default().iter().filter(|name| is_temporary(name, &prefix)) {
+        let _ = disk.remove(&dir.join(name)).await;
     }
+    let unverified = dir.join(format!("{prefix}-{:016x}", cx.world.entropy.u64()));
     let keeping = async {
         write(cx, &unverified, download).await?;
         let meta = Input::open(cx, &unverified).await?.check(cx, Purpose::Verify, |_| Ok(())).await?.archive.meta;
         let renaming = async {
             disk.rename(&unverified, path).await?;
-            let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
-            disk.sync_dir(dir.unwrap_or(Path::new("."))).await
+            disk.sync_dir(dir).await
         };
         renaming.await.with_context(|| format!("cannot rename {} to {}", unverified.display(), path.display()))?;
         Ok(meta)
@@ -117,6 +112,12 @@ async fn keep(cx: &Context, path: &Path, download: Download) -> anyhow::Result<M
         let _ = disk.remove(&unverified).await;
     }
     kept
+}
+
+/// Earlier releases had no number in the name.
+fn is_temporary(name: &str, prefix: &str) -> bool {
+    let is_number = |text: &str| text.len() == 16 && u64::from_str_radix(text, 16).is_ok();
+    name.strip_prefix(prefix).is_some_and(|rest| rest.is_empty() || rest.strip_prefix('-').is_some_and(is_number))
 }
 
 /// Writes a new file.
