@@ -247,6 +247,40 @@ fn a_right_that_is_taken_away_ends_what_waits_for_it() {
 }
 
 #[test]
+fn a_token_that_is_deleted_during_its_wait_gets_no_event() {
+    let dir = tempfile::tempdir().unwrap();
+    let agent = start(dir.path());
+    let reader = token(&agent, "event");
+    let mut waiting = TcpStream::connect(agent.http).unwrap();
+    write!(waiting, "GET /v1/event/list?index=1 HTTP/1.1\r\nHost: localhost\r\nX-Consul-Token: {reader}\r\n\r\n")
+        .unwrap();
+    assert_eq!(ask(&agent, &reader, "GET", "/v1/event/list?index=1&wait=200ms", "").status, 200);
+    let own = ask(&agent, &reader, "GET", "/v1/acl/token/self", "").json();
+    let path = format!("/v1/acl/token/{}", own["AccessorID"].as_str().unwrap());
+    assert_eq!(ask(&agent, ROOT, "DELETE", &path, "").status, 200);
+    assert_eq!(ask(&agent, ROOT, "PUT", "/v1/event/fire/deploy", "payload").status, 200);
+    waiting.set_read_timeout(Some(HANG)).unwrap();
+    let status = BufReader::new(waiting).lines().next().unwrap().unwrap();
+    assert!(status.contains("403"), "{status}");
+}
+
+#[test]
+fn the_log_ends_for_a_deleted_token() {
+    let dir = tempfile::tempdir().unwrap();
+    let agent = start(dir.path());
+    let reader = token(&agent, "agent");
+    let mut stream = TcpStream::connect(agent.http).unwrap();
+    stream.set_read_timeout(Some(HANG / 2)).unwrap();
+    let head = format!("Host: localhost\r\nConnection: close\r\nX-Consul-Token: {reader}");
+    write!(stream, "GET /v1/agent/monitor HTTP/1.1\r\n{head}\r\n\r\n").unwrap();
+    let mut lines = BufReader::new(stream).lines().map(Result::unwrap);
+    assert!(lines.next().unwrap().contains("200"));
+    let own = ask(&agent, &reader, "GET", "/v1/acl/token/self", "").json();
+    ask(&agent, ROOT, "DELETE", &format!("/v1/acl/token/{}", own["AccessorID"].as_str().unwrap()), "");
+    assert!(lines.any(|line| line == "0"), "the last chunk");
+}
+
+#[test]
 fn the_audit_log_says_who_asked_for_what_and_no_secret() {
     let dir = tempfile::tempdir().unwrap();
     let log = dir.path().join("audit.json");

@@ -32,6 +32,20 @@ pub enum Right {
 }
 
 impl Right {
+    /// The resource by which this right filters a list.
+    pub(super) fn filtered(self) -> Option<Resource> {
+        match self {
+            Right::Key(_) => Some(Resource::Key),
+            Right::Session(_) => Some(Resource::Session),
+            Right::Node(_) => Some(Resource::Node),
+            Right::Service(_) => Some(Resource::Service),
+            Right::Query(_) => Some(Resource::Query),
+            Right::Event(_) => Some(Resource::Event),
+            Right::Intention(_) => Some(Resource::Intention),
+            _ => None,
+        }
+    }
+
     /// What this right demands of every request to the node `agent`. `None` if the request names the resource, so that
     /// only its handler can check it.
     pub fn fixed(self, agent: &str) -> Option<(Resource, &str, Access)> {
@@ -194,6 +208,10 @@ impl Authorizer {
     /// # Errors
     /// A right is missing.
     pub fn authorize_endpoint(&self, needs: &[Right], agent: &str) -> Result<(), Denied> {
+        // An empty list would have the index of the whole one, so its client would not ask again after the outage.
+        if self.rights.is_unconfirmed() {
+            needs.iter().filter_map(|right| right.filtered()).try_for_each(|it| self.demand(it, "", Access::Read))?;
+        }
         let mut fixed = needs.iter().filter_map(|right| right.fixed(agent));
         fixed.try_for_each(|(resource, name, access)| self.demand(resource, name, access))
     }

@@ -57,6 +57,12 @@ pub async fn down_policies(t: &Testbed) -> Checked {
         for (token, is_allowed) in [&used, &unused, UNKNOWN, ""].into_iter().zip(rights) {
             works(&copy, token, is_allowed).await.map_err(|why| format!("with {policy} {more}: {why}"))?;
         }
+        if !rights[1] {
+            // An empty answer would look like the truth.
+            for (line, code) in [("GET /v1/kv/?recurse", 403), ("GET /v1/catalog/nodes", 403), ("GET /v1/watch", 500)] {
+                copy.with(&unused).expect(line, Value::Null, status(code)).await?;
+            }
+        }
         t.heal();
         copy.with(&unused).soon(15.0, READ, status(404)).await?;
         copy.with("").soon(15.0, READ, status(403)).await?;

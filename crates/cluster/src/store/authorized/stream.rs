@@ -1,6 +1,8 @@
 //! The event stream of a caller. It shows only what the caller may see when a change is read (A2).
 
 use super::{AccessError, AuthorizedStore, Caller};
+use crate::acl::Authorizer;
+use crate::error::Error;
 use crate::state::Key;
 use crate::store::{Event, Forgotten, ReadOptions, Stream};
 
@@ -28,7 +30,13 @@ impl AuthorizedStore {
     ) -> Result<Result<AuthorizedStream, Forgotten>, AccessError> {
         let begun = self.0.store.stream(options, prefix.clone(), since).await?;
         // An unknown token gets an error, and not an empty stream.
-        let authorizer = self.authorizer(caller, &self.0.store.look(options).await?.view.state)?;
+        let view = self.0.store.look(options).await?.view;
+        if self.0.access.rights(&view.state, caller.token()).is_ok_and(|rights| rights.is_unconfirmed()) {
+            let cause =
+                "The primary datacenter does not confirm the token (see /v1/acl/replication); repeat the request";
+            return Err(Error::Retry(cause.into()).into());
+        }
+        let authorizer = self.authorizer(caller, &view.state)?;
         self.0.access.authorize_listing(&authorizer, prefix.as_bytes())?;
         let (store, caller) = (self.clone(), caller.clone());
         Ok(begun.map(|stream| AuthorizedStream { stream, store, caller, prefix, revoked: false }))
@@ -49,7 +57,10 @@ impl AuthorizedStream {
                 other => return Some(other),
             };
             // This server's state is at least as new as the change, so its rights apply.
-            let may_list = |it: &_| self.store.0.access.authorize_listing(it, self.prefix.as_bytes()).is_ok();
+            let may_list = |it: &Authorizer| {
+                !it.rights().is_unconfirmed()
+                    && self.store.0.access.authorize_listing(it, self.prefix.as_bytes()).is_ok()
+            };
             let Some(authorizer) = self.store.authorizer_here(&self.caller).ok().filter(may_list) else {
                 self.revoked = true;
                 break;

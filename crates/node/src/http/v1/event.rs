@@ -83,9 +83,9 @@ pub async fn list(call: Call) -> Outcome {
     let name = call.query.text("name").filter(|name| !name.is_empty());
     let wait = options.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
     let until = call.edge.world.clock.now() + wait;
-    let sight = call.demand(&|_| Ok(())).await?;
     let mut events = call.edge.node.agent.events();
     loop {
+        let sight = call.demand(&|_| Ok(())).await?;
         let heard = events.borrow_and_update().clone();
         // Internal messages of `quorate exec` are not shown.
         let wanted = |event: &Event| event.name != EVENT && name.as_ref().is_none_or(|name| event.name == *name);

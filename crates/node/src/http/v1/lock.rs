@@ -95,7 +95,9 @@ pub async fn put(call: ServerCall) -> Outcome {
     }
     let look = call.store.unchecked().glance(&Default::default(), |state| shown(state, &key)).await?;
     let free = Lock { key: key.to_string(), session: None, fence: 0, queue: Vec::new() };
-    let lock = look.value.flatten().unwrap_or(free);
+    // The client can have lost its right while it waited.
+    let may_read = call.store.authorizer_here(&call.caller).is_ok_and(|sight| sight.key(key.as_bytes()));
+    let lock = look.value.flatten().filter(|_| may_read).unwrap_or(free);
     let mut answer = reply::json(&call.head.headers, headers, json::to_vec(&lock, style));
     *answer.status_mut() = StatusCode::LOCKED;
     Ok(answer)

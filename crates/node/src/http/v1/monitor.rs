@@ -40,7 +40,14 @@ pub async fn get(call: Call) -> Outcome {
         return Err(Failure::internal("This agent runs inside another program, which keeps the log to itself"));
     };
     let reader = logs.read(level, call.query.has("logjson"))?;
-    let (world, stopped) = (call.edge.world.clone(), Box::pin(call.edge.stopped()));
+    let world = call.edge.world.clone();
+    let stopped = Box::pin(async move {
+        tokio::select! {
+            biased;
+            () = call.edge.stopped() => {}
+            () = revoked(&call) => {}
+        }
+    });
     let lines = futures_util::stream::unfold((reader, world, stopped), |(mut reader, world, mut stopped)| async {
         let lines = tokio::select! {
             biased;
@@ -53,4 +60,11 @@ pub async fn get(call: Call) -> Outcome {
     let headers = [(CONTENT_TYPE, "text/plain; charset=utf-8"), (CACHE_CONTROL, "no-store")];
     let headers: HeaderMap = headers.into_iter().map(|(name, value)| (name, HeaderValue::from_static(value))).collect();
     Ok(reply::streamed(headers, Body::from_stream(lines)))
+}
+
+/// Waits until the client has lost its right. Other failures do not count, because an outage is when the log is needed.
+async fn revoked(call: &Call) {
+    while !call.admit().await.is_err_and(|failure| failure.is_forbidden()) {
+        call.edge.world.sleep(limits::MONITOR_AUTHORIZATION).await;
+    }
 }
