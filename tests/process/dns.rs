@@ -100,6 +100,20 @@ fn other_name_servers_are_asked_for_names_that_are_not_ours() {
 }
 
 #[test]
+fn a_silent_recursor_cannot_take_the_room_of_all_questions() {
+    let (recursor, port) = (UdpSocket::bind("127.0.0.1:0").unwrap(), free_port());
+    recursor.set_read_timeout(Some(PATIENCE)).unwrap();
+    let flags = [format!("-dns-port={port}"), format!("-recursor={}", recursor.local_addr().unwrap())];
+    let _agent = Agent::start(&["-dev", &flags[0], &flags[1], r#"-hcl=dns_config { recursor_timeout = "1m" }"#]);
+    let client = UdpSocket::bind("127.0.0.1:0").unwrap();
+    for _ in 0..768 {
+        client.send_to(&question("example.com", Rtype::A), ("127.0.0.1", port)).unwrap();
+        recursor.recv(&mut [0; 512]).unwrap();
+    }
+    assert_eq!(ask(port, "example.com", Rtype::A).header().rcode(), Rcode::SERVFAIL);
+}
+
+#[test]
 fn settings_are_read_again_while_names_are_answered() {
     let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
     let file = dir.path().join("dns.json");

@@ -10,10 +10,11 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use quorate::rpc;
 use quorate::world::real;
+use serde_json::json;
 use uuid::Uuid;
 
 use crate::process::telemetry::figures;
-use crate::support::{Agent, Connection, free_port, program, wait_until};
+use crate::support::{Agent, Connection, free_port, program, request, wait_until};
 
 /// Random bytes, which cannot be compressed.
 fn noise(length: usize) -> Vec<u8> {
@@ -99,6 +100,35 @@ fn a_transaction_that_reads_too_much_does_nothing() {
         assert!(refused.text().contains("read them in parts"), "{}", refused.text());
     }
     assert_eq!(agent.get("/v1/kv/written").status, 404);
+}
+
+/// Registers a service with 200 KiB of tags.
+fn register_large(agent: &Agent, checks: usize) -> crate::support::Response {
+    let check = |number| json!({"CheckID": format!("c{number}"), "ServiceID": "large"});
+    let service = json!({"Service": "large", "Tags": ["t".repeat(200 << 10)]});
+    let all = json!({"Node": "n", "Address": "10.0.0.1", "Service": service, "Checks": Vec::from_iter((0..checks).map(check))});
+    agent.put("/v1/catalog/register", all.to_string())
+}
+
+#[test]
+fn an_answer_that_is_too_large_to_remember_is_given_once() {
+    let agent = Agent::start(&["-dev"]);
+    assert_eq!(register_large(&agent, 0).status, 200);
+    let get = r#"{"Service": {"Verb": "get", "Node": "n", "Service": {"ID": "large"}}}"#;
+    let body = format!(r#"[{{"KV": {{"Verb": "set", "Key": "k", "Value": ""}}}}, {}]"#, [get; 40].join(", "));
+    let id = [("X-Quorate-Request-Id", "6ba7b810-9dad-11d1-80b4-00c04fd430c8/1")];
+    let send = || request(agent.http, "PUT", "/v1/txn", &id, body.as_bytes()).unwrap().status;
+    assert_eq!(send(), 200);
+    let index = agent.get("/v1/kv/k").index();
+    assert_eq!((send(), agent.get("/v1/kv/k").index()), (500, index));
+}
+
+#[test]
+fn a_registration_cannot_copy_large_tags_into_thousands_of_checks() {
+    let agent = Agent::start(&["-dev"]);
+    assert_eq!(register_large(&agent, 20).status, 200);
+    let refused = register_large(&agent, 2_000);
+    assert!(refused.text().contains("register them in parts"), "{refused:?}");
 }
 
 #[test]

@@ -67,6 +67,8 @@ pub const DNS_ALIASES: usize = 8;
 pub const DNS_ALIAS_RECORDS: usize = 32;
 /// UDP questions that wait for another name server or for the leader. If there are more, they are dropped.
 pub const DNS_PENDING: usize = 1_024;
+/// Questions that wait for a recursor. Further ones fail at once, so that those for our own zones keep their room.
+pub(crate) const DNS_RECURSIONS: usize = DNS_PENDING * 3 / 4;
 /// How long a thread answers datagrams before its other clients get a turn. About twenty usual answers, or one large one.
 pub(crate) const DNS_TIME_SLICE: Duration = Duration::from_micros(100);
 /// TCP connections from one client address.
@@ -100,6 +102,8 @@ pub const SNAPSHOT_TURN: Duration = Duration::from_secs(60);
 
 /// After this time without a log line, the reader gets a line that says so. Shorter than the idle timeouts of proxies.
 pub const LOG_SILENCE: Duration = Duration::from_secs(45);
+/// How often the right of such a reader is checked again.
+pub(crate) const MONITOR_AUTHORIZATION: Duration = Duration::from_secs(2);
 
 // --- The client and the command line ---------------------------------------------------------------------------------
 
@@ -216,6 +220,8 @@ pub(crate) const ETCD_ANSWER: usize = i32::MAX as usize;
 pub(crate) const ETCD_LONG_ANSWER: usize = 2 * MIB;
 /// Renewals of one stream that are under way.
 pub(crate) const ETCD_RENEWALS: usize = 64;
+/// Those of all streams. Beyond it, a stream has one at a time, because reads wait behind them on the link to the leader.
+pub(crate) const ETCD_PIPELINED_RENEWALS: usize = 2_048;
 /// Bytes of the events that a stream of watches prepares ahead, to catch up for a report of progress.
 pub(crate) const ETCD_PREPARED_BYTES: usize = 32 * MIB;
 /// How often a quiet watch with `progress_notify` hears of progress, and how soon it notices a lost right.

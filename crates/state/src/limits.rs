@@ -129,6 +129,12 @@ pub const MAX_MESSAGE: usize = 16 * KIB;
 /// Drafts of all folders, and of one token or address.
 pub(crate) const MAX_DRAFTS: usize = 10_000;
 pub(crate) const DRAFTS_PER_CLIENT: usize = 1_000;
+/// At the quota, a draft that only deletes is stored while all drafts have fewer bytes. A folder with review needs one.
+pub(crate) const DRAFTS_BEYOND_QUOTA: u64 = 8 * MIB as u64;
+/// The bytes that the checks of one registration may copy and visit.
+pub(crate) const REGISTRATION_WORK: usize = 256 * MIB;
+/// What an instance or a session of the node counts for each of them.
+pub(crate) const REGISTRATION_VISIT: usize = 64;
 /// Staged bytes of all pushes, and of those of one token or address. They are outside of the quota.
 pub(crate) const MAX_UPLOADS: u64 = 256 * MIB as u64;
 pub(crate) const UPLOADS_PER_CLIENT: u64 = 64 * MIB as u64;

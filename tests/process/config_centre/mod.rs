@@ -238,3 +238,17 @@ fn a_key_expires() {
     wait_until("the key to expire", || desk.agent.get("/v1/kv/k").status == 404);
     assert_eq!(desk.kv("get stays"), "v\n");
 }
+
+#[test]
+fn drafts_that_only_delete_cannot_fill_a_full_cluster() {
+    let desk = Desk::new();
+    desk.kv("put app/a 1");
+    assert!(desk.agent.run(&["operator", "cluster", "set", "-quota-bytes=1"]).status.success());
+    let names = Vec::from_iter((0..100).map(|number| format!("app/{number}{}", "x".repeat(4_000))));
+    let store = |draft| {
+        let body = serde_json::json!({"Draft": format!("d{draft}"), "Delete": names});
+        desk.agent.put("/v1/folder/content/app/", body.to_string())
+    };
+    assert_eq!(store(0).status, 200, "{:?}", store(0));
+    assert!((1..30).any(|draft| store(draft).text().contains("quota")));
+}

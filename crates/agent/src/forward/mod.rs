@@ -246,12 +246,14 @@ impl Forwarder {
     }
 
     /// Sends a request to a server and returns its answer. Tries other servers if nothing was done, or if a second copy
-    /// does no harm: of a read, of a renewal, or of a write with a request id of this agent.
+    /// does no harm: of a read, of a renewal, or of a write with a request id of this agent. A
+    /// [`Client`](crate::budget::Client) in the extensions of the head is charged for the queue of another datacenter.
     ///
     /// # Errors
     /// [`Error::Retry`] if no server took the request. [`Error::Unknown`] if a server may have executed it.
     pub async fn send(&self, mut head: Parts, mut content: Content) -> Result<Response<Body>> {
-        let _queued = self.inner.remote.as_ref().map(|remote| remote.reserve(&content)).transpose()?;
+        let client = head.extensions.get::<crate::budget::Client>().copied();
+        let _queued = self.inner.remote.as_ref().map(|remote| remote.reserve(client, &content)).transpose()?;
         head.headers.entry(AGENT).or_insert_with(|| self.inner.name.clone());
         let harmless = [Method::GET, Method::HEAD, Method::OPTIONS].contains(&head.method);
         let begun = self.inner.world.clock.now();

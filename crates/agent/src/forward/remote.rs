@@ -1,48 +1,76 @@
 //! What differs when the servers are those of another datacenter: its requests have their own bound, and fail at once
 //! while none of its servers answers (D2).
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-
-use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::health::Status;
 use super::{Content, Forwarder, Inner, Servers};
+use crate::budget::Client;
 use crate::error::{Error, Result};
 use crate::gossip::Datacenter;
 use crate::limits;
 use crate::rpc::{Receiver, Sender, StreamKind};
+use crate::sync::{Mutex, MutexGuard, PoisonError};
 use crate::world::World;
 
 pub(super) struct Remote {
     datacenter: String,
-    /// In bytes.
-    room: Semaphore,
+    queued: Mutex<Queued>,
     open: AtomicU64,
+}
+
+/// In bytes.
+#[derive(Default)]
+struct Queued {
+    all: usize,
+    /// `None` is this server itself.
+    by_client: BTreeMap<Option<Client>, usize>,
 }
 
 /// The place of a request in the queue of its datacenter.
 pub(super) struct Reservation<'a> {
     remote: &'a Remote,
-    _room: SemaphorePermit<'a>,
+    client: Option<Client>,
+    bytes: usize,
 }
 
 impl Remote {
-    pub fn reserve(&self, content: &Content) -> Result<Reservation<'_>> {
+    fn new(datacenter: &str) -> Remote {
+        Remote { datacenter: datacenter.into(), queued: Mutex::default(), open: AtomicU64::new(0) }
+    }
+
+    fn queued(&self) -> MutexGuard<'_, Queued> {
+        self.queued.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A client may take three quarters of what the others have left.
+    pub fn reserve(&self, client: Option<Client>, content: &Content) -> Result<Reservation<'_>> {
         let body = match content {
-            Content::Whole(bytes) => u32::try_from(bytes.len()).unwrap_or(u32::MAX),
-            Content::Once(_) => limits::CARRIED_WINDOW,
+            Content::Whole(bytes) => bytes.len(),
+            Content::Once(_) => limits::CARRIED_WINDOW as usize,
         };
-        let full =
-            |_| Error::Busy(format!("Too many requests wait for datacenter {}; repeat it later", self.datacenter));
-        let room = self.room.try_acquire_many(body.saturating_add(limits::WAN_REQUEST_BYTES)).map_err(full)?;
+        let (bytes, mut queued) = (body + limits::WAN_REQUEST_BYTES as usize, self.queued());
+        let own = queued.by_client.get(&client).copied().unwrap_or(0);
+        if own + bytes > (limits::WAN_QUEUE_BYTES - (queued.all - own)) / 4 * 3 {
+            let name = &self.datacenter;
+            return Err(Error::Busy(format!("Too many requests wait for datacenter {name}; repeat it later")));
+        }
+        queued.all += bytes;
+        queued.by_client.insert(client, own + bytes);
         self.open.fetch_add(1, Ordering::Relaxed);
-        Ok(Reservation { remote: self, _room: room })
+        Ok(Reservation { remote: self, client, bytes })
     }
 }
 
 impl Drop for Reservation<'_> {
     fn drop(&mut self) {
         self.remote.open.fetch_sub(1, Ordering::Relaxed);
+        let mut queued = self.remote.queued();
+        queued.all -= self.bytes;
+        if let Some(own) = queued.by_client.remove(&self.client).filter(|own| *own > self.bytes) {
+            queued.by_client.insert(self.client, own - self.bytes);
+        }
     }
 }
 
@@ -63,8 +91,7 @@ impl Inner {
 impl Forwarder {
     /// Creates the way from this server, which has this name, to another datacenter.
     pub(crate) fn to_datacenter(world: &World, name: &str, datacenter: &Datacenter) -> Forwarder {
-        let room = Semaphore::new(limits::WAN_QUEUE_BYTES);
-        let remote = Remote { datacenter: datacenter.name.clone(), room, open: AtomicU64::new(0) };
+        let remote = Remote::new(&datacenter.name);
         Forwarder::start(world, &datacenter.identity, name, Servers::Gossip(datacenter.servers.clone()), Some(remote))
     }
 
@@ -87,5 +114,23 @@ impl Forwarder {
         inner.unreachable().map_or(Ok(()), Err)?;
         let (address, id) = inner.servers().into_iter().next().ok_or_else(super::retry::nobody)?;
         Ok(inner.pool.get(address, Some(id)).stream(kind.number()).await?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_leaves_the_others_a_part_of_the_queue() {
+        let (remote, content) = (Remote::new("dc2"), Content::nothing());
+        let fill = |token| {
+            let client = Some(Client::Token(uuid::Uuid::from_u128(token)));
+            Vec::from_iter(std::iter::from_fn(|| remote.reserve(client, &content).ok()))
+        };
+        let (first, second) = (fill(1), fill(2));
+        assert_eq!([first.len(), second.len()], [9_216, 2_304]);
+        drop((first, second));
+        assert!(remote.queued().all == 0 && remote.queued().by_client.is_empty());
     }
 }

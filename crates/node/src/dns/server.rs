@@ -75,6 +75,7 @@ pub(crate) async fn start(ports: &mut Ports, setup: Setup) -> Result<Server> {
         settings: ArcSwap::from_pointee(Settings { translate, ..settings(&context.identity, &addrs, dns)? }),
         cache: ArcSwapOption::empty(),
         pending: Arc::new(Semaphore::new(limits::DNS_PENDING)),
+        recursions: Semaphore::new(limits::DNS_RECURSIONS),
         context,
         wan,
         answered,
@@ -160,6 +161,7 @@ struct Edge {
     cache: ArcSwapOption<Cache>,
     /// Limits the number of answers that wait for other name servers or the leader.
     pending: Arc<Semaphore>,
+    recursions: Semaphore,
     answered: Arc<Meter>,
 }
 
@@ -234,7 +236,10 @@ impl Edge {
             None => foreign(question, settings),
         };
         match reply.better {
-            Better::All => outside::forward(&self.world, &settings.dns, question, &message).await.or(Some(reply.alone)),
+            Better::All => {
+                let Ok(_permit) = self.recursions.try_acquire() else { return Some(reply.alone) };
+                outside::forward(&self.world, &settings.dns, question, &message).await.or(Some(reply.alone))
+            }
             Better::Nothing | Better::Aliases(_) | Better::Failover(_) => Some(reply.alone),
         }
     }

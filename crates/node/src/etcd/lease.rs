@@ -1,9 +1,12 @@
 //! The service Lease.
 
+use std::sync::Arc;
+
 use axum::body::Body;
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use http::Response;
+use tokio::sync::Semaphore;
 
 use super::Call;
 use super::messages::{
@@ -40,14 +43,23 @@ pub(super) fn keep_alive(call: &Call, requests: Requests) -> Response<Body> {
     let ids = stream::try_unfold((requests, call.clone()), |(mut requests, call)| async {
         Ok::<_, Status>(requests.next::<LeaseId>(&call).await?.map(|LeaseId { id }| (id, (requests, call))))
     });
-    format.stream(call, ids.map_ok(move |id| renew(own.clone(), id)).try_buffered(limits::ETCD_RENEWALS).boxed())
+    let turn = Arc::new(Semaphore::new(1));
+    let renewals = ids.map_ok(move |id| renew(own.clone(), id, turn.clone()));
+    format.stream(call, renewals.try_buffered(limits::ETCD_RENEWALS).boxed())
 }
 
-/// A lease that is gone has the TTL 0.
-async fn renew(call: Call, id: i64) -> Result<LeaseResponse, Status> {
+/// A lease that is gone has the TTL 0. A stream can always have one renewal under way, by its `turn`.
+async fn renew(call: Call, id: i64, turn: Arc<Semaphore>) -> Result<LeaseResponse, Status> {
     let service = call.service.clone();
+    let permit = match service.renewals.clone().try_acquire_owned() {
+        Ok(permit) => Some(permit),
+        Err(_) => turn.acquire_owned().await.ok(),
+    };
     // A stream that is not read is not polled. Its renewals must still end, because they hold calls to the leader.
-    let renewal = service.world.run(Box::pin(async move { call.service.keys.renew(&call.caller, id).await }));
+    let renewal = service.world.run(Box::pin(async move {
+        let _permit = permit;
+        call.service.keys.renew(&call.caller, id).await
+    }));
     let lease = renewal.await.map_err(|lost| Error::Retry(lost.to_string()))??;
     Ok(LeaseResponse { header: service.current_header(), id, ttl: lease.map_or(0, |lease| lease.ttl.cast_signed()) })
 }

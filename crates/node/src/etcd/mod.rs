@@ -29,6 +29,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
+use tokio::sync::Semaphore;
 use tokio::sync::watch as channel;
 use uuid::Uuid;
 
@@ -73,6 +74,8 @@ struct Service {
     counters: Counters,
     /// For the downloads of backups.
     downloads: Permits,
+    /// For the renewals that streams pipeline.
+    renewals: Arc<Semaphore>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -114,6 +117,7 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<B
         certificate_tokens: ArcSwap::from_pointee(certificate_tokens(config)),
         allowed_hosts: config.allowed_hosts.clone(),
         health: channel::Sender::new(Health::Serving),
+        renewals: Arc::new(Semaphore::new(limits::ETCD_PIPELINED_RENEWALS)),
         counters: Counters::default(),
         downloads: Permits::new(limits::SNAPSHOT_DOWNLOADS),
     });

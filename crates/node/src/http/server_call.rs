@@ -178,7 +178,9 @@ impl ServerCall {
             let body = Encoded::accepting(gzip, encode(&seen.state, &seen.authorizer).into());
             Rendered { body, hides: filtered.get() }
         };
-        let is_short = rows <= self.edge.world.entropy.portion(limits::INLINE_ROWS);
+        // A pattern can take long for a single row.
+        let has_pattern = self.query.text("filter").is_some_and(|filter| filter.contains("matches"));
+        let is_short = rows <= self.edge.world.entropy.portion(limits::INLINE_ROWS) && !has_pattern;
         if is_short { Ok(render()) } else { self.edge.offload.run(render).await }
     }
 

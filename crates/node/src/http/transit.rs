@@ -10,7 +10,7 @@ use super::middleware::gate;
 use super::server::reply::Response;
 use super::{ENDLESS, Edge, Incoming, may_wait};
 use crate::budget::Resource::{self, Answers, Waits};
-use crate::budget::{Account, Connection, Permit};
+use crate::budget::{Account, Client, Connection, Permit};
 use crate::error::Result;
 use crate::limits;
 use crate::store::Caller;
@@ -76,8 +76,12 @@ impl<'a> Transit<'a> {
         }))
     }
 
+    pub fn client(&self) -> Client {
+        self.edge.client(&self.caller)
+    }
+
     fn account(&self) -> Account {
-        self.connection.clone().account(self.edge.client(&self.caller))
+        self.connection.clone().account(self.client())
     }
 
     /// A token is resolved only if the anonymous clients have no room left.

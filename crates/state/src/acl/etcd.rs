@@ -1,5 +1,7 @@
 //! The rights that etcd's calls need. A range is allowed as a whole or refused, and never filtered.
 
+use std::collections::BTreeSet;
+
 use super::Access::{self, Read, Write};
 use super::{Denied, Resource, Rights};
 use crate::state::etcd::{Change, KeyRange, KeySpace, Op, Txn};
@@ -23,13 +25,16 @@ pub(super) fn permit(keys: &KeySpace, rights: &Rights, change: &Change) -> Resul
 /// A right is missing.
 pub fn permit_txn(keys: &KeySpace, rights: &Rights, txn: &Txn) -> Result<(), Denied> {
     txn.comparisons().try_for_each(|compare| rights.demand_range(&compare.range, Read))?;
+    let mut checked = BTreeSet::from([0]);
     txn.operations().try_for_each(|operation| match operation {
         Op::Range(query) => rights.demand_range(&query.range, Read),
         Op::Delete { range, .. } => rights.demand_range(range, Write),
         Op::Put(put) => {
             rights.demand(Resource::EtcdKey, put.key.as_bytes(), Write)?;
             // With a key on somebody else's lease, a client could keep that one from renewing it.
-            put.lease.filter(|lease| *lease != 0).map_or(Ok(()), |lease| permit_lease(keys, rights, lease, Write))
+            put.lease
+                .filter(|lease| checked.insert(*lease))
+                .map_or(Ok(()), |lease| permit_lease(keys, rights, lease, Write))
         }
         Op::Txn(_) => Ok(()),
     })

@@ -7,6 +7,8 @@ mod template;
 #[cfg(test)]
 mod tests;
 
+use std::cell::LazyCell;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rand::rngs::StdRng;
@@ -114,7 +116,8 @@ pub fn find<'a>(
 }
 
 fn wanted(catalog: &Catalog, asked: &Service, row: &ServiceRow) -> bool {
-    let has = |tag: &str| row.service.tags.iter().any(|own| own.to_lowercase() == tag.to_lowercase());
+    let own = LazyCell::new(|| BTreeSet::from_iter(row.service.tags.iter().map(|own| own.to_lowercase())));
+    let has = |tag: &str| own.contains(&tag.to_lowercase());
     let tagged = |tag: &String| tag.strip_prefix('!').map_or_else(|| has(tag), |unwanted| !has(unwanted));
     let worst = if asked.only_passing { Status::Passing } else { Status::Warning };
     let ignored = |id: &String| asked.ignore_check_ids.iter().flatten().any(|ignored| ignored == id);

@@ -67,6 +67,9 @@ impl AuthorizedStore {
             let newest = self.0.store.look(&ReadOptions::default()).await?;
             registration.skip_node = newest.view.state.catalog().node(&registration.node.name).is_some();
         }
+        if let Command::Register(registration) = &command {
+            self.0.store.here(|state| state.check_work(registration))?;
+        }
         match self.narrow(caller, command).await? {
             Some(command) => self.write(caller, request, command).await,
             None => Ok(Reply::Done(true)),

@@ -136,7 +136,9 @@ fn caller(
     if let Some(peer) = peer {
         return Caller::client(token, Some(peer.to_canonical()), name, datacenter);
     }
+    // The state keeps these names, and no node has a longer one.
     let text = |name: HeaderName| str::from_utf8(headers.get(name)?.as_bytes()).ok();
+    let text = |name: HeaderName| text(name).map(|text| &text[..text.floor_char_boundary(limits::MAX_NAME)]);
     let agent = text(forward::AGENT).map_or(name, Arc::from);
     let datacenter = text(forward::ORIGIN).map_or(datacenter, Arc::from);
     // Agents of earlier releases sync through the HTTP API.
@@ -240,6 +242,10 @@ pub(in crate::http) async fn carry(edge: &Edge, carrier: &Forwarder, mut incomin
         }
     };
     let transit = Transit::new(edge, &incoming);
+    // Only a server has queues for other datacenters.
+    if edge.identity.server {
+        incoming.head.extensions.insert(transit.client());
+    }
     let Incoming { route, head, query, .. } = incoming;
     // A request that waits should not hold it.
     drop(query);

@@ -7,6 +7,7 @@ use super::{Check, CheckRow, Node, NodeRow, Service, ServiceRow, Status, inner_k
 use crate::error::{Error, Result};
 use crate::limits::{
     MAX_CHECK_OUTPUT, MAX_MESH, MAX_META_KEY, MAX_META_VALUE, MAX_NAME, MAX_PAIRS, MAX_TAG_BYTES, MAX_TAGS,
+    REGISTRATION_VISIT, REGISTRATION_WORK,
 };
 use crate::state::cluster::SETTINGS_VERSION;
 use crate::state::session::SERF_HEALTH;
@@ -27,6 +28,29 @@ impl State {
             self.put_check(&all.node.name, check, step)?;
         }
         Ok(Reply::Done(true))
+    }
+
+    /// Refuses a registration that would delay every server: each check copies the tags of its service, and can concern all
+    /// instances and sessions of its node. The log has no budget for that, so ask before it.
+    ///
+    /// # Errors
+    /// [`Error::TooLarge`].
+    #[doc(hidden)]
+    pub fn check_work(&self, all: &Registration) -> Result<()> {
+        if all.checks.len() < 2 {
+            return Ok(());
+        }
+        let node = &all.node.name;
+        let (instances, sessions) = (self.catalog.services_on(node).count(), self.sessions.on_node(node).count());
+        all.checks.iter().try_fold(0, |work, check| {
+            let new = all.service.iter().find(|service| service.id.eq_ignore_ascii_case(&check.service_id));
+            let service = new.or_else(|| self.catalog.service(node, &check.service_id).map(|row| &row.service));
+            let tags = |service: &Service| service.tags.iter().map(|tag| size_of::<String>() + tag.len()).sum();
+            let work = work + service.map_or(REGISTRATION_VISIT * instances, tags) + REGISTRATION_VISIT * sessions;
+            let refusal = || Error::TooLarge("the registration has too many checks: register them in parts".into());
+            if work > REGISTRATION_WORK { Err(refusal()) } else { Ok(work) }
+        })?;
+        Ok(())
     }
 
     /// Deregisters a check, an instance, or a node. Something that does not exist counts as deregistered.

@@ -32,7 +32,7 @@ pub use versions::{Content, Erasure, Value, Version, Versions};
 use super::table::{Row, Table};
 use super::{FACTS_VERSION, Key, KvRow, LogTime, Reply, State, Step};
 use crate::error::{Error, Result};
-use crate::limits::MAX_NAME;
+use crate::limits::{DRAFTS_BEYOND_QUOTA, MAX_NAME};
 
 /// Add new changes at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -155,14 +155,15 @@ impl State {
         })
     }
 
-    /// Whether the quota can refuse a change. It accepts one that only deletes.
+    /// Whether the quota can refuse a change. It accepts one that only deletes, as a draft while drafts are small.
     pub(super) fn folder_may_grow(&self, change: &FolderChange) -> bool {
         let writes = |edit: &Edit| edit.value.is_some();
         match change {
             FolderChange::SetRule { rule, .. } => rule.is_some(),
             FolderChange::Commit(commit) => {
                 let mut staged = commit.upload.iter().flat_map(|(id, _)| self.folders.uploads.edits(*id));
-                commit.edits.iter().any(writes) || staged.any(writes)
+                let has_no_room = commit.draft.is_some() && self.folders.drafts.edits.bytes() >= DRAFTS_BEYOND_QUOTA;
+                has_no_room || commit.edits.iter().any(writes) || staged.any(writes)
             }
             FolderChange::Publish { prefix, name, .. } => {
                 self.draft(prefix, name).is_some_and(|draft| self.edits_of(draft).any(writes))
