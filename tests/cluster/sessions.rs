@@ -206,6 +206,6 @@ fn a_follower_does_not_call_a_transaction_refused_whose_answer_is_too_large() {
     let get = r#"{"Service": {"Verb": "get", "Node": "n", "Service": {"ID": "large"}}}"#;
     let body = format!(r#"[{{"KV": {{"Verb": "set", "Key": "k", "Value": ""}}}}, {}]"#, [get; 40].join(", "));
     let answer = follower.put("/v1/txn", body);
-    assert_eq!(answer.status, 500, "{:.200}", answer.text());
+    assert_eq!(answer.status, 504, "{:.200}", answer.text());
     wait_until("the key", || follower.get("/v1/kv/k").status == 200);
 }

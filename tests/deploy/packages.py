@@ -111,7 +111,7 @@ def check_archive():
         validated = run("quorate", "validate", FILES / "example.hcl", check=False)
         assert validated.returncode == 0, (title, validated)
     run("sh", "-c", "rm -r /usr/local/bin/quorate /usr/local/lib/systemd/system/quorate.service /usr/local/share/man/man1/quorate*")
-    print("archive: a service, DNS, a lock and the page work; each example of the configuration is valid")
+    print("archive: the tour works; each example of the configuration is valid")
 
 
 def check_package(ending, install, remove, unit, stop):
