@@ -191,7 +191,9 @@ impl Raft {
                 None => Err(Failed::from(no_leader())),
             };
             let failed = match outcome {
-                Ok(response) if response.reply == Reply::Forgotten && origin.request.is_none() => {
+                Ok(response)
+                    if response.reply == Reply::Forgotten && (origin.request.is_none() || carrying.copies > 1) =>
+                {
                     carrying.forgotten().await?;
                     continue;
                 }
