@@ -38,6 +38,23 @@ fn who_came_first_is_next() {
 }
 
 #[test]
+fn a_waiter_keeps_its_place_when_it_repeats_its_request() {
+    let (agent, log) = (Agent::start(&["-dev"]), Log::new());
+    let mut first = Holder::start(&log, agent.http, &[], "echo 0; while [ ! -e $DIR/go ]; do sleep 0.2; done");
+    log.wait_for("0");
+    let mut waiter = Holder::start(&log, agent.http, &[], "echo 1");
+    let queue = |query: &str| agent.get(&format!("/v1/lock/job/.lock{query}"));
+    wait_until("the waiter", || queue("").json()["Queue"][0].is_object());
+    let before = queue("");
+    // Only the next request or the end of the wait changes the queue.
+    let after = queue(&format!("?index={}&wait=50s", before.index()));
+    assert!(after.index() > before.index());
+    assert_eq!(after.json()["Queue"], before.json()["Queue"]);
+    log.touch("go");
+    assert_eq!([first.wait(), waiter.wait()], [Some(0); 2]);
+}
+
+#[test]
 fn the_child_is_told_of_its_lock_and_its_exit_code_counts_if_asked_for() {
     let agent = Agent::start(&["-dev"]);
     let output = agent.run(&["lock", "job", "env"]);

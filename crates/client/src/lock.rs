@@ -96,12 +96,23 @@ impl Lock {
     /// Locks the key for a session. It is safe to repeat this.
     async fn take(&self, session: Uuid, contest: &Contest<'_>) -> Result<Option<Held>> {
         self.look(contest).await?;
+        // A place ends with the wait or the connection of its last request. So each request overlaps the next one.
+        let mut _previous = None;
         loop {
-            let wait = contest.left().min(limits::LOCK_TURN);
-            match self.http.lock_queue(&self.key, session, wait).await {
+            let (http, wait) = (self.http.another(), contest.left().min(2 * limits::LOCK_TURN));
+            let mut request = Box::pin(async move { http.lock_queue(&self.key, session, wait).await });
+            let turn = match wait > limits::LOCK_TURN {
+                true => self.http.world().timeout(limits::LOCK_TURN, &mut request).await,
+                false => Some((&mut request).await),
+            };
+            let Some(turn) = turn else {
+                _previous = Some(request);
+                continue;
+            };
+            match turn {
                 Ok(Turn::Granted(fence)) => return self.mark(fence, contest).await.map(Some),
                 Ok(Turn::NoQueues) => return self.take_by_recipe(session, contest).await,
-                Ok(Turn::Held) if wait < limits::LOCK_TURN || contest.left().is_zero() => return Ok(None),
+                Ok(Turn::Held) if wait <= limits::LOCK_TURN || contest.left().is_zero() => return Ok(None),
                 Ok(Turn::Held) => {}
                 Err(error) => contest.wait_out(error).await?,
             }

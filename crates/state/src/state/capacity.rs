@@ -71,6 +71,12 @@ impl State {
     fn counts_against_quota(&self, command: &Command) -> bool {
         match command {
             Command::KvSet { .. } | Command::QuerySet { .. } => true,
+            // The holder of a queued lock writes its value afterwards.
+            Command::KvFenced { lock, key, verb: KvVerb::Set { value, .. } | KvVerb::Cas { value, .. }, .. }
+                if key == lock && self.cluster_version() >= FACTS_VERSION =>
+            {
+                value.len() > LOCK_VALUE_ABOVE_QUOTA
+            }
             Command::KvFenced { key, verb, .. } => !self.is_ruled_deletion(key, verb),
             // A full cluster can still deny a connection.
             Command::Config(change) => change.target().0 != crate::api::config_entry::SERVICE_INTENTIONS,
