@@ -252,3 +252,17 @@ fn drafts_that_only_delete_cannot_fill_a_full_cluster() {
     assert_eq!(store(0).status, 200, "{:?}", store(0));
     assert!((1..30).any(|draft| store(draft).text().contains("quota")));
 }
+
+#[test]
+fn neither_a_push_nor_a_rollback_takes_a_lock_away() {
+    let desk = Desk::new();
+    desk.kv("rule set app/");
+    desk.kv("put app/a 1");
+    let before = desk.revision();
+    desk.kv(&format!("put -flags={} app/leader/.lock held", quorate::client::lock::LOCK_FLAGS));
+    desk.write("in/a", "2");
+    for line in ["push -prune in app".into(), format!("rollback -to={before} app")] {
+        desk.kv(&line);
+        assert_eq!(desk.kv("get app/leader/.lock").trim(), "held");
+    }
+}
