@@ -484,6 +484,10 @@ impl Inner {
         };
         let entry = Entry { time: clock.at(self.world.clock.now()), request, command, rights };
         let sealed = codec::seal(&entry).map_err(|e| Error::TooLarge(e.to_string()))?;
+        // The message that carries it to a follower has the same limit, and a head.
+        if sealed.len() > codec::MAX_SEALED - limits::KIB {
+            return Err(Error::TooLarge(format!("the write has {} bytes in the log: split it", sealed.len())));
+        }
         upgrade::require(&self.published.view().state, entry.command.first_version().max(codec::version(&sealed)))?;
         Ok(Proposal(sealed.into()))
     }
