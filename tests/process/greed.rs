@@ -132,6 +132,27 @@ fn a_registration_cannot_copy_large_tags_into_thousands_of_checks() {
 }
 
 #[test]
+fn odd_checks_neither_grow_nor_stop_nor_keep_their_service_from_the_catalog() {
+    let agent = Agent::start(&["-dev"]);
+    let headers = serde_json::Value::from_iter((0..25_000).map(|number| (format!("h{number}"), json!([""]))));
+    let url = format!("http://{}/", agent.http);
+    let ttl = |id| json!({"CheckID": id, "TTL": "1h"});
+    let alias = |id| json!({"CheckID": id, "AliasService": "ring"});
+    for service in [
+        json!({"Name": "tags", "Tags": ["t".repeat(200 << 10)], "Checks": [ttl("t1"), ttl("t2"), ttl("t3")]}),
+        json!({"Name": "ring", "Checks": [alias("a1"), alias("a2")]}),
+        json!({"Name": "headers", "Check": {"HTTP": url, "Interval": "1s", "Status": "passing", "Header": headers}}),
+    ] {
+        let answer = agent.put("/v1/agent/service/register", service.to_string());
+        assert_eq!(answer.status, 200, "{}: {}", service["Name"], answer.text());
+    }
+    (0..100).for_each(|_| assert_eq!(agent.put("/v1/agent/check/pass/t1", "").status, 200));
+    let check = |id: &str| agent.get("/v1/agent/checks").json()[id].take();
+    assert!(check("a1")["Output"].as_str().unwrap().len() <= 4_096);
+    wait_until("the probe to fail", || check("service:headers")["Status"] == "critical");
+}
+
+#[test]
 fn large_answers_that_nobody_reads_are_counted_until_their_clients_are_gone() {
     let agent = Agent::start(&["-dev"]);
     // More than a connection can buffer.

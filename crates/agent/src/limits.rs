@@ -123,6 +123,8 @@ pub const COMMAND_KILLED: Duration = Duration::from_secs(5);
 pub const PROBE_REFUSAL: Duration = Duration::from_secs(1);
 /// Bytes of a check's output that are kept. The configuration and the check can change it.
 pub const CHECK_OUTPUT: usize = 4 * KIB;
+/// Headers of an HTTP check. The library panics at about 25,000.
+pub(crate) const CHECK_HEADERS: usize = 1_000;
 /// How long a new output of a check may be missing in the catalog while its status is the same.
 pub const OUTPUT_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// Pause before the first run of a check without a status. The run begins within the same time after this pause.

@@ -549,7 +549,8 @@ impl Local {
 
     /// Sets the status and output of a check.
     fn stand(&mut self, id: &str, status: Status, output: String, now: Instant) {
-        let output = if self.rules.discard_output { String::new() } else { output };
+        let mut output = if self.rules.discard_output { String::new() } else { output };
+        output.truncate(output.floor_char_boundary(limits::MAX_CHECK_OUTPUT));
         let Some(own) = self.checks.get_mut(id) else { return };
         let check = &mut own.check;
         if (check.status, &check.output) == (status, &output) {
@@ -590,6 +591,8 @@ impl Local {
             {
                 found.output = "A check of the aliased service is failing.".into();
             }
+            // Two checks can quote each other.
+            found.output.truncate(found.output.floor_char_boundary(self.rules.output));
             self.stand(&id, found.status, found.output, now);
         }
     }

@@ -54,7 +54,8 @@ pub(super) fn commands(local: &Local, node: &Node, items: Vec<Item>) -> Vec<(Vec
                         id if services.contains(&Item::Service(id.into())) => "",
                         _ => own.definition.token.as_str(),
                     };
-                    ((service, group), None, Some(own.check.clone()))
+                    // The catalog copies the tags of the service itself, and many copies would not fit into a command.
+                    ((service, group), None, Some(Check { service_tags: Vec::new(), ..own.check.clone() }))
                 }
                 None => {
                     let command = deregister(None, Some(id));

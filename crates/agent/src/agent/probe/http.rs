@@ -222,6 +222,9 @@ impl Message {
     fn new(question: &Question<'_>) -> io::Result<Message> {
         let uri: Uri = escaped(question.url).parse().map_err(|_| io::Error::other("this is not a URL"))?;
         let method = Method::from_bytes(question.method.as_bytes()).map_err(io::Error::other)?;
+        if question.headers.len() > limits::CHECK_HEADERS {
+            return Err(io::Error::other(format!("a check has at most {} headers", limits::CHECK_HEADERS)));
+        }
         let mut headers = HeaderMap::new();
         for (name, value) in question.headers {
             let wrong = || io::Error::other(format!("the header {name:?} cannot be sent"));
