@@ -23,10 +23,16 @@ pub static ROUTES: &[Route] = &[Route {
     handler: Handler::Node(|call, _| boxed(get(call))),
 }];
 
+/// Each request that reads at the same time would start a thread.
+static READING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
 /// `GET /v1/agent/host`
 pub async fn get(call: Call) -> Outcome {
     let (world, dir) = (&call.edge.world, &call.edge.config.data_dir);
-    let machine = world.spawn.machine(dir).await;
+    let machine = {
+        let _turn = READING.lock().await;
+        world.spawn.machine(dir).await
+    };
     let machine =
         machine.map_err(|error| Failure::internal(format!("Cannot read the data of this machine: {error}")))?;
     let body = shown(machine, dir.display().to_string(), Duration::from_millis(world.clock.wall().0));
