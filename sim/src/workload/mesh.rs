@@ -59,7 +59,11 @@ impl Workload for Mesh {
             }
             asks_cache(&client, ["roots", "roots for an unknown token"]);
             self.certificates.fetch_add(client.get::<Value>(LEAF).await.is_ok().into(), Ordering::Relaxed);
-            if client.shared.setup.access && client.get::<Value>(&format!("{LEAF}?token=unknown")).await.is_ok() {
+            // With `allow`, an agent without a server gives every token all rights.
+            if client.shared.setup.access
+                && client.get::<Value>(&format!("{LEAF}?token=unknown")).await.is_ok()
+                && !client.shared.setup.has_down_policy("allow")
+            {
                 client
                     .shared
                     .contradict("M2", format!("{} gives a certificate to an unknown token", client.http.server()));
