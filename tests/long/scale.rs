@@ -18,6 +18,8 @@ use crate::support::cluster::{Cluster, stat};
 
 /// The number of blocking queries.
 const QUERIES: usize = 10_000;
+/// The most that an agent has for itself.
+const OWN_QUERIES: usize = 2;
 /// The number of sessions, and how long each lives without a renewal.
 const SESSIONS: usize = 100_000;
 const TTL: Duration = Duration::from_secs(15);
@@ -106,7 +108,7 @@ fn ten_thousand_queries_wait_cheaply_wake_together_and_are_free_when_hung_up_on(
             line.send("GET", &format!("/v1/kv/watched?index={index}&wait=300s"), "").await.unwrap();
             lines.push(line);
         }
-        wait_until("all to be blocked", || blocked() == QUERIES);
+        wait_until("all to be blocked", || blocked() >= QUERIES);
         println!("{QUERIES} blocked: {} MB, {} MB before", resident(&agent) / 1000, before / 1000);
 
         let waiting: Vec<_> = lines
@@ -130,16 +132,16 @@ fn ten_thousand_queries_wait_cheaply_wake_together_and_are_free_when_hung_up_on(
         }
         times.sort_unstable();
         println!("all know after {:?}, half of them after {:?}", times[QUERIES - 1], times[QUERIES / 2]);
-        assert_eq!(blocked(), 0);
+        assert!(blocked() <= OWN_QUERIES);
 
         let index = agent.get("/v1/kv/watched").index();
         for line in &mut lines {
             line.send("GET", &format!("/v1/kv/watched?index={index}&wait=300s"), "").await.unwrap();
         }
-        wait_until("all to be blocked again", || blocked() == QUERIES);
+        wait_until("all to be blocked again", || blocked() >= QUERIES);
         let began = Instant::now();
         lines.truncate(QUERIES / 2);
-        wait_until("half of the waits to be free", || blocked() == QUERIES / 2);
+        wait_until("half of the waits to be free", || blocked().abs_diff(QUERIES / 2) <= OWN_QUERIES);
         println!("{} hung up, free after {:?}", QUERIES / 2, began.elapsed());
     });
 }
