@@ -53,7 +53,10 @@ impl Distant {
             (request.index, request.after) = (0, Some(next.clone()));
             pages = Some(all);
         }
-        Err(Error::Retry(format!("node {node} has more than {} bytes in the catalog", limits::MAX_NODE_ANSWER)).into())
+        Err(SyncError::Refused(format!(
+            "node {node} has more than {} MiB in the catalog: register fewer checks, or lower their OutputMaxSize",
+            limits::MAX_NODE_ANSWER / limits::MIB
+        )))
     }
 }
 

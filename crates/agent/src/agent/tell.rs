@@ -11,6 +11,7 @@ use super::Inner;
 use super::cluster::Seen;
 use super::local::{Credential, Item, Local};
 use super::servers::{NodeView, SyncError};
+use crate::backoff::Backoff;
 use crate::convert::to_api;
 use crate::error::Error;
 use crate::limits;
@@ -294,12 +295,14 @@ impl Cleaning {
 pub(super) async fn look(agent: std::sync::Arc<Inner>) {
     let mut index = 0;
     let mut cleaning = Cleaning::default();
+    let mut backoff = Backoff::new(limits::LOOK_PAUSE, limits::LOOK_INTERVAL);
     let mut tokens = agent.tokens.subscribe();
     loop {
         let token = Credential::AGENT.resolve(&agent.tokens);
         let round = async {
             let pause = match agent.servers.watch_node(&agent.node.name, index, &token).await {
                 Ok(NodeView { seen: Seen { index: newest, epoch, catalog }, filtered }) => {
+                    backoff.reset();
                     let foreign = cleaning.is_due(&agent.node, &catalog, epoch, agent.world.clock.now());
                     agent.change(|local, now| compare(local, &agent.node, agent.server, &catalog, foreign, now));
                     // What the token may not read seems to be missing, and is synced again after each comparison.
@@ -316,7 +319,14 @@ pub(super) async fn look(agent: std::sync::Arc<Inner>) {
                     tracing::error!(%bug, "the agent cannot read the catalog");
                     limits::LOOK_PAUSE
                 }
-                Err(_) => limits::LOOK_PAUSE,
+                Err(SyncError::Refused(why)) => {
+                    tracing::warn!(%why, "the agent cannot compare its registrations with the catalog");
+                    backoff.advance()
+                }
+                Err(SyncError::Failed(error)) => {
+                    tracing::debug!(%error, "cannot read this node in the catalog: the agent tries again");
+                    limits::LOOK_PAUSE
+                }
             };
             agent.world.sleep(pause).await;
         };
