@@ -155,8 +155,11 @@ impl Inner {
                 Standing::Joining => core.standing = Standing::Joined(self.world.clock.wall().0),
                 Standing::Joined(_) | Standing::Unstated => {}
             }
-            let room = limits::GOSSIP_MEMBERS.saturating_sub(core.swim.iter_membership_state().len());
-            for (member, age) in updates.into_iter().take(room) {
+            for (member, age) in updates.into_iter().take(limits::GOSSIP_MEMBERS) {
+                let full = core.swim.iter_membership_state().len() >= limits::GOSSIP_MEMBERS;
+                if full && core.held(member.id().id).is_none() {
+                    continue;
+                }
                 if member.id().id == self.identity.node && !core.is_twin(&member) {
                     core.outbid(member.id(), wishes);
                 }
