@@ -219,7 +219,8 @@ impl State {
         let reply = match admission {
             Admission::First => {
                 let response = self.execute(term, &entry.command, touched);
-                self.requests.remember(id, &response);
+                let version = self.cluster_version();
+                self.requests.remember(id, &response, version);
                 return response;
             }
             Admission::Repeat(response) => return response,

@@ -131,9 +131,11 @@ impl Requests {
     }
 
     /// Stores the result of a first copy, and forgets another writer if there are too many results.
-    pub fn remember(&mut self, id: &RequestId, response: &Response) {
-        // An answer can be larger than a row, which must also fit into a part of a snapshot.
-        let fits = codec::seal(response).is_ok_and(|row| row.len() <= codec::MAX_SEALED - KIB);
+    pub fn remember(&mut self, id: &RequestId, response: &Response, version: u8) {
+        // An answer can be larger than a row, which must also fit into a part of a snapshot. Servers of format 8 leave
+        // no room for that, and must have the same digest.
+        let margin = if version < super::cluster::FACTS_VERSION { 0 } else { KIB };
+        let fits = codec::seal(response).is_ok_and(|row| row.len() <= codec::MAX_SEALED - margin);
         let reply = if fits { response.reply.clone() } else { Reply::Forgotten };
         self.answers.insert(answer_key(id), Response { revision: response.revision, reply });
         // An entry adds at most one incarnation and one answer. Every incarnation has an answer, so forgetting one
@@ -228,7 +230,18 @@ mod tests {
 
     fn first(requests: &mut Requests, id: RequestId, entry: u64) {
         assert_eq!(admit(requests, id, entry), Admission::First);
-        requests.remember(&id, &DONE);
+        requests.remember(&id, &DONE, 9);
+    }
+
+    #[test]
+    fn an_answer_that_nearly_fills_a_row_is_remembered_only_beside_servers_of_format_8() {
+        let large = Response { revision: 1, reply: Reply::Refused("x".repeat(codec::MAX_SEALED - KIB / 2)) };
+        for (version, remembered) in [(8, true), (9, false)] {
+            let mut requests = Requests::default();
+            admit(&mut requests, id(1, 0, 1), 1);
+            requests.remember(&id(1, 0, 1), &large, version);
+            assert_eq!(admit(&mut requests, id(1, 0, 1), 2) == Admission::Repeat(large.clone()), remembered);
+        }
     }
 
     #[test]
