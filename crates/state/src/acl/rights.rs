@@ -169,7 +169,8 @@ impl Rights {
     /// Whether all is denied only because the primary datacenter does not confirm the token.
     #[doc(hidden)]
     pub fn is_unconfirmed(&self) -> bool {
-        self.0.bearer == Bearer::PRIMARY_DOWN && self.0.otherwise == Access::Deny
+        // A real token can have that accessor, too.
+        self.0.bearer == Bearer::PRIMARY_DOWN && self.0.otherwise == Access::Deny && *self.0.rules == Rules::default()
     }
 
     /// The access to a name. For resources without names it is empty.

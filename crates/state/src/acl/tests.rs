@@ -215,3 +215,10 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_token_whose_accessor_is_all_zeros_is_not_taken_for_the_down_policy() {
+    let rules = Rules::beginning(Resource::Key, "app/", Access::Write);
+    assert!(!Rights::new(Bearer::Token(Uuid::nil()), rules, Access::Deny).is_unconfirmed());
+    assert!(Rights::new(Bearer::PRIMARY_DOWN, Rules::default(), Access::Deny).is_unconfirmed());
+}
