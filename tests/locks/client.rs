@@ -92,3 +92,16 @@ fn a_former_leader_proclaims_nothing() {
     };
     real::block_on(test).unwrap();
 }
+
+#[test]
+fn a_candidate_whose_value_the_quota_refuses_lets_the_next_one_lead() {
+    let agent = Agent::start(&["-dev"]);
+    assert!(agent.run(&["operator", "cluster", "set", "-quota-bytes=1"]).status.success());
+    let test = |world: World| async move {
+        let election = Election::new(&http(&world, &agent), "e");
+        let refused = election.campaign("x".repeat(5_000), Some(HANG)).await.err().unwrap();
+        assert!(matches!(&refused, Error::Request(why) if why.contains("quota")), "{refused}");
+        assert!(election.campaign("small", Some(HANG)).await.unwrap().is_some());
+    };
+    real::block_on(test).unwrap();
+}

@@ -97,7 +97,7 @@ impl Lock {
     async fn take(&self, session: Uuid, contest: &Contest<'_>) -> Result<Option<Held>> {
         self.look(contest).await?;
         // A place ends with the wait or the connection of its last request. So each request overlaps the next one.
-        let mut _previous = None;
+        let mut previous = None;
         loop {
             let (http, wait) = (self.http.another(), contest.left().min(2 * limits::LOCK_TURN));
             let mut request = Box::pin(async move { http.lock_queue(&self.key, session, wait).await });
@@ -106,7 +106,7 @@ impl Lock {
                 false => Some((&mut request).await),
             };
             let Some(turn) = turn else {
-                _previous = Some(request);
+                previous = Some(request);
                 continue;
             };
             match turn {
@@ -114,7 +114,18 @@ impl Lock {
                 Ok(Turn::NoQueues) => return self.take_by_recipe(session, contest).await,
                 Ok(Turn::Held) if wait <= limits::LOCK_TURN || contest.left().is_zero() => return Ok(None),
                 Ok(Turn::Held) => {}
-                Err(error) => contest.wait_out(error).await?,
+                Err(error) => {
+                    // The agent may have no room for a second connection. Then the first one brings the grant.
+                    if let Some(request) = &mut previous
+                        && let Some(turn) = self.http.world().timeout(limits::LOCK_RETRY, request).await
+                    {
+                        previous = None;
+                        if let Ok(Turn::Granted(fence)) = turn {
+                            return self.mark(fence, contest).await.map(Some);
+                        }
+                    }
+                    contest.wait_out(error).await?;
+                }
             }
         }
     }
@@ -133,7 +144,7 @@ impl Lock {
             // has checked.
             let (when, under) = (When::Unchanged(modified), Some(Under { lock: self.key.clone(), fence }));
             let options = PutOptions { flags: LOCK_FLAGS, when, under, ..PutOptions::default() };
-            let put = || self.http.kv_put(&self.key, value.clone(), &options);
+            let put = || async { self.http.kv_put(&self.key, value.clone(), &options).await.map_err(final_at_quota) };
             if persist(self.http.world(), contest.last_try(), put).await? {
                 return Ok(Held { fence: Some(fence) });
             }
@@ -209,6 +220,14 @@ impl Lock {
             // If another client takes the lock now, the index no longer matches.
             Some(pair) => self.http.kv_delete(&self.key, &Delete::Unchanged(pair.modify_index), None, None).await,
         }
+    }
+}
+
+/// A holder that repeated its write until the quota has room would keep the lock from all others.
+fn final_at_quota(error: Error) -> Error {
+    match error {
+        Error::Unknown(why) if why.contains("Storage quota exceeded") => Error::Request(why),
+        error => error,
     }
 }
 

@@ -425,3 +425,19 @@ fn who_is_elected_proclaims_under_its_fence_and_is_observed() {
         assert_eq!(observer.next().await.unwrap(), None);
     });
 }
+
+#[test]
+fn a_waiter_hears_of_its_grant_while_the_agent_refuses_more_connections() {
+    play(async {
+        let (fake, mut asked) = (Fake::default(), false);
+        fake.script(move |line, _| match quorate(line) {
+            Some(granted) if line.starts_with("PUT /v1/lock/") => Some(match std::mem::replace(&mut asked, true) {
+                false => Said::Late(40_000, Box::new(granted)),
+                true => said(429, "too many connections"),
+            }),
+            said => said,
+        });
+        let guard = Lock::new(&http(&fake), "k").acquire(Some(Duration::from_secs(90))).await.unwrap();
+        assert_eq!(guard.unwrap().fence(), Some(7));
+    });
+}
