@@ -104,13 +104,15 @@ fn a_silent_recursor_cannot_take_the_room_of_all_questions() {
     let (recursor, port) = (UdpSocket::bind("127.0.0.1:0").unwrap(), free_port());
     recursor.set_read_timeout(Some(PATIENCE)).unwrap();
     let flags = [format!("-dns-port={port}"), format!("-recursor={}", recursor.local_addr().unwrap())];
-    let _agent = Agent::start(&["-dev", &flags[0], &flags[1], r#"-hcl=dns_config { recursor_timeout = "1m" }"#]);
+    let agent = Agent::start(&["-dev", &flags[0], &flags[1], r#"-hcl=dns_config { recursor_timeout = "1m" }"#]);
+    agent.put("/v1/agent/service/register", r#"{"Name": "db", "Address": "db.example.com"}"#);
     let client = UdpSocket::bind("127.0.0.1:0").unwrap();
     for _ in 0..768 {
         client.send_to(&question("example.com", Rtype::A), ("127.0.0.1", port)).unwrap();
         recursor.recv(&mut [0; 512]).unwrap();
     }
     assert_eq!(ask(port, "example.com", Rtype::A).header().rcode(), Rcode::SERVFAIL);
+    assert_eq!(ask(port, "db.service.consul", Rtype::A).header_counts().ancount(), 1, "the alias alone");
 }
 
 #[test]

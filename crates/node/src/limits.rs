@@ -12,6 +12,8 @@ pub(crate) const MAX_DECODED_REQUEST: usize = 48 * MIB;
 pub(crate) const REQUEST_COPIES: usize = 4;
 /// A wait counts once more for this many bytes of its keys or its URL, which it keeps several times.
 pub(crate) const WAIT_BYTES: usize = KIB;
+/// How long `/v1/agent/host` waits for the data of the machine. A disk that hangs never gives its size.
+pub(crate) const HOST_TIMEOUT: Duration = Duration::from_secs(30);
 /// A client must send its whole request head within this time. Otherwise it is disconnected.
 pub const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 /// A client must send its whole body within this time. A backup may take longer if it keeps coming ([`UPLOAD_RATE`]).

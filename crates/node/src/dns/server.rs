@@ -269,7 +269,10 @@ impl Edge {
             _ => self.world.timeout(limits::DNS_LOOK, self.look(lookup, &aliases)).await??,
         };
         match reply.better {
-            Better::Aliases(names) if !settings.dns.recursors.is_empty() => {
+            Better::Aliases(names)
+                if !settings.dns.recursors.is_empty()
+                    && let Ok(_permit) = self.recursions.try_acquire() =>
+            {
                 let known =
                     join_all(names.iter().map(|name| outside::resolve(&self.world, settings, name, question.kind)));
                 let known = known.await;

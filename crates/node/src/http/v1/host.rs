@@ -10,6 +10,7 @@ use crate::api::json;
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome};
+use crate::limits;
 use crate::world::Machine;
 
 pub static ROUTES: &[Route] = &[Route {
@@ -29,10 +30,12 @@ static READING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 /// `GET /v1/agent/host`
 pub async fn get(call: Call) -> Outcome {
     let (world, dir) = (&call.edge.world, &call.edge.config.data_dir);
-    let machine = {
+    let reading = async {
         let _turn = READING.lock().await;
         world.spawn.machine(dir).await
     };
+    let late = || Failure::internal("This machine does not give its data in time: check the disk of data_dir");
+    let machine = world.timeout(limits::HOST_TIMEOUT, reading).await.ok_or_else(late)?;
     let machine =
         machine.map_err(|error| Failure::internal(format!("Cannot read the data of this machine: {error}")))?;
     let body = shown(machine, dir.display().to_string(), Duration::from_millis(world.clock.wall().0));

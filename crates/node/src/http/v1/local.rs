@@ -218,10 +218,10 @@ pub async fn checks(call: Call) -> Outcome {
         let check = to_api::check_on(&edge.identity.name, &own.check);
         AgentCheck { check, changes: counted.then(|| Local::turns(own, now)) }
     };
-    let checks: BTreeMap<String, AgentCheck> = call.edge.node.agent.look(|local| {
-        let wanted = local.checks().filter(seen).map(shown).filter(|own| filter.wants(&own.check));
-        wanted.map(|own| (own.check.check_id.clone(), own)).collect()
-    });
+    // A pattern can take long, and all checks of the agent would wait for its lock.
+    let all: Vec<AgentCheck> = edge.node.agent.look(|local| local.checks().filter(seen).map(shown).collect());
+    let wanted = all.into_iter().filter(|own| filter.wants(&own.check));
+    let checks: BTreeMap<String, AgentCheck> = wanted.map(|own| (own.check.check_id.clone(), own)).collect();
     let body = json::to_vec(&checks, call.style());
     Ok(reply::json(&call.head.headers, HeaderMap::new(), body))
 }
