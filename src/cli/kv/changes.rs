@@ -11,8 +11,10 @@ use super::printable;
 use crate::api::folder::{Content, Entry, Push, Rule, Set};
 use crate::client::http::Http;
 use crate::client::kv::ReadOptions;
+use crate::client::lock::{LOCK_FLAGS, SEMAPHORE_FLAGS};
 use crate::limits;
 
+#[derive(Clone)]
 pub struct Value {
     pub bytes: Vec<u8>,
     pub flags: u64,
@@ -31,6 +33,13 @@ pub fn values(prefix: &str, content: &Content) -> Values {
 /// An empty key that ends with a slash. Tools create one to show an empty folder, and no file corresponds to it.
 pub fn is_marker(name: &str, value: &[u8]) -> bool {
     value.is_empty() && (name.is_empty() || name.ends_with('/'))
+}
+
+/// Removes the keys of locks and semaphores from both sides of a change, which must not take them from their holders.
+pub fn leave_out_locks(old: &mut Values, new: &mut Values) {
+    let is_lock = |value: &Value| [LOCK_FLAGS, SEMAPHORE_FLAGS].contains(&value.flags);
+    new.retain(|name, value| !is_lock(value) && !old.get(name).is_some_and(is_lock));
+    old.retain(|_, value| !is_lock(value));
 }
 
 /// How much of a difference is printed.

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use anyhow::bail;
 use clap::{ArgGroup, Args};
 
-use super::changes::{Changes, Detail, Secrets, is_marker, values};
+use super::changes::{Changes, Detail, Secrets, is_marker, leave_out_locks, values};
 use super::{directory, folder};
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
@@ -66,7 +66,9 @@ pub async fn run(cx: &mut Context, diff: Diff) -> anyhow::Result<ExitCode> {
     let new = match &diff.dir {
         Some(dir) => {
             old.retain(|name, value| !is_marker(name, &value.bytes));
-            directory::read(cx, dir, &old).await?
+            let mut new = directory::read(cx, dir, &old).await?;
+            leave_out_locks(&mut old, &mut new);
+            new
         }
         None => {
             let other = diff.to_prefix.as_deref().map_or(prefix.clone(), folder);

@@ -8,7 +8,7 @@ use anyhow::bail;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 
-use super::changes::{Changes, Detail, Secrets, Values, is_marker, values};
+use super::changes::{Changes, Detail, Secrets, Values, is_marker, leave_out_locks, values};
 use super::rollout::{Target, Wait};
 use super::sync::collides;
 use super::{directory, folder};
@@ -17,7 +17,6 @@ use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::folder::Selection;
 use crate::client::http::Http;
-use crate::client::lock::{LOCK_FLAGS, SEMAPHORE_FLAGS};
 
 /// Writes the files of a directory to a folder, as one revision
 ///
@@ -93,13 +92,15 @@ struct Submit {
 pub async fn push(cx: &mut Context, push: Push) -> anyhow::Result<ExitCode> {
     let (client, prefix) = (push.http.client(cx).await?, folder(&push.prefix));
     let now = push.submit.base(&client, &prefix, &push.http).await?;
-    let mut old = without_locks(&prefix, &now);
-    old.retain(|name, value| !is_marker(name, &value.bytes));
-    let new = directory::read(cx, &push.dir, &old).await?;
+    let mut all = values(&prefix, &now);
+    all.retain(|name, value| !is_marker(name, &value.bytes));
+    let (mut old, mut new) = (all.clone(), directory::read(cx, &push.dir, &all).await?);
+    leave_out_locks(&mut old, &mut new);
     if new.is_empty() {
         bail!("{} has no files: to empty a folder, use kv delete -recurse", push.dir.display());
     }
-    check_collisions(&prefix, old.keys().filter(|_| !push.prune), &old, &new, "use -prune")?;
+    let staying = all.keys().filter(|name| !push.prune || !old.contains_key(*name));
+    check_collisions(&prefix, staying, &old, &new, "use -prune")?;
     let mut changes = Changes::between(&prefix, &old, &new);
     let kept = if push.prune { 0 } else { changes.drop_deletions() };
     if kept > 0 {
@@ -112,12 +113,14 @@ pub async fn rollback(cx: &mut Context, mut rollback: Rollback) -> anyhow::Resul
     let (client, prefix, to) = (rollback.http.client(cx).await?, folder(&rollback.prefix), rollback.to);
     let now = rollback.submit.base(&client, &prefix, &rollback.http).await?;
     let past = Selection { at: Some(to), ..Selection::default() };
-    let (mut old, mut new) = (without_locks(&prefix, &now), Values::new());
+    let all = values(&prefix, &now);
+    let (mut old, mut new) = (all.clone(), Values::new());
     // With -only it reads just these prefixes, because other keys may lack a version of that revision.
     for name in rollback.only.iter().map(String::as_str).chain(rollback.only.is_empty().then_some("")) {
         let then = client.folder_content(&format!("{prefix}{name}"), &past, &rollback.http.read_options()).await?;
-        new.extend(without_locks(&prefix, &then.data));
+        new.extend(values(&prefix, &then.data));
     }
+    leave_out_locks(&mut old, &mut new);
     if old.is_empty() && new.is_empty() {
         bail!("there is no key under {prefix:?}, now or at revision {to}: name a folder, and one key of it with -only");
     }
@@ -126,20 +129,13 @@ pub async fn rollback(cx: &mut Context, mut rollback: Rollback) -> anyhow::Resul
     }
     if !rollback.only.is_empty() {
         new.retain(|name, _| rollback.only.contains(name));
-        let others = old.keys().filter(|name| !rollback.only.contains(name));
+        let others = all.keys().filter(|name| !rollback.only.contains(name));
         check_collisions(&prefix, others, &old, &new, "name it with -only, too")?;
         old.retain(|name, _| rollback.only.contains(name));
     }
     rollback.submit.message.get_or_insert_with(|| format!("Roll back to revision {to}"));
     let changes = Changes::between(&prefix, &old, &new);
     rollback.submit.run(cx, &client, &rollback.http, &prefix, &now, (&new, &changes)).await
-}
-
-/// Leaves out the keys of locks and semaphores, which a change of the folder must not take from their holders.
-fn without_locks(prefix: &str, content: &Content) -> Values {
-    let mut all = values(prefix, content);
-    all.retain(|_, value| ![LOCK_FLAGS, SEMAPHORE_FLAGS].contains(&value.flags));
-    all
 }
 
 /// Refuses a change that would put a file beside a directory of the same name. No host could apply the folder.

@@ -266,3 +266,16 @@ fn neither_a_push_nor_a_rollback_takes_a_lock_away() {
         assert_eq!(desk.kv("get app/leader/.lock").trim(), "held");
     }
 }
+
+#[test]
+fn a_file_does_not_replace_the_key_of_a_lock_and_is_no_difference() {
+    let desk = Desk::new();
+    let flags = quorate::client::lock::SEMAPHORE_FLAGS;
+    desk.kv(&format!("put -flags={flags} app/pool/.lock held"));
+    desk.write("in/a", "1");
+    desk.write("in/pool/.lock", "synced earlier");
+    desk.kv("push -prune in app");
+    assert_eq!(desk.kv("get app/pool/.lock").trim(), "held");
+    assert_eq!(desk.agent.get("/v1/kv/app/pool/.lock").json()[0]["Flags"], flags);
+    desk.kv("diff -exit-code -dir=in app");
+}

@@ -312,6 +312,7 @@ fn a_host_that_began_as_a_canary_keeps_the_published_files() {
 #[test]
 fn the_canary_of_a_first_draft_returns_to_an_empty_folder() {
     let desk = Desk::new();
+    desk.agent.put("/v1/kv/app/", "");
     desk.write("in/a", "1");
     let _running = Running::start(&desk, "sync -host=canary app out");
     desk.kv("push -draft=d -canary=Host_==_canary -wait in app");

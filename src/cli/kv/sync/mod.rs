@@ -193,7 +193,8 @@ impl Host {
             bail!("the folder is empty, so the files stay: push it, restore a backup, or use -allow-empty");
         }
         let generation = self.directory.show(revision, &files).await?;
-        let is_drafted = self.follower.keys().values().all(|entry| entry.modify_index == report.revision);
+        let mut keys = self.follower.keys().iter();
+        let is_drafted = keys.all(|(key, entry)| entry.modify_index == report.revision || is_marker(key, &entry.value));
         self.is_first_draft = !has_published && !report.draft.is_empty() && is_drafted;
         if words.is_empty() || self.directory.is_applied(&generation, words).await {
             return Ok(());
