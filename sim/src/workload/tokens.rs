@@ -219,8 +219,9 @@ async fn clean_up(client: &mut Client) -> Result<(), String> {
 /// Soon every node allows or refuses a request about itself with this token. A cache may first have to be refreshed.
 async fn all_answer(calm: &Calm, secret: &str, allowed: bool) -> Result<(), String> {
     let cached = calm.shared.setup.timeouts.map_or(Duration::from_secs(31), |_| Duration::ZERO);
-    let retry = calm.retry(SOON + cached);
     for node in &calm.nodes {
+        // With `async-cache`, only the first request at an agent begins its refresh.
+        let retry = calm.retry(SOON + cached);
         let mut client = calm.client_of(*node);
         client.http.token = secret.into();
         loop {
