@@ -240,6 +240,31 @@ test('quick: a key is changed, and a change of somebody else is not overwritten 
     await page.seesNo('Line 3');
   }));
 
+test('what is discarded stays so, also in the frame in which the key gets a new index', async () => {
+  await agent.put('/v1/kv/racing', 'kept');
+  await at('key/racing', async (page) => {
+    await until('the value', () => page.run('document.querySelector("textarea")?.value === "kept"'));
+    await page.focus('textarea');
+    await page.type('typed');
+    await page.sees('Discard');
+    // No click from outside the page can hit this frame on purpose.
+    await page.run(`{
+      const index = () => document.querySelector('.lead').textContent.match(/index \\d+/)[0];
+      const before = index();
+      new MutationObserver((_, observer) => {
+        if (index() === before) return;
+        observer.disconnect();
+        [...document.querySelectorAll('button')].find((button) => button.textContent === 'Discard').click();
+        setTimeout(() => (window.settled = true), 500);
+      }).observe(document.body, { subtree: true, childList: true, characterData: true });
+    }`);
+    await agent.put('/v1/kv/racing?flags=1', 'kept');
+    await until('the click', () => page.run('window.settled'));
+    assert.equal(await page.run('document.querySelector("textarea").value'), 'kept');
+  });
+  await agent.request('DELETE', '/v1/kv/racing');
+});
+
 test('quick: nothing that is shown runs as a script', async () => {
   const evil = '<img src=x onerror="window.hacked=1"><script>window.hacked=1</script>';
   await agent.put('/v1/catalog/register', {

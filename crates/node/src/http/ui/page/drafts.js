@@ -9,7 +9,10 @@ addEventListener('beforeunload', (event) => {
   if ([...drafts.values()].some((draft) => !draft.saved)) event.preventDefault();
 });
 
-/** The draft of a place, and what replaces it: a value, or a function that makes it from the newest draft. */
+/**
+ * The draft of a place, and what replaces it: a value, or a function that makes it from the newest draft. An effect that
+ * replaces it must be a layout effect. Others run a frame later, and would undo a click or a key of that frame.
+ */
 export function useDraft(place) {
   const [draft, setDraft] = useState(drafts.get(place));
   const keep = (change) => {

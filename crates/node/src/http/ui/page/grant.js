@@ -5,7 +5,7 @@ import { act, query } from './api.js';
 import { Conflict } from './difference.js';
 import { useDraft } from './drafts.js';
 import { Editor, saves } from './editor.js';
-import { html, useEffect, useRef, useState } from './html.js';
+import { html, useEffect, useLayoutEffect, useRef, useState } from './html.js';
 import { useLive } from './live.js';
 import { Copy, Question, Trouble, say } from './parts.js';
 import { go, link } from './place.js';
@@ -86,7 +86,7 @@ function Form({ kind, id, now, all, onSaved }) {
     if (!id) form.current.querySelector('input').focus();
   }, []);
   // What is as it was needs no saving.
-  useEffect(() => {
+  useLayoutEffect(() => {
     if (draft && text === same) keep(undefined);
   }, [text, same]);
 

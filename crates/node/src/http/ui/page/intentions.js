@@ -6,7 +6,7 @@ import { act, get, leaderless, query } from './api.js';
 import { Conflict } from './difference.js';
 import { useDraft } from './drafts.js';
 import { saves } from './editor.js';
-import { html, useEffect, useRef, useState } from './html.js';
+import { html, useEffect, useLayoutEffect, useRef, useState } from './html.js';
 import { arrows } from './list.js';
 import { useLive } from './live.js';
 import { Choices, Grow, Question, Search, Trouble, say } from './parts.js';
@@ -205,7 +205,7 @@ function Form({ now, contains }) {
     if (!now) form.current.querySelector('input').focus();
   }, []);
   // This also ends the draft when what was saved is back.
-  useEffect(() => {
+  useLayoutEffect(() => {
     if (draft && text === same) keep(undefined);
   }, [text, same]);
 

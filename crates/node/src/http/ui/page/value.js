@@ -10,7 +10,7 @@ import { useDraft } from './drafts.js';
 import { Editor } from './editor.js';
 import { folderOf, opened, replace, restored, write } from './entry.js';
 import { entryOf } from './folder.js';
-import { html, useEffect, useMemo, useState } from './html.js';
+import { html, useLayoutEffect, useMemo, useState } from './html.js';
 import { useLive, useOnce } from './live.js';
 import { Choices, Copy, Question, Trouble, say } from './parts.js';
 import { go, link, linkIn, refine } from './place.js';
@@ -97,7 +97,7 @@ function Change({ name, entry, value, fixed }) {
   const text = draft?.text ?? value.text;
   const [language, setLanguage] = useState(() => languageOf(name, text ?? ''));
 
-  useEffect(() => {
+  useLayoutEffect(() => {
     if (!draft || draft.index === index) return;
     // The saved text has arrived, or only the lock has changed.
     if (draft.saved) keep(undefined);
