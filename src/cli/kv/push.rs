@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::bail;
+use anyhow::{bail, ensure};
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 
@@ -148,12 +148,13 @@ fn check_collisions<'a>(
 ) -> anyhow::Result<()> {
     let added: BTreeMap<_, _> =
         new.keys().filter(|name| !old.contains_key(*name)).map(|name| (name.clone(), ())).collect();
-    match kept.filter(|name| !new.contains_key(*name)).find(|name| collides(name, &added)) {
-        Some(name) => {
-            bail!("the key {:?} and a new one cannot both be files: delete it, or {cure}", format!("{prefix}{name}"))
-        }
-        None => Ok(()),
-    }
+    let Some(name) = kept.filter(|name| !new.contains_key(*name)).find(|name| collides(name, &added)) else {
+        return Ok(());
+    };
+    let key = format!("{prefix}{name}");
+    // Only locks are missing from `old`.
+    ensure!(old.contains_key(name), "the lock {key:?} and a new key cannot both be files: give one another name");
+    bail!("the key {key:?} and a new one cannot both be files: delete it, or {cure}")
 }
 
 impl Submit {

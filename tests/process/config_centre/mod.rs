@@ -278,4 +278,6 @@ fn a_file_does_not_replace_the_key_of_a_lock_and_is_no_difference() {
     assert_eq!(desk.kv("get app/pool/.lock").trim(), "held");
     assert_eq!(desk.agent.get("/v1/kv/app/pool/.lock").json()[0]["Flags"], flags);
     desk.kv("diff -exit-code -dir=in app");
+    desk.write("other/pool", "a file in place of the lock's directory");
+    has(&desk.exits(1, "push -prune other app"), r#"the lock "app/pool/.lock" and a new key"#);
 }
