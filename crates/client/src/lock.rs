@@ -69,8 +69,8 @@ impl Lock {
     /// holds the lock. If the future is dropped, the session ends with its TTL.
     ///
     /// # Errors
-    /// `Request` if the key contains other data. As [`Keeper::start`] for the first session. Later errors count only if
-    /// the time ends with one.
+    /// `Request` if the key contains other data, or if the cluster's quota refuses the value. As [`Keeper::start`] for
+    /// the first session. Later errors count only if the time ends with one.
     pub async fn acquire(&self, patience: Option<Duration>) -> Result<Option<Guard>> {
         self.acquire_unless(patience, std::future::pending()).await
     }
