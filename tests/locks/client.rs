@@ -52,6 +52,71 @@ fn a_wait_that_is_dropped_leaves_the_queue_though_its_session_lives_on() {
     real::block_on(test).unwrap();
 }
 
+/// Opens connections until the agent refuses one.
+async fn use_up_connections(http: &Http, open: &mut Vec<Http>) {
+    loop {
+        let client = http.another();
+        let reply = client.send(Request::new(http::Method::GET, "/v1/status/leader".into())).await;
+        if !reply.is_ok_and(|reply| reply.status.is_success()) {
+            return;
+        }
+        open.push(client);
+    }
+}
+
+#[test]
+fn a_waiter_begins_with_two_connections_and_needs_no_other_to_pass_the_lock_on() {
+    const LIMIT: usize = 30;
+    const WAITERS: usize = 4;
+    let agent = Agent::start(&["-dev", &format!("-hcl=limits {{ http_max_conns_per_client = {LIMIT} }}")]);
+    let test = |world: World| async move {
+        let http = http(&world, &agent);
+        let mut holder = Lock::new(&http, "k").acquire(None).await.unwrap();
+        let mut waiters = Vec::new();
+        for number in 1..=WAITERS {
+            let lock = Lock::new(&http, "k");
+            waiters.push(world.spawn(async move { lock.acquire(None).await.unwrap() }));
+            while queue(&http, "k").await < number {
+                world.sleep(Duration::from_millis(10)).await;
+            }
+        }
+        let mut open = Vec::new();
+        // The test has one connection of its own.
+        while open.len() < LIMIT - 2 * (WAITERS + 1) - 1 {
+            use_up_connections(&http, &mut open).await;
+            world.sleep(Duration::from_millis(10)).await;
+        }
+        let mut waiters = waiters.into_iter();
+        while let Some(guard) = holder.take() {
+            // A wait that is dropped closes its connection.
+            assert_eq!(world.timeout(Duration::from_millis(100), guard.lost()).await, None);
+            world.sleep(Duration::from_millis(100)).await;
+            use_up_connections(&http, &mut open).await;
+            assert!(guard.is_held().await.unwrap());
+            assert!(guard.release().await.unwrap());
+            if let Some(next) = waiters.next() {
+                holder = Some(next.await.unwrap().expect("it waits for ever"));
+            }
+        }
+    };
+    real::block_on(|world| async move { world.timeout(HANG, test(world.clone())).await.expect("the test hangs") })
+        .unwrap();
+}
+
+#[test]
+fn the_holder_of_a_place_needs_no_new_connection_to_release_it() {
+    let agent = Agent::start(&["-dev", "-hcl=limits { http_max_conns_per_client = 30 }"]);
+    let test = |world: World| async move {
+        let (http, mut open) = (http(&world, &agent), Vec::new());
+        let semaphore = Semaphore::new(&http, "s", 2);
+        let place = semaphore.acquire(None).await.unwrap().unwrap();
+        use_up_connections(&http, &mut open).await;
+        assert!(place.is_held().await.unwrap());
+        assert!(place.release().await.unwrap());
+    };
+    real::block_on(test).unwrap();
+}
+
 #[test]
 fn a_guard_that_is_dropped_frees_its_lock_when_its_lease_has_run_out() {
     let agent = Agent::start(&["-dev"]);

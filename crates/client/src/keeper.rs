@@ -1,12 +1,13 @@
 //! Keeps a session alive, and knows how long its client may rely on it (G1).
 //!
-//! A task with its own connection renews the session. If the agent does not answer or has no leader, the session still
+//! A task renews it on the keeper's own connection. If the agent does not answer or has no leader, the session still
 //! exists. So the keeper tries again until the lease ends. Then the session counts as lost for good. The lease counts
 //! from the moment before the request was sent, so the client never relies on it for too long.
 //!
 //! Start with [`Keeper::start`].
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -35,7 +36,7 @@ pub struct KeeperOptions {
 
 /// Renews a session until the keeper is dropped. Then the session ends with its TTL. [`Keeper::end`] ends it at once.
 pub struct Keeper {
-    http: Http,
+    http: Arc<Http>,
     session: Uuid,
     leased: bool,
     standing: watch::Receiver<Standing>,
@@ -85,7 +86,7 @@ impl Keeper {
     /// # Errors
     /// As [`Http::session_create`].
     pub async fn start(http: &Http, options: &KeeperOptions) -> Result<Keeper> {
-        let http = http.another();
+        let http = Arc::new(http.another());
         let ttl = Some(GoDuration(i64::try_from(options.ttl.as_nanos()).unwrap_or(i64::MAX)).to_string());
         let (name, behavior) = (Some(options.name.clone()), Some(options.behavior));
         let plain = SessionOptions { name, ttl, behavior, ..SessionOptions::default() };
@@ -105,9 +106,15 @@ impl Keeper {
         let until = lease.until.unwrap_or(sent + options.ttl);
         let (tell, standing) = watch::channel(Standing::Held { until, trouble: None });
         let leased = lease.until.is_some();
-        let renewer = Renewer { http: http.another(), session: session.to_string(), ttl: options.ttl, leased, tell };
+        let renewer = Renewer { http: http.clone(), session: session.to_string(), ttl: options.ttl, leased, tell };
         let task = http.world().spawn(renewer.run(sent, until));
         Ok(Keeper { http, session, leased, standing, task })
+    }
+
+    /// The client of the renewals. They keep its connection open unless the TTL is very long, so it works when the agent
+    /// refuses new ones. Renewals wait for its other requests.
+    pub(super) fn http(&self) -> &Arc<Http> {
+        &self.http
     }
 
     /// The id of the session.
@@ -179,7 +186,7 @@ impl Drop for Keeper {
 const WAS_PAUSED: &str = "this process did not run for a while";
 
 struct Renewer {
-    http: Http,
+    http: Arc<Http>,
     session: String,
     ttl: Duration,
     leased: bool,

@@ -16,7 +16,7 @@ use super::http::Http;
 use super::keeper::{Keeper, KeeperOptions, Loss};
 use super::kv::{Answer, Consistency, Delete, Pair, PutOptions, ReadOptions, Under, When};
 use super::patience::persist;
-use super::queue::Turn;
+use super::queue::{Turn, wait_in_queue};
 use crate::api::session::Behavior;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -87,53 +87,27 @@ impl Lock {
         let end = patience.map(|patience| self.http.now() + patience);
         let contest = Contest { http: &self.http, session: &self.session, end };
         let won = contest.win(called_off, |session| self.take(session, &contest)).await?;
-        Ok(won.map(|(keeper, held)| {
-            let (http, key) = (self.http.another(), self.key.clone());
-            Guard { http, key, fence: held.fence, keeper }
-        }))
+        Ok(won.map(|(keeper, (held, http))| Guard { http, key: self.key.clone(), fence: held.fence, keeper }))
     }
 
-    /// Locks the key for a session. It is safe to repeat this.
-    async fn take(&self, session: Uuid, contest: &Contest<'_>) -> Result<Option<Held>> {
-        self.look(contest).await?;
-        // A place ends with the wait or the connection of its last request. So each request overlaps the next one.
-        let mut previous = None;
-        loop {
-            let (http, wait) = (self.http.another(), contest.left().min(2 * limits::LOCK_TURN));
-            let mut request = Box::pin(async move { http.lock_queue(&self.key, session, wait).await });
-            let turn = match wait > limits::LOCK_TURN {
-                true => self.http.world().timeout(limits::LOCK_TURN, &mut request).await,
-                false => Some((&mut request).await),
-            };
-            let Some(turn) = turn else {
-                previous = Some(request);
-                continue;
-            };
-            match turn {
-                Ok(Turn::Granted(fence)) => return self.mark(fence, contest).await.map(Some),
-                Ok(Turn::NoQueues) => return self.take_by_recipe(session, contest).await,
-                Ok(Turn::Held) if wait <= limits::LOCK_TURN || contest.left().is_zero() => return Ok(None),
-                Ok(Turn::Held) => {}
-                Err(error) => {
-                    // The agent may have no room for a second connection. Then the first one brings the grant.
-                    if let Some(request) = &mut previous
-                        && let Some(turn) = self.http.world().timeout(limits::LOCK_RETRY, request).await
-                    {
-                        previous = None;
-                        if let Ok(Turn::Granted(fence)) = turn {
-                            return self.mark(fence, contest).await.map(Some);
-                        }
-                    }
-                    contest.wait_out(error).await?;
-                }
-            }
-        }
+    /// Locks the key for a session. It is safe to repeat this. One connection serves all steps and then the guard,
+    /// because the other waiters of this host can have all that the agent allows.
+    async fn take(&self, session: Uuid, contest: &Contest<'_>) -> Result<Option<(Held, Http)>> {
+        let http = self.http.another();
+        self.look(&http, contest).await?;
+        let (turn, http) = wait_in_queue(http, &self.key, session, contest).await?;
+        let held = match turn {
+            Turn::Granted(fence) => Some(self.mark(&http, fence, contest).await?),
+            Turn::NoQueues => self.take_by_recipe(&http, session, contest).await?,
+            Turn::Held => None,
+        };
+        Ok(held.map(|held| (held, http)))
     }
 
     /// Writes the value and Consul's flags into a granted key.
-    async fn mark(&self, fence: u64, contest: &Contest<'_>) -> Result<Held> {
+    async fn mark(&self, http: &Http, fence: u64, contest: &Contest<'_>) -> Result<Held> {
         loop {
-            let pair = self.look(contest).await?;
+            let pair = self.look(http, contest).await?;
             let modified = pair.as_ref().map_or(0, |pair| pair.modify_index);
             let (flags, old) = pair.map_or((0, Bytes::new()), |pair| (pair.flags, pair.value));
             let value = self.value.clone().unwrap_or_else(|| old.clone());
@@ -144,7 +118,7 @@ impl Lock {
             // has checked.
             let (when, under) = (When::Unchanged(modified), Some(Under { lock: self.key.clone(), fence }));
             let options = PutOptions { flags: LOCK_FLAGS, when, under, ..PutOptions::default() };
-            let put = || async { self.http.kv_put(&self.key, value.clone(), &options).await.map_err(final_at_quota) };
+            let put = || async { http.kv_put(&self.key, value.clone(), &options).await.map_err(final_at_quota) };
             if persist(self.http.world(), contest.last_try(), put).await? {
                 return Ok(Held { fence: Some(fence) });
             }
@@ -152,9 +126,9 @@ impl Lock {
     }
 
     /// The key, if it can be a lock.
-    async fn look(&self, contest: &Contest<'_>) -> Result<Option<Pair>> {
+    async fn look(&self, http: &Http, contest: &Contest<'_>) -> Result<Option<Pair>> {
         let options = ReadOptions { consistency: Consistency::Consistent, ..ReadOptions::default() };
-        let get = || self.http.kv_get(&self.key, &options);
+        let get = || http.kv_get(&self.key, &options);
         self.check(persist(self.http.world(), contest.last_try(), get).await?.data)
     }
 
@@ -176,11 +150,11 @@ impl Lock {
     }
 
     /// Waits until the key is free and then tries to lock it, as Consul's clients do.
-    async fn take_by_recipe(&self, session: Uuid, contest: &Contest<'_>) -> Result<Option<Held>> {
+    async fn take_by_recipe(&self, http: &Http, session: Uuid, contest: &Contest<'_>) -> Result<Option<Held>> {
         let mut index = 0;
         loop {
             let wait = contest.left().clamp(SHORTEST_WAIT, limits::LOCK_TURN);
-            let answer = match self.http.kv_get(&self.key, &beyond(index, wait)).await {
+            let answer = match http.kv_get(&self.key, &beyond(index, wait)).await {
                 Ok(answer) => answer,
                 Err(error) => {
                     contest.wait_out(error).await?;
@@ -195,7 +169,7 @@ impl Lock {
                 let when = When::Acquire(session.to_string());
                 let options = PutOptions { flags: LOCK_FLAGS, when, ..PutOptions::default() };
                 index = 0;
-                match self.http.kv_put_fenced(&self.key, value, &options).await {
+                match http.kv_put_fenced(&self.key, value, &options).await {
                     Ok((true, fence)) => return Ok(Some(Held { fence })),
                     // A lock-delay runs, or another client was faster. Nothing tells when a delay ends.
                     Ok((false, _)) => self.http.world().sleep(limits::LOCK_RETRY.min(contest.left())).await,
@@ -326,7 +300,13 @@ impl Guard {
     /// As [`Http::send`].
     pub async fn is_held(&self) -> Result<bool> {
         let (world, options) = (self.http.world(), beyond(0, Duration::ZERO));
-        let read = persist(world, world.clock.now() + limits::LOCK_FAREWELL, || self.http.kv_get(&self.key, &options));
+        let get = || async {
+            match self.http.kv_get(&self.key, &options).await {
+                Err(Error::Retry(_)) => self.keeper.http().kv_get(&self.key, &options).await,
+                answer => answer,
+            }
+        };
+        let read = persist(world, world.clock.now() + limits::LOCK_FAREWELL, get);
         Ok(read.await?.data.and_then(|pair| pair.session) == Some(self.keeper.session().to_string()))
     }
 
@@ -341,7 +321,7 @@ impl Guard {
         let end = world.clock.now() + limits::LOCK_FAREWELL;
         let released = match self.fence {
             // With a fence, a repeated release cannot end a later hold.
-            Some(fence) => persist(world, end, || self.http.lock_release(&self.key, session, fence)).await,
+            Some(fence) => persist(world, end, || self.keeper.http().lock_release(&self.key, session, fence)).await,
             None => persist(world, end, || self.release_by_recipe(session)).await,
         };
         self.keeper.end().await?;
@@ -349,10 +329,11 @@ impl Guard {
     }
 
     async fn release_by_recipe(&self, session: Uuid) -> Result<bool> {
-        let pair = self.http.kv_get(&self.key, &ReadOptions::default()).await?.data;
+        let http = self.keeper.http();
+        let pair = http.kv_get(&self.key, &ReadOptions::default()).await?.data;
         let Some(pair) = pair.filter(|pair| pair.session == Some(session.to_string())) else { return Ok(false) };
         let when = When::Release(session.to_string(), None);
         let options = PutOptions { flags: LOCK_FLAGS, when, ..PutOptions::default() };
-        self.http.kv_put(&self.key, pair.value, &options).await
+        http.kv_put(&self.key, pair.value, &options).await
     }
 }

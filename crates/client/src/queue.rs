@@ -5,10 +5,13 @@ use std::time::Duration;
 use hyper::{Method, StatusCode};
 use uuid::Uuid;
 
+use super::contend::Contest;
 use super::http::{Http, Request};
 use super::kv::key_after;
+use super::patience::left;
 use crate::api::lock::Granted;
 use crate::error::{Error, Result};
+use crate::limits::{LOCK_RETRY, LOCK_TURN};
 
 const ROUTE: &str = "/v1/lock/";
 
@@ -55,5 +58,55 @@ impl Http {
             StatusCode::OK => Ok(reply.body.trim_ascii() == b"true"),
             _ => Err(reply.error(self.address())),
         }
+    }
+}
+
+/// The end of one request in the queue.
+struct Outcome {
+    turn: Result<Turn>,
+    /// Whether the request has waited for the rest of the contest.
+    is_last: bool,
+    http: Http,
+}
+
+/// Waits in the queue until the contest ends. Also returns the client whose connection has brought the answer.
+///
+/// A place ends with the wait or the connection of its last request. So each request waits for two turns, and the next
+/// one starts after the first turn, on a second connection. If the agent has no room for it, the waiter keeps the first.
+pub(super) async fn wait_in_queue(http: Http, key: &str, session: Uuid, contest: &Contest<'_>) -> Result<(Turn, Http)> {
+    let world = contest.http.world();
+    let ask = |http: Http| {
+        let wait = contest.left().min(2 * LOCK_TURN);
+        let is_last = wait <= LOCK_TURN;
+        let request = async move { Outcome { turn: http.lock_queue(key, session, wait).await, is_last, http } };
+        (Box::pin(request), (!is_last).then(|| world.clock.now() + LOCK_TURN))
+    };
+    let (mut request, mut due) = ask(http);
+    loop {
+        let mut outcome = world.timeout(left(world, due), &mut request).await;
+        while outcome.is_none() {
+            let (mut next, next_due) = ask(contest.http.another());
+            // The next request extends the place. So the server would not end this one at its time, but fail it later.
+            let rest = left(world, due.map(|due| due + LOCK_TURN));
+            tokio::select! {
+                biased;
+                old = world.timeout(rest, &mut request) => {
+                    outcome = old.filter(|old| matches!(old.turn, Ok(Turn::Granted(_))));
+                    (request, due) = (next, next_due);
+                    break;
+                }
+                new = &mut next => outcome = match &new.turn {
+                    Err(error) if error.may_pass() => world.timeout(LOCK_RETRY, &mut request).await,
+                    _ => Some(new),
+                },
+            }
+        }
+        let Some(Outcome { turn, is_last, http }) = outcome else { continue };
+        match turn {
+            Ok(Turn::Held) if !is_last && !contest.left().is_zero() => {}
+            Ok(turn) => return Ok((turn, http)),
+            Err(error) => contest.wait_out(error).await?,
+        }
+        (request, due) = ask(http);
     }
 }

@@ -7,6 +7,7 @@
 //! Start with [`Semaphore::acquire`].
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -39,7 +40,7 @@ pub struct Place {
 }
 
 struct Places {
-    http: Http,
+    http: Arc<Http>,
     prefix: String,
     limit: usize,
 }
@@ -73,7 +74,7 @@ impl Semaphore {
         let prefix = prefix.trim_end_matches('/').to_string();
         let name = format!("semaphore {prefix}");
         let session = KeeperOptions { name, ttl: limits::LOCK_TTL, behavior: Behavior::Delete };
-        Semaphore { places: Places { http: http.another(), prefix, limit }, session }
+        Semaphore { places: Places { http: http.another().into(), prefix, limit }, session }
     }
 
     /// Sets the name and the TTL of the session.
@@ -103,7 +104,11 @@ impl Semaphore {
         let http = &self.places.http;
         let contest = Contest { http, session: &self.session, end: patience.map(|patience| http.now() + patience) };
         let won = contest.win(called_off, |session| self.take(session, &contest)).await?;
-        Ok(won.map(|(keeper, Taken { fence })| Place { places: self.places.another(), fence, keeper }))
+        Ok(won.map(|(keeper, Taken { fence })| Place {
+            places: self.places.with(http.another().into()),
+            fence,
+            keeper,
+        }))
     }
 
     /// Gives a place to a session. It is safe to repeat this.
@@ -194,8 +199,9 @@ struct Taken {
 const LOCK: &str = ".lock";
 
 impl Places {
-    fn another(&self) -> Places {
-        Places { http: self.http.another(), prefix: self.prefix.clone(), limit: self.limit }
+    /// The same places, by another client.
+    fn with(&self, http: Arc<Http>) -> Places {
+        Places { http, prefix: self.prefix.clone(), limit: self.limit }
     }
 
     fn key(&self, name: &str) -> String {
@@ -340,7 +346,13 @@ impl Place {
     /// As [`Http::send`].
     pub async fn is_held(&self) -> Result<bool> {
         let world = self.places.http.world();
-        let read = persist(world, world.clock.now() + limits::LOCK_FAREWELL, || self.places.find(0, Duration::ZERO));
+        let find = || async {
+            match self.places.find(0, Duration::ZERO).await {
+                Err(Error::Retry(_)) => self.places.with(self.keeper.http().clone()).find(0, Duration::ZERO).await,
+                found => found,
+            }
+        };
+        let read = persist(world, world.clock.now() + limits::LOCK_FAREWELL, find);
         Ok(read.await?.0.holders.holders.contains_key(&self.keeper.session().to_string()))
     }
 
@@ -351,9 +363,9 @@ impl Place {
     /// As [`Http::send`]. The place becomes free when its lease ends.
     pub async fn release(self) -> Result<bool> {
         let session = self.keeper.session().to_string();
-        let world = self.places.http.world();
+        let (world, places) = (self.places.http.world(), self.places.with(self.keeper.http().clone()));
         let end = world.clock.now() + limits::LOCK_FAREWELL;
-        let released = persist(world, end, || self.places.take_out(&session)).await;
+        let released = persist(world, end, || places.take_out(&session)).await;
         self.keeper.end().await?;
         released
     }
