@@ -23,8 +23,8 @@ fuzz_target!(|data: &[u8]| {
     let [kind, version, message @ ..] = data else { return };
     HOST.with_borrow_mut(|(node, client)| {
         // Some calls wait for something that never happens.
-        let body = sealed(*version % 4, message).into();
-        let _ = node.run(async |_| client.call(*kind % 16, body, Duration::from_millis(30)).await);
+        let body = sealed(*version, message).into();
+        let _ = node.run(async |_| client.call(*kind, body, Duration::from_millis(30)).await);
         node.must_run();
     });
 });
