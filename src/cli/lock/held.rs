@@ -10,12 +10,12 @@ use crate::error::Result;
 use crate::world::Instant;
 
 pub enum Wanted {
-    One(Lock),
+    One(Box<Lock>),
     Several(Semaphore),
 }
 
 pub enum Held {
-    One(Guard),
+    One(Box<Guard>),
     Several(Place),
 }
 
@@ -23,7 +23,7 @@ impl Wanted {
     /// A lock and a semaphore use the same key. So a command with another limit gets an error.
     pub fn new(http: &Http, prefix: &str, n: usize, name: &str, ttl: Duration) -> Wanted {
         match n {
-            1 => Wanted::One(Lock::new(http, &format!("{prefix}/.lock")).session(name, ttl)),
+            1 => Wanted::One(Lock::new(http, &format!("{prefix}/.lock")).session(name, ttl).into()),
             n => Wanted::Several(Semaphore::new(http, prefix, n).session(name, ttl)),
         }
     }
@@ -34,7 +34,7 @@ impl Wanted {
         called_off: impl Future<Output = ()>,
     ) -> Result<Option<Held>> {
         Ok(match self {
-            Wanted::One(lock) => lock.acquire_unless(patience, called_off).await?.map(Held::One),
+            Wanted::One(lock) => lock.acquire_unless(patience, called_off).await?.map(Box::new).map(Held::One),
             Wanted::Several(semaphore) => semaphore.acquire_unless(patience, called_off).await?.map(Held::Several),
         })
     }
