@@ -17,6 +17,13 @@ const VERSIONS: &[(&str, u8)] = &[("d675fcd", 6), ("6d5a829", 7), ("58f2a5b", 8)
 const ACL: &str = r#"-hcl=acl { enabled = true, tokens {
     initial_management = "00000000-0000-4000-8000-00000000000a", default = "00000000-0000-4000-8000-00000000000a" } }"#;
 
+const ROOTS: &str = "agent/connect/ca/roots";
+
+/// The certificates of the retired roots have expired since the data was made, so the leader removes these roots.
+fn keep_active_root(answer: &mut Value) {
+    answer["Roots"].as_array_mut().unwrap().retain(|root| root["Active"] == true);
+}
+
 /// The cluster version, and whether agents need tokens.
 fn settings(agent: &Agent) -> (Value, Value) {
     let status = agent.get("/v1/operator/cluster").json();
@@ -86,12 +93,16 @@ fn a_data_directory_of_an_earlier_version_is_read_whole() {
         }
         let (agent, etcd) = start(&["-server", "-bootstrap", "-node=old", "-data-dir", dir.path().to_str().unwrap()]);
         for (path, mut then) in answers(version) {
-            let now = call(&agent, etcd, &path);
-            if format < 8 && path == "agent/connect/ca/roots" {
+            let mut now = call(&agent, etcd, &path);
+            if format < 8 && path == ROOTS {
                 // The leader adds a root as soon as it has raised the cluster version.
                 let old = &then["Roots"][0]["RootCert"];
                 assert!(now["Roots"].as_array().unwrap().iter().any(|root| root["RootCert"] == *old), "{now:#}");
                 then.as_object_mut().unwrap().retain(|name, _| name == "TrustDomain");
+            }
+            if format >= 8 && path == ROOTS {
+                keep_active_root(&mut now);
+                keep_active_root(&mut then);
             }
             assert!(still_says(&now, &then), "{version} {path}\nthen {then:#}\nnow {now:#}");
         }
@@ -124,13 +135,11 @@ fn a_backup_of_an_earlier_version_is_restored() {
             assert_eq!(agent.get("/v1/config/service-defaults/checkpoint").json()["Protocol"], "http");
             assert_eq!(agent.get("/v1/connect/intentions").json()[0]["Action"], "deny");
             assert_eq!(agent.get("/v1/acl/tokens?authmethod=checkpoint").json()[0]["AuthMethod"], "checkpoint");
-            let roots = |answer: &Value| Vec::from_iter((0..2).map(|root| answer["Roots"][root]["ID"].to_string()));
-            let then = answers(version)["agent/connect/ca/roots"].to_string();
-            assert!(
-                roots(&agent.get("/v1/agent/connect/ca/roots").json())
-                    .iter()
-                    .all(|id| id != "null" && then.contains(id))
-            );
+            // The backup is from before the second rotation.
+            let then = &answers(version)[ROOTS]["Roots"];
+            assert_eq!(&call(&agent, etcd, ROOTS)["ActiveRootID"], &then[1]["ID"]);
+            let backup = quorate::archive::read(&mut File::open(kept(version, "snap")).unwrap()).unwrap();
+            assert_eq!(backup.state.authority().row().retired.len(), 1, "only the leader removes it");
             let changed = call(&agent, etcd, r#"/v3/kv/range {"key": "Y2hlY2twb2ludC9jaGFuZ2Vk"}"#);
             assert_eq!(changed["kvs"][0]["value"], "c2Vjb25k", "checkpoint/changed is second");
         }
