@@ -11,6 +11,7 @@ mod engines;
 mod fixes;
 mod groups;
 mod mutants;
+mod parallel;
 mod patch;
 mod planted;
 mod real;

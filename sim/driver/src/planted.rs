@@ -18,6 +18,7 @@ use std::time::Instant;
 use crate::copy;
 use crate::engines::{self, Aim, ENGINES, Engine};
 use crate::fixes;
+use crate::parallel::check_all;
 use crate::patch::Sources;
 use crate::sweep;
 
@@ -94,30 +95,29 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     let chosen = choose(&bugs, &arguments)?;
     let programs = copy::build(&sources, &wanted)?;
 
-    let mut good = true;
     println!("{:<30} {:<8} {:<15} {:>6} {:>8} {:>7}  after", "bug", "engine", "found by", "seeds", "seconds", "seed");
     // A hunt of all bugs also tests the product itself, in every kind of run that the bugs ask for.
     let kinds: BTreeSet<&[String]> =
         chosen.iter().filter(|_| arguments.is_empty()).map(|bug| bug.arguments.as_slice()).collect();
-    for (engine, kind) in wanted.iter().flat_map(|engine| kinds.iter().map(move |kind| (engine, kind))) {
-        let quiet = hunt(NO_BUG, engine, &programs, kind, 1, seconds)?;
-        good &= quiet.found.is_none();
-        row(NO_BUG, engine, &[quiet], &format!("must not be found {}", kind.join(" ")));
-    }
-    if !good {
+    let runs = wanted.iter().flat_map(|engine| kinds.iter().map(move |kind| (engine, kind)));
+    let is_sound = check_all(runs, |(engine, kind)| {
+        let quiet = [hunt(NO_BUG, engine, &programs, kind, 1, seconds)?];
+        row(NO_BUG, engine, &quiet, &format!("must not be found {}", kind.join(" ")));
+        Ok(quiet[0].found.is_none())
+    })?;
+    if !is_sound {
         return Ok(false);
     }
-    for (bug, engine) in chosen.iter().flat_map(|bug| wanted.iter().map(move |engine| (bug, engine))) {
+    check_all(chosen.iter().flat_map(|bug| wanted.iter().map(move |engine| (bug, engine))), |(bug, engine)| {
         let hunts = (0..starts).map(|start| {
             prove(&bug.name, 1 + start * 100_000, seconds, |planted, from, seconds| {
                 hunt(planted, engine, &programs, &bug.arguments, from, seconds)
             })
         });
         let outcomes = hunts.collect::<io::Result<Vec<_>>>()?;
-        good &= outcomes.iter().all(|outcome| outcome.found.is_some());
         row(&bug.name, engine, &outcomes, &format!("{}: {}", bug.after, bug.what));
-    }
-    Ok(good)
+        Ok(outcomes.iter().all(|outcome| outcome.found.is_some()))
+    })
 }
 
 /// Builds engines that can have this bug; returns where they are.

@@ -13,6 +13,7 @@ use std::sync::{Mutex, PoisonError};
 
 use crate::engines::{self, ENGINES};
 use crate::groups::Groups;
+use crate::parallel::{check_all, on_all_cores};
 use crate::planted::{self, Bug, NO_BUG};
 
 /// CPU seconds of the sweep, unless `--seconds` says otherwise. The runs that tell the bugs apart do not count.
@@ -60,13 +61,9 @@ pub fn main(programs: &Path, bugs: &[&Bug], from: u64, seconds: u64) -> io::Resu
     let text = fs::read_to_string(&file).unwrap_or_default();
     let hints = BTreeMap::from_iter(text.lines().filter_map(|line| line.split_once(' ')));
     let hinted = bugs.iter().filter_map(|bug| Some((&*bug.name, hints.get(&*bug.name)?.parse::<u64>().ok()?)));
-    let hinted = Mutex::new(hinted.filter(|(_, seed)| *seed >= from));
-    let next = || hinted.lock().unwrap_or_else(PoisonError::into_inner).next();
-    on_all_cores(&|| {
-        while let Some((bug, seed)) = next() {
-            run(seed, &[bug])?.found.map_or(Ok(()), |(_, checker)| hold().note(bug, seed, &checker, &file))?;
-        }
-        Ok(())
+    check_all(hinted.filter(|(_, seed)| *seed >= from), |(bug, seed)| {
+        let Some((_, checker)) = run(seed, &[bug])?.found else { return Ok(false) };
+        hold().note(bug, seed, &checker, &file).map(|()| true)
     })?;
     let work = || -> io::Result<()> {
         loop {
@@ -120,16 +117,4 @@ pub fn main(programs: &Path, bugs: &[&Bug], from: u64, seconds: u64) -> io::Resu
     let (seeds, time) = (state.costs.len(), state.before(u64::MAX));
     println!("\n{found} of {} bugs were found in {seeds} seeds, which take {time:.0} CPU seconds", bugs.len());
     Ok(good)
-}
-
-/// Runs the same work on a thread for each core.
-///
-/// # Errors
-/// The first one of the work.
-pub fn on_all_cores(work: &(dyn Fn() -> io::Result<()> + Sync)) -> io::Result<()> {
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    std::thread::scope(|scope| {
-        let workers: Vec<_> = (0..cores).map(|_| scope.spawn(work)).collect();
-        workers.into_iter().try_for_each(|worker| worker.join().unwrap_or_else(|_| Err(io::Error::other("a panic"))))
-    })
 }

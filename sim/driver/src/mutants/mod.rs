@@ -20,7 +20,7 @@ use crate::engines::{self, Aim, ENGINES, Engine};
 use crate::groups::Groups;
 use crate::patch::Sources;
 use crate::planted::{self, Outcome};
-use crate::{copy, sweep, take, take_number};
+use crate::{copy, parallel, take, take_number};
 
 const HELP: &str = "\
 Makes mutants of the product by rule, and lists those that no seed finds.
@@ -198,7 +198,7 @@ impl Hunt {
     }
 
     fn finish(self) -> io::Result<Progress> {
-        sweep::on_all_cores(&|| {
+        parallel::on_all_cores(&|| {
             while let Some(arguments) = self.next() {
                 self.hunt(arguments)?;
             }
