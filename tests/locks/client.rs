@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use quorate::client::election::Election;
 use quorate::client::http::{Http, Request};
+use quorate::client::kv::ReadOptions;
 use quorate::client::lock::Lock;
 use quorate::client::semaphore::Semaphore;
 use quorate::error::Error;
@@ -29,14 +30,9 @@ fn a_wait_that_is_dropped_leaves_the_queue_though_its_session_lives_on() {
         let held = Lock::new(&http, "k").acquire(None).await.unwrap().unwrap();
         let lock = Lock::new(&http, "k").session("a waiter", Duration::from_secs(3600));
         let mut waiting = Box::pin(lock.acquire(None));
-        let waits = async {
-            while queue(&http, "k").await == 0 {
-                world.sleep(Duration::from_millis(10)).await;
-            }
-        };
         tokio::select! {
             _ = &mut waiting => panic!("it is held"),
-            () = waits => drop(waiting),
+            () = until_queued(&world, &http, "k") => drop(waiting),
         }
         let left = async {
             while queue(&http, "k").await > 0 {
@@ -48,6 +44,94 @@ fn a_wait_that_is_dropped_leaves_the_queue_though_its_session_lives_on() {
         assert!(held.release().await.unwrap());
         let again = Lock::new(&http, "k").acquire(Some(Duration::ZERO)).await.unwrap();
         assert!(again.is_some(), "nobody was waiting any more");
+    };
+    real::block_on(test).unwrap();
+}
+
+async fn until_queued(world: &World, http: &Http, key: &str) {
+    while queue(http, key).await == 0 {
+        world.sleep(Duration::from_millis(10)).await;
+    }
+}
+
+/// No renewal of this session is due within a test.
+const HOUR: Duration = Duration::from_secs(3600);
+
+#[test]
+fn a_waiter_whose_session_has_ended_starts_again_before_its_next_renewal() {
+    let agent = Agent::start(&["-dev"]);
+    let test = |world: World| async move {
+        let http = http(&world, &agent);
+        let guard = Lock::new(&http, "k").acquire(None).await.unwrap().unwrap();
+        let place = Semaphore::new(&http, "s", 1).acquire(None).await.unwrap().unwrap();
+        let lock = Lock::new(&http, "k").session("waiter", HOUR);
+        let semaphore = Semaphore::new(&http, "s", 1).session("waiter", HOUR);
+        let lock = world.spawn(async move { lock.acquire(None).await });
+        let semaphore = world.spawn(async move { semaphore.acquire(None).await });
+        until_queued(&world, &http, "k").await;
+        // The list of holders, and a key for each of the two sessions.
+        while http.kv_list("s/", &ReadOptions::default()).await.unwrap().data.len() < 3 {
+            world.sleep(Duration::from_millis(10)).await;
+        }
+        for session in http.sessions(None).await.unwrap().iter().filter(|session| session.name == "waiter") {
+            http.session_destroy(&session.id.to_string()).await.unwrap();
+        }
+        assert!(guard.release().await.unwrap() && place.release().await.unwrap());
+        assert!(lock.await.unwrap().unwrap().unwrap().is_held().await.unwrap());
+        assert!(semaphore.await.unwrap().unwrap().unwrap().is_held().await.unwrap());
+    };
+    real::block_on(|world| async move { world.timeout(HANG, test(world.clone())).await.expect("the test hangs") })
+        .unwrap();
+}
+
+#[test]
+fn a_waiter_that_has_lost_the_lock_before_it_wakes_waits_again() {
+    let agent = Agent::start(&["-dev"]);
+    let test = |world: World| async move {
+        let http = http(&world, &agent);
+        let lock = Lock::new(&http, "k");
+        let first = lock.acquire(None).await.unwrap().unwrap();
+        let mut waiting = Box::pin(lock.acquire(None));
+        tokio::select! {
+            _ = &mut waiting => panic!("it is held"),
+            () = until_queued(&world, &http, "k") => {}
+        }
+        assert!(first.release().await.unwrap());
+        let deleted = http.send(Request::new(http::Method::DELETE, "/v1/kv/k".into())).await.unwrap();
+        assert!(deleted.status.is_success());
+        let rival = lock.acquire(None).await.unwrap().unwrap();
+        tokio::select! {
+            _ = &mut waiting => panic!("the rival holds it"),
+            () = until_queued(&world, &http, "k") => {}
+        }
+        let fence = rival.fence();
+        assert!(rival.release().await.unwrap());
+        assert!(waiting.await.unwrap().unwrap().fence() > fence);
+    };
+    real::block_on(|world| async move { world.timeout(HANG, test(world.clone())).await.expect("the test hangs") })
+        .unwrap();
+}
+
+#[test]
+fn a_waiter_keeps_its_patience_although_the_server_ends_its_wait_early() {
+    let agent = Agent::start(&["-dev", "-hcl=max_query_time = \"100ms\""]);
+    let test = |world: World| async move {
+        let lock = Lock::new(&http(&world, &agent), "k");
+        let _held = lock.acquire(None).await.unwrap().unwrap();
+        let end = world.clock.now() + Duration::from_secs(2);
+        assert!(lock.acquire(Some(Duration::from_secs(2))).await.unwrap().is_none());
+        assert!(world.clock.now() >= end);
+    };
+    real::block_on(test).unwrap();
+}
+
+#[test]
+fn a_wait_is_cancelled_although_the_agent_does_not_answer() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let test = |world: World| async move {
+        let http = Http::new(world.clone(), silent.local_addr().unwrap().to_string().parse().unwrap(), None).unwrap();
+        let outcome = Lock::new(&http, "k").acquire_unless(None, world.sleep(Duration::from_millis(50))).await;
+        assert!(outcome.unwrap().is_none());
     };
     real::block_on(test).unwrap();
 }

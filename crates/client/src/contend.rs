@@ -2,7 +2,7 @@
 
 use uuid::Uuid;
 
-use super::http::Http;
+use super::http::{Http, names_invalid_session};
 use super::keeper::{Keeper, KeeperOptions};
 use super::patience::{left, persist};
 use crate::error::{Error, Result};
@@ -31,13 +31,24 @@ impl Contest<'_> {
         F: Future<Output = Result<Option<T>>>,
     {
         let mut called_off = std::pin::pin!(called_off);
-        let mut keeper = Keeper::start(self.http, self.session).await?;
+        let mut keeper = tokio::select! {
+            biased;
+            () = &mut called_off => return Ok(None),
+            first = Keeper::start(self.http, self.session) => first?,
+        };
         loop {
             let taken = tokio::select! {
                 biased;
                 () = &mut called_off => Some(Ok(None)),
                 _ = keeper.lost() => None,
-                taken = take(keeper.session()) => Some(taken),
+                taken = take(keeper.session()) => match taken {
+                    // The keeper would notice it only at its next renewal.
+                    Err(error) if is_invalid_session(&error) && !self.left().is_zero() => {
+                        self.http.world().sleep(limits::LOCK_RETRY.min(self.left() / 2)).await;
+                        None
+                    }
+                    taken => Some(taken),
+                },
             };
             match taken {
                 Some(Ok(Some(won))) => return Ok(Some((keeper, won))),
@@ -84,4 +95,8 @@ impl Contest<'_> {
     pub fn last_try(&self) -> Instant {
         self.deadline().max(self.http.now() + self.session.ttl)
     }
+}
+
+fn is_invalid_session(error: &Error) -> bool {
+    matches!(error, Error::Request(why) if error.http_status() == Some(500) && names_invalid_session(why))
 }

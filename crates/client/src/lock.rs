@@ -93,34 +93,38 @@ impl Lock {
     /// Locks the key for a session. It is safe to repeat this. One connection serves all steps and then the guard,
     /// because the other waiters of this host can have all that the agent allows.
     async fn take(&self, session: Uuid, contest: &Contest<'_>) -> Result<Option<(Held, Http)>> {
-        let http = self.http.another();
+        let mut http = self.http.another();
         self.look(&http, contest).await?;
-        let (turn, http) = wait_in_queue(http, &self.key, session, contest).await?;
-        let held = match turn {
-            Turn::Granted(fence) => Some(self.mark(&http, fence, contest).await?),
-            Turn::NoQueues => self.take_by_recipe(&http, session, contest).await?,
-            Turn::Held => None,
-        };
-        Ok(held.map(|held| (held, http)))
+        loop {
+            let turn;
+            (turn, http) = wait_in_queue(http, &self.key, session, contest).await?;
+            let held = match turn {
+                Turn::Granted(fence) => self.mark(&http, session, fence, contest).await?,
+                Turn::NoQueues => self.take_by_recipe(&http, session, contest).await?,
+                Turn::Held => None,
+            };
+            if held.is_some() || contest.left().is_zero() {
+                return Ok(held.map(|held| (held, http)));
+            }
+        }
     }
 
-    /// Writes the value and Consul's flags into a granted key.
-    async fn mark(&self, http: &Http, fence: u64, contest: &Contest<'_>) -> Result<Held> {
+    /// Writes the value and Consul's flags into a granted key. Returns `None` if the session has lost the key since.
+    async fn mark(&self, http: &Http, session: Uuid, fence: u64, contest: &Contest<'_>) -> Result<Option<Held>> {
         loop {
             let pair = self.look(http, contest).await?;
-            let modified = pair.as_ref().map_or(0, |pair| pair.modify_index);
-            let (flags, old) = pair.map_or((0, Bytes::new()), |pair| (pair.flags, pair.value));
-            let value = self.value.clone().unwrap_or_else(|| old.clone());
-            if flags == LOCK_FLAGS && value == old {
-                return Ok(Held { fence: Some(fence) });
+            let Some(pair) = pair.filter(|pair| pair.session == Some(session.to_string())) else { return Ok(None) };
+            let value = self.value.clone().unwrap_or_else(|| pair.value.clone());
+            if pair.flags == LOCK_FLAGS && value == pair.value {
+                return Ok(Some(Held { fence: Some(fence) }));
             }
             // Another client can write data into the key at this moment. This write must not replace data that nobody
             // has checked.
-            let (when, under) = (When::Unchanged(modified), Some(Under { lock: self.key.clone(), fence }));
+            let (when, under) = (When::Unchanged(pair.modify_index), Some(Under { lock: self.key.clone(), fence }));
             let options = PutOptions { flags: LOCK_FLAGS, when, under, ..PutOptions::default() };
             let put = || async { http.kv_put(&self.key, value.clone(), &options).await.map_err(final_at_quota) };
             if persist(self.http.world(), contest.last_try(), put).await? {
-                return Ok(Held { fence: Some(fence) });
+                return Ok(Some(Held { fence: Some(fence) }));
             }
         }
     }
@@ -324,7 +328,8 @@ impl Guard {
             Some(fence) => persist(world, end, || self.keeper.http().lock_release(&self.key, session, fence)).await,
             None => persist(world, end, || self.release_by_recipe(session)).await,
         };
-        self.keeper.end().await?;
+        // If this fails, the session ends with its TTL.
+        let _ = self.keeper.end().await;
         released
     }
 

@@ -64,8 +64,6 @@ impl Http {
 /// The end of one request in the queue.
 struct Outcome {
     turn: Result<Turn>,
-    /// Whether the request has waited for the rest of the contest.
-    is_last: bool,
     http: Http,
 }
 
@@ -77,9 +75,8 @@ pub(super) async fn wait_in_queue(http: Http, key: &str, session: Uuid, contest:
     let world = contest.http.world();
     let ask = |http: Http| {
         let wait = contest.left().min(2 * LOCK_TURN);
-        let is_last = wait <= LOCK_TURN;
-        let request = async move { Outcome { turn: http.lock_queue(key, session, wait).await, is_last, http } };
-        (Box::pin(request), (!is_last).then(|| world.clock.now() + LOCK_TURN))
+        let request = async move { Outcome { turn: http.lock_queue(key, session, wait).await, http } };
+        (Box::pin(request), (wait > LOCK_TURN).then(|| world.clock.now() + LOCK_TURN))
     };
     let (mut request, mut due) = ask(http);
     loop {
@@ -101,9 +98,10 @@ pub(super) async fn wait_in_queue(http: Http, key: &str, session: Uuid, contest:
                 },
             }
         }
-        let Some(Outcome { turn, is_last, http }) = outcome else { continue };
+        let Some(Outcome { turn, http }) = outcome else { continue };
         match turn {
-            Ok(Turn::Held) if !is_last && !contest.left().is_zero() => {}
+            // A server can end a wait early (G6).
+            Ok(Turn::Held) if !contest.left().is_zero() => {}
             Ok(turn) => return Ok((turn, http)),
             Err(error) => contest.wait_out(error).await?,
         }

@@ -366,7 +366,8 @@ impl Place {
         let (world, places) = (self.places.http.world(), self.places.with(self.keeper.http().clone()));
         let end = world.clock.now() + limits::LOCK_FAREWELL;
         let released = persist(world, end, || places.take_out(&session)).await;
-        self.keeper.end().await?;
+        // If this fails, the session ends with its TTL.
+        let _ = self.keeper.end().await;
         released
     }
 }

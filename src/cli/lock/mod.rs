@@ -65,8 +65,8 @@ pub struct Lock {
     /// How long to wait for the lock [default: for ever]
     #[arg(long, alias = "try", value_name = "DURATION")]
     timeout: Option<GoDuration>,
-    /// How long the lock survives an outage of the agent; after the death of this host, another one gets the lock after
-    /// this time
+    /// After the death of this host, another one gets the lock within this time. CHILD survives an outage of the agent
+    /// that lasts less than a third of it
     #[arg(long, default_value = "15s", value_name = "DURATION")]
     ttl: GoDuration,
     /// Print what happens on standard error
