@@ -172,3 +172,50 @@ impl Service {
         self.streams.serve(&self.workers, incoming, outgoing, answer).await;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use bytes::BytesMut;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use uuid::Uuid;
+
+    use super::*;
+    use crate::state::FACTS_VERSION;
+    use crate::world::real;
+
+    #[test]
+    fn a_server_that_is_starting_sends_a_write_elsewhere() {
+        let test = |world: World| async move {
+            let [own, agent] = [1, 2].map(|id| rpc::Identity::new(Uuid::from_u128(id)));
+            let service = Arc::new(Service::new(&world, FACTS_VERSION));
+            let server = rpc::serve(&world, "127.0.0.1:0".parse().unwrap(), &own, service).await.unwrap();
+            let client = rpc::Client::new(&world, &agent, server.addr, None);
+            let (outgoing, mut incoming) = client.stream(forward::STREAM).await.unwrap();
+            let (near, far) = tokio::io::duplex(1 << 16);
+            let (mut reader, mut writer) = tokio::io::split(far);
+            let send = async {
+                let mut bytes = BytesMut::new();
+                while reader.read_buf(&mut bytes).await.unwrap() > 0 {
+                    outgoing.send(bytes.split().freeze()).await.unwrap();
+                }
+            };
+            let receive = async {
+                while let Ok(Some(bytes)) = incoming.receive().await {
+                    writer.write_all(&bytes).await.unwrap();
+                }
+            };
+            let (mut requests, connection) = h2::client::handshake(near).await.unwrap();
+            let write = Request::put("http://server/v1/kv/k").body(()).unwrap();
+            let (response, _body) = requests.send_request(write, true).unwrap();
+            let response = tokio::select! {
+                response = response => response.unwrap(),
+                _ = connection => panic!("the connection has ended"),
+                () = send => panic!("the connection has ended"),
+                () = receive => panic!("the stream has ended without an answer"),
+            };
+            assert_eq!(response.status(), 500);
+            assert!(response.headers().contains_key(forward::ELSEWHERE), "{response:?}");
+        };
+        real::block_on(test).unwrap();
+    }
+}
