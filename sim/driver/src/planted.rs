@@ -48,6 +48,8 @@ pub struct Bug {
     after: String,
     /// For the engine: `--nodes 1`. Or for `cargo test`: `--lib path::of::test`.
     pub arguments: Vec<String>,
+    /// Where the hunt begins: a seed that has shown the bug. A slow machine might not get there from the first one.
+    seed: u64,
     /// Whether a test must find it, and not the simulator.
     tested: bool,
     patch: String,
@@ -110,7 +112,7 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     }
     check_all(chosen.iter().flat_map(|bug| wanted.iter().map(move |engine| (bug, engine))), |(bug, engine)| {
         let hunts = (0..starts).map(|start| {
-            prove(&bug.name, 1 + start * 100_000, seconds, |planted, from, seconds| {
+            prove(&bug.name, bug.seed + start * 100_000, seconds, |planted, from, seconds| {
                 hunt(planted, engine, &programs, &bug.arguments, from, seconds)
             })
         });
@@ -284,7 +286,9 @@ impl Bug {
         let tested = head("Test:").is_some();
         let arguments = head(if tested { "Test:" } else { "Arguments:" }).unwrap_or_default();
         let arguments = arguments.split_whitespace().map(str::to_owned).collect();
-        Ok(Bug { what: must("What:")?, after: must("After:")?, arguments, tested, name, patch })
+        let seed = head("Seed:").map_or(Ok(1), |seed| seed.parse());
+        let seed = seed.map_err(|_| io::Error::other(format!("the line \"Seed:\" of {name}.patch needs a number")))?;
+        Ok(Bug { what: must("What:")?, after: must("After:")?, arguments, seed, tested, name, patch })
     }
 
     fn plant(&self, sources: &mut Sources) -> Result<(), String> {
@@ -316,6 +320,13 @@ mod tests {
             };
             assert_eq!(prove("mine", 1, SECONDS, hunt).unwrap().found.is_some(), proven);
         }
+    }
+
+    #[test]
+    fn a_hunt_begins_at_the_seed_of_its_patch() {
+        let seed = |line: &str| Bug::new("mine".into(), format!("What: -\nAfter: -\n{line}\n")).map(|bug| bug.seed);
+        assert_eq!((seed("").unwrap(), seed("Seed: 21").unwrap()), (1, 21));
+        assert!(seed("Seed: none").unwrap_err().to_string().contains("mine.patch needs a number"));
     }
 
     #[test]
