@@ -106,6 +106,7 @@ impl Lock {
             if held.is_some() || contest.left().is_zero() {
                 return Ok(held.map(|held| (held, http)));
             }
+            self.http.world().sleep(limits::LOCK_RETRY).await;
         }
     }
 

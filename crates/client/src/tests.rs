@@ -1,6 +1,5 @@
 //! The client with a fake agent.
 
-#[expect(dead_code, reason = "the tests of the command line use the rest")]
 mod fake;
 mod locks;
 

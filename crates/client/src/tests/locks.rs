@@ -202,7 +202,7 @@ fn a_lock_is_queued_for_marked_for_consuls_clients_and_given_up_under_its_fence(
             "GET /v1/kv/k?consistent".into(),
             format!("PUT /v1/lock/k?session={ID}&wait=5000ms"),
             "GET /v1/kv/k?consistent".into(),
-            format!("PUT /v1/kv/k?flags={LOCK_FLAGS}&cas=0&lock=k&fence=7"),
+            format!("PUT /v1/kv/k?flags={LOCK_FLAGS}&cas=1&lock=k&fence=7"),
             "GET /v1/kv/k".into(),
             format!("DELETE /v1/lock/k?session={ID}&fence=7"),
             format!("PUT /v1/session/destroy/{}", escaped()),
@@ -284,9 +284,10 @@ fn a_lock_is_lost_when_another_one_holds_the_key_and_at_its_deadline_if_nobody_a
                 _ => quorate(line),
             });
             let http = http(&fake);
+            let guard = Lock::new(&http, "k").acquire(None).await.unwrap().unwrap();
+            fake.lose("k");
             let theirs = PutOptions { flags: LOCK_FLAGS, when: When::Acquire(OTHER.into()), ..PutOptions::default() };
             http.kv_put("k", Bytes::new(), &theirs).await.unwrap();
-            let guard = Lock::new(&http, "k").acquire(None).await.unwrap().unwrap();
             let until = guard.until().unwrap();
             match guard.lost().await {
                 Loss::Taken(what) => assert!(!silent && what == format!("session {OTHER} holds k now"), "{what}"),
@@ -414,14 +415,9 @@ fn who_is_elected_proclaims_under_its_fence_and_is_observed() {
         let leadership = election.campaign("one", None).await.unwrap().unwrap();
         leadership.proclaim("two").await.unwrap();
         assert!(fake.requests().contains(&format!("PUT /v1/kv/e?flags={LOCK_FLAGS}&lock=e&fence=7")));
-        // The fake agent grants locks without storing the holder.
-        let holder = PutOptions { flags: LOCK_FLAGS, when: When::Acquire(ID.into()), ..PutOptions::default() };
-        http.kv_put("e", Bytes::from_static(b"two"), &holder).await.unwrap();
         let leader = observer.next().await.unwrap().unwrap();
         assert_eq!((&leader.value[..], leader.session.as_str()), (&b"two"[..], ID));
         assert!(leadership.resign().await.unwrap());
-        let released = PutOptions { flags: LOCK_FLAGS, when: When::Release(ID.into(), None), ..PutOptions::default() };
-        http.kv_put("e", Bytes::from_static(b"two"), &released).await.unwrap();
         assert_eq!(observer.next().await.unwrap(), None);
     });
 }

@@ -131,8 +131,21 @@ impl Fake {
             }
             said => said,
         };
+        let path = percent_decode_str(head.uri.path()).decode_utf8().unwrap().into_owned();
+        let query: BTreeMap<String, String> = head
+            .uri
+            .query()
+            .into_iter()
+            .flat_map(|q| q.split('&'))
+            .map(|part| part.split_once('=').unwrap_or((part, "")))
+            .map(|(k, v)| (k.to_owned(), percent_decode_str(v).decode_utf8().unwrap().into_owned()))
+            .collect();
         match said {
             Some(Said::This(status, header, text)) => {
+                if let Some(key) = path.strip_prefix("/v1/lock/").filter(|_| status == 200) {
+                    let holder = query.get("session").filter(|_| head.method == Method::PUT);
+                    self.0.lock().unwrap().set_holder(key, holder.cloned());
+                }
                 let mut reply = plain(status, &text);
                 if let Some((name, value)) = header {
                     reply.headers_mut().insert(name, value.parse().unwrap());
@@ -149,15 +162,6 @@ impl Fake {
             Some(Fault::Status(status, text)) => return Ok(plain(status, text)),
             None => {}
         }
-        let path = percent_decode_str(head.uri.path()).decode_utf8().unwrap().into_owned();
-        let query: BTreeMap<String, String> = head
-            .uri
-            .query()
-            .into_iter()
-            .flat_map(|q| q.split('&'))
-            .map(|part| part.split_once('=').unwrap_or((part, "")))
-            .map(|(k, v)| (k.to_owned(), percent_decode_str(v).decode_utf8().unwrap().into_owned()))
-            .collect();
         let mut inner = self.0.lock().unwrap();
         Ok(match path.strip_prefix("/v1/kv/") {
             Some(key) => inner.kv(&head.method, key, &query, body),
@@ -245,6 +249,15 @@ impl Inner {
         let create = old.map_or(self.index, |row| row.create);
         self.rows.insert(key.to_owned(), Row { value, flags, create, modify: self.index, locks, session });
         true
+    }
+
+    /// Stores a grant or a release that a script has answered.
+    fn set_holder(&mut self, key: &str, session: Option<String>) {
+        self.index += 1;
+        let empty = Row { value: Bytes::new(), flags: 0, create: self.index, modify: 0, locks: 0, session: None };
+        let row = self.rows.entry(key.to_owned()).or_insert(empty);
+        row.locks += u64::from(session.is_some());
+        (row.modify, row.session) = (self.index, session);
     }
 
     fn delete(&mut self, key: &str, query: &BTreeMap<String, String>) -> bool {
