@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hunt_begins_at_the_seed_of_its_patch() {
+    fn the_seed_of_a_patch_is_a_number_and_1_by_default() {
         let seed = |line: &str| Bug::new("mine".into(), format!("What: -\nAfter: -\n{line}\n")).map(|bug| bug.seed);
         assert_eq!((seed("").unwrap(), seed("Seed: 21").unwrap()), (1, 21));
         assert!(seed("Seed: none").unwrap_err().to_string().contains("mine.patch needs a number"));

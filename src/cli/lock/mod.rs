@@ -65,7 +65,7 @@ pub struct Lock {
     /// How long to wait for the lock [default: for ever]
     #[arg(long, alias = "try", value_name = "DURATION")]
     timeout: Option<GoDuration>,
-    /// After the death of this host, another one gets the lock within this time. CHILD survives an outage of the agent
+    /// After the death of this host, another one gets the lock after this time. CHILD survives an outage of the agent
     /// that lasts less than a third of it
     #[arg(long, default_value = "15s", value_name = "DURATION")]
     ttl: GoDuration,
