@@ -25,7 +25,7 @@ pub use check::Violation;
 pub use client::Client;
 pub use connection::Connection;
 pub use expected::{Expected, ok, status};
-pub use generator::{Generator, NOT_GENERATED};
+pub use generator::{Generator, JWT, NOT_GENERATED, PUBLIC_KEY};
 pub use history::History;
 pub use request::{Answer, Request, Setup, list, number, text};
 pub use serial::{REAP_INTERVAL, Serial};

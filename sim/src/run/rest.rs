@@ -1,6 +1,7 @@
 //! At rest, every copy equals its source, row by row:
 //!
 //! - The voters of raft and the catalog have the servers that really run, and the catalog's nodes are the members (N1).
+//! - Each server's own state has these servers, also one that has caught up by a snapshot (R6).
 //! - The catalog has the services and checks of each agent, and no others (S4).
 //! - The caches of the client agents and the name servers answer as the servers do (R7).
 //!
@@ -12,7 +13,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate::api::catalog::{Check, Service, ServiceEntry};
-use quorate::api::operator::RaftConfiguration;
+use quorate::api::operator::{RaftConfiguration, RaftServer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -25,6 +26,7 @@ use crate::workload::{Calm, Client, dns};
 const SOON: Duration = Duration::from_secs(30);
 /// Between two questions to caches in the storm.
 const AGAIN: Duration = Duration::from_secs(1);
+const CONFIGURATION: &str = "/v1/operator/raft/configuration";
 const SERVICES: &str = "/v1/catalog/services";
 
 /// Asks the caches of the client agents for every service, until it is dropped. So the audit meets answers that have
@@ -79,10 +81,21 @@ pub async fn audit_within(calm: &Calm, services: &BTreeSet<String>, time: Durati
 /// Servers were added, moved and replaced, and a restored backup can have brought back the catalog of other servers.
 async fn servers(client: &mut Client, nodes: &[&Arc<Node>]) -> Result<(), String> {
     let real = nodes.iter().filter(|node| node.is_server());
-    let real = real.map(|node| json!([node.machine.name, node.rpc_addr(), !node.is_read_replica()]));
-    let RaftConfiguration { servers, .. } = client.get("/v1/operator/raft/configuration").await?;
-    let raft = servers.iter().map(|server| json!([server.node, server.address, server.voter]));
-    rows::compare("N1: the list of raft's servers", &Vec::from_iter(raft), &Vec::from_iter(real), &[])?;
+    let row = |node: &&Arc<Node>| json!([node.machine.name, node.rpc_addr(), !node.is_read_replica()]);
+    let expected = Vec::from_iter(real.clone().map(row));
+    let compare = |what: &str, servers: &[RaftServer]| {
+        let raft = servers.iter().map(|server| json!([server.node, server.address, server.voter]));
+        rows::compare(what, &Vec::from_iter(raft), &expected, &[])
+    };
+    let RaftConfiguration { servers, .. } = client.get(CONFIGURATION).await?;
+    compare("N1: the list of raft's servers", &servers)?;
+    let asked = client.http.server();
+    for node in real {
+        client.http.turn_to(node.http_addr());
+        let own: RaftConfiguration = client.get(&format!("{CONFIGURATION}?stale")).await?;
+        compare(&format!("R6: {}'s own list of raft's servers", node.machine.name), &own.servers)?;
+    }
+    client.http.turn_to(asked);
 
     let cluster: Value = client.get("/v1/operator/cluster").await?;
     let names =

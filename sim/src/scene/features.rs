@@ -9,6 +9,7 @@ use crate::nemesis::{Fault, Host, Kind, Planned};
 use crate::node::{Autopilot, Timeouts};
 use crate::rng::Rng;
 use crate::workload::datacenters::Datacenters;
+use crate::workload::majority::Majority;
 use crate::workload::{misconfigured, quota};
 
 /// Something that a cluster has or has not.
@@ -48,6 +49,9 @@ pub const FEATURES: &[Feature] = &[
     row(quota::NAME, 20, "the storage quota is full for a while", |scene, _| scene.setup.fills_quota = true),
     row(misconfigured::NAME, 25, "with acl, a server joins or restarts without it in its file", misconfigure),
     row(lasting::FEATURE, 33, "faults outside a majority never end, and this majority must serve", lasting::enable),
+    row(lasting::IDLE, 12, "with lasting-faults, most clients stay away", |scene, _| {
+        scene.the::<Majority>().set_idle()
+    }),
 ];
 
 impl Feature {

@@ -12,6 +12,8 @@ use crate::workload::quota::Quota;
 
 /// The name of the feature.
 pub const FEATURE: &str = "lasting-faults";
+/// The feature that leaves out most clients. Entries do the work of heartbeats, so steady writes hide broken ones.
+pub const IDLE: &str = "idle";
 /// The time before the faults, the time that a disk or a log takes to fill, and the bound of the guarantee.
 pub(super) const STORM: Duration = BOUND.saturating_add(Duration::from_secs(20));
 
@@ -23,7 +25,7 @@ pub(super) fn enable(scene: &mut Scene, rng: &mut Rng) {
     // A read replica is part of no majority.
     faulty.extend((scene.founders..scene.servers()).filter(|_| scene.setup.read_replica));
     let from = Duration::from_millis(rng.between(6_000, 10_000));
-    let agent = (scene.servers()..scene.nodes()).next();
+    let agent = (scene.servers()..scene.nodes()).next().filter(|_| scene.features.contains(&"agents"));
     let nodes = (0..scene.founders).filter(|place| !faulty.contains(place)).chain(agent).collect();
     let is_small = scene.small_portions;
     scene.the::<Majority>().set(nodes, faulty, from, is_small);
@@ -110,7 +112,8 @@ impl Lasting {
 
     /// Gives a server one or two faults.
     fn strike(&mut self, place: usize, scene: &Scene) {
-        let first = self.rng.below(16);
+        // Without writes, a fault of the disk does little. So the first one strikes links.
+        let first = if scene.features.contains(&IDLE) { self.rng.between(6, 13) } else { self.rng.below(16) };
         let second = self.rng.chance(400).then(|| self.rng.below(16));
         let mut kinds = BTreeSet::new();
         for choice in [first].into_iter().chain(second) {
@@ -159,6 +162,15 @@ mod tests {
     use super::*;
     use crate::nemesis::Host;
     use crate::scene::Options;
+    use crate::scene::scenario::Scenario;
+    use crate::workload::Workload;
+
+    #[test]
+    fn no_client_asks_an_agent_that_is_disabled() {
+        let (scenario, features) = (Scenario::find("healthy-majority").ok(), [("agents", false)].into());
+        let mut scene = Scene::draw(1, &Options { scenario, features, ..Options::of_everything() });
+        assert!(!scene.the::<Majority>().drawn().contains("n4"));
+    }
 
     #[test]
     fn in_a_third_of_the_seeds_faults_last_and_spare_a_majority() {

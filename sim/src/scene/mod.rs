@@ -238,19 +238,22 @@ impl Scene {
         } else if !self.features.contains(&"gossip") {
             self.features.insert(1, "gossip");
         }
+        if !self.features.contains(&lasting::FEATURE) {
+            self.features.retain(|name| *name != lasting::IDLE);
+        }
     }
 
     /// Drops the workloads that this cluster or this scenario has no use for.
     fn choose_workloads(&mut self, options: &Options) {
         let only = self.scenario.map_or(&[][..], |scenario| scenario.only);
+        let is_idle = self.features.contains(&lasting::IDLE);
         self.setup.servers = self.servers();
         self.workloads.retain(|workload| {
             let name = workload.about().name;
             let drawn = Rng::named(self.seed, &format!("beside/{name}")).chance(BESIDE_SCENARIO);
             let beside = options.scenario.is_none() && (drawn || ALWAYS.contains(&name));
-            (only.is_empty() || only.contains(&name) || beside || OF_FEATURES.contains(&name))
-                && workload.fits(&self.setup)
-                && workload.clients() > 0
+            let is_chosen = !is_idle && (only.is_empty() || only.contains(&name) || beside);
+            (is_chosen || OF_FEATURES.contains(&name)) && workload.fits(&self.setup) && workload.clients() > 0
         });
         self.workloads.iter().for_each(|workload| workload.configure(&mut self.setup));
     }
@@ -369,7 +372,12 @@ mod tests {
                 // This feature brings its own clients.
                 let own = (name, feature) == (majority::NAME, lasting::FEATURE);
                 let needed = own || !(1..200).any(|seed| workload.fits(&Scene::draw(seed, &off).setup));
-                assert!(plays().any(|scene| has(scene, feature)), "{name} never plays with {feature}");
+                let stays_away = feature == lasting::IDLE && !OF_FEATURES.contains(&name);
+                assert_eq!(
+                    plays().any(|scene| has(scene, feature)),
+                    !stays_away,
+                    "whether {name} plays with {feature}"
+                );
                 assert!(needed || plays().any(|scene| !has(scene, feature)), "{name} never plays without {feature}");
             }
         }

@@ -69,8 +69,17 @@ pub fn old_disks(scene: &mut Scene) {
     // Longer than an election takes, and than a server takes that is replaced.
     const TERM: Duration = Duration::from_secs(4);
     const PAUSE: Duration = Duration::from_secs(12);
-    let mut free = Duration::ZERO;
-    for old in std::mem::take(plan) {
+    let (drawn, mut free) = (std::mem::take(plan), Duration::ZERO);
+    // Some disks go back to the founding, when they had only an identity or a vote. Slow links draw these moments out.
+    let mut rng = Rng::named(scene.seed, "founding");
+    if let Some(old) = drawn.first().filter(|_| rng.chance(300)) {
+        let at = Duration::from_millis(rng.between(3_000, 5_000));
+        let delay = Fault::of_links(Kind::Delay, 150, servers, &|_, _| true);
+        plan.push(Planned { at: Duration::ZERO, until: at, fault: delay });
+        plan.push(Planned { at, until: at + TERM, fault: old.fault.clone() });
+        free = at + TERM + PAUSE;
+    }
+    for old in drawn {
         let (at, turn) = (old.at, old.at + TERM);
         if at < free {
             continue;
@@ -84,6 +93,24 @@ pub fn old_disks(scene: &mut Scene) {
         ]);
         free = turn + PAUSE;
     }
+}
+
+/// In some runs a server is away while the last one joins, and learns of it only from a snapshot.
+pub fn missed_joins(scene: &mut Scene) {
+    // Until the new one has found the leader, and has been stable for long enough to vote.
+    const AWAY: Duration = Duration::from_secs(18);
+    let mut rng = Rng::named(scene.seed, "missed joins");
+    if scene.founders < 3 || scene.span < AWAY + Duration::from_secs(3) || !rng.chance(400) {
+        return;
+    }
+    let at = scene.span - AWAY;
+    (scene.setup.checkpoint_every, scene.setup.trailing) = (Duration::from_secs(1), 10);
+    // An errand can outlast its time, and a later change of the servers would come in the log.
+    let is_early = |planned: &Planned| !planned.fault.kind.is_errand() && planned.until < at;
+    scene.draw.plan.retain(is_early);
+    let away = Fault::of(Kind::Power, rng.below(scene.founders as u64) as usize);
+    scene.draw.plan.push(Planned { at, until: at + AWAY, fault: away });
+    scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Grow, 0) });
 }
 
 /// Syncs are slow during each restore.

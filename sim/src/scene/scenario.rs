@@ -349,7 +349,7 @@ pub const SCENARIOS: &[Scenario] = &[
         ],
         only: ALL,
         shape: |scene| scene.spare = 1,
-        aim: AS_DRAWN,
+        aim: patterns::missed_joins,
         weight: 3,
     },
     Scenario {

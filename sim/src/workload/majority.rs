@@ -3,6 +3,8 @@
 //! Each server of the majority, and one client agent, has a client that writes, reads and renews there. It repeats a
 //! failed request at the same node, and must succeed within [`BOUND`]. While a server of the majority leads, no request
 //! to a server may fail at all. One more client writes large values, so that disks and logs fill up.
+//!
+//! In an idle run the clients pause for seconds, and heartbeats alone must keep the majority from electing again and again.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -14,7 +16,7 @@ use hyper::Method;
 use serde_json::json;
 
 use super::http::Reply;
-use super::{About, Client, Shared, Workload};
+use super::{About, Calm, Client, Shared, Workload};
 use crate::record::views::NodeView;
 use crate::rng::Rng;
 use crate::trace;
@@ -28,6 +30,8 @@ pub const BOUND: Duration = Duration::from_secs(20);
 const TIMEOUT: Duration = Duration::from_secs(6);
 /// A leader has reached all of its majority after this time, and the connections from before have ended.
 const SETTLED: Duration = Duration::from_secs(10);
+/// In so many terms its servers may lead after that. An election can be late, and the end of the faults can cause another.
+const MAX_TERMS: usize = 3;
 /// The large values are twice what fits into the segments of the log that a server has prepared.
 const LOAD: usize = 32 << 20;
 
@@ -42,6 +46,7 @@ pub struct Majority {
     nodes: Vec<usize>,
     /// The size of the large values, if there are any.
     value_bytes: usize,
+    is_idle: bool,
     served: AtomicU64,
     repeated: AtomicU64,
 }
@@ -53,6 +58,11 @@ impl Majority {
         if small_portions {
             self.value_bytes = 35_000;
         }
+    }
+
+    /// Makes requests rare and small.
+    pub fn set_idle(&mut self) {
+        (self.is_idle, self.value_bytes) = (true, 0);
     }
 }
 
@@ -83,6 +93,18 @@ impl Workload for Majority {
         if own.is_some() { self.probe(client).await } else { self.load(client).await }
     }
 
+    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+        let is_settled = |view: &NodeView| Duration::from_millis(view.time) >= self.from + SETTLED;
+        let leads =
+            |view: &&NodeView| view.state == "Leader" && is_settled(view) && self.is_healthy(&calm.shared, &view.node);
+        let terms =
+            BTreeSet::from_iter(hold(&calm.shared.observations).views.iter().filter(leads).map(|view| view.term));
+        if self.is_idle && terms.len() > MAX_TERMS {
+            return Err(format!("a healthy majority keeps no leader: its servers have led in the terms {terms:?}"));
+        }
+        Ok(())
+    }
+
     fn counts(&self) -> Vec<(&'static str, u64)> {
         vec![
             ("requests that a majority served beside lasting faults", self.served.load(Relaxed)),
@@ -107,7 +129,8 @@ impl Majority {
             if let Some(id) = &session {
                 self.request(&mut client, Method::PUT, &format!("/v1/session/renew/{id}")).await;
             }
-            client.pause(100, 600).await;
+            let (least, most) = if self.is_idle { (5_000, 12_000) } else { (100, 600) };
+            client.pause(least, most).await;
         }
         if let Some(id) = session {
             let _ = client.put(&format!("/v1/session/destroy/{id}"), serde_json::Value::Null).await;

@@ -2,6 +2,7 @@
 //!
 //! In calm, all servers but one stand still. That one and a client agent then get a request of each kind. Each must fail
 //! as unavailable: success would be a guess, and a 4xx would tell the client that its key, session or token is gone.
+//! Changes of rights are under way when the others stop, and one that is refused must not be done (R3).
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,12 +17,16 @@ use quorate::zookeeper::wire::{Hello, opcode};
 use serde_json::{Value, json};
 
 use super::http::Reply;
-use super::{About, Calm, Client, Switch, Workload, dns};
+use super::{About, Calm, Client, Switch, Workload, dns, rows};
 use crate::node::{Setup, ZOOKEEPER};
 use crate::rng::Rng;
+use crate::trace;
 
 /// Until the servers stand still, and their last messages have arrived.
 const SETTLE: Duration = Duration::from_millis(100);
+/// So many clients change rights for so long before the outage. It then finds them at different steps of a request.
+const WRITERS: usize = 6;
+const WRITING: Duration = Duration::from_millis(150);
 /// With lease reads, a leader may answer default reads for this long without a majority.
 const READ_LEASE: Duration = Duration::from_millis(300);
 /// Longer than a request waits for a leader.
@@ -91,17 +96,29 @@ impl Workload for Minority {
             others.for_each(|server| calm.shared.machines.switch(server.ip(), switch));
         };
         let pinging = open_session(calm, lone).await?;
-        switch(Switch::Pause);
-        calm.world.sleep(SETTLE).await;
-        let asked = [&lone].into_iter().chain(agents.first()).map(|node| self.ask(calm, *node, session));
-        let (outcomes, pinged) = join(join_all(asked), ping(calm, pinging)).await;
-        switch(Switch::Resume);
-        outcomes.into_iter().chain([pinged]).collect::<Result<(), _>>()?;
+        let (writers, until) = (if calm.shared.setup.access { WRITERS } else { 0 }, trace::now() + WRITING);
+        let changes = join_all((0..writers).map(|_| create_roles(calm.client_of(lone), until + SETTLE)));
+        let outage = async {
+            calm.world.sleep(WRITING).await;
+            switch(Switch::Pause);
+            calm.world.sleep(SETTLE).await;
+            let asked = [&lone].into_iter().chain(agents.first()).map(|node| self.ask(calm, *node, session));
+            let (outcomes, pinged) = join(join_all(asked), ping(calm, pinging)).await;
+            switch(Switch::Resume);
+            outcomes.into_iter().chain([pinged]).collect::<Result<(), _>>()
+        };
+        let (outcome, refused) = join(outage, changes).await;
+        outcome?;
 
         let retry = calm.retry(RECOVERY);
         for node in &calm.nodes {
             client.http.turn_to(*node);
             while retry.again(client.put(&format!("/v1/session/destroy/{session}"), Value::Null).await).await? {}
+        }
+        for name in refused.into_iter().flatten() {
+            if !rows::read(&mut client, &format!("/v1/acl/role/name/{name}?consistent")).await?.is_empty() {
+                return Err(format!("R3: {lone} has refused to create the role {name}, and it exists"));
+            }
         }
         Ok(())
     }
@@ -142,6 +159,20 @@ impl Minority {
             (answers, None) => answers.into_iter().try_for_each(|answer| answer.map(drop)),
         }
     }
+}
+
+/// Creates one role after the other. Returns the name of one that is answered as not done.
+async fn create_roles(mut client: Client, until: Duration) -> Option<String> {
+    client.pause(0, WRITING.as_millis() as u64).await;
+    while trace::now() < until {
+        let name = format!("minority-{:x}", client.rng.u64());
+        match client.send(Method::PUT, "/v1/acl/role", json!({"Name": name}).to_string(), PATIENCE).await {
+            Reply::Answer { status: 200, .. } => {}
+            Reply::Answer { status: 504, .. } | Reply::Lost | Reply::NotSent => break,
+            Reply::Answer { .. } => return Some(name),
+        }
+    }
+    None
 }
 
 /// A session of ZooKeeper's protocol, if the servers speak it.

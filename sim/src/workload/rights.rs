@@ -1,12 +1,13 @@
 //! Rights that end while they are used (A1, A2). The model judges every single answer by the rights of its moment. This
-//! workload has what it does not see or seldom meets: event streams, the time until a refusal, and one race.
+//! workload has what it does not see or seldom meets: event streams, the time until a refusal, and races.
 
-use std::net::SocketAddr;
+mod races;
+
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures_util::future::{join, join_all};
+use futures_util::future::join;
 use hyper::Method;
 use quorate::client::address::Address;
 use quorate::client::http::Http;
@@ -77,11 +78,13 @@ impl Workload for Rights {
         let (mut keeper, retry) = (calm.client(), calm.retry(PATIENCE));
         while retry.again(keeper.put("/v1/kv/rights/other", Value::Null).await).await? {}
         for node in calm.nodes.iter().cycle().take(RACES) {
-            race(calm, &mut keeper, *node).await?;
+            races::transactions(calm, &mut keeper, *node).await?;
         }
         for node in &calm.nodes {
             is_refused_soon(&mut keeper, calm.client_of(*node)).await?;
         }
+        races::lagging_server(calm, &mut keeper).await?;
+        races::logins(calm, &mut keeper).await?;
         Ok(())
     }
 
@@ -172,29 +175,6 @@ async fn follow(keeper: &mut Client, grant: &Grant) -> Option<()> {
         }
     }
     Some(())
-}
-
-/// A token is deleted while clients use it for transactions at this node. The node may apply a transaction and the
-/// deletion in one step. It must not refuse a transaction that it has applied.
-async fn race(calm: &Calm, keeper: &mut Client, node: SocketAddr) -> Result<(), String> {
-    let grant = &Grant::create(keeper).await?;
-    let writes = (0..3).map(|writer| async move {
-        let (mut client, mut refused) = (calm.client_of(node), Vec::new());
-        client.http.token = grant.secret.clone();
-        for key in (0..3).map(|number| format!("{}{writer}-{number}", grant.prefix)) {
-            let body = json!([{"KV": {"Verb": "set", "Key": key}}, {"KV": {"Verb": "get", "Key": key}}]);
-            let reply = client.send(Method::PUT, "/v1/txn", body.to_string(), PATIENCE).await;
-            refused.extend(matches!(reply, Reply::Answer { status: 403 | 409, .. }).then_some(key));
-        }
-        refused
-    });
-    let (refused, deleted) = join(join_all(writes), keeper.call(Method::DELETE, &grant.token, Value::Null)).await;
-    deleted?;
-    let keys: Vec<String> = keeper.get(&format!("/v1/kv/{}?keys", grant.prefix)).await?;
-    match refused.iter().flatten().find(|key| keys.contains(key)) {
-        Some(key) => Err(format!("A1: {node} has refused the write of {key}, and it was done")),
-        None => Ok(()),
-    }
 }
 
 /// A client that waits is refused soon after its right is gone, and so is one that asks again.

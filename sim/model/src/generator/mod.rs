@@ -24,7 +24,7 @@ use crate::log::INCARNATION;
 use crate::model::ANONYMOUS;
 use crate::request::{Answer, Request, Setup};
 
-pub use self::bodies::{PUBLIC_KEY, base64};
+pub use self::bodies::{JWT, PUBLIC_KEY, base64};
 pub use self::operations::NOT_GENERATED;
 
 /// No seed leaves out an operation of this weight, because most others need what it creates.

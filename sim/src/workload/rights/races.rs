@@ -1,0 +1,103 @@
+//! Requests that race with the end of their right, in calm. Each window is a few milliseconds, which faults seldom hit.
+
+use std::net::SocketAddr;
+
+use futures_util::future::{join, join_all};
+use hyper::Method;
+use quorate::api::operator::RaftConfiguration;
+use quorate::state::SETTINGS_VERSION;
+use quorate_model::{JWT, PUBLIC_KEY};
+use serde_json::{Value, json};
+
+use super::{Grant, PATIENCE};
+use crate::workload::http::Reply;
+use crate::workload::{Calm, Client, Switch};
+
+/// So many clients log in, each at most so often.
+const LOGINS: (usize, usize) = (4, 8);
+
+/// A token is deleted while clients use it for transactions at this node. The node may apply a transaction and the
+/// deletion in one step. It must not refuse a transaction that it has applied.
+pub(super) async fn transactions(calm: &Calm, keeper: &mut Client, node: SocketAddr) -> Result<(), String> {
+    let grant = &Grant::create(keeper).await?;
+    let writes = (0..3).map(|writer| async move {
+        let (mut client, mut refused) = (calm.client_of(node), Vec::new());
+        client.http.token = grant.secret.clone();
+        for key in (0..3).map(|number| format!("{}{writer}-{number}", grant.prefix)) {
+            let body = json!([{"KV": {"Verb": "set", "Key": key}}, {"KV": {"Verb": "get", "Key": key}}]);
+            let reply = client.send(Method::PUT, "/v1/txn", body.to_string(), PATIENCE).await;
+            refused.extend(matches!(reply, Reply::Answer { status: 403 | 409, .. }).then_some(key));
+        }
+        refused
+    });
+    let (refused, deleted) = join(join_all(writes), keeper.call(Method::DELETE, &grant.token, Value::Null)).await;
+    deleted?;
+    let keys: Vec<String> = keeper.get(&format!("/v1/kv/{}?keys", grant.prefix)).await?;
+    match refused.iter().flatten().find(|key| keys.contains(key)) {
+        Some(key) => Err(format!("A1: {node} has refused the write of {key}, and it was done")),
+        None => Ok(()),
+    }
+}
+
+/// A follower stands still while a right ends. A write that comes later reaches it together with that entry, and must be
+/// refused (A1).
+pub(super) async fn lagging_server(calm: &Calm, keeper: &mut Client) -> Result<(), String> {
+    let RaftConfiguration { servers, .. } = keeper.get("/v1/operator/raft/configuration").await?;
+    let find = |leads| {
+        let server = servers.iter().find(|server| server.leader == leads)?;
+        calm.shared.node(&json!(server.node))
+    };
+    let (Some(leader), Some(follower)) = (find(true), find(false)) else { return Ok(()) };
+    if servers.iter().filter(|server| server.voter).count() < 3 {
+        return Ok(());
+    }
+    let (mut keeper, mut client) = (calm.client_of(leader), calm.client_of(follower));
+    let grant = Grant::create(&mut keeper).await?;
+    let path = format!("/v1/kv/{}first", grant.prefix);
+    client.http.token = grant.secret.clone();
+    client.put(&path, Value::Null).await?;
+    calm.shared.machines.switch(follower.ip(), Switch::Pause);
+    let revoked = grant.revoke(&mut keeper).await;
+    let resumes = async {
+        keeper.pause(50, 50).await;
+        calm.shared.machines.switch(follower.ip(), Switch::Resume);
+    };
+    let (reply, ()) = join(client.send(Method::PUT, &path, "", PATIENCE), resumes).await;
+    revoked?;
+    match reply {
+        Reply::Answer { status: 403, .. } => Ok(()),
+        reply => Err(format!("A1: {follower} lags, and answers a write without a right with {reply:?}")),
+    }
+}
+
+/// An auth method is deleted while clients log in. None of their tokens may be left (A5).
+pub(super) async fn logins(calm: &Calm, keeper: &mut Client) -> Result<(), String> {
+    if keeper.version().await? < SETTINGS_VERSION {
+        return Ok(());
+    }
+    let name = &format!("rights-{:x}", keeper.rng.u64());
+    let config = json!({"JWTValidationPubKeys": [PUBLIC_KEY]});
+    keeper.put("/v1/acl/auth-method", json!({"Name": name, "Type": "jwt", "Config": config})).await?;
+    keeper.put("/v1/acl/binding-rule", json!({"AuthMethod": name, "BindType": "service", "BindName": "web"})).await?;
+    let login = &json!({"AuthMethod": name, "BearerToken": JWT});
+    keeper.call(Method::POST, "/v1/acl/login", login.clone()).await?;
+    let clients = (0..LOGINS.0).map(|_| async move {
+        let mut client = calm.client();
+        client.pause(0, 100).await;
+        for _ in 0..LOGINS.1 {
+            if client.call(Method::POST, "/v1/acl/login", login.clone()).await.is_err() {
+                break;
+            }
+        }
+    });
+    let deletes = async {
+        keeper.pause(50, 150).await;
+        keeper.call(Method::DELETE, &format!("/v1/acl/auth-method/{name}"), Value::Null).await
+    };
+    join(join_all(clients), deletes).await.1?;
+    let tokens: Vec<Value> = keeper.get("/v1/acl/tokens").await?;
+    match tokens.iter().find(|token| token["AuthMethod"] == **name) {
+        Some(token) => Err(format!("A5: the token {} outlives its auth method", token["AccessorID"])),
+        None => Ok(()),
+    }
+}
