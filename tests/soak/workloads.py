@@ -68,7 +68,8 @@ class Collection(Client):
     def round(self):
         self.retry(self.create, name := next(self.names))
         self.live.append((time.monotonic(), name))
-        while self.live[0][0] < time.monotonic() - LIFETIME:
+        # On a stalled disk, the deletions can take so long that the newest is due, too.
+        while len(self.live) > 1 and self.live[0][0] < time.monotonic() - LIFETIME:
             self.retry(self.delete, self.live.popleft()[1])
         if self.audited < time.monotonic() - AUDIT_INTERVAL:
             self.audit()
