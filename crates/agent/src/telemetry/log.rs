@@ -273,6 +273,20 @@ pub(super) mod tests {
         }
     }
 
+    /// Runs `log` with a logger for this thread, while no other test has one.
+    ///
+    /// `tracing` caches the enabled levels for the whole process. A change of a filter can fill that cache from the
+    /// logger of its own thread alone, and so switch off the lines of another test.
+    pub fn with_logger<W>(level: Level, json: bool, clock: Arc<Still>, out: W, log: impl FnOnce(&Logs))
+    where
+        W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
+    {
+        static EXCLUSIVE: Mutex<()> = Mutex::new(());
+        let _exclusive = EXCLUSIVE.lock().unwrap_or_else(PoisonError::into_inner);
+        let (subscriber, logs) = logger(level, json, clock, out);
+        tracing::subscriber::with_default(subscriber, || log(&logs));
+    }
+
     fn written(level: Level, json: bool, log: impl FnOnce(&Logs)) -> String {
         written_at(level, json, Arc::default(), log)
     }
@@ -280,8 +294,7 @@ pub(super) mod tests {
     fn written_at(level: Level, json: bool, clock: Arc<Still>, log: impl FnOnce(&Logs)) -> String {
         let page = Page::default();
         let out = page.clone();
-        let (subscriber, logs) = logger(level, json, clock, move || out.clone());
-        tracing::subscriber::with_default(subscriber, || log(&logs));
+        with_logger(level, json, clock, move || out.clone(), log);
         String::from_utf8(page.0.lock().unwrap().clone()).unwrap()
     }
 

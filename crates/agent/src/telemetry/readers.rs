@@ -130,8 +130,7 @@ impl Drop for Reader {
 mod tests {
     use futures_util::FutureExt;
 
-    use super::super::log::logger;
-    use super::super::log::tests::Still;
+    use super::super::log::tests::with_logger;
     use super::*;
 
     fn lines(reader: &mut Reader) -> Vec<String> {
@@ -141,8 +140,7 @@ mod tests {
 
     #[test]
     fn each_reader_has_its_own_level_and_form() {
-        let (subscriber, logs) = logger(Level::ERROR, false, Arc::<Still>::default(), std::io::sink);
-        tracing::subscriber::with_default(subscriber, || {
+        with_logger(Level::ERROR, false, Arc::default(), std::io::sink, |logs| {
             let say = |number: u64| {
                 tracing::debug!(target: "quorate::raft", number, "fine");
                 tracing::info!(target: "quorate::raft", number, "coarse");
@@ -168,8 +166,7 @@ mod tests {
 
     #[test]
     fn a_slow_reader_loses_lines_and_is_told_how_many() {
-        let (subscriber, logs) = logger(Level::ERROR, false, Arc::<Still>::default(), std::io::sink);
-        tracing::subscriber::with_default(subscriber, || {
+        with_logger(Level::ERROR, false, Arc::default(), std::io::sink, |logs| {
             let mut reader = logs.read(Level::INFO, false).unwrap();
             let say = |number: usize| tracing::info!(target: "quorate::raft", number, "said");
             (0..limits::LOG_READER_LINES + 7).for_each(say);
@@ -184,11 +181,12 @@ mod tests {
 
     #[test]
     fn there_is_room_for_a_few_readers_and_their_places_come_back() {
-        let (_subscriber, logs) = logger(Level::ERROR, false, Arc::<Still>::default(), std::io::sink);
-        let mut readers: Vec<Reader> =
-            (0..limits::LOG_READERS).map(|_| logs.read(Level::INFO, false).unwrap()).collect();
-        assert!(matches!(logs.read(Level::INFO, false), Err(Error::Busy(_))));
-        readers.pop();
-        assert!(logs.read(Level::INFO, false).is_ok());
+        with_logger(Level::ERROR, false, Arc::default(), std::io::sink, |logs| {
+            let mut readers: Vec<Reader> =
+                (0..limits::LOG_READERS).map(|_| logs.read(Level::INFO, false).unwrap()).collect();
+            assert!(matches!(logs.read(Level::INFO, false), Err(Error::Busy(_))));
+            readers.pop();
+            assert!(logs.read(Level::INFO, false).is_ok());
+        });
     }
 }
