@@ -27,7 +27,8 @@ fn in_namespace(test: impl FnOnce()) {
 }
 
 fn nft(command: &str) {
-    assert!(Command::new("nft").arg(command).status().unwrap().success(), "nft {command}");
+    let status = Command::new("nft").arg(command).status().expect("cannot run nft: install nftables");
+    assert!(status.success(), "nft {command}");
 }
 
 fn drop_packets(which: &str) {
