@@ -54,6 +54,7 @@ situations! {
     EtcdProgress "an etcd watch hears of progress";
     EtcdNoLeader "a server without a leader ends an etcd watch";
     EtcdExpiry "an etcd lease runs out";
+    EtcdLockRepeated "a repeated call is granted an etcd lock";
     ZooKeeperResumed "a ZooKeeper session moves with its watches";
     ZooKeeperExpiry "a ZooKeeper session expires with its lock";
     OldCopy "a copy of another datacenter is more than 5 s old";

@@ -92,7 +92,7 @@ pub const SCENARIOS: &[Scenario] = &[
             Kind::Clock,
             Kind::Restore,
         ],
-        only: &["registers", "locks", "watchers", "readers", "counters"],
+        only: &["registers", "locks", "watchers", "readers", "counters", "etcd-locks"],
         shape: |scene| {
             let locks = scene.the::<Locks>();
             (locks.lockers, locks.locks) = (8, 1);

@@ -4,6 +4,8 @@
 //! goes into one [`Ledger`], which refuses a second opinion. The model judges reads and transactions (E1).
 
 mod ledger;
+pub mod locks;
+mod stream;
 mod watcher;
 
 use std::net::SocketAddr;

@@ -83,6 +83,7 @@ pub const WORKLOADS: &[Drawn] = &[
     draw::<backups::Backups>,
     draw::<mesh::Mesh>,
     draw::<etcd::Etcd>,
+    draw::<etcd::locks::EtcdLocks>,
     draw::<zookeeper::ZooKeeper>,
     draw::<datacenters::Datacenters>,
     draw::<majority::Majority>,

@@ -3,16 +3,9 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
-use hyper::Request;
-use hyper::body::Incoming;
-use hyper::client::conn::{http1, http2};
-use hyper::rt::Executor;
-use hyper_util::rt::TokioIo;
-use quorate::world::World;
 use serde_json::{Value, json};
 
+use super::stream::Lines;
 use super::{ALL, Etcd, call, decode, encode, list, number, report, revision};
 use crate::reached::{self, Situation};
 use crate::trace;
@@ -25,55 +18,6 @@ const POLL: Duration = Duration::from_millis(250);
 const LEADERLESS: Duration = Duration::from_secs(4);
 /// A server that lives reports progress more often.
 const SILENCE: Duration = Duration::from_secs(12);
-
-/// The messages of one stream.
-struct Lines {
-    body: Incoming,
-    buffer: Vec<u8>,
-}
-
-/// Runs the tasks of an HTTP/2 connection.
-#[derive(Clone)]
-struct Tasks(World);
-
-impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Tasks {
-    fn execute(&self, task: F) {
-        self.0.spawn(task);
-    }
-}
-
-impl Lines {
-    async fn open(client: &Client, is_http2: bool, requests: &[Value]) -> Option<Lines> {
-        let body = Full::new(Bytes::from(String::from_iter(requests.iter().map(Value::to_string))));
-        let request = Request::post(if is_http2 { "http://simulated/v3/watch" } else { "/v3/watch" });
-        let request = request.header("Host", "simulated").header("Grpc-Metadata-Hasleader", "true").body(body).ok()?;
-        let opening = async {
-            let stream = TokioIo::new(client.world.net.connect(client.http.server()).await.ok()?);
-            let answer = if is_http2 {
-                let (mut sender, connection) = http2::handshake(Tasks(client.world.clone()), stream).await.ok()?;
-                client.world.spawn(connection);
-                sender.send_request(request).await
-            } else {
-                let (mut sender, connection) = http1::handshake(stream).await.ok()?;
-                client.world.spawn(connection);
-                sender.send_request(request).await
-            };
-            answer.ok().filter(|answer| answer.status() == 200)
-        };
-        let answer = client.world.timeout(Duration::from_secs(2), Box::pin(opening)).await??;
-        Some(Lines { body: answer.into_body(), buffer: Vec::new() })
-    }
-
-    /// `None` at the end of the stream.
-    async fn next(&mut self) -> Option<Value> {
-        loop {
-            if let Some(end) = self.buffer.iter().position(|byte| *byte == b'\n') {
-                return serde_json::from_slice(&Vec::from_iter(self.buffer.drain(..=end))).ok();
-            }
-            self.buffer.extend(self.body.frame().await?.ok()?.into_data().ok()?);
-        }
-    }
-}
 
 struct Watcher<'a> {
     workload: &'a Etcd,
@@ -99,7 +43,7 @@ impl Watcher<'_> {
             json!({"key": key, "range_end": end, "start_revision": self.position + 1, "progress_notify": true});
         let requests = [json!({"create_request": create}), json!({"progress_request": {}})];
         let (began, stay) = (trace::now(), Duration::from_secs(*client.rng.pick(&[1, 5, 60])));
-        let mut lines = Lines::open(client, self.workload.is_http2, &requests).await?;
+        let mut lines = Lines::open(client, "watch", self.workload.is_http2, &requests).await?;
         // How often in a row the server has denied a leader, and its revision when it should have ended the watch.
         let (mut heard, mut denials, mut overdue) = (began, 0, None);
         while client.shared.storms()
@@ -188,8 +132,9 @@ async fn revision_without_leader(client: &mut Client) -> Option<u64> {
 /// Whether a new watch gets the event of a write.
 pub(super) async fn sees_a_write(client: &mut Client, is_http2: bool) -> Result<(), String> {
     let (key, server) = (encode("audit"), client.http.server());
-    let mut lines =
-        Lines::open(client, is_http2, &[json!({"create_request": {"key": key}})]).await.ok_or("no etcd watch opens")?;
+    let mut lines = Lines::open(client, "watch", is_http2, &[json!({"create_request": {"key": key}})])
+        .await
+        .ok_or("no etcd watch opens")?;
     client.world.timeout(LEADERLESS, lines.next()).await.flatten().ok_or("no etcd watch is created")?;
     let written = revision(&call(client, "kv/put", json!({"key": key})).await?);
     while let Some(Some(line)) = client.world.timeout(LEADERLESS, lines.next()).await {

@@ -1,0 +1,64 @@
+//! A streamed answer of etcd's JSON gateway: one message in each line.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use hyper::Request;
+use hyper::body::Incoming;
+use hyper::client::conn::{http1, http2};
+use hyper::rt::Executor;
+use hyper_util::rt::TokioIo;
+use quorate::world::World;
+use serde_json::Value;
+
+use crate::workload::Client;
+
+/// The messages of one stream.
+pub(super) struct Lines {
+    body: Incoming,
+    buffer: Vec<u8>,
+}
+
+/// Runs the tasks of an HTTP/2 connection.
+#[derive(Clone)]
+struct Tasks(World);
+
+impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Tasks {
+    fn execute(&self, task: F) {
+        self.0.spawn(task);
+    }
+}
+
+impl Lines {
+    pub(super) async fn open(client: &Client, path: &str, is_http2: bool, requests: &[Value]) -> Option<Lines> {
+        let body = Full::new(Bytes::from(String::from_iter(requests.iter().map(Value::to_string))));
+        let request = Request::post(format!("{}/v3/{path}", if is_http2 { "http://simulated" } else { "" }));
+        let request = request.header("Host", "simulated").header("Grpc-Metadata-Hasleader", "true").body(body).ok()?;
+        let opening = async {
+            let stream = TokioIo::new(client.world.net.connect(client.http.server()).await.ok()?);
+            let answer = if is_http2 {
+                let (mut sender, connection) = http2::handshake(Tasks(client.world.clone()), stream).await.ok()?;
+                client.world.spawn(connection);
+                sender.send_request(request).await
+            } else {
+                let (mut sender, connection) = http1::handshake(stream).await.ok()?;
+                client.world.spawn(connection);
+                sender.send_request(request).await
+            };
+            answer.ok().filter(|answer| answer.status() == 200)
+        };
+        let answer = client.world.timeout(Duration::from_secs(2), Box::pin(opening)).await??;
+        Some(Lines { body: answer.into_body(), buffer: Vec::new() })
+    }
+
+    /// `None` at the end of the stream.
+    pub(super) async fn next(&mut self) -> Option<Value> {
+        loop {
+            if let Some(end) = self.buffer.iter().position(|byte| *byte == b'\n') {
+                return serde_json::from_slice(&Vec::from_iter(self.buffer.drain(..=end))).ok();
+            }
+            self.buffer.extend(self.body.frame().await?.ok()?.into_data().ok()?);
+        }
+    }
+}
