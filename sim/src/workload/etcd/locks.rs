@@ -1,6 +1,6 @@
 //! Clients of etcd's services Lock and Election, which share one queue (E5).
 //!
-//! A contender repeats its call at other servers, as a client does after a timeout. So calls that give up race with the one
+//! A contender repeats its call at any server, as a client does after a timeout. So calls that give up race with the one
 //! that is granted. Its key must be the first at the revision of the grant, and for as long as its lease cannot have ended.
 
 use std::sync::Mutex;
@@ -86,7 +86,7 @@ impl Workload for EtcdLocks {
         }
     }
 
-    /// Every server grants the lock, so no call has left a key that blocks the queue.
+    /// Every server grants the lock.
     async fn audit(&self, calm: &Calm) -> Result<(), String> {
         let mut client = of_servers(calm.client());
         for server in client.nodes.clone() {
@@ -202,17 +202,19 @@ async fn verify(client: &mut Client, lease: &Lease, grant: &Value) {
 async fn observe(client: &mut Client) -> Option<()> {
     let (began, is_http2) = (trace::now(), client.rng.chance(500));
     let mut lines = Lines::open(client, "election/observe", is_http2, &[json!({"name": encode(NAME)})]).await?;
-    let mut last = 0;
+    let (mut last, mut leader) = (0, Value::Null);
     while client.shared.storms() {
         let line = client.world.timeout(Duration::from_secs(3), lines.next()).await??;
         let message = line.get("result")?;
         let (key, at) = (decode(&message["kv"]["key"]), revision(message));
         let first = first_key(client, Some(at)).await.ok()?;
-        if (first != key || at <= last) && !client.shared.restored_since(began) {
-            let sentence = format!("observes {key} at revision {at} after {last}, and the first key was {first:?}");
+        let is_repeated = message["kv"] == leader;
+        if (first != key || at <= last || is_repeated) && !client.shared.restored_since(began) {
+            let what = if is_repeated { format!("{key} again") } else { key };
+            let sentence = format!("observes {what} at revision {at} after {last}, and the first key was {first:?}");
             report(client, "E5", Err(sentence));
         }
-        last = at;
+        (last, leader) = (at, message["kv"].clone());
     }
     None
 }
