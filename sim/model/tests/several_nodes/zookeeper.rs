@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use quorate_model::{ok, status};
+use quorate_model::ok;
 use quorate_node::zookeeper::client::{Client, Reply};
 use quorate_node::zookeeper::wire::{EVENT, Hello, Writer, opcode};
 use serde_json::json;
@@ -158,13 +158,45 @@ pub async fn sessions_of_zookeeper(t: &Testbed) -> Checked {
     t.sleep(1.5).await;
     let (reply, took) = (session.call(opcode::PING, |out| out).await, t.now().since(cut));
     ensure!(reply.is_none() && took < TIMEOUT * 2 / 3, "without a leader, a ping gets {reply:?} after {took:?}")?;
-    observer.stays(2.0, "GET /v1/zookeeper/nodes?path=/many/1009", status(200)).await?;
+    observer.stays(2.0, "GET /v1/zookeeper/nodes?path=/many/1009", ok(json!({"Node": {"Kind": "ephemeral"}}))).await?;
     observer.soon(2.0, "GET /v1/zookeeper/nodes?path=/many", children(&[])).await?;
     ensure!(Session::open(t, leader, Some(&old.hello)).await?.hello.timeout == 0, "a session outlives its end")?;
 
     let (mut silent, opened) = (Session::open(t, leader, None).await?, t.now());
     let (reply, took) = (silent.next().await, t.now().since(opened));
     ensure!(reply.is_none() && (TIMEOUT..TIMEOUT * 7 / 6).contains(&took), "a silent client is dropped after {took:?}")
+}
+
+/// Only a client that speaks gets renewals, and a server without a majority stops answering pings.
+pub async fn renewals_of_zookeeper(t: &Testbed) -> Checked {
+    t.found(&THREE, &[PORT]).await?;
+    let [leader, follower, _] = t.roles().await?;
+    let (mut silent, mut writer) = (Session::open(t, follower, None).await?, Session::open(t, leader, None).await?);
+    silent.create(0, "/own", EPHEMERAL).await?;
+    silent.expect(0, opcode::ADD_WATCH, |out| out.bytes("/").int(0)).await?;
+    let since = t.now();
+    while t.now().since(since) < TIMEOUT * 2 {
+        writer.expect(0, opcode::SET_DATA, |out| out.bytes("/").bytes("").int(-1)).await?;
+        t.sleep(0.25).await;
+    }
+    t.at(leader).soon(0.0, "GET /v1/zookeeper/nodes?path=/own", ok(json!({"Node": null}))).await?;
+
+    // A follower whose connections are reset, and a leader that is cut off.
+    for (role, link) in [(1, Link::Reset), (0, Link::Cut)] {
+        let server = t.roles().await?[role];
+        let mut session = Session::open(t, server, None).await?;
+        t.set_links(&[server], &THREE, link);
+        t.set_links(&THREE, &[server], link);
+        let cut = t.now();
+        while session.call(opcode::PING, |out| out).await.is_some() {
+            let after = t.now().since(cut);
+            ensure!(after <= TIMEOUT / 6, "{server} answers a ping {after:?} after it has lost the others")?;
+            t.sleep(0.25).await;
+        }
+        t.heal();
+        t.sleep(5.0).await;
+    }
+    Ok(())
 }
 
 /// A client must learn that it has lost a watch to the down policy.

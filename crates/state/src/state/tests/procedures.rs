@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::secret::Secret;
-use crate::state::acl::{Change, Token};
+use crate::state::acl::{Change, Extension, Owner, TemplatedPolicy, Token};
 use crate::state::restore::Stage;
 
 const NOW: u64 = 1_800_000_000_000;
@@ -129,6 +129,34 @@ fn a_token_ends_by_the_clock_or_by_log_time() {
     assert_eq!([NOW + 59_999, NOW + 60_000].map(|now| expired(&state, now)), [false, true]);
     run_at(&mut state, 60, set("k", "v"));
     assert!(expired(&state, 0));
+}
+
+#[test]
+fn a_token_that_is_deleted_or_expires_leaves_no_extension() {
+    let (mut state, accessor) = (cluster(STATE_FORMAT), Uuid::max());
+    let token = Token { secret: Secret("s".into()), ..Token::default() };
+    let templates = vec![TemplatedPolicy { template: "builtin/dns".into(), ..TemplatedPolicy::default() }];
+    let change = Change::SetToken { accessor, new: true, token, life: Some(Duration::from_secs(60)) };
+    run_at(&mut state, 0, Command::Acl(change.extended(Extension { auth_method: None, templates }).into()));
+    let (mut deleted, mut expired) = (state.clone(), state.clone());
+    run_at(&mut deleted, 0, Command::Acl(Change::DropToken(accessor).into()));
+    run_at(&mut expired, 60, Command::LockPass);
+    let is_extended = |state: State| state.acl().extension(Owner::Token(accessor)).is_some();
+    assert_eq!([state, deleted, expired].map(is_extended), [true, false, false]);
+}
+
+#[test]
+fn after_a_restore_only_a_cluster_that_never_had_a_first_token_gives_one() {
+    let bootstrap = |state: &mut State, number: u128| {
+        let token = Token { secret: Secret(number.to_string()), ..Token::default() };
+        let change = Change::Bootstrap { accessor: Uuid::from_u128(number), token, reset: None };
+        run_at(state, 0, Command::Acl(change.into())) == Reply::Done(true)
+    };
+    let (open, mut closed) = (cluster(STATE_FORMAT), cluster(STATE_FORMAT));
+    assert!(bootstrap(&mut closed, 10));
+    let pairs = [(&open, &open), (&open, &closed), (&closed, &open), (&closed, &closed)];
+    let granted = pairs.map(|(own, backup)| bootstrap(&mut restore(own.clone(), backup, NOW), 11));
+    assert_eq!(granted, [true, false, false, false]);
 }
 
 #[test]

@@ -70,6 +70,8 @@ fn a_staged_batch_appears_in_one_revision_and_only_once() {
     let stage = |batch, parts, key| ReplicaChange::Stage { staged: Staged { batch, parts }, updates: vec![put(key)] };
     for (part, done) in [
         (stage(old, 0, "g/old"), true),
+        (stage(old, 1, "g/old"), true),
+        (stage(old, 2, "g/old"), true),
         (stage(new, 0, "g/a"), true),
         (stage(old, 1, "g/old"), false),
         (stage(new, 1, "g/b"), true),
