@@ -104,5 +104,6 @@ cases! {
     secondary: down_policies secondary_without_a_copy copies_of_rights secondary_with_own_tokens promotion;
     settings: key_lists turning_access_control_off query_times ageing_root first_token least_rights;
     upgrade: features_wait_for_their_version backups_of_releases;
-    zookeeper: znodes_at_a_server_that_lags sessions_of_zookeeper renewals_of_zookeeper watches_without_the_primary;
+    zookeeper: znodes_at_a_server_that_lags sessions_of_zookeeper renewals_of_zookeeper renewals_in_a_sealed_restore
+        watches_without_the_primary;
 }

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::join;
-use quorate_model::{list, number, ok, status};
+use quorate_model::{Answer, list, number, ok, status};
 use serde_json::{Value, json};
 
 use crate::client::Client;
@@ -92,31 +93,37 @@ pub async fn restore_into_another_cluster(t: &Testbed) -> Checked {
     client.soon(2.0, &line, ok(true)).await.map(drop)
 }
 
-/// The server that restores dies after some of its entries. With a slow link, each takes a tenth of a second.
+/// The third of [`Testbed::roles`] restores, and dies after some entries. With a slow link, each takes a tenth of a second.
+pub async fn interrupt(t: &Testbed, backup: &Bytes, entries: u64) -> Checked<Answer> {
+    let [leader, _, restorer] = t.roles().await?;
+    t.set_links(&[restorer], &[leader], Link::Slow(Duration::from_millis(100)));
+    let kill = async {
+        await_entries(t, leader, entries).await?;
+        t.kill(restorer).await;
+        Ok::<_, String>(())
+    };
+    let (answer, killed) = join(t.at(restorer).try_restore(backup), kill).await;
+    killed.map(|()| answer)
+}
+
+async fn await_entries(t: &Testbed, leader: &'static str, count: u64) -> Checked {
+    let (before, end) = (t.stat(leader, "entries").await?, t.now() + Duration::from_secs(3));
+    while t.stat(leader, "entries").await? < before + count && t.now() < end {
+        t.sleep(0.04).await;
+    }
+    Ok(())
+}
+
 pub async fn interrupted_restore(t: &Testbed) -> Checked {
     t.found(&THREE, &[]).await?;
     let [leader, _, restorer] = t.roles().await?;
     let (client, mut outcomes) = (t.at(leader), Vec::new());
     fill(&client).await?;
     let backup = client.backup().await?;
-    t.set_links(&[restorer], &[leader], Link::Slow(Duration::from_millis(100)));
-    let await_entries = async |count| {
-        let (before, end) = (t.stat(leader, "entries").await?, t.now() + Duration::from_secs(3));
-        while t.stat(leader, "entries").await? < before + count && t.now() < end {
-            t.sleep(0.04).await;
-        }
-        Ok::<_, String>(())
-    };
     for entries in [3, 6, 9] {
         let id = session(&client, json!({"TTL": "600s", "NodeChecks": []})).await?;
         client.delete("/v1/kv/large/0").await?;
-        let kill = async {
-            await_entries(entries).await?;
-            t.kill(restorer).await;
-            Ok::<_, String>(())
-        };
-        let (answer, killed) = join(t.at(restorer).try_restore(&backup), kill).await;
-        killed?;
+        let answer = interrupt(t, &backup, entries).await?;
         t.join(restorer, &[]).await?;
         t.sleep(4.0).await;
         let keys = list(&client.get("/v1/kv/large/?keys").await?).len();
@@ -133,7 +140,7 @@ pub async fn interrupted_restore(t: &Testbed) -> Checked {
     client.put("/v1/kv/a", Value::Null).await?;
     let second = client.backup().await?;
     let later = async {
-        await_entries(3).await?;
+        await_entries(t, leader, 3).await?;
         client.restore(&second).await
     };
     let (first, later) = join(t.at(restorer).try_restore(&backup), later).await;

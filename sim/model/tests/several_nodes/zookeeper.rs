@@ -3,11 +3,13 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use futures_util::future::join;
 use quorate_model::ok;
 use quorate_node::zookeeper::client::{Client, Reply};
 use quorate_node::zookeeper::wire::{EVENT, Hello, Writer, opcode};
-use serde_json::json;
+use serde_json::{Value, json};
 
+use crate::restore::interrupt;
 use crate::secondary::{REPLICATION, primary, secondary};
 use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, MANAGEMENT, THREE, Testbed, ip};
 use crate::world::Link;
@@ -63,6 +65,17 @@ impl<'a> Session<'a> {
             .clone()
             .filter(|reply| reply.error == code)
             .ok_or(format!("{opcode} is answered {reply:?}, and not {code}"))
+    }
+
+    /// Pings until the connection ends. Answers may come only while the last renewal lasts.
+    async fn expect_no_renewal(&mut self) -> Checked {
+        let since = self.testbed.now();
+        while self.call(opcode::PING, |out| out).await.is_some() {
+            let after = self.testbed.now().since(since);
+            ensure!(after <= TIMEOUT / 6, "still answers a ping after {after:?}")?;
+            self.testbed.sleep(0.25).await;
+        }
+        Ok(())
     }
 
     async fn log_in(&mut self, token: &str) -> Checked {
@@ -187,16 +200,26 @@ pub async fn renewals_of_zookeeper(t: &Testbed) -> Checked {
         let mut session = Session::open(t, server, None).await?;
         t.set_links(&[server], &THREE, link);
         t.set_links(&THREE, &[server], link);
-        let cut = t.now();
-        while session.call(opcode::PING, |out| out).await.is_some() {
-            let after = t.now().since(cut);
-            ensure!(after <= TIMEOUT / 6, "{server} answers a ping {after:?} after it has lost the others")?;
-            t.sleep(0.25).await;
-        }
+        session.expect_no_renewal().await.map_err(|why| format!("without the others, {server} {why}"))?;
         t.heal();
         t.sleep(5.0).await;
     }
     Ok(())
+}
+
+/// A sealed restore may end all sessions at any moment. So no protocol renews one until the restore is given up (G1.8).
+pub async fn renewals_in_a_sealed_restore(t: &Testbed) -> Checked {
+    t.found(&THREE, &[PORT]).await?;
+    let [leader, follower, _] = t.roles().await?;
+    let client = t.at(leader);
+    let id = client.create("/v1/session/create", json!({"TTL": "60s", "NodeChecks": []})).await?;
+    let mut session = Session::open(t, follower, None).await?;
+    // The preparation, the beginning, one part and the seal.
+    interrupt(t, &client.backup().await?, 4).await?;
+    let line = format!("PUT /v1/session/renew/{id}");
+    let ((answer, took), pings) = join(client.timed(&line, Value::Null), session.expect_no_renewal()).await;
+    ensure!(answer.status == 200 && took > 4.5, "a renewal gets {answer:?} after {took} s")?;
+    pings.map_err(|why| format!("{follower} {why}"))
 }
 
 /// A client must learn that it has lost a watch to the down policy.
