@@ -12,6 +12,8 @@ import { Browser, until } from './browser.js';
 const EVIL = '<img src=x onerror="window.hacked=1">';
 /** A number of JavaScript would round these flags. */
 const FLAGS = '18446744073709551557';
+/** Those of `quorate lock`. */
+const LOCK_FLAGS = 0x2ddccbc058a50c18n;
 
 let browser;
 let home;
@@ -118,6 +120,7 @@ for (const [quick, language] of [['quick: ', 'en'], ['', 'zh']]) {
       await page.click(w('Roll back to this', '回滚到此修订'));
       await page.sees(w('1 created, 1 changed, 1 deleted', '新建 1 个，修改 1 个，删除 1 个'));
       await push(folder, { late: 'unseen' });
+      await developer.put(`/v1/kv/${folder}.lock?flags=${LOCK_FLAGS}`, 'held');
       await page.click(w('Roll back', '回滚'));
       await page.sees(w('The agent refuses:', '代理拒绝：'));
       assert.equal((await values(folder)).late, 'unseen');
@@ -126,7 +129,7 @@ for (const [quick, language] of [['quick: ', 'en'], ['', 'zh']]) {
       await page.sees(w('1 created, 1 changed, 2 deleted', '新建 1 个，修改 1 个，删除 2 个'));
       await page.click(w('Roll back', '回滚'));
       await page.seesNo(w('Cancel', '取消'));
-      assert.deepEqual(await values(folder), first);
+      assert.deepEqual(await values(folder), { ...first, '.lock': 'held' });
       assert.equal((await log(folder))[0].Keys.length, 4, 'a rollback is one revision');
     };
     await at(developer, '', story, language);

@@ -118,6 +118,8 @@ pub const REQUEST_MEMORY: Duration = Duration::from_secs(10 * 60);
 
 /// Rules of folders. Enough for one for each service and stage.
 pub(crate) const MAX_RULES: usize = 10_000;
+/// Removed rules below a rule, whose keys have their versions from a later revision on than the others.
+pub(crate) const MAX_VERSION_GAPS: usize = 16;
 /// Versions of one key.
 pub(crate) const MAX_VERSIONS: u32 = 10_000;
 /// Versions that the change of a rule makes or drops. It is one entry, and the servers apply no other meanwhile.

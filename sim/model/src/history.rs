@@ -117,7 +117,8 @@ impl Observer for History {
         } else {
             let event = inner.reader.event(entry, response, state);
             let (etcd_revision, compacted) = (state.etcd().revision(), state.etcd().compacted());
-            inner.log.push(Entry { at: self.now(), term, time, revision, etcd_revision, compacted, event });
+            let (at, cluster_version) = (self.now(), state.cluster_version());
+            inner.log.push(Entry { at, term, time, revision, etcd_revision, compacted, cluster_version, event });
         }
     }
 }

@@ -26,6 +26,7 @@ pub struct Entry {
     pub etcd_revision: u64,
     /// The oldest revision that etcd's clients can read.
     pub compacted: u64,
+    pub cluster_version: u8,
     pub event: Event,
 }
 

@@ -104,6 +104,8 @@ impl State {
             self.set_facts(Facts { acl, ..self.facts() })?;
             step.touch(Subject::Acl, Key::from(""));
             step.touch(Subject::Revoked, Key::from(""));
+            // As after a change of a rule, clients that follow a folder must read all of it again.
+            step.touch(Subject::Folder, Key::from(""));
         }
         Ok(())
     }

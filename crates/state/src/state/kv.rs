@@ -187,7 +187,7 @@ impl KvTable {
         if let Some(old) = old
             && old.holds(value, flags)
         {
-            Tracking::keep(&mut self.tracking, key);
+            Tracking::rewritten(&mut self.tracking, key, step);
             return Ok(true);
         }
         let row = KvRow { value: value.clone(), flags, ..KvRow::next(old, step) };

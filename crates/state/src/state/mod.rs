@@ -146,6 +146,8 @@ struct Step<'a> {
     touched: &'a mut Vec<Touched>,
     /// For the versions that this command makes.
     stamp: Option<Arc<folder::Stamp>>,
+    /// The first key under a rule with review whose value or expiry this command has changed, also if only for a moment.
+    under_review: Option<Key>,
 }
 
 impl<'a> Step<'a> {
@@ -159,6 +161,7 @@ impl<'a> Step<'a> {
             freed: BTreeSet::new(),
             touched,
             stamp: None,
+            under_review: None,
         }
     }
 
@@ -178,6 +181,7 @@ impl<'a> Step<'a> {
         self.touched.truncate(touched);
         self.granted.clear();
         self.freed.clear();
+        self.under_review = None;
         self.changed = false;
     }
 

@@ -85,7 +85,7 @@ impl Model {
         let holds = cas.is_none_or(|cas| cas == modify_index(self.tables.keys.get(key)));
         if holds {
             self.update(key, Some(content), |_| {});
-            self.timers.keys.remove(key);
+            self.edited.extend(self.timers.keys.remove(key).map(|_| key.into()));
         }
         holds
     }

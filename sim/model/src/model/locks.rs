@@ -97,6 +97,7 @@ fn create_session(model: &mut Model, request: &Request, id: String) -> Refusable
 
 fn enqueue(model: &mut Model, lock: &str, session: &str, wait: u64) -> Refusable<Outcome> {
     let granted = |fence: u64| ok(json!({"Fence": fence})).fenced(Some(fence));
+    model.validate_lock(lock)?;
     if let Some(fence) = model.lock(lock, None, session)? {
         return Ok(at_once(granted(fence)));
     }

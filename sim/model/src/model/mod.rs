@@ -79,9 +79,12 @@ pub struct Model {
     stamp: Value,
     /// The oldest of etcd's revisions that could be read before the current entry.
     compacted: u64,
+    cluster_version: u8,
     /// The locks that this entry has granted, and those that it has freed and not handed over yet.
     granted: BTreeSet<String>,
     freed: BTreeSet<String>,
+    /// The keys whose value or expiry this entry has changed, also if only for a moment.
+    edited: BTreeSet<String>,
 }
 
 /// The model after an entry.
@@ -121,8 +124,18 @@ impl Model {
     /// A copy for executing the entry that follows `last`. The first change has the revision 2.
     pub fn successor(&self, last: &Entry, entry: &Entry) -> Model {
         let (revision, etcd_revision) = (last.revision.max(1) + 1, last.etcd_revision + 1);
-        let (time, compacted, (stamp, granted)) = (entry.time, last.compacted, Default::default());
-        Model { revision, etcd_revision, time, compacted, stamp, granted, ..self.clone() }
+        let (time, compacted, (stamp, granted, edited)) = (entry.time, last.compacted, Default::default());
+        Model {
+            revision,
+            etcd_revision,
+            time,
+            compacted,
+            cluster_version: last.cluster_version,
+            stamp,
+            granted,
+            edited,
+            ..self.clone()
+        }
     }
 
     /// Answers a request that changes nothing, with the rights that its token has in `rights`.
@@ -193,7 +206,7 @@ impl Model {
         let mut execute = || -> Refusable<Outcome> {
             self.validate_values(request).and_then(|()| self.review_before(request))?;
             let outcome = self.execute(request, write)?;
-            self.hand_over().and_then(|()| self.review_after(request, &before)).map(|()| outcome)
+            self.hand_over().and_then(|()| self.review_after(request)).map(|()| outcome)
         };
         execute().unwrap_or_else(|refusal| {
             *self = before;

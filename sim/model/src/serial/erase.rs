@@ -53,9 +53,13 @@ pub async fn run(s: &mut Serial) -> Checked {
                 let mut expected = status(409);
                 if leaked.is_empty() || !versions.iter().any(|own| own.is_current && leaks(own.key, own.value)) {
                     let old = versions.iter_mut().filter(|own| !own.is_current && leaks(own.key, own.value));
-                    let erased = old.map(|own| own.value = None).count();
-                    let drafts =
-                        draft.iter().filter(|(own, value)| !leaked.is_empty() && leaks(own, Some(value))).count();
+                    let old = Vec::from_iter(old.map(|own| (own.key, own.value.take())));
+                    let is_leak = |own: &str, value| match leaked {
+                        "" => old.contains(&(own, Some(value))),
+                        _ => leaks(own, Some(value)),
+                    };
+                    let (erased, drafts) =
+                        (old.len(), draft.iter().filter(|(own, value)| is_leak(own, **value)).count());
                     draft.retain(|_, _| drafts == 0);
                     let discarded = Vec::from_iter((drafts > 0).then_some("d"));
                     expected = ok(json!({"Erased": erased + drafts, "Discarded": discarded}));

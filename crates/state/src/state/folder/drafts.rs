@@ -195,6 +195,12 @@ impl State {
             if value.as_ref().is_some_and(|value| value.bytes.len() > MAX_VALUE_CEILING) {
                 return Err(Error::TooLarge(format!("\"{key}\" has more than {MAX_VALUE_CEILING} bytes")));
             }
+            let is_lossy = str::from_utf8(key.as_bytes()).is_ok_and(|name| name.contains(char::REPLACEMENT_CHARACTER));
+            if is_lossy && self.kv.get(key.as_bytes()).is_none() {
+                return Err(Error::Request(format!(
+                    "\"{key}\" has U+FFFD, which stands for bytes that are not UTF-8: change that key through /v1/kv"
+                )));
+            }
             if draft.is_none() {
                 self.check_unreviewed(key)?;
             }

@@ -41,13 +41,13 @@ impl Expiries {
 }
 
 impl Tracking {
-    /// Removes the expiry of a key.
-    pub fn keep(this: &mut Arc<Tracking>, key: &Key) {
-        if let Some(until) = this.expiries.rows.get(key.as_bytes()).map(|expiry| expiry.until) {
-            let expiries = &mut Arc::make_mut(this).expiries;
-            expiries.rows.remove(key.as_bytes());
-            expiries.by_end.remove(&(until, key.clone()));
-        }
+    /// Removes the expiry of a key. Returns whether it had one.
+    pub(super) fn keep(this: &mut Arc<Tracking>, key: &Key) -> bool {
+        let Some(until) = this.expiries.rows.get(key.as_bytes()).map(|expiry| expiry.until) else { return false };
+        let expiries = &mut Arc::make_mut(this).expiries;
+        expiries.rows.remove(key.as_bytes());
+        expiries.by_end.remove(&(until, key.clone()));
+        true
     }
 }
 
@@ -57,6 +57,14 @@ impl State {
             Tracking::keep(&mut self.kv.tracking, key);
             self.wake_at(step.time + life.min(EXPIRY_TICK), step);
             self.tracking_mut().expiries.load(key.clone(), Expiry { until: step.time + life });
+        }
+    }
+
+    /// Removes the expiries of all keys with a prefix.
+    pub(in crate::state) fn keep_keys(&mut self, prefix: &Key) {
+        let expiring = self.kv.tracking.expiries.rows.prefix(prefix.as_bytes(), None);
+        for key in Vec::from_iter(expiring.map(|(key, _)| key.clone())) {
+            Tracking::keep(&mut self.kv.tracking, &key);
         }
     }
 

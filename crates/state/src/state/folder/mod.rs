@@ -101,12 +101,28 @@ pub(super) struct Tracking {
 
 impl Tracking {
     /// Notes that a key has another value or other flags, or is deleted.
-    pub fn changed(this: &mut Arc<Tracking>, key: &Key, row: Option<&KvRow>, step: &Step<'_>) {
+    pub fn changed(this: &mut Arc<Tracking>, key: &Key, row: Option<&KvRow>, step: &mut Step<'_>) {
         Tracking::keep(this, key);
-        let most = this.rules.versions_of(key.as_bytes());
+        let most = this.note_change(key, step).map_or(0, |rule| rule.versions);
         if most > 0 {
             Arc::make_mut(this).versions.record(key, row, most, step);
         }
+    }
+
+    /// Notes that a write has left a key as it was. That still ends its expiry.
+    pub fn rewritten(this: &mut Arc<Tracking>, key: &Key, step: &mut Step<'_>) {
+        if Tracking::keep(this, key) {
+            this.note_change(key, step);
+        }
+    }
+
+    /// Returns the rule of the key.
+    fn note_change(&self, key: &Key, step: &mut Step<'_>) -> Option<&Rule> {
+        let (_, rule) = self.rules.of(key.as_bytes())?;
+        if rule.review {
+            step.under_review.get_or_insert_with(|| key.clone());
+        }
+        Some(rule)
     }
 }
 

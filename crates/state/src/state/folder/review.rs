@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use uuid::Uuid;
 
-use super::{Edit, FolderChange, Rules};
+use super::{Edit, FolderChange, Format, INVALID_VALUE, Rules};
 use crate::error::{Error, Result};
 use crate::state::session::Behavior;
 use crate::state::txn::{KvVerb, Operation};
-use crate::state::{Command, Key, KvRow, Reply, State, Step, Subject};
+use crate::state::{Command, Key, Reply, State, Step};
 
 /// The beginning of the refusal.
 pub const REVIEW_REQUIRED: &str = "Review required";
@@ -110,18 +110,28 @@ impl State {
             }
         });
         later?;
-        let (before, touched) = (self.kv.rows.clone(), step.touched.len());
+        if let Command::LockQueue { lock, .. } = command {
+            self.check_empty_value(lock)?;
+        }
         self.all_or_nothing(step, |state, step| {
             let reply = state.dispatch_within_quota(command, step)?;
-            let content = |row: &std::sync::Arc<KvRow>| (row.flags, row.value.clone());
-            for change in step.touched[touched..].iter().filter(|change| change.subject == Subject::Kv) {
-                let key = change.key.as_bytes();
-                if before.get(key).map(content) != state.kv.get(key).map(content) {
-                    state.check_unreviewed(&change.key)?;
-                }
-            }
+            step.under_review.iter().try_for_each(|key| state.check_unreviewed(key))?;
             Ok(reply)
         })
+    }
+
+    /// Refuses to create a key without a value under a schema, or where it must be JSON. The server that has validated
+    /// the command may still have seen the key.
+    fn check_empty_value(&self, key: &Key) -> Result<()> {
+        let missing = self.rules().of(key.as_bytes()).filter(|_| self.kv.get(key.as_bytes()).is_none());
+        let Some((prefix, rule)) = missing else { return Ok(()) };
+        match rule.format_of(key.as_bytes(), b"") {
+            Some(format) if format == Format::Json || !rule.schema.is_empty() => Err(Error::Request(format!(
+                "{INVALID_VALUE}: the lock would create \"{key}\" without a value, against the rule of \"{prefix}\". \
+                 Write the key first"
+            ))),
+            _ => Ok(()),
+        }
     }
 
     /// Whether a rule could refuse this key with an empty value.

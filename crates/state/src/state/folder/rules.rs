@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::row;
 use crate::error::{Error, Result};
-use crate::limits::{MAX_RULES, MAX_SCHEMA, MAX_VERSIONS};
+use crate::limits::{MAX_RULES, MAX_SCHEMA, MAX_VERSION_GAPS, MAX_VERSIONS};
 use crate::state::kv::check_length;
 use crate::state::table::Table;
 use crate::state::{Key, State, Step, Subject};
@@ -75,6 +75,26 @@ pub(in crate::state) struct RuleRow {
     rule: Rule,
     /// Every change from this revision on has made a version.
     since: u64,
+    /// Longer prefixes that have had a rule of their own. For their keys, that holds only from these later revisions on.
+    gaps: Vec<(Key, u64)>,
+}
+
+impl RuleRow {
+    /// If the gaps are too many, the oldest ones count for all keys.
+    fn new(rule: &Rule, since: u64, gaps: impl IntoIterator<Item = (Key, u64)>) -> RuleRow {
+        let mut gaps = Vec::from_iter(gaps);
+        gaps.sort_by_key(|(_, own)| *own);
+        let since = gaps.iter().rev().nth(MAX_VERSION_GAPS).map_or(since, |(_, own)| since.max(*own));
+        gaps.retain(|(_, own)| *own > since);
+        RuleRow { rule: rule.clone(), since, gaps }
+    }
+
+    /// The gaps that concern keys with a prefix.
+    fn gaps_of<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = &'a (Key, u64)> {
+        self.gaps
+            .iter()
+            .filter(move |(gap, _)| gap.as_bytes().starts_with(prefix) || prefix.starts_with(gap.as_bytes()))
+    }
 }
 
 row!(RuleRow, RULES, "rule of a folder");
@@ -108,7 +128,10 @@ impl Rules {
     /// The revision from which on all keys with this prefix have versions, if they all do.
     pub(super) fn versioned_since(&self, prefix: &[u8]) -> Option<u64> {
         let mut all = [self.row_of(prefix)?].into_iter().chain(self.rows.prefix(prefix, None));
-        all.try_fold(0, |since, (_, row)| (row.rule.versions > 0).then_some(row.since.max(since)))
+        all.try_fold(0, |since, (_, row)| {
+            let gaps = row.gaps_of(prefix).map(|(_, own)| *own);
+            (row.rule.versions > 0).then(|| gaps.fold(row.since.max(since), u64::max))
+        })
     }
 
     fn row_of(&self, mut key: &[u8]) -> Option<(&Key, &Arc<RuleRow>)> {
@@ -149,14 +172,16 @@ impl State {
         }
         let versioned = rules.row_of(bytes).filter(|(_, row)| row.rule.versions > 0);
         let since = versioned.map_or(step.revision, |(_, row)| row.since);
+        let gaps = Vec::from_iter(versioned.into_iter().flat_map(|(_, row)| row.gaps_of(bytes)).cloned());
         let before = rules.versions_of(bytes);
         let rules = &mut self.tracking_mut().rules;
         rules.rows.remove(bytes);
         rules.sorted.remove(bytes);
         match (rule, rules.row_of(bytes)) {
-            (Some(rule), _) => rules.load(prefix.clone(), RuleRow { rule: rule.clone(), since }),
+            (Some(rule), _) => rules.load(prefix.clone(), RuleRow::new(rule, since, gaps)),
             (None, Some((outer, row))) => {
-                rules.load(outer.clone(), RuleRow { rule: row.rule.clone(), since: row.since.max(since) });
+                let inner = gaps.into_iter().chain([(prefix.clone(), since)]).filter(|gap| !row.gaps.contains(gap));
+                rules.load(outer.clone(), RuleRow::new(&row.rule, row.since, row.gaps.iter().cloned().chain(inner)));
             }
             (None, None) => {}
         }

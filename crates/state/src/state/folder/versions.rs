@@ -202,7 +202,7 @@ impl State {
     }
 
     /// Records the deletion of the keys that a restore has left out, because they ended with their sessions.
-    pub(in crate::state) fn record_unrestored(&mut self, backup: &State, step: &Step<'_>) {
+    pub(in crate::state) fn record_unrestored(&mut self, backup: &State, step: &mut Step<'_>) {
         for (_, key) in backup.kv.holds() {
             if self.kv.get(key.as_bytes()).is_none() {
                 Tracking::changed(&mut self.kv.tracking, key, None, step);

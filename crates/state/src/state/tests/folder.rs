@@ -1,7 +1,7 @@
 //! Folders that are too large for a script.
 
 use super::*;
-use crate::limits::VERSIONS_AT_ONCE;
+use crate::limits::{MAX_VERSION_GAPS, VERSIONS_AT_ONCE};
 use crate::state::folder::{FolderChange, Rule};
 
 fn apply(state: &mut State, command: Command) -> String {
@@ -16,7 +16,7 @@ fn rule(prefix: &str, versions: Option<u32>) -> Command {
     FolderChange::SetRule { prefix: prefix.into(), rule }.into()
 }
 
-fn upgraded() -> State {
+pub(super) fn upgraded() -> State {
     let mut state = State::default();
     apply(&mut state, Command::Cluster(ClusterChange::Upgrade { version: STATE_FORMAT, new: true }));
     state
@@ -55,4 +55,22 @@ fn the_deletions_of_a_folder_are_found_without_a_look_at_other_folders() {
     }
     assert_eq!(state.deleted_within(b"a/", since, 1), Some([Key::from("a/goes")].into()));
     assert_eq!(state.deleted_within(b"", since, 1), None);
+}
+
+#[test]
+fn only_the_oldest_of_many_removed_rules_concern_other_keys() {
+    let mut state = upgraded();
+    apply(&mut state, rule("a/", Some(2)));
+    let (first, mut removed) = (state.revision(), Vec::new());
+    for number in 0..MAX_VERSION_GAPS + 2 {
+        let prefix = format!("a/{number}/");
+        apply(&mut state, rule(&prefix, Some(0)));
+        apply(&mut state, rule(&prefix, None));
+        removed.push(state.revision());
+        let expected = number.checked_sub(MAX_VERSION_GAPS).map_or(first, |oldest| removed[oldest]);
+        assert_eq!(
+            [b"a/other/", prefix.as_bytes()].map(|own| state.folder_revision(own)),
+            [expected, state.revision()]
+        );
+    }
 }

@@ -132,14 +132,12 @@ impl Model {
     }
 
     /// A write that names a key with a rule changes no value that needs a review.
-    pub(super) fn review_after(&self, request: &Request, before: &Model) -> Refusable<()> {
+    pub(super) fn review_after(&self, request: &Request) -> Refusable<()> {
         let has_rule = |write: &KeyWrite<'_>| {
             !self.rule(write.key).is_null() || write.is_tree && under(&self.tables.folders.rules, write.key).count() > 0
         };
-        let (old, new) = (&before.tables.keys, &self.tables.keys);
-        let mut changed = old.keys().chain(new.keys()).filter(|key| content(old.get(*key)) != content(new.get(*key)));
         if key_writes(request).iter().any(has_rule) {
-            changed.try_for_each(|key| self.refuse_reviewed(key))
+            self.edited.iter().try_for_each(|key| self.refuse_reviewed(key))
         } else {
             Ok(())
         }
@@ -153,6 +151,7 @@ impl Model {
         }
         if content(new) != content(old) {
             self.timers.keys.remove(key);
+            self.edited.insert(key.into());
             self.record_version(key);
         }
     }

@@ -7,6 +7,14 @@ const SEMAPHORE_FLAGS = String(0xe0f69a2baa414de0n);
 /** @typedef {{ Key: string, Flags: number | string, Value: string | null, Session?: string }} Entry */
 
 /**
+ * Whether a key belongs to a lock or a semaphore.
+ * @param {Entry} [entry]
+ */
+export function isLockKey(entry) {
+  return entry?.Flags === LOCK_FLAGS || entry?.Flags === SEMAPHORE_FLAGS;
+}
+
+/**
  * One word for a shell.
  * @param {string} word
  */

@@ -1,6 +1,7 @@
 // A folder as a unit: its content, the changes between two contents, and the request that writes them.
 
 import { act, get, keyPath, query } from './api.js';
+import { isLockKey } from './commands.js';
 import { t } from './texts.js';
 
 /**
@@ -51,6 +52,16 @@ export function changesBetween(from, to) {
     .sort()
     .map((key) => ({ key, before: before.get(key), after: after.get(key) }))
     .filter((change) => !same(change.before, change.after));
+}
+
+/**
+ * The same without the keys of locks and semaphores, which a write must not take from their holders.
+ * @param {Entry[]} from
+ * @param {Entry[]} to
+ * @returns {Change[]}
+ */
+export function changesToWrite(from, to) {
+  return changesBetween(from, to).filter(({ before, after }) => !isLockKey(before) && !isLockKey(after));
 }
 
 /**

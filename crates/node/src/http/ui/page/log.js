@@ -1,6 +1,6 @@
 // The history of a folder: who changed what and why, and the way back to any revision.
 
-import { changesBetween, content, folderPath } from './folder.js';
+import { changesBetween, changesToWrite, content, folderPath } from './folder.js';
 import { html, useState } from './html.js';
 import { arrows } from './list.js';
 import { useLive, useTask } from './live.js';
@@ -71,7 +71,7 @@ function Revision({ folder, at, commit, newest, close }) {
   const propose = async () => {
     setFailure(undefined);
     const [now, then] = await Promise.all([content(folder), content(folder, { at })]);
-    setRollback({ base: now.Revision, changes: changesBetween(now.Keys, then.Keys) });
+    setRollback({ base: now.Revision, changes: changesToWrite(now.Keys, then.Keys) });
   };
   const titles = against === 'now' ? [t('version.then'), t('version.now')] : [t('version.before'), t('version.then')];
   return html`

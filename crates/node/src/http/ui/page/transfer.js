@@ -2,7 +2,7 @@
 
 import { parse } from './api.js';
 import { folderOf } from './entry.js';
-import { changesBetween, content, stringify } from './folder.js';
+import { changesToWrite, content, stringify } from './folder.js';
 import { html, useState } from './html.js';
 import { Field, Question, Tick, Trouble, say } from './parts.js';
 import { go, link } from './place.js';
@@ -90,7 +90,7 @@ export function Import({ folder }) {
   const compare = async () => {
     setError(undefined);
     const now = await content(folder);
-    const changes = changesBetween(now.Keys, entries.map(moved)).filter(({ after }) => after || prune);
+    const changes = changesToWrite(now.Keys, entries.map(moved)).filter(({ after }) => after || prune);
     setProposal({ base: now.Revision, changes });
   };
   return html`

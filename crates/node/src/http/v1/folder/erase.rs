@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use axum::body::Body;
+use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use memchr::memmem::Finder;
 
@@ -57,7 +58,7 @@ fn forms(leaked: &[u8]) -> Vec<Vec<u8>> {
     wide.into_iter().flatten().chain([leaked.to_vec()]).collect()
 }
 
-/// Where the bytes are, and the answer. Without bytes, it finds all old values.
+/// Where the bytes are, and the answer. Without bytes, it finds all old values, also in drafts.
 fn search(state: &State, prefix: &Key, recurse: bool, leaked: &[u8]) -> Result<(Erasure, api::Erased), Failure> {
     let (prefix, forms) = (prefix.as_bytes(), forms(leaked));
     let finders = Vec::from_iter(forms.iter().map(Finder::new));
@@ -68,28 +69,35 @@ fn search(state: &State, prefix: &Key, recurse: bool, leaked: &[u8]) -> Result<(
         let text = format!("The current value of \"{key}\" has these bytes. Nothing was erased: replace it first");
         return Err(Failure::new(StatusCode::CONFLICT, text));
     }
-    let (mut found, mut discarded) = (Erasure::default(), Vec::new());
+    let (mut found, mut discarded, mut old_values) = (Erasure::default(), Vec::new(), BTreeSet::new());
     let mut versions = state.versions().under(prefix).take_while(|(key, _)| is_named(key)).peekable();
     while let Some((key, version)) = versions.next() {
         let is_old = versions.peek().is_some_and(|(next, _)| *next == key);
-        if is_old && version.value().is_some_and(|value| has(&value.bytes)) {
+        if let Some(value) = version.value().filter(|value| is_old && has(&value.bytes)) {
+            old_values.insert((key.clone(), &value.bytes));
             found.versions.push((key, version.revision));
         }
     }
-    for draft in state.drafts(b"").filter(|_| !leaked.is_empty()) {
-        let edits = state.edits_of(draft).filter(|edit| is_named(&edit.key));
-        let leaks = edits.filter(|edit| edit.value.as_ref().is_some_and(|value| has(&value.bytes)));
-        let leaks = Vec::from_iter(leaks.map(|edit| (edit.key.clone(), draft.id)));
-        discarded.extend((!leaks.is_empty()).then(|| draft.name.clone()));
-        found.drafts.extend(leaks);
-    }
-    let (history, mut erased) = (state.kv().history(), found.versions.len() + found.drafts.len());
+    let (history, mut erased) = (state.kv().history(), found.versions.len());
     let counted = BTreeSet::from_iter(found.versions.iter().map(|(key, _)| key));
     for change in history.after(history.floor()).filter(|change| is_named(&change.key)) {
-        if change.before.as_ref().is_some_and(|row| has(&row.value)) {
+        if let Some(row) = change.before.as_ref().filter(|row| has(&row.value)) {
             found.history = change.revision;
+            old_values.insert((change.key.clone(), &row.value));
             erased += usize::from(!counted.contains(&change.key));
         }
+    }
+    let is_leak = |key: &Key, value: &Bytes| match leaked {
+        [] => old_values.contains(&(key.clone(), value)),
+        _ => has(value),
+    };
+    for draft in state.drafts(b"") {
+        let edits = state.edits_of(draft).filter(|edit| is_named(&edit.key));
+        let leaks = edits.filter(|edit| edit.value.as_ref().is_some_and(|value| is_leak(&edit.key, &value.bytes)));
+        let leaks = Vec::from_iter(leaks.map(|edit| (edit.key.clone(), draft.id)));
+        discarded.extend((!leaks.is_empty()).then(|| draft.name.clone()));
+        erased += leaks.len();
+        found.drafts.extend(leaks);
     }
     Ok((found, api::Erased { erased: erased as u64, discarded }))
 }

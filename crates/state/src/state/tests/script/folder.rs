@@ -1,7 +1,7 @@
 //! The commands of scripts for folders. An edit is `KEY:VALUE`, or `KEY` to delete.
 //!
 //! ```text
-//! rule PREFIX [versions=N] [review=true]       drop-rule PREFIX       erase KEY REVISION [history=N]
+//! rule PREFIX [versions=N] [review=true] [format=F]       drop-rule PREFIX       erase KEY REVISION [history=N]
 //! push PREFIX EDIT... [base=N] [parts=N] [draft=NAME]       upload PART EDIT...
 //! publish PREFIX NAME REVISION       discard PREFIX NAME       report PREFIX HOST [REVISION]
 //! versions PREFIX      drafts      reports PREFIX      folder PREFIX [at=N] [since=N]       reads
@@ -9,7 +9,9 @@
 //! Every write takes `by=AUTHOR`, `message=TEXT` and `expire=SECONDS`.
 
 use super::*;
-use crate::state::folder::{Commit, Content, Edit, Erasure, FolderChange, NewDraft, Report, Rule, Stamp, Value};
+use crate::state::folder::{
+    Commit, Content, Edit, Erasure, FolderChange, Format, NewDraft, Report, Rule, Stamp, Value,
+};
 
 pub const WRITES: [&str; 8] = ["rule", "drop-rule", "erase", "push", "upload", "publish", "discard", "report"];
 
@@ -19,7 +21,9 @@ pub fn change(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
     let change = match name {
         "rule" => {
             let (versions, review) = (args.lookup_parse("versions")?.unwrap_or(0), args.lookup("review").is_some());
-            FolderChange::SetRule { prefix, rule: Some(Rule { versions, review, ..Rule::default() }) }
+            let format =
+                args.lookup("format").and_then(|arg| Format::ALL.into_iter().find(|it| it.name() == arg.value));
+            FolderChange::SetRule { prefix, rule: Some(Rule { versions, review, format, ..Rule::default() }) }
         }
         "drop-rule" => FolderChange::SetRule { prefix, rule: None },
         "erase" => {
