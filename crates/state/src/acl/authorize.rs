@@ -46,7 +46,7 @@ pub fn permit(state: &State, rights: &Rights, command: &Command) -> Result<(), D
         }
         Command::SessionCreate { session, .. } => permit_on_node(catalog, rights, Resource::Session, &session.node),
         Command::SessionDestroy { id } => on_session(state, rights, *id),
-        Command::Txn(operations) => operations.iter().try_for_each(|operation| permit_part(state, rights, operation)),
+        Command::Txn(operations) => (0..operations.len()).try_for_each(|at| permit_part(state, rights, operations, at)),
         Command::Register(registration) => register(state, rights, registration),
         // Whoever may remove a node may remove its parts. Agents deregister with this right.
         Command::Deregister { node, service, check } => {
@@ -94,16 +94,16 @@ pub fn permit(state: &State, rights: &Rights, command: &Command) -> Result<(), D
 /// The operations of a transaction that are not allowed. Reads are always allowed, but their results leave out what the
 /// client may not see.
 pub fn refused_parts(state: &State, rights: &Rights, operations: &[Operation]) -> Vec<Failure> {
-    let refused = |(operation, number): (&Operation, u32)| {
-        let denied = permit_part(state, rights, operation).err()?;
-        Some(Failure { operation: number, why: denied.to_string() })
+    let refused = |at: usize| {
+        let denied = permit_part(state, rights, operations, at).err()?;
+        Some(Failure { operation: at as u32, why: denied.to_string() })
     };
-    operations.iter().zip(0..).filter_map(refused).collect()
+    (0..operations.len()).filter_map(refused).collect()
 }
 
-fn permit_part(state: &State, rights: &Rights, operation: &Operation) -> Result<(), Denied> {
+fn permit_part(state: &State, rights: &Rights, operations: &[Operation], at: usize) -> Result<(), Denied> {
     let catalog = state.catalog();
-    match operation {
+    match &operations[at] {
         Operation::Kv { key, verb } => on_key(rights, key.as_bytes(), verb),
         Operation::SessionDelete(id) => on_session(state, rights, *id),
         Operation::Node { verb: CatalogVerb::Get, .. }
@@ -126,7 +126,16 @@ fn permit_part(state: &State, rights: &Rights, operation: &Operation) -> Result<
             node,
             check,
         } => on_old_check(catalog, rights, node, &check.id),
-        Operation::Check { node, check, .. } => on_check(catalog, rights, node, check, None),
+        Operation::Check { node, check, .. } => {
+            let beside = operations[..at].iter().rev().find_map(|earlier| match earlier {
+                Operation::Service { node: own, service, verb: CatalogVerb::Set | CatalogVerb::Cas(_) } => {
+                    let is_owner = own.eq_ignore_ascii_case(node) && service.id.eq_ignore_ascii_case(&check.service_id);
+                    is_owner.then_some(service)
+                }
+                _ => None,
+            });
+            on_check(catalog, rights, node, check, beside)
+        }
     }
 }
 

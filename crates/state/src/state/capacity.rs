@@ -4,12 +4,11 @@
 //! semaphores, results of checks, maintenance, intentions, the registration of members, a restore or a replica. For all
 //! other commands, the declaration of the tables that they add to decides ([`AtQuota`]).
 
-use super::folder::KeyWrite;
 use super::lifecycle::AtQuota;
 use super::session::SERF_HEALTH;
 use super::tables::TABLES;
 use super::txn::{KvVerb, Operation};
-use super::{Command, FACTS_VERSION, Key, Reply, State, Step};
+use super::{Command, FACTS_VERSION, Reply, State, Step};
 use crate::error::{Error, Result};
 use crate::limits::LOCK_VALUE_ABOVE_QUOTA;
 
@@ -62,10 +61,21 @@ impl State {
         }
     }
 
-    /// Such a deletion adds a version, which can be larger than the key was.
-    fn is_ruled_deletion(&self, key: &Key, verb: &KvVerb) -> bool {
-        matches!(verb, KvVerb::Delete | KvVerb::DeleteCas(_) | KvVerb::DeleteTree)
-            && KeyWrite::DeleteTree(key).has_rule(self.rules())
+    /// An operation counts as it would outside of a transaction. A deletion does not, although under a rule it adds a
+    /// version, which can be larger than the key was.
+    fn operation_counts(&self, operation: &Operation) -> bool {
+        match operation {
+            Operation::Kv { verb: KvVerb::Lock { value, .. } | KvVerb::Unlock { value, .. }, .. } => {
+                value.len() > LOCK_VALUE_ABOVE_QUOTA
+            }
+            _ if operation.only_reads() => false,
+            _ if self.cluster_version() < FACTS_VERSION => true,
+            _ if operation.deletes() => false,
+            Operation::Kv { .. } => true,
+            Operation::Service { node, service, .. } => self.catalog.service(node, &service.id).is_none(),
+            Operation::Check { node, check, .. } => self.catalog.check(node, &check.id).is_none(),
+            Operation::Node { .. } | Operation::SessionDelete(_) => false,
+        }
     }
 
     fn counts_against_quota(&self, command: &Command) -> bool {
@@ -77,20 +87,14 @@ impl State {
             {
                 value.len() > LOCK_VALUE_ABOVE_QUOTA
             }
-            Command::KvFenced { key, verb, .. } => !self.is_ruled_deletion(key, verb),
+            Command::KvFenced { verb, .. } => !verb.deletes() || self.cluster_version() < FACTS_VERSION,
             // A full cluster can still deny a connection.
             Command::Config(change) => change.target().0 != crate::api::config_entry::SERVICE_INTENTIONS,
             Command::Etcd(change) => change.may_add(),
             // The writes of clients meet the quota one by one.
             Command::ZooKeeper(change) => matches!(**change, super::zookeeper::Change::Import(_)),
             Command::Folder(change) => self.folder_may_grow(change),
-            Command::Txn(operations) => operations.iter().any(|operation| match operation {
-                Operation::Kv { verb: KvVerb::Lock { value, .. } | KvVerb::Unlock { value, .. }, .. } => {
-                    value.len() > LOCK_VALUE_ABOVE_QUOTA
-                }
-                Operation::Kv { key, verb } if self.is_ruled_deletion(key, verb) => false,
-                other => !other.only_reads(),
-            }),
+            Command::Txn(operations) => operations.iter().any(|operation| self.operation_counts(operation)),
             Command::KvAcquire { value, .. } | Command::KvRelease { value, .. } => value.len() > LOCK_VALUE_ABOVE_QUOTA,
             Command::Register(all) if all.checks.iter().all(|check| check.id != SERF_HEALTH) => {
                 all.service.iter().any(|service| self.catalog.service(&all.node.name, &service.id).is_none())

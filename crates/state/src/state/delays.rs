@@ -84,6 +84,14 @@ impl Delays {
         }
     }
 
+    /// Removes the delay of one key, if it is over.
+    pub fn end(&mut self, key: &Key, now: LogTime) {
+        if let Some(until) = self.until(key).filter(|until| *until <= now) {
+            self.rows.remove(key.as_bytes());
+            self.by_end.remove(&(until, key.clone()));
+        }
+    }
+
     pub fn load(&mut self, key: Key, delay: Delay) {
         let until = delay.until;
         if let Some(old) = self.rows.insert(key.clone(), delay) {

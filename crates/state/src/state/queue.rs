@@ -197,6 +197,10 @@ impl State {
     /// Updates the queues after a session got a lock.
     pub(super) fn granted(&mut self, lock: &Key, holder: Uuid, step: &mut Step<'_>) {
         self.unpark(lock);
+        // Otherwise the delay would stay for as long as the lock has any waiter.
+        if self.cluster_version() >= super::FACTS_VERSION {
+            self.delays.end(lock, step.time);
+        }
         if let Some(place) = self.queues.place_of(lock, holder) {
             self.leave(&row_key(lock, place), step);
         }

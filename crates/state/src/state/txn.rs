@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use super::catalog::{Check, CheckRow, Node, NodeRow, Service, ServiceRow};
 use super::kv::KvRow;
-use super::{Key, Reply, State, Step};
+use super::{FACTS_VERSION, Key, Reply, State, Step};
 use crate::error::{Error, Result};
 use crate::limits::{MAX_TXN_OPERATIONS, MAX_TXN_RESULTS};
 
@@ -136,6 +136,22 @@ impl Operation {
             }
         }
     }
+
+    pub(super) fn deletes(&self) -> bool {
+        match self {
+            Operation::Kv { verb, .. } => verb.deletes(),
+            Operation::SessionDelete(_) => true,
+            Operation::Node { verb, .. } | Operation::Service { verb, .. } | Operation::Check { verb, .. } => {
+                matches!(verb, CatalogVerb::Delete | CatalogVerb::DeleteCas(_) | CatalogVerb::DeleteAt(_))
+            }
+        }
+    }
+}
+
+impl KvVerb {
+    pub(super) fn deletes(&self) -> bool {
+        matches!(self, KvVerb::Delete | KvVerb::DeleteCas(_) | KvVerb::DeleteTree)
+    }
 }
 
 /// The result of an operation. Deletions have none.
@@ -206,11 +222,17 @@ impl State {
 
     fn attempt(&mut self, operations: &[Operation], step: &mut Step<'_>) -> Result<Vec<Given>, Vec<Failure>> {
         let (mut given, mut failures) = (Vec::new(), Vec::new());
-        for (operation, number) in operations.iter().zip(0..) {
-            let done = self.operate(operation, &mut given, step);
-            // Passes locks on at once, so that the next operation finds them held.
-            if let Err(error) = done.and_then(|()| self.hand_over_freed(step)) {
-                failures.push(Failure { operation: number, why: error.to_string() });
+        // Locks pass on at once, so that the next operation finds them held. But they wait for the last deletion, which
+        // could take a lock from its next holder before that one has heard of it (G6).
+        let last_deletion = operations.iter().rposition(Operation::deletes);
+        let first_hand_over = last_deletion.filter(|_| self.cluster_version() >= FACTS_VERSION).unwrap_or(0);
+        for (number, operation) in operations.iter().enumerate() {
+            let mut done = self.operate(operation, &mut given, step);
+            if number >= first_hand_over {
+                done = done.and_then(|()| self.hand_over_freed(step));
+            }
+            if let Err(error) = done {
+                failures.push(Failure { operation: number as u32, why: error.to_string() });
             }
         }
         if failures.is_empty() { Ok(given) } else { Err(failures) }

@@ -1,9 +1,11 @@
 //! `/v1/txn` (docs/keys.md). Each operation sees those before it, and the answer names every one that has failed.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 use super::rights::{Level, prefix_end};
-use super::{Model, Outcome, Rights, modify_index, under};
+use super::{Model, Outcome, Rights, catalog, modify_index, under};
 use crate::expected::{Expected, Refusable, ok, require, status};
 use crate::request::{Request, list, number, text};
 
@@ -32,6 +34,7 @@ pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<()>
 }
 
 fn authorize(model: &Model, request: &Request, rights: &Rights) -> Refusable<()> {
+    let mut services = BTreeMap::new();
     for_all(request, |operation| {
         let (kind, verb, fields) = parts(operation);
         let (key, node, row) = (text(&fields["Key"]), text(&fields["Node"]), &fields[kind]);
@@ -42,12 +45,18 @@ fn authorize(model: &Model, request: &Request, rights: &Rights) -> Refusable<()>
             ("KV", _) => rights.demand("key", key, Level::Write),
             ("Session", _) => model.authorize_session(text(&row["ID"]), rights),
             ("Node", _) => model.authorize_new_node(row, rights),
-            ("Service", "set" | "cas") => model.authorize_service(node, row, rights),
+            ("Service", "set" | "cas") => {
+                services.insert(catalog::key(node, text(&row["ID"])), row.clone());
+                model.authorize_service(node, row, rights)
+            }
             ("Service", _) => {
                 let names = model.service(node, text(&row["ID"])).into_iter().chain([row]).map(|own| &own["Service"]);
                 names.into_iter().try_for_each(|name| rights.demand("service", text(name), Level::Write))
             }
-            (_, "set" | "cas") => model.authorize_check(text(&row["Node"]), row, &Value::Null, rights),
+            (_, "set" | "cas") => {
+                let beside = services.get(&catalog::key(text(&row["Node"]), text(&row["ServiceID"])));
+                model.authorize_check(text(&row["Node"]), row, beside.unwrap_or(&Value::Null), rights)
+            }
             _ => model.authorize_old_check(text(&row["Node"]), text(&row["CheckID"]), rights),
         }
     })
@@ -82,8 +91,11 @@ fn shown(results: &[Given], rights: Option<&Rights>) -> Expected {
 
 fn execute(model: &mut Model, request: &Request) -> Refusable<Vec<Given>> {
     let mut results = Vec::new();
+    // Freed locks wait for the last deletion.
+    let mut deletions = list(&request.body).iter().filter(|operation| parts(operation).1.starts_with("delete")).count();
     for_all(request, |operation| {
         let (kind, verb, fields) = parts(operation);
+        deletions -= usize::from(verb.starts_with("delete"));
         let rows = match kind {
             "KV" => on_key(model, verb, fields)?,
             "Session" => {
@@ -94,7 +106,7 @@ fn execute(model: &mut Model, request: &Request) -> Refusable<Vec<Given>> {
         };
         let node = text(&fields["Node"]).to_ascii_lowercase();
         results.extend(rows.into_iter().map(|row| (json!({kind: row}), node.clone())));
-        model.hand_over()
+        if deletions == 0 || model.cluster_version < 9 { model.hand_over() } else { Ok(()) }
     })?;
     Ok(results)
 }

@@ -50,7 +50,10 @@ pub async fn turning_access_control_off(t: &Testbed) -> Checked {
         t.sleep(3.0).await;
     }
     for (mode, anonymous) in [("deny", 403), ("allow", 200), ("off", 200)] {
+        let since = server.index("/v1/folder/content/").await;
         server.put(CLUSTER, json!({"ACL": mode})).await?;
+        // A client that follows a folder may see other keys now.
+        server.shows(&format!("/v1/folder/content/?since={since}"), json!({"Complete": mode != "deny"})).await?;
         server.shows(CLUSTER, json!({"ACL": mode})).await?;
         server.with("").expect(write, Value::Null, status(anonymous)).await?;
     }
@@ -155,6 +158,10 @@ pub async fn least_rights(t: &Testbed) -> Checked {
     admin.put("/v1/catalog/register", row.clone()).await?;
     row["Service"] = json!({"Service": "web"});
     first.put("/v1/catalog/register", row).await?;
+    let service = json!({"Service": {"Verb": "set", "Node": "n", "Service": {"ID": "w2", "Service": "web"}}});
+    let check = |id| json!({"Check": {"Verb": "set", "Check": {"Node": "n", "CheckID": "c", "ServiceID": id}}});
+    first.refuses("PUT /v1/txn", json!([service, check("")]), "node:write").await?;
+    first.put("/v1/txn", json!([service, check("w2")])).await?;
     let template = json!({"Template": {"Type": "name_prefix_match"}, "Service": {"Service": "web"}});
     admin.expect("POST /v1/query", template, status(200)).await?;
     first.shows("/v1/query", json!([{}])).await?;

@@ -3,13 +3,13 @@
 use uuid::Uuid;
 
 use super::super::{Key, Registration, Reply, State, Step, Subject};
-use super::{Check, CheckRow, Node, NodeRow, Service, ServiceRow, Status, inner_key, node_key, watch_key};
+use super::{Catalog, Check, CheckRow, Node, NodeRow, Service, ServiceRow, Status, inner_key, node_key, watch_key};
 use crate::error::{Error, Result};
 use crate::limits::{
     MAX_CHECK_OUTPUT, MAX_MESH, MAX_META_KEY, MAX_META_VALUE, MAX_NAME, MAX_PAIRS, MAX_TAG_BYTES, MAX_TAGS,
     REGISTRATION_VISIT, REGISTRATION_WORK,
 };
-use crate::state::cluster::SETTINGS_VERSION;
+use crate::state::cluster::{FACTS_VERSION, SETTINGS_VERSION};
 use crate::state::session::SERF_HEALTH;
 
 impl State {
@@ -94,9 +94,26 @@ impl State {
         }
         let create_index = old.map_or(step.revision, |old| old.create_index);
         let node_name = node.name.clone();
+        if old.is_some_and(|old| old.node.name != node_name) && self.cluster_version() >= FACTS_VERSION {
+            self.respell_node(&node_name, step);
+        }
         self.catalog.load_node(key.clone(), NodeRow { node, node_name, create_index, modify_index: step.revision });
         self.touch_node(&key, step);
         Ok(())
+    }
+
+    /// Gives the instances and checks of a node its name in another case. Rights and filters compare it exactly.
+    fn respell_node(&mut self, name: &str, step: &mut Step<'_>) {
+        let (Catalog { services, checks, .. }, modify_index) = (self.catalog.clone(), step.revision);
+        for (key, row) in services.under(inner_key(name, "")) {
+            let row = ServiceRow { node_name: name.into(), modify_index, ..ServiceRow::clone(row) };
+            self.catalog.load_service(key.clone(), row);
+        }
+        for (key, row) in checks.under(inner_key(name, "")) {
+            self.catalog
+                .load_check(key.clone(), CheckRow { node_name: name.into(), modify_index, ..CheckRow::clone(row) });
+            step.touch(Subject::Check, key.clone());
+        }
     }
 
     /// Removes what stands in the way of a node's name and id.
