@@ -60,9 +60,12 @@ impl Replica {
     /// Runs until it is dropped.
     pub(super) async fn follow(&self) -> Infallible {
         let (store, mut backoff) = (&self.node.store, Backoff(limits::REPLICA_RETRY));
+        // A revision that is too large stays in the source's history, also after its keys are deleted.
+        let mut resumes = true;
         loop {
             let mut attempt = Attempt::default();
-            let Err(error) = self.follow_stream(&mut attempt).await;
+            let Err(error) = self.follow_stream(&mut attempt, resumes).await;
+            resumes = attempt.exceeded.is_none() && (resumes || attempt.advanced);
             self.monitor.fail(self, &error);
             self.monitor.set_obstacle(attempt.exceeded.map(|_| error.to_string()));
             let end = store.world().clock.now() + backoff.pause_after(&attempt);
@@ -88,7 +91,8 @@ impl Replica {
         )))
     }
 
-    async fn follow_stream(&self, attempt: &mut Attempt) -> Result<Infallible> {
+    /// Begins behind the position of the copy if it `resumes`, and otherwise with a complete copy.
+    async fn follow_stream(&self, attempt: &mut Attempt, resumes: bool) -> Result<Infallible> {
         let state = self.newest().await?;
         let row = state.replicas().get(&self.dataset).filter(|row| row.source == self.source);
         let mut cursor = row.ok_or_else(outdated)?.cursor;
@@ -96,7 +100,7 @@ impl Replica {
         let mut offer = self.accept(self.ask().await??)?;
         let (outgoing, mut incoming) = self.link().await?.stream(StreamKind::Replica).await?;
         let describe = offer.description.is_some() && self.node.store.here(State::cluster_version) >= FACTS_VERSION;
-        send(&outgoing, &Subscription { describe, ..self.subscription(cursor.position) }).await?;
+        send(&outgoing, &Subscription { describe, ..self.subscription(cursor.position.filter(|_| resumes)) }).await?;
         // Batches do not wait for each other, so that a replica can take as many writes as its source.
         let mut proposed = FuturesOrdered::new();
         let mut batch = Vec::new();

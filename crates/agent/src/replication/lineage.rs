@@ -21,10 +21,10 @@ pub(super) struct Offer {
 /// A datacenter, and the id of its cluster.
 pub(super) type Here<'a> = (&'a str, Uuid);
 
-/// The lineage of a dataset: that of a copy, or else this datacenter alone.
+/// The lineage of a dataset: that of a copy that has it, or else this datacenter alone.
 pub(super) fn of(state: &State, dataset: &Dataset, (datacenter, cluster): Here<'_>) -> Lineage {
     let own = || Ancestor { datacenter: datacenter.into(), id: state.first_cluster().unwrap_or(cluster) };
-    state.replicas().lineage(dataset).cloned().unwrap_or_else(|| Lineage(vec![own()]))
+    state.replicas().inherited_lineage(dataset).cloned().unwrap_or_else(|| Lineage(vec![own()]))
 }
 
 /// This datacenter as the next owner of a copy. It is the same again after a rebuild from a backup that has the copy.

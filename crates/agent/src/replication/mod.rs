@@ -220,8 +220,6 @@ impl Replica {
     async fn begin(&self) -> Result<()> {
         let overwrite = match (self.monitor.health().response, &self.dataset) {
             (Response::Accepted, _) => true,
-            // A datacenter works with its own until the primary one can give it others.
-            (_, Dataset::Acl) => return Ok(()),
             // A backup has brought back a copy. Whether the source may replace it is decided when that answers.
             _ if self
                 .node
@@ -230,7 +228,8 @@ impl Replica {
             {
                 true
             }
-            (_, Dataset::Config) => return Ok(()),
+            // A datacenter works with its own until the primary one can give it others.
+            (_, Dataset::Acl | Dataset::Config) => return Ok(()),
             (_, Dataset::Prefix(_)) => self.node.config.overwrite,
         };
         if self.node.store.here(|state| state.check_replica(&self.dataset, overwrite).is_ok()) {

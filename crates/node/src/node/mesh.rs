@@ -12,7 +12,8 @@ use crate::error::{Error, Result};
 use crate::leader::authority;
 use crate::limits;
 use crate::state::config::ConfigChange;
-use crate::state::{Command, Reply, SETTINGS_VERSION};
+use crate::state::replica::Dataset;
+use crate::state::{Command, Reply, SETTINGS_VERSION, State};
 use crate::store::{ReadOptions, Store};
 
 /// A task that runs until it is dropped. `None` if the configuration has nothing to write.
@@ -26,7 +27,12 @@ pub(super) fn task(store: &Store, config: &Config) -> Option<BoxFuture<'static, 
 async fn bootstrap(store: Store, mesh: Mesh) {
     let mut is_done = false;
     loop {
-        let leads = store.figures().raft.leads && store.here(|state| state.cluster_version() >= SETTINGS_VERSION);
+        // A promotion ends the copy a moment after the election.
+        let is_writable = |state: &State| {
+            state.cluster_version() >= SETTINGS_VERSION
+                && (mesh.bootstrap.is_empty() || state.replicas().get(&Dataset::Config).is_none())
+        };
+        let leads = store.figures().raft.leads && store.here(is_writable);
         is_done = leads && (is_done || write_missing(&store, &mesh).await.is_ok());
         store.world().sleep(limits::MESH_BOOTSTRAP).await;
     }

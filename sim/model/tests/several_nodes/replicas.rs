@@ -175,7 +175,37 @@ pub async fn copy_above_the_quota(t: &Testbed) -> Checked {
     source.delete("/v1/kv/g/?recurse").await?;
     t.sleep(1.0).await;
     let stored = number(&copy.get("/v1/operator/cluster").await?["StoredBytes"]);
-    ensure!(stored < 10_000, "an empty copy leaves {stored} bytes")
+    ensure!(stored < 10_000, "an empty copy leaves {stored} bytes")?;
+
+    // A revision that is too large holds up the copy only until its keys are deleted.
+    copy.put("/v1/operator/cluster", json!({"QuotaBytes": 100_000})).await?;
+    source.put("/v1/kv/g/large", "x".repeat(400_000).into()).await?;
+    reports(t, "t1", "keys", "storage quota").await?;
+    source.delete("/v1/kv/g/large").await?;
+    source.put("/v1/kv/g/small", Value::Null).await?;
+    copy.soon(10.0, "GET /v1/kv/g/?keys", ok(json!(["g/small"]))).await.map(drop)
+}
+
+/// dc2 is promoted, and then dc1 again. dc3 copies only a part.
+pub async fn failback_of_keys(t: &Testbed) -> Checked {
+    let part = COPY.replace("g/", "g/a/");
+    for (server, settings) in [("s1", WAN), ("t1", COPY), ("u1", &part)] {
+        t.found(&[server], &[settings]).await?;
+    }
+    let unchanged = || ok(json!([{"Key": "g/a/x"}]));
+    t.at("s1").put("/v1/kv/g/a/x?expire=60s", Value::Null).await?;
+    t.sleep(5.0).await;
+    for (owner, other, name) in [("t1", "s1", "dc2"), ("s1", "t1", "dc1")] {
+        t.join(owner, &[&COPY.replace("dc1", "")]).await?;
+        t.join(other, &[&COPY.replace("dc1", name)]).await?;
+        t.join("u1", &[&part.replace("dc1", name)]).await?;
+        t.at(owner).put("/v1/kv/g/a/y", Value::Null).await?;
+        t.at("u1").soon(10.0, "GET /v1/kv/g/a/y", status(200)).await?;
+        t.at(owner).delete("/v1/kv/g/a/y").await?;
+        t.at("u1").soon(2.0, KEYS, unchanged()).await?;
+    }
+    // The key had no expiry in dc2.
+    t.at("s1").stays(60.0, KEYS, unchanged()).await
 }
 
 pub async fn lost_source(t: &Testbed) -> Checked {

@@ -1,7 +1,7 @@
 //! Rights in a secondary datacenter, whose tokens and config entries are a copy (D4, D5).
 
 use futures_util::future::join;
-use quorate_model::{list, ok, status, text};
+use quorate_model::{JWT, PUBLIC_KEY, list, ok, status, text};
 use serde_json::{Value, json};
 
 use crate::client::Client;
@@ -143,8 +143,8 @@ pub async fn copies_of_rights(t: &Testbed) -> Checked {
     for (kind, row) in [
         ("policy", policy("a")),
         ("policy", policy("b")),
-        ("role", json!({"Name": "a"})),
-        ("role", json!({"Name": "b"})),
+        ("role", json!({"Name": "a", "TemplatedPolicies": dns})),
+        ("role", json!({"Name": "b", "TemplatedPolicies": dns})),
     ] {
         let id = copy.create(&format!("/v1/acl/{kind}"), row).await?;
         targets.push(format!("/v1/acl/{kind}/{id}"));
@@ -238,9 +238,9 @@ pub async fn promotion(t: &Testbed) -> Checked {
     // While both name the other one, neither takes the other's copy.
     t.join("s1", &[promoted, REPLICATION]).await?;
     reports(t, "s1", "policies", "no primary datacenter").await?;
-    t.join("t1", &[promoted]).await?;
+    t.join("t1", &[promoted, r#"config_entries { bootstrap = [{ Kind = "service-defaults", Name = "new" }] }"#])
+        .await?;
     let (new, _) = second.create_token(KEYS).await?;
-    second.put("/v1/config", entry("new")).await?;
     second.refuses("PUT /v1/acl/bootstrap", Value::Null, "no longer allowed").await?;
     first.with(&new).soon(10.0, READ, status(404)).await?;
     first.soon(5.0, "GET /v1/config/service-defaults", ok(json!([{"Name": "new"}, {"Name": "old"}]))).await?;
@@ -256,4 +256,50 @@ pub async fn promotion(t: &Testbed) -> Checked {
     works(&second, &new, true).await?;
     t.is_at_rest("t1", 2.0).await?;
     t.is_at_rest("s1", 2.0).await
+}
+
+/// A secondary datacenter that is rebuilt from its backup has a copy, also before its primary answers.
+pub async fn rebuilt_secondary(t: &Testbed) -> Checked {
+    let (source, deny) = (primary(t).await?, r#"acl { down_policy = "deny" }"#);
+    let (token, target) = source.create_token(KEYS).await?;
+    let copy = secondary(t, &[REPLICATION, deny]).await?;
+    let backup = copy.backup().await?;
+    t.destroy("t1").await;
+    t.cut(&["s1"], &["t1"]);
+    source.delete(&target).await?;
+    t.found(&["t1"], &[DEFAULT_DENY]).await?;
+    copy.restore(&backup).await?;
+    t.join("t1", &[PRIMARY, TTL, REPLICATION, deny]).await?;
+    t.sleep(5.0).await;
+    works(&copy, &token, false).await
+}
+
+/// An auth method belongs to one datacenter, and its tokens must not get into the way of the copy, or outlive it.
+pub async fn logins_in_two_datacenters(t: &Testbed) -> Checked {
+    let method = |name: &str, locality: &str| {
+        let config = json!({"JWTValidationPubKeys": [PUBLIC_KEY]});
+        json!({"Name": name, "Type": "jwt", "TokenLocality": locality, "Config": config})
+    };
+    let login = |name: &str| json!({"AuthMethod": name, "BearerToken": JWT});
+    let first = primary(t).await?;
+    let second = secondary(t, &[WITH_TOKENS]).await?;
+    for (client, locality) in [(&first, "global"), (&second, "local")] {
+        client.put("/v1/acl/auth-method", method(locality, locality)).await?;
+        client
+            .put("/v1/acl/binding-rule", json!({"AuthMethod": locality, "BindType": "service", "BindName": "a"}))
+            .await?;
+    }
+    second.refuses("POST /v1/acl/login", login("local"), "until this datacenter has a copy").await?;
+    let global = first.expect("POST /v1/acl/login", login("global"), status(200)).await?;
+    t.join("t1", &[REPLICATION]).await?;
+    t.sleep(3.0).await;
+    second.expect("POST /v1/acl/login", login("local"), status(200)).await?;
+
+    let promoted = r#"primary_datacenter = "dc2""#;
+    t.join("t1", &[promoted]).await?;
+    t.join("s1", &[promoted, REPLICATION, WITH_TOKENS]).await?;
+    t.sleep(3.0).await;
+    first.refuses("PUT /v1/acl/auth-method", method("global", "local"), "delete it").await?;
+    first.delete("/v1/acl/auth-method/global").await?;
+    second.with(text(&global["SecretID"])).expect("GET /v1/acl/token/self", Value::Null, status(403)).await.map(drop)
 }

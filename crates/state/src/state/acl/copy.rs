@@ -12,7 +12,7 @@ use super::{Acl, Extension, Owner, Policy, PolicyRow, Role, RoleRow, Token, Toke
 use crate::codec::hex;
 use crate::secret::Secret;
 use crate::state::replica::Item;
-use crate::state::{Key, Step};
+use crate::state::{FACTS_VERSION, Key, Step};
 
 /// The beginning of a digest in the place of a secret.
 const HASHED: &str = "\0sha256:";
@@ -45,16 +45,25 @@ impl Acl {
     }
 
     // Secrets and names are unique. A row that has one of them first is either changed later in the same batch, or
-    // unknown to the primary datacenter. So it makes room.
+    // unknown to the primary datacenter. So it makes room. Its extension is another item, which a batch has only if it
+    // differs. `version` is that of the cluster, whose older servers must come to the same rows.
 
     pub(in crate::state) fn copy_token(
         &mut self,
         id: Uuid,
         token: &Token,
         life: Option<Duration>,
+        version: u8,
         step: &mut Step<'_>,
     ) {
-        if let Some(other) = self.by_secret.get(token.secret.0.as_bytes()).copied().filter(|other| *other != id) {
+        let other = self.by_secret.get(token.secret.0.as_bytes()).copied().filter(|other| *other != id);
+        // No batch has the extension of a local token.
+        for replaced in other.into_iter().chain([id]).map(Owner::Token) {
+            if version >= FACTS_VERSION && !self.is_global(replaced) {
+                self.extend(replaced, Extension::default());
+            }
+        }
+        if let Some(other) = other {
             self.remove_token(other);
             revoke(other, step);
         }
@@ -66,15 +75,17 @@ impl Acl {
 
     pub(in crate::state) fn copy_policy(&mut self, id: Uuid, policy: &Policy, step: &mut Step<'_>) {
         if let Some(other) = self.policy_named(&policy.name).filter(|other| *other != id) {
-            self.delete_copy(&Item::Policy(other), step);
+            self.remove_policy(other);
+            revoke(other, step);
         }
         let (create_index, modify_index) = note_copy(id, self.policy(id).map(|old| old.create_index), step);
         self.load_policy(key_of(id), PolicyRow { policy: policy.clone(), create_index, modify_index });
     }
 
-    pub(in crate::state) fn copy_role(&mut self, id: Uuid, role: &Role, step: &mut Step<'_>) {
+    pub(in crate::state) fn copy_role(&mut self, id: Uuid, role: &Role, version: u8, step: &mut Step<'_>) {
         if let Some(other) = self.role_named(&role.name).filter(|other| *other != id) {
-            self.delete_copy(&Item::Role(other), step);
+            let _ = if version >= FACTS_VERSION { self.remove_role(other) } else { self.drop_role(other) };
+            revoke(other, step);
         }
         let (create_index, modify_index) = note_copy(id, self.role(id).map(|old| old.create_index), step);
         self.load_role(key_of(id), RoleRow { role: role.clone(), create_index, modify_index });
@@ -85,21 +96,43 @@ impl Acl {
         !matches!(owner, Owner::Token(id) if self.token(id).is_some_and(|row| row.token.local))
     }
 
-    pub(in crate::state) fn copy_extension(&mut self, owner: Owner, extension: &Extension, step: &mut Step<'_>) {
+    pub(in crate::state) fn copy_extension(
+        &mut self,
+        owner: Owner,
+        extension: &Extension,
+        version: u8,
+        step: &mut Step<'_>,
+    ) {
         if self.is_global(owner) && self.extension(owner).map_or(!extension.is_empty(), |old| **old != *extension) {
             self.extend(owner, extension.clone());
             revoke(owner.id(), step);
+            if version >= FACTS_VERSION {
+                self.mark_modified(owner, step.revision);
+            }
         }
     }
 
-    pub(in crate::state) fn delete_copy(&mut self, item: &Item, step: &mut Step<'_>) {
+    /// The index of a token or a role also stands for its extension.
+    fn mark_modified(&mut self, owner: Owner, modify_index: u64) {
+        match owner {
+            Owner::Token(id) if let Some(row) = self.token(id) => {
+                self.load_token(key_of(id), TokenRow { modify_index, ..TokenRow::clone(row) });
+            }
+            Owner::Role(id) if let Some(row) = self.role(id) => {
+                self.load_role(key_of(id), RoleRow { modify_index, ..RoleRow::clone(row) });
+            }
+            Owner::Token(_) | Owner::Role(_) => {}
+        }
+    }
+
+    pub(in crate::state) fn delete_copy(&mut self, item: &Item, version: u8, step: &mut Step<'_>) {
         let removed = match *item {
             Item::Token(id) => {
                 (self.token(id).is_some_and(|row| !row.token.local) && self.drop_token(id)).then_some(id)
             }
             Item::Policy(id) => self.remove_policy(id).then_some(id),
             Item::Role(id) => self.drop_role(id).then_some(id),
-            Item::Extension(owner) => return self.copy_extension(owner, &Extension::default(), step),
+            Item::Extension(owner) => return self.copy_extension(owner, &Extension::default(), version, step),
             Item::Key(_) | Item::Config(..) => None,
         };
         if let Some(id) = removed {

@@ -40,6 +40,13 @@ impl Replicas {
         self.lineages.get(dataset.key().as_bytes()).map(|row| &**row)
     }
 
+    /// The same, or else the lineage of the longest prefix that contains this one.
+    pub fn inherited_lineage(&self, dataset: &Dataset) -> Option<&Lineage> {
+        let own = dataset.key();
+        let around = self.lineages.prefix(b"", None).filter(|(key, _)| own.as_bytes().starts_with(key.as_bytes()));
+        around.last().map(|(_, row)| &**row)
+    }
+
     pub(super) fn set_lineage(&mut self, dataset: &Dataset, ancestors: &[Ancestor]) -> Result<()> {
         let ancestors = &ancestors[ancestors.len().saturating_sub(MAX_ANCESTORS)..];
         if ancestors.iter().any(|ancestor| ancestor.datacenter.len() > MAX_NAME) {

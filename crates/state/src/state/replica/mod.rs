@@ -384,6 +384,10 @@ impl State {
                 if *dataset == Dataset::Acl && self.bootstrapped() == 0 {
                     step.touch(Subject::Bootstrap, Key::from(""));
                 }
+                // A copy ends when its source says so, also after a later promotion.
+                if let (Dataset::Prefix(prefix), None) = (dataset, after.position) {
+                    self.keep_keys(prefix);
+                }
                 // A proxy denies until the first copy is there, so it must hear of one that changes nothing.
                 if *dataset == Dataset::Config && after.position.is_none() {
                     step.touch(Subject::Config, super::config::key(SERVICE_INTENTIONS, ""));

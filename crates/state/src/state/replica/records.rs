@@ -2,7 +2,7 @@
 //!
 //! A record has the content of a row. Indexes and locks belong to one datacenter, and are not copied.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -202,12 +202,17 @@ impl State {
         acl.roles.changes(&older.roles, &mut |key, row| {
             push(Item::Role(id_of(key)), row.map(|row| Record::Role(id_of(key), row.role.clone().into())));
         });
+        let mut extended = BTreeSet::new();
         acl.tokens.changes(&older.tokens, &mut |key, row| {
-            push(Item::Token(id_of(key)), row.and_then(|row| self.token_record(id_of(key), row)));
+            let (id, owner) = (id_of(key), Owner::Token(id_of(key)));
+            push(Item::Token(id), row.and_then(|row| self.token_record(id, row)));
+            // A global token can have the id and the extension of a deleted local one.
+            extended.extend((!older.is_global(owner) && acl.extension(owner).is_some()).then_some(owner));
         });
-        acl.extensions.changes(&older.extensions, &mut |key, row| {
-            push(Item::Extension(Owner::of(key)), row.and_then(|row| self.extension_record(Owner::of(key), row)));
-        });
+        acl.extensions.changes(&older.extensions, &mut |key, _| _ = extended.insert(Owner::of(key)));
+        for owner in extended {
+            push(Item::Extension(owner), acl.extension(owner).and_then(|row| self.extension_record(owner, row)));
+        }
         updates
     }
 
@@ -241,6 +246,7 @@ impl State {
         updates: impl Iterator<Item = &'a Update>,
         step: &mut Step<'_>,
     ) -> Result<()> {
+        let version = self.cluster_version();
         for update in updates {
             let has = |key: &Key| matches!(dataset, Dataset::Prefix(own) if key.as_bytes().starts_with(own.as_bytes()));
             match update {
@@ -251,19 +257,21 @@ impl State {
                     self.kv.delete(key, None, step)?;
                 }
                 Update::Put(Record::Token { accessor, token, life }) if *dataset == Dataset::Acl => {
-                    self.acl.copy_token(*accessor, token, *life, step);
+                    self.acl.copy_token(*accessor, token, *life, version, step);
                 }
                 Update::Put(Record::Policy(id, policy)) if *dataset == Dataset::Acl => {
                     self.acl.copy_policy(*id, policy, step);
                 }
-                Update::Put(Record::Role(id, role)) if *dataset == Dataset::Acl => self.acl.copy_role(*id, role, step),
+                Update::Put(Record::Role(id, role)) if *dataset == Dataset::Acl => {
+                    self.acl.copy_role(*id, role, version, step)
+                }
                 Update::Put(Record::Extension(owner, extension)) if *dataset == Dataset::Acl => {
-                    self.acl.copy_extension(*owner, extension, step);
+                    self.acl.copy_extension(*owner, extension, version, step);
                 }
                 Update::Delete(item @ (Item::Token(_) | Item::Policy(_) | Item::Role(_) | Item::Extension(_)))
                     if *dataset == Dataset::Acl =>
                 {
-                    self.acl.delete_copy(item, step);
+                    self.acl.delete_copy(item, version, step);
                 }
                 Update::Put(Record::Config(entry)) if *dataset == Dataset::Config => self.config.put(entry, step)?,
                 Update::Delete(Item::Config(kind, name)) if *dataset == Dataset::Config => {

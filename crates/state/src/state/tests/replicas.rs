@@ -2,10 +2,11 @@
 
 use proptest::prelude::*;
 
+use super::folder::upgraded;
 use super::model::{self, Draw};
 use super::*;
 use crate::secret::Secret;
-use crate::state::acl::{Change as AclChange, Policy, Token};
+use crate::state::acl::{Change as AclChange, Extension, Owner, Policy, Role, TemplatedPolicy, Token};
 use crate::state::replica::{Dataset, Position, ReplicaChange, Source, Staged, Update};
 use crate::state::restore::Stage;
 use crate::state::txn::{KvVerb, Operation};
@@ -43,6 +44,24 @@ fn put(key: &str) -> Update {
     Update::of_key(&key.into(), Some(&KvRow::default()))
 }
 
+/// Of three tokens and three roles, which compete for as many secrets and names.
+fn acl_change() -> impl Strategy<Value = AclChange> {
+    (0..7, 10..13u128, "[abc]", any::<[bool; 3]>()).prop_map(|(kind, id, name, [new, local, is_extended])| {
+        let (id, template) =
+            (Uuid::from_u128(id), TemplatedPolicy { template: "builtin/dns".into(), ..Default::default() });
+        let change = match kind {
+            0 => AclChange::DropToken(id),
+            1 => AclChange::DropRole(id),
+            2 | 3 => {
+                let token = Token { secret: Secret(name), local, ..Token::default() };
+                AclChange::SetToken { accessor: id, new, token, life: None }
+            }
+            _ => AclChange::SetRole { id, new, role: Role { name, ..Role::default() } },
+        };
+        change.extended(Extension { templates: Vec::from_iter(is_extended.then_some(template)), auth_method: None })
+    })
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, rng_seed: proptest::test_runner::RngSeed::Fixed(39), ..Default::default() })]
 
@@ -58,6 +77,30 @@ proptest! {
             prop_assert!(copy.records(&dataset).eq(source.records(&dataset)));
             prop_assert_eq!((copy.updates_to(&dataset, whole()), copy.kv().holds().count()), (Vec::new(), 0));
             prop_assert_eq!(load(rows(&copy)).unwrap().digest(), copy.digest());
+        }
+    }
+
+    #[test]
+    fn a_copy_of_rights_equals_its_source_whatever_a_batch_displaces(
+        rounds in prop::collection::vec((prop::collection::vec((acl_change(), 0..4), 0..40), any::<bool>()), 1..12),
+    ) {
+        let (mut source, mut copy, dataset) = (upgraded(), upgraded(), Dataset::Acl);
+        change(&mut copy, &dataset, start(false, false));
+        for (changes, is_complete) in rounds {
+            let older = source.acl().clone();
+            // The copy takes only those of local tokens.
+            for (change, target) in changes {
+                apply(if target == 0 { &mut copy } else { &mut source }, Command::Acl(change.into()));
+            }
+            let (whole, before) = (source.records(&dataset).map(Update::Put).collect(), copy.acl().clone());
+            let updates = if is_complete { copy.updates_to(&dataset, whole) } else { source.acl_updates(&older) };
+            follow(&mut copy, &dataset, updates);
+            prop_assert_eq!(Vec::from_iter(copy.records(&dataset)), Vec::from_iter(source.records(&dataset)));
+            let acl = copy.acl();
+            let tokens = acl.all_tokens().map(|(id, row)| (Owner::Token(id), row.modify_index));
+            for (owner, index) in tokens.chain(acl.all_roles().map(|(id, row)| (Owner::Role(id), row.modify_index))) {
+                prop_assert!(acl.extension(owner) == before.extension(owner) || index == copy.revision(), "{owner:?}");
+            }
         }
     }
 }

@@ -22,6 +22,7 @@ use crate::limits;
 use crate::login::binding::{self, Bound};
 use crate::secret::Secret;
 use crate::state::acl::{AuthMethod, BindingRule, Change, Extension, Token};
+use crate::state::replica::Dataset;
 use crate::state::{Acl, Command, Reply, State};
 
 const METHOD: &str = "/v1/acl/auth-method/";
@@ -93,6 +94,7 @@ async fn login(call: ServerCall, body: Body) -> Outcome {
     let row = stored(&call, |acl| acl.auth_method(&name).cloned()).await?.ok_or_else(unknown)?;
     let (world, method) = (&call.edge.world, &row.value);
     check_locality(&call, method)?;
+    check_copy(&call)?;
     let claims = call.edge.verifiers.verify(world, &row, &bearer_token).await.map_err(Failure::internal)?;
     let datacenter = &call.edge.identity.datacenter;
     // The verification can take seconds.
@@ -153,6 +155,18 @@ fn check_locality(call: &ServerCall, method: &AuthMethod) -> Result<(), Failure>
     Err(invalid_method(why))
 }
 
+/// Refuses a login in a secondary datacenter that waits for its first copy. With a token of its own, it would take none.
+fn check_copy(call: &ServerCall) -> Result<(), Failure> {
+    let awaits_copy = |state: &State| state.replicas().acl().is_none() && !state.has_own(&Dataset::Acl);
+    match &call.edge.access.primary {
+        Some(primary) if call.store.unchecked().here(awaits_copy) => Err(Failure::internal(format!(
+            "Local tokens are disabled until this datacenter has a copy of the tokens of {primary}: set \
+             acl.enable_token_replication and acl.tokens.replication on its servers"
+        ))),
+        _ => Ok(()),
+    }
+}
+
 fn invalid_method(why: String) -> Failure {
     Failure::internal(format!("Invalid Auth Method: {why}"))
 }
@@ -196,6 +210,14 @@ async fn set_method(call: ServerCall, body: Body) -> Outcome {
         method.kind = kind.unwrap_or_default();
     }
     check_locality(&call, &method)?;
+    // A local method could not tell these tokens from those of a method of the primary datacenter.
+    if call.edge.access.primary.is_some()
+        && stored(&call, |acl| !stranded_tokens(&call, acl, &method.name).is_empty()).await?
+    {
+        return Err(invalid_method(
+            "it has global tokens from before a promotion: delete it, and create it again".into(),
+        ));
+    }
     crate::login::check(&method).map_err(invalid_method)?;
     let name = method.name.clone();
     change_or_refuse(&call, Change::SetAuthMethod(method)).await?;
