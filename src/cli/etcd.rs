@@ -1,5 +1,6 @@
 //! `quorate etcd import`.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -144,22 +145,34 @@ struct Copier {
 
 impl Copier {
     /// Returns the number of keys. The last ones stay in the batch.
+    ///
+    /// A lease begins to run with its first key. So keys with leases come last, those of one lease together, and the
+    /// shortest leases at the end.
     async fn copy(&mut self, bar: &ProgressBar) -> anyhow::Result<u64> {
         let (mut next, mut copied) = (Bytes::from_static(&[0]), 0);
         let (least, most, bytes) = limits::ETCD_IMPORT_PAGE;
-        let mut limit = least;
+        let (mut limit, mut leased) = (least, Vec::new());
         loop {
             let request = RangeRequest { limit, revision: self.revision.try_into()?, ..from(next) };
             let page: RangeResponse = self.source.call("KV/Range", &request).await?;
             limit = if page.encoded_len() < bytes { limit * 2 } else { limit / 2 }.clamp(least, most);
             let last = page.kvs.last().filter(|_| page.more).map(|last| [&last.key[..], &[0]].concat());
             for row in page.kvs {
-                copied += u64::from(self.add(row).await?);
+                if row.lease == 0 {
+                    copied += u64::from(self.add(row).await?);
+                } else {
+                    leased.push((Reverse(self.ttl(row.lease).await?), row));
+                }
                 bar.inc(1);
             }
-            let Some(last) = last else { return Ok(copied) };
+            let Some(last) = last else { break };
             next = last.into();
         }
+        leased.sort_by_key(|(ttl, row)| (*ttl, row.lease));
+        for (_, row) in leased {
+            copied += u64::from(self.add(row).await?);
+        }
+        Ok(copied)
     }
 
     /// `false` if the lease of the key has ended.

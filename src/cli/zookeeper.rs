@@ -72,8 +72,14 @@ pub async fn run(cx: &mut Context, ZooKeeper::Import(import): ZooKeeper) -> anyh
     let zxid = source.close().await;
 
     let (lasting, ephemeral): (Vec<_>, Vec<_>) = all.into_iter().partition(|(_, stat)| stat.ephemeral_owner == 0);
-    let own = lasting.into_iter().map(|(node, _)| node).filter(|node| !path::SYSTEM[1..].contains(&&*node.path));
-    let (quotas, nodes): (Vec<_>, Vec<_>) = own.partition(|node| node.path.starts_with(&path::join(path::QUOTA, "")));
+    let (system, own): (Vec<_>, Vec<_>) =
+        lasting.into_iter().map(|(node, _)| node).partition(|node| path::SYSTEM[1..].contains(&&*node.path));
+    let is_open = |node: &Node| node.acl.iter().any(|grant| grant.scheme == "world" && grant.permissions == 31);
+    for node in system.iter().filter(|node| node.path != path::CONFIG && !is_open(node)) {
+        writeln!(cx.err, "Warning: the access list of {} is left out. Set it again with setAcl", node.path)?;
+    }
+    let (quotas, nodes): (Vec<_>, Vec<_>) =
+        own.into_iter().partition(|node| node.path.starts_with(&path::join(path::QUOTA, "")));
     if !quotas.is_empty() {
         writeln!(
             cx.err,

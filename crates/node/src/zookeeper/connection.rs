@@ -61,7 +61,7 @@ async fn run(
         return Err(Closed::NoLeader);
     }
     let budget = service.context.budgets.connection();
-    let client = identify(service, address, names, &budget);
+    let (client, default_token) = identify(service, address, names, &budget);
     let (account, accounts) = watch::channel(client.account.clone());
     let (mut answer, handshake, quota) = negotiate(service, address, zxid, hello);
     let connecting = world.timeout(handshake.timeout / 3, service.nodes.connect(client, handshake, quota));
@@ -82,7 +82,7 @@ async fn run(
     let ((input, socket), (sender, inbox)) = (tokio::io::split(stream), mpsc::channel(limits::ZOOKEEPER_BATCH));
     let mut output = Output::new(world, socket, &lease);
     output.frames.frame(|out| answer.write(out.int(0)));
-    let pipeline = Pipeline::new(service, session, output, zxid, (budget, account));
+    let pipeline = Pipeline::new(service, session, output, zxid, (budget, account), default_token);
     tokio::select! {
         biased;
         result = receive(service, (input, frames), &lease, accounts, sender) => result,
@@ -135,16 +135,24 @@ async fn disconnected(stream: &mut BoxStream, frames: &mut Frames) {
     std::future::pending().await
 }
 
-/// Until the client sends a token, it has that of its certificate, or else the agent's default.
-fn identify(service: &Service, address: IpAddr, names: Option<Names>, budget: &budget::Connection) -> Client {
+/// Until the client sends a token, it has that of its certificate, or else the agent's default. In that case it also
+/// returns what tells of a new one.
+fn identify(
+    service: &Service,
+    address: IpAddr,
+    names: Option<Names>,
+    budget: &budget::Connection,
+) -> (Client, Option<watch::Receiver<()>>) {
     let common_name = names.as_ref().and_then(|names| names.common.as_ref());
     let token = common_name.and_then(|name| service.certificate_tokens.load().get(name).cloned());
+    let default_token = token.is_none().then(|| service.context.tokens.subscribe());
     let token = token.unwrap_or_else(|| Secret(service.context.tokens.get(Purpose::Default)));
     let caller = service.context.caller(token, Some(address));
     let identities =
         Vec::from_iter(names.map(|names| Identity { scheme: Identity::X509.into(), id: names.distinguished }));
     let account = budget.clone().account(service.context.client(&caller));
-    Client { caller, credentials: Credentials { address: Some(address), identities, is_superuser: false }, account }
+    let credentials = Credentials { address: Some(address), identities, is_superuser: false };
+    (Client { caller, credentials, account }, default_token)
 }
 
 /// The answer to a handshake if it succeeds, and what the store needs for that. Only a new session has a quota.

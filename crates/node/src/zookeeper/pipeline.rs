@@ -19,12 +19,14 @@ use super::metrics::{Closed, Outstanding};
 use super::replies::{self, ReplyTo};
 use super::requests::{Body, Request};
 use super::wire::{Writer, opcode};
+use crate::acl::Purpose;
 use crate::budget::{self, Account, Permit, Resource};
 use crate::context::Audited;
 use crate::error::Error;
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::zookeeper::{self, Code, Identity};
+use crate::store::Caller;
 use crate::store::zookeeper::{Lease, Read, Session};
 use crate::world::{BoxStream, Instant, World};
 
@@ -128,6 +130,8 @@ pub(super) struct Pipeline<'a> {
     budget: budget::Connection,
     /// Tells the receiving side who pays.
     account: watch::Sender<Account>,
+    /// While the client has the agent's default token, this tells of a new one.
+    default_token: Option<watch::Receiver<()>>,
     is_over: bool,
 }
 
@@ -139,6 +143,7 @@ impl<'a> Pipeline<'a> {
         output: Output<'a>,
         promised: u64,
         (budget, account): (budget::Connection, watch::Sender<Account>),
+        default_token: Option<watch::Receiver<()>>,
     ) -> Pipeline<'a> {
         Pipeline {
             service,
@@ -149,6 +154,7 @@ impl<'a> Pipeline<'a> {
             promised,
             budget,
             account,
+            default_token,
             is_over: false,
         }
     }
@@ -164,6 +170,7 @@ impl<'a> Pipeline<'a> {
             {
                 self.queue.extend(piece);
             }
+            self.follow_default_token();
             match self.queue.front().map(|queued| &queued.request.body) {
                 Some(Body::Write(_)) => self.write().await?,
                 Some(body) if self.confirmed == 0 && self.needs_round(body) => {
@@ -187,6 +194,23 @@ impl<'a> Pipeline<'a> {
         }
         self.output.flush().await?;
         Ok(self.output.socket.shutdown().await?)
+    }
+
+    fn follow_default_token(&mut self) {
+        if self.default_token.as_mut().is_some_and(|changes| changes.borrow_and_update().has_changed()) {
+            self.set_caller(self.caller_with(self.service.context.tokens.get(Purpose::Default)));
+        }
+    }
+
+    fn caller_with(&self, token: String) -> Caller {
+        self.service.context.caller(Secret(token), self.session.client.caller.address())
+    }
+
+    fn set_caller(&mut self, caller: Caller) {
+        let client = &mut self.session.client;
+        client.account = self.budget.clone().account(self.service.context.client(&caller));
+        client.caller = caller;
+        self.account.send_replace(client.account.clone());
     }
 
     fn needs_round(&self, body: &Body) -> bool {
@@ -351,15 +375,12 @@ impl<'a> Pipeline<'a> {
         let id = format!("{user}:{}", STANDARD.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, text.as_bytes())));
         let identity = Identity { scheme: Identity::DIGEST.into(), id };
         if user == TOKEN_USER {
-            let context = &self.service.context;
-            let caller = context.caller(Secret(password.into()), self.session.client.caller.address());
+            let caller = self.caller_with(password.into());
             if !self.session.knows_token(&caller).await? {
                 return Ok(Err(Code::AuthFailed));
             }
-            let client = &mut self.session.client;
-            client.account = self.budget.clone().account(context.client(&caller));
-            client.caller = caller;
-            self.account.send_replace(client.account.clone());
+            self.set_caller(caller);
+            self.default_token = None;
         }
         let identities = &mut self.session.client.credentials.identities;
         if !identities.contains(&identity) {

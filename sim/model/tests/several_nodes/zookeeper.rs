@@ -18,6 +18,7 @@ use crate::{Checked, ensure};
 const PORT: &str = "ports { zookeeper = 2181 }";
 const ZNODES: &str = r#"znode_prefix "/" { policy = "write" }"#;
 const NO_AUTH: i32 = -102;
+const NO_WATCHER: i32 = -121;
 const EPHEMERAL: i32 = 1;
 const TIMEOUT: Duration = Duration::from_secs(6);
 
@@ -242,4 +243,23 @@ pub async fn watches_without_the_primary(t: &Testbed) -> Checked {
     }
     let reply = open().await?.call(opcode::SET_WATCHES, |out| out.unsigned(0).int(1).bytes("/a").int(0).int(0)).await;
     ensure!(reply.is_none(), "a watch that is not set again gets {reply:?}")
+}
+
+/// An open connection follows the default token. A watch that is set again without the right fires once that is back.
+pub async fn rights_of_open_connections(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, PORT]).await?;
+    let set_default = async |token: &str| t.at("s1").put("/v1/agent/token/default", json!({"Token": token})).await;
+    let (mut session, mut writer) = (Session::open(t, "s1", None).await?, Session::open(t, "s1", None).await?);
+    writer.log_in(MANAGEMENT).await?;
+    set_default(MANAGEMENT).await?;
+    session.create(0, "/a", 0).await?;
+    set_default(&t.at("s1").create_token("").await?.0).await?;
+    session.create(NO_AUTH, "/b", 0).await?;
+    let zxid = writer.expect(0, opcode::SYNC, |out| out.bytes("/")).await?.zxid;
+    session.expect(0, opcode::SET_WATCHES, |out| out.unsigned(zxid).int(1).bytes("/a").int(0).int(0)).await?;
+    session.expect(NO_WATCHER, opcode::CHECK_WATCHES, |out| out.bytes("/a").int(2)).await?;
+    set_default(MANAGEMENT).await?;
+    writer.expect(0, opcode::DELETE, |out| out.bytes("/a").int(-1)).await?;
+    session.expect(0, opcode::SYNC, |out| out.bytes("/")).await?;
+    ensure!(session.events == 1, "a watch gives {} events", session.events)
 }

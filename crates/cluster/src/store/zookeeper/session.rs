@@ -109,16 +109,27 @@ impl Session {
 
     /// Checks that the connection has one of these watches, and removes them if it is told to.
     pub fn find_watch(&mut self, path: &str, watches: Watches, remove: bool) -> Result<(u64, Result<(), Code>)> {
-        self.watching(|_, table| if table.find(path, watches, remove) { Ok(()) } else { Err(Code::NoWatcher) })
+        self.watching(|reader, table| {
+            // Whether a watch has fired tells of a change, so a client without the right finds none.
+            let is_found = table.find(path, watches, remove);
+            reader.rights.demand(path.as_bytes(), Access::Read).ok().filter(|()| is_found).ok_or(Code::NoWatcher)
+        })
     }
 
     /// Sets the watches of an earlier connection again. Those that have missed an event fire at once.
     pub fn resume_watches(&mut self, resumed: &Resumed) -> Result<u64> {
         let (zxid, result) = self.watching(|reader, table| {
             reader.rights.confirmed()?;
+            let has_token = !self.client.caller.token().is_empty() && !reader.rights.is_unknown();
             let added = resumed.missed(reader.namespace).try_for_each(|(path, watches, missed)| match missed {
-                // No event of it would be sent.
-                _ if reader.rights.demand(path.as_bytes(), Access::Read).is_err() => Ok(()),
+                // The right of a token can come back before the next event. A client without one gets no memory.
+                _ if reader.rights.demand(path.as_bytes(), Access::Read).is_err() => {
+                    if has_token {
+                        table.add(path, watches)
+                    } else {
+                        Ok(())
+                    }
+                }
                 Some(event) => table.push(event),
                 None => table.add(path, watches),
             });

@@ -281,7 +281,7 @@ impl KeySpace {
                 Some(lease) => self.revoke(lease.id, step),
                 None => Err(Refusal::LeaseNotFound),
             },
-            Change::Import(import) => self.import(import, step).map(Ok)?,
+            Change::Import(import) => self.import(import, cluster_version, step).map(Ok)?,
             Change::KeepHistory(bytes) => {
                 let head = Head { history_bytes: *bytes, ..self.head() };
                 self.history.bind(head.frame().bounds);
@@ -346,7 +346,7 @@ impl KeySpace {
         self.set_head(Head { revision, ..head });
     }
 
-    fn import(&mut self, Import { revision, leases, rows }: &Import, step: &mut Step<'_>) -> Result<()> {
+    fn import(&mut self, Import { revision, leases, rows }: &Import, version: u8, step: &mut Step<'_>) -> Result<()> {
         if *revision >= MAX_REVISION {
             return Err(Error::Request(format!("the revision must be below {MAX_REVISION}")));
         }
@@ -366,7 +366,10 @@ impl KeySpace {
             return Err(Error::Request(format!("cannot import the key {key:?}: {why}")));
         }
         for (lease, ttl) in leases {
-            // It may have come with earlier keys.
+            // Without keys it is left from an earlier attempt, and begins again. Otherwise it has come with earlier keys.
+            if version >= super::FACTS_VERSION && self.keys_of(*lease).next().is_none() {
+                let _ = self.revoke(*lease, step);
+            }
             let _ = self.grant(*lease, *ttl, step);
         }
         for (key, row) in rows {
