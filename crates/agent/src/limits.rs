@@ -129,6 +129,8 @@ pub(crate) const CHECK_HEADERS: usize = 1_000;
 pub const OUTPUT_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// Pause before the first run of a check without a status. The run begins within the same time after this pause.
 pub const FIRST_PROBE: Duration = Duration::from_millis(500);
+/// Aliases of aliases on one node that follow a change at once. Further ones follow with the next change.
+pub(crate) const ALIAS_DEPTH: usize = 16;
 /// How often an alias check reads the checks of another node.
 pub const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 /// If an agent is later than this, it did not run for a while. Then programs could not report to it either.

@@ -5,6 +5,7 @@
 //!
 //! As in the catalog, ids that differ only in case are the same.
 
+mod aliases;
 mod kept;
 mod load;
 mod register;
@@ -156,6 +157,10 @@ pub struct Local {
     unsent: Unsent,
     /// The credentials of removed items, until the catalog has taken the removal.
     removed: BTreeMap<Item, Credential>,
+    /// The checks of removed services, for as long. They stay in the catalog if their service is registered again first.
+    orphans: BTreeMap<String, BTreeSet<String>>,
+    /// The services that wait for the first comparison with the catalog, which may have other tags for them.
+    deferred: Vec<String>,
     /// The changed definitions that are not stored yet, each with the number of its change.
     unkept: BTreeMap<Item, u64>,
     /// The number of changes to store so far.
@@ -178,6 +183,8 @@ impl Local {
             followers: BTreeSet::new(),
             unsent: Unsent::default(),
             removed: BTreeMap::new(),
+            orphans: BTreeMap::new(),
+            deferred: Vec::new(),
             unkept: BTreeMap::new(),
             writes: 0,
             changes: 0,
@@ -226,7 +233,8 @@ impl Local {
         // The cluster removes the checks together with their service.
         for check in self.ids_under(&key) {
             self.forget_check(&check);
-            self.unsent.remove(&Item::Check(check));
+            self.unsent.remove(&Item::Check(check.clone()));
+            self.orphans.entry(key.clone()).or_default().insert(check);
         }
         self.tell(Item::Service(key), now);
         self.follow(now);
@@ -267,7 +275,7 @@ impl Local {
         self.maintain_with(service, reason, String::new(), now)
     }
 
-    /// Like [`Local::maintain`], with the token that syncs the check.
+    /// Like [`Local::maintain`], with the token that syncs the check. It replaces an earlier one, which may be gone.
     pub(super) fn maintain_with(
         &mut self,
         service: Option<&str>,
@@ -283,10 +291,13 @@ impl Local {
             None => (NODE_MAINTENANCE.into(), "Node Maintenance Mode", "node"),
             Some(id) => (format!("{SERVICE_MAINTENANCE}{id}"), "Service Maintenance Mode", "service"),
         };
-        match (self.check(&id).is_some(), reason) {
-            (true, Some(_)) | (false, None) => Ok(()),
-            (true, None) => self.deregister_check(&id, now),
-            (false, Some(reason)) => {
+        match (self.check(&id), reason) {
+            (Some(own), Some(_)) if !token.is_empty() => {
+                self.register_check(CheckDefinition { token, ..own.definition.clone() }, own.source, now)
+            }
+            (Some(_), Some(_)) | (None, None) => Ok(()),
+            (Some(_), None) => self.deregister_check(&id, now),
+            (None, Some(reason)) => {
                 let notes = match reason {
                     "" => format!("This {what} is in maintenance. There is no reason given."),
                     reason => reason.into(),
@@ -575,25 +586,6 @@ impl Local {
         self.tell(Item::Check(id.into()), when);
         if let Some(own) = self.checks.get_mut(id).filter(|_| when == now) {
             own.last_change = self.changes;
-        }
-    }
-
-    /// Updates the alias checks that follow checks on this node.
-    fn follow(&mut self, now: Instant) {
-        for id in self.followers.clone() {
-            let Work::Follow { service, .. } = &self.checks[&id].work else { continue };
-            let there = service.as_ref().is_none_or(|service| self.service(service).is_some());
-            let others =
-                self.ids_under(service.as_deref().unwrap_or_default()).into_iter().filter(|other| *other != id);
-            let mut found = judge::together(there, others.map(|other| &self.checks[&other].check));
-            if found.status != Status::Passing
-                && service.as_ref().is_some_and(|of| !self.may_quote(&self.checks[&id], of))
-            {
-                found.output = "A check of the aliased service is failing.".into();
-            }
-            // Two checks can quote each other.
-            found.output.truncate(found.output.floor_char_boundary(self.rules.output));
-            self.stand(&id, found.status, found.output, now);
         }
     }
 

@@ -186,6 +186,7 @@ impl Agent {
         let Defined { services, checks, certificates, .. } = defined.without_reserved(server);
         local.load(stored, services, checks, now).map_err(|refused| Error::Operator(refused.text().into()))?;
         local.remember(states, now);
+        local.defer_overridden();
         let inner = Arc::new(Inner {
             world: world.clone(),
             servers,

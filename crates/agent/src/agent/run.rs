@@ -7,7 +7,7 @@ use tokio::sync::Semaphore;
 use super::local::{Due, Item, What};
 use super::{Inner, judge, probe};
 use crate::limits;
-use crate::state::catalog::{Check, Status};
+use crate::state::catalog::Status;
 
 /// Runs each check when it is due, in its own task, so that a slow check does not delay others. The number of commands
 /// at the same time has its own limit, because each needs a process.
@@ -60,8 +60,8 @@ async fn follow(agent: &Inner, id: &str, node: &str, service: Option<&str>) -> p
         let output = "What this check follows is not registered, or its token lacks node:read or service:read for it.";
         return probe::Found { status: Status::Critical, output: output.into() };
     }
-    let of_it = |check: &&Check| check.service_id.eq_ignore_ascii_case(service.unwrap_or_default());
-    judge::together(there, catalog.checks_on(node).map(|row| &row.check).filter(of_it))
+    let checks = catalog.checks_on(node).map(|row| &row.check);
+    judge::together(there, checks.filter(|check| judge::is_aliased(check, service)))
 }
 
 /// Removes services that have been critical for longer than their checks allow.

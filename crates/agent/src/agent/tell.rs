@@ -125,14 +125,18 @@ fn compare(local: &mut Local, node: &Node, server: bool, catalog: &Catalog, fore
     }
     retagged.into_iter().for_each(|(id, tags)| local.retag(&id, &tags));
     differ.into_iter().for_each(|(item, when)| local.tell(item, when));
+    local.send_deferred(now);
 }
 
-/// The services of these checks that are not among the items.
+/// The services of these checks that are not among the items, with their other checks.
 fn left_out(local: &Local, items: &[Item]) -> BTreeSet<Item> {
     let checks = items.iter().filter_map(|item| if let Item::Check(id) = item { local.check(id) } else { None });
     let services = checks.filter_map(|own| local.service(&own.check.service_id));
-    let services = services.map(|own| Item::Service(own.service.id.to_ascii_lowercase()));
-    services.filter(|service| !items.contains(service)).collect()
+    let ids = BTreeSet::from_iter(services.map(|own| own.service.id.to_ascii_lowercase()));
+    ids.into_iter()
+        .filter(|id| !items.contains(&Item::Service(id.clone())))
+        .flat_map(|id| local.items_of(&id))
+        .collect()
 }
 
 /// A command, with what is needed to send it.
@@ -184,7 +188,9 @@ pub(super) async fn tell(agent: std::sync::Arc<Inner>) {
         let now = agent.world.clock.now();
         let (batches, upto) = {
             let mut local = agent.local();
-            let items = local.unsent(now, agent.world.entropy.portion(limits::TOLD_AT_ONCE));
+            let most = agent.world.entropy.portion(limits::TOLD_AT_ONCE);
+            let failures = local.unsent_failures(now, most);
+            let items = if failures.is_empty() { local.unsent(now, most) } else { failures };
             // All changes up to now are being sent, unless some have to wait for the next round.
             let upto = local.next_unsent().is_none_or(|next| next > now).then(|| local.changes());
             let batches = commands(&local, &agent.node, items).into_iter().map(|batch| Batch::new(&local, batch));
@@ -300,7 +306,11 @@ pub(super) async fn look(agent: std::sync::Arc<Inner>) {
     loop {
         let token = Credential::AGENT.resolve(&agent.tokens);
         let round = async {
-            let pause = match agent.servers.watch_node(&agent.node.name, index, &token).await {
+            let view = agent.servers.watch_node(&agent.node.name, index, &token).await;
+            if matches!(view, Err(SyncError::Denied(_) | SyncError::Refused(_) | SyncError::Failed(Error::Bug(_)))) {
+                agent.change(Local::send_deferred);
+            }
+            let pause = match view {
                 Ok(NodeView { seen: Seen { index: newest, epoch, catalog }, filtered }) => {
                     backoff.reset();
                     let foreign = cleaning.is_due(&agent.node, &catalog, epoch, agent.world.clock.now());

@@ -188,7 +188,8 @@ impl goldenscript::Runner for Runner {
         }
         let items = self.local.unsent(self.now, 100);
         let node = Node { name: "n1".into(), ..Node::default() };
-        for (_, command) in tell::commands(&self.local, &node, items) {
+        for (items, command) in tell::commands(&self.local, &node, items) {
+            items.iter().for_each(|item| self.local.synced(item));
             writeln!(lines, "-> {}", heard(&command))?;
         }
         Ok(lines)

@@ -174,9 +174,13 @@ impl AnswerCache {
                 _ => fresh.map(missed),
             };
         }
+        // Other rights change an answer without raising its index.
+        let mut first = None;
         let newer = |known: &Known| match known {
             Known::Nothing => false,
-            Known::Answer(answer, _) => index == 0 || answer.index > index,
+            Known::Answer(answer, _) => {
+                index == 0 || answer.index > index || *first.get_or_insert_with(|| answer.body.clone()) != answer.body
+            }
             Known::Failed(_) | Known::TooLarge => true,
         };
         // After the wait, the newest answer counts, even if it has not changed.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use quorate_model::{Answer, list, status, text};
+use quorate_model::{Answer, list, ok, status, text};
 use serde_json::{Value, json};
 
 use crate::client::Client;
@@ -65,11 +65,19 @@ pub async fn cached_answers(t: &Testbed) -> Checked {
     let (answer, restored) = join(agent.timed(&format!("GET {query}"), Value::Null), server.restore(&backup)).await;
     restored.and(ensure!(answer.0.body[0]["ServicePort"] == 1 && answer.1 < 2.0, "after a restore: {answer:?}"))?;
     answers(&agent, WEB, 1, new).await?;
+    t.sleep(1.0).await;
 
-    // A refusal is not kept, and ends a cached answer.
+    // Other rights wake a query. A refusal is not kept, and ends a cached answer.
     let (token, delete) =
         server.create_token(r#"node_prefix "" { policy = "read" } service "web" { policy = "read" }"#).await?;
-    answers(&agent.with(&token), WEB, 1, None).await?;
+    let index = answers(&agent.with(&token), WEB, 1, None).await?.index.unwrap();
+    let (query, reader) = (format!("GET {WEB}&index={index}&wait=9s"), agent.with(&token));
+    let revoke = async {
+        t.sleep(1.0).await;
+        server.put(&delete, json!({"Policies": []})).await
+    };
+    let (woken, revoked) = join(reader.within(1.5, &query, Value::Null, ok(json!([]))), revoke).await;
+    revoked.and(woken)?;
     server.delete(&delete).await?;
     agent.with(&token).soon(1.0, &format!("GET {WEB}"), status(403)).await?;
     agent.expect(&format!("GET {QUERY}"), Value::Null, status(404)).await?;

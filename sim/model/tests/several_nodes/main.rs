@@ -9,6 +9,7 @@ mod autopilot;
 mod cache;
 mod client;
 mod forward;
+mod health;
 mod lag;
 mod locks;
 mod members;
@@ -95,15 +96,18 @@ cases! {
     cache: cached_answers cache_without_servers cache_after_a_pause bounds_of_the_cache shared_queries;
     forward: requests_leave_a_bad_server lost_responses rolling_restart relayed_requests relayed_waits
         streamed_bodies;
+    health: alias_of_a_dead_host maintenance_in_a_new_catalog registrations_over_an_outage;
     lag: server_that_lags server_without_a_leader leases_at_a_server_that_lags;
     locks: queue_of_a_lock many_leases leases_and_leaders remote_sessions;
     members: hosts_in_the_catalog nodes_without_a_member servers_in_the_catalog coordinates;
-    replicas: copies_follow_their_source beginning_and_end_of_a_copy copy_above_the_quota lost_source;
+    replicas: copies_follow_their_source beginning_and_end_of_a_copy copy_above_the_quota failback_of_keys
+        lost_source;
     restore: large_restore restore_into_another_cluster interrupted_restore delays_after_a_recovery;
     retention: short_history rows_that_end long_history_of_etcd indexes_over_a_restart;
-    secondary: down_policies secondary_without_a_copy copies_of_rights secondary_with_own_tokens promotion;
+    secondary: down_policies secondary_without_a_copy copies_of_rights secondary_with_own_tokens promotion
+        rebuilt_secondary logins_in_two_datacenters;
     settings: key_lists turning_access_control_off query_times ageing_root first_token least_rights;
     upgrade: features_wait_for_their_version backups_of_releases;
     zookeeper: znodes_at_a_server_that_lags sessions_of_zookeeper renewals_of_zookeeper renewals_in_a_sealed_restore
-        watches_without_the_primary;
+        watches_without_the_primary rights_of_open_connections;
 }

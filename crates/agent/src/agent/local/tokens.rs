@@ -63,6 +63,9 @@ impl Local {
     pub(in crate::agent) fn synced(&mut self, item: &Item) {
         if !self.is_unsent(item) {
             self.removed.remove(item);
+            if let Item::Service(id) = item {
+                self.orphans.remove(id);
+            }
         }
     }
 

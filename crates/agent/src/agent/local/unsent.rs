@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Item, Local};
+use crate::state::catalog::Status;
 use crate::world::Instant;
 
 /// The services and checks to send, each once, with the time. The output of thousands of checks can wait here for
@@ -34,6 +35,43 @@ impl Local {
     pub fn tell(&mut self, item: Item, when: Instant) {
         self.unsent.add(item, when);
         self.changes += 1;
+    }
+
+    /// A service with all its checks.
+    pub(in crate::agent) fn items_of(&self, service: &str) -> impl Iterator<Item = Item> + use<> {
+        let checks = self.ids_under(service).into_iter().map(Item::Check);
+        [Item::Service(service.to_ascii_lowercase())].into_iter().chain(checks)
+    }
+
+    /// After a start, sends no service whose tags others may have set, until [`Local::send_deferred`].
+    pub(in crate::agent) fn defer_overridden(&mut self) {
+        let overridden = self.services.iter().filter(|(_, own)| own.service.enable_tag_override);
+        self.deferred = overridden.map(|(id, _)| id.clone()).collect();
+        for item in Vec::from_iter(self.deferred.iter().flat_map(|id| self.items_of(id))) {
+            self.unsent.remove(&item);
+        }
+    }
+
+    /// Call it after a comparison with the catalog, also if that was refused.
+    pub(in crate::agent) fn send_deferred(&mut self, now: Instant) {
+        for id in std::mem::take(&mut self.deferred) {
+            if self.services.contains_key(&id) {
+                self.items_of(&id).for_each(|item| self.tell(item, now));
+            }
+        }
+    }
+
+    /// Takes the failing checks of the node that are due, if a service is next. The catalog must have them first, or the
+    /// service would pass for a moment.
+    pub(in crate::agent) fn unsent_failures(&mut self, now: Instant, most: usize) -> Vec<Item> {
+        let mut due = self.unsent.order.iter().take_while(|(when, _)| *when <= now).take(most);
+        let Some((next, _)) = due.find(|(_, item)| matches!(item, Item::Service(_))) else { return Vec::new() };
+        let failing = self.ids_under("").into_iter().filter(|id| self.checks[id].check.status != Status::Passing);
+        let earlier =
+            failing.map(Item::Check).filter(|item| self.unsent.times.get(item).is_some_and(|when| when <= next));
+        let taken = Vec::from_iter(earlier.take(most));
+        taken.iter().for_each(|item| _ = self.unsent.remove(item));
+        taken
     }
 
     /// Whether an item still has to be sent to the cluster.

@@ -1,0 +1,99 @@
+//! An instance passes in the catalog exactly while its agent says so (S1, S4).
+
+use futures_util::future::join;
+use quorate_model::{list, ok};
+use serde_json::{Value, json};
+
+use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, Testbed};
+use crate::{Checked, ensure};
+
+const REGISTER: &str = "/v1/agent/service/register";
+const PASSING: &str = "/v1/health/service/web?passing";
+const MAINTENANCE: &str = "/v1/agent/maintenance?enable=true";
+
+fn web(id: &str) -> Value {
+    json!({"Name": "web", "ID": id, "Check": {"CheckID": id, "TTL": "1h", "Status": "passing"}})
+}
+
+async fn start(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN]).await?;
+    t.join("a1", &[DEFAULT_DENY, AGENT_TOKEN]).await
+}
+
+/// No answer of a blocking query has an instance, for some seconds.
+async fn never_passes(t: &Testbed) -> Checked {
+    let (mut index, end) = (0, t.now() + std::time::Duration::from_secs(6));
+    while t.now() < end {
+        let answer = t.at("s1").send(&format!("GET {PASSING}&index={index}&wait=1s"), Value::Null).await;
+        ensure!(list(&answer.body).is_empty(), "an instance in maintenance passes: {answer:?}")?;
+        index = answer.index.unwrap_or(0);
+    }
+    Ok(())
+}
+
+pub async fn alias_of_a_dead_host(t: &Testbed) -> Checked {
+    start(t).await?;
+    let (server, line) = (t.at("s1"), format!("GET {PASSING}"));
+    t.at("a1").put(REGISTER, json!({"Name": "db"})).await?;
+    server.put(REGISTER, json!({"Name": "web", "Check": {"AliasNode": "a1", "AliasService": "db"}})).await?;
+    server.soon(3.0, &line, ok(json!([{}]))).await?;
+    t.kill("a1").await;
+    server.soon(30.0, &line, ok(json!([]))).await.map(drop)
+}
+
+pub async fn maintenance_in_a_new_catalog(t: &Testbed) -> Checked {
+    start(t).await?;
+    let (server, agent) = (t.at("s1"), t.at("a1"));
+    // The agent cannot read its services, so only a report shows that the backup lacks one.
+    let (weak, _) = server.create_token(r#"node "a1" { policy = "write" }"#).await?;
+    agent.put("/v1/agent/token/agent", json!({"Token": weak})).await?;
+    let backup = server.backup().await?;
+    agent.put(REGISTER, web("w")).await?;
+    agent.put("/v1/agent/service/maintenance/w?enable=true", Value::Null).await?;
+    t.sleep(3.0).await;
+    server.restore(&backup).await?;
+    let (reported, hidden) = join(agent.put("/v1/agent/check/warn/w", Value::Null), never_passes(t)).await;
+    reported.and(hidden)?;
+    agent.put("/v1/agent/check/pass/w", Value::Null).await?;
+    never_passes(t).await?;
+
+    // The maintenance of the node gets a new token, and comes before the services.
+    let (brief, delete) = server.create_token(r#"node "a1" { policy = "write" }"#).await?;
+    agent.with(&brief).put(MAINTENANCE, Value::Null).await?;
+    server.delete(&delete).await?;
+    agent.put(MAINTENANCE, Value::Null).await?;
+    for number in 0..70 {
+        agent.put(REGISTER, web(&format!("w{number}"))).await?;
+    }
+    t.leave("a1").await?;
+    server.soon(10.0, "GET /v1/catalog/service/web", ok(json!([]))).await?;
+    let (started, hidden) = join(t.start("a1", &[]), never_passes(t)).await;
+    started.and(hidden)?;
+    let instances = list(&server.get("/v1/catalog/service/web").await?).len();
+    ensure!(instances == 71, "{instances} instances are back")
+}
+
+pub async fn registrations_over_an_outage(t: &Testbed) -> Checked {
+    start(t).await?;
+    let (server, agent, line) = (t.at("s1"), t.at("a1"), format!("GET {PASSING}"));
+    let mut own = web("w");
+    (own["Tags"], own["EnableTagOverride"]) = (json!(["own"]), true.into());
+    agent.put(REGISTER, own.clone()).await?;
+    agent.put("/v1/agent/service/maintenance/w?enable=true", Value::Null).await?;
+
+    // A service that is removed and registered again has none of its old checks.
+    t.cut(&["a1"], &["s1"]);
+    agent.put(REGISTER, json!({"Name": "other"})).await?;
+    agent.put("/v1/agent/service/deregister/w", Value::Null).await?;
+    agent.put(REGISTER, own).await?;
+    t.heal();
+    server.soon(20.0, &line, ok(json!([{}]))).await?;
+
+    // A restart keeps the tags that others have set.
+    let row = json!({"ID": "w", "Service": "web", "Tags": ["other"], "EnableTagOverride": true});
+    server.put("/v1/catalog/register", json!({"Node": "a1", "SkipNodeUpdate": true, "Service": row})).await?;
+    t.kill("a1").await;
+    t.join("a1", &[]).await?;
+    server.soon(5.0, &line, ok(json!([{"Service": {"Tags": ["other"]}}]))).await?;
+    server.stays(3.0, &line, ok(json!([{"Service": {"Tags": ["other"]}}]))).await
+}
