@@ -593,6 +593,7 @@ impl Local {
     pub fn retag(&mut self, id: &str, tags: &[String]) {
         if let Some(own) = self.services.get_mut(id) {
             own.service.tags = tags.to_vec();
+            self.changes += 1;
             for check in self.ids_under(id) {
                 if let Some(own) = self.checks.get_mut(&check) {
                     own.check.service_tags = tags.to_vec();

@@ -9,7 +9,7 @@ use futures_util::future;
 
 use super::Inner;
 use super::cluster::Seen;
-use super::local::{Credential, Item, Local};
+use super::local::{Credential, Item, Local, NODE_MAINTENANCE};
 use super::servers::{NodeView, SyncError};
 use crate::backoff::Backoff;
 use crate::convert::to_api;
@@ -160,16 +160,21 @@ impl Batch {
         if !matches!(outcome, Err(SyncError::Denied(_))) {
             return outcome;
         }
-        let retry = if let Command::Register(_) = self.command {
+        let own = Credential::AGENT.resolve(&agent.tokens);
+        let retry = match (&self.command, &self.lead) {
+            // The maintenance of the node must outlive the token of the operator who has begun it.
+            (Command::Register(_), Item::Check(id)) if id == NODE_MAINTENANCE => (own != token).then_some(own),
             // The token of a service cannot create the node, and the leader may not have done so yet.
-            let own = Credential::AGENT.resolve(&agent.tokens);
-            let node =
-                Command::Register(Box::new(Registration { node: agent.node.clone(), ..Registration::default() }));
-            let first = agent.refused().reason(&self.lead).is_none();
-            (first && own != token && agent.servers.sync(node, &own).await.is_ok()).then_some(token)
-        } else {
-            let former = agent.local().former_credential(&self.lead);
-            former.map(|former| former.resolve(&agent.tokens)).filter(|former| *former != token)
+            (Command::Register(_), _) => {
+                let node = Registration { node: agent.node.clone(), ..Registration::default() };
+                let first = agent.refused().reason(&self.lead).is_none();
+                let command = Command::Register(Box::new(node));
+                (first && own != token && agent.servers.sync(command, &own).await.is_ok()).then_some(token)
+            }
+            _ => {
+                let former = agent.local().former_credential(&self.lead);
+                former.map(|former| former.resolve(&agent.tokens)).filter(|former| *former != token)
+            }
         };
         match retry {
             Some(token) => agent.servers.sync(self.command.clone(), &token).await,
@@ -186,21 +191,27 @@ pub(super) async fn tell(agent: std::sync::Arc<Inner>) {
     loop {
         changes.borrow_and_update();
         let now = agent.world.clock.now();
-        let (batches, upto) = {
+        let (batches, failures, upto) = {
             let mut local = agent.local();
             let most = agent.world.entropy.portion(limits::TOLD_AT_ONCE);
             let failures = local.unsent_failures(now, most);
-            let items = if failures.is_empty() { local.unsent(now, most) } else { failures };
+            let items = if failures.is_empty() { local.unsent(now, most) } else { failures.clone() };
             // All changes up to now are being sent, unless some have to wait for the next round.
             let upto = local.next_unsent().is_none_or(|next| next > now).then(|| local.changes());
             let batches = commands(&local, &agent.node, items).into_iter().map(|batch| Batch::new(&local, batch));
-            (batches.collect::<Vec<_>>(), upto)
+            (batches.collect::<Vec<_>>(), failures, upto)
         };
         let outcomes = future::join_all(batches.iter().map(|batch| batch.send(&agent))).await;
         for (batch, outcome) in batches.into_iter().zip(outcomes) {
             settle(&agent, batch, outcome, &mut owed);
         }
         owed.retain(|item| agent.local().is_unsent(item));
+        // The services wait for the next attempt, in which these come first again.
+        if failures.iter().any(|item| owed.contains(item)) {
+            agent.world.sleep(limits::TELL_AGAIN).await;
+            failures.into_iter().for_each(|item| agent.local().tell(item, Instant(0)));
+            continue;
+        }
         if let Some(upto) = upto.filter(|_| owed.is_empty()) {
             agent.told.send_replace(upto);
         }
@@ -249,7 +260,7 @@ fn settle(agent: &Inner, batch: Batch, outcome: Result<(), SyncError>, owed: &mu
                 agent.refused().record(&lead, reason, now)
             } else {
                 // A restored backup may lack the services of these checks. Callers wait for the second attempt.
-                items.extend(services);
+                items.extend(services.into_iter().chain(agent.local().node_failures()));
                 owed.extend(items.iter().cloned());
                 Duration::ZERO
             }

@@ -84,9 +84,9 @@ impl Delays {
         }
     }
 
-    /// Removes the delay of one key, if it is over.
+    /// Removes the own delay of one key, if it is over.
     pub fn end(&mut self, key: &Key, now: LogTime) {
-        if let Some(until) = self.until(key).filter(|until| *until <= now) {
+        if let Some(until) = self.rows.get(key.as_bytes()).map(|delay| delay.until).filter(|until| *until <= now) {
             self.rows.remove(key.as_bytes());
             self.by_end.remove(&(until, key.clone()));
         }

@@ -4,12 +4,11 @@ use futures_util::future::join;
 use quorate_model::{list, ok};
 use serde_json::{Value, json};
 
-use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, Testbed};
+use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, MANAGEMENT, Testbed};
 use crate::{Checked, ensure};
 
 const REGISTER: &str = "/v1/agent/service/register";
 const PASSING: &str = "/v1/health/service/web?passing";
-const MAINTENANCE: &str = "/v1/agent/maintenance?enable=true";
 
 fn web(id: &str) -> Value {
     json!({"Name": "web", "ID": id, "Check": {"CheckID": id, "TTL": "1h", "Status": "passing"}})
@@ -47,28 +46,37 @@ pub async fn maintenance_in_a_new_catalog(t: &Testbed) -> Checked {
     // The agent cannot read its services, so only a report shows that the backup lacks one.
     let (weak, _) = server.create_token(r#"node "a1" { policy = "write" }"#).await?;
     agent.put("/v1/agent/token/agent", json!({"Token": weak})).await?;
+    let (brief, delete) = server.create_token(r#"node "a1" { policy = "write" }"#).await?;
     let backup = server.backup().await?;
     agent.put(REGISTER, web("w")).await?;
-    agent.put("/v1/agent/service/maintenance/w?enable=true", Value::Null).await?;
-    t.sleep(3.0).await;
-    server.restore(&backup).await?;
-    let (reported, hidden) = join(agent.put("/v1/agent/check/warn/w", Value::Null), never_passes(t)).await;
-    reported.and(hidden)?;
-    agent.put("/v1/agent/check/pass/w", Value::Null).await?;
-    never_passes(t).await?;
+    for (target, token, report) in [("service/maintenance/w", MANAGEMENT, "warn"), ("maintenance", &brief, "pass")] {
+        agent.with(token).put(&format!("/v1/agent/{target}?enable=true"), Value::Null).await?;
+        t.sleep(3.0).await;
+        server.restore(&backup).await?;
+        for verb in [report, "pass"] {
+            let line = format!("/v1/agent/check/{verb}/w");
+            let (reported, hidden) = join(agent.put(&line, Value::Null), never_passes(t)).await;
+            reported.and(hidden)?;
+        }
+        server.shows("/v1/catalog/service/web", json!([{}])).await?;
+        agent.put("/v1/agent/check/warn/w", Value::Null).await?;
+        agent.put("/v1/agent/service/maintenance/w?enable=false", Value::Null).await?;
+    }
 
-    // The maintenance of the node gets a new token, and comes before the services.
-    let (brief, delete) = server.create_token(r#"node "a1" { policy = "write" }"#).await?;
-    agent.with(&brief).put(MAINTENANCE, Value::Null).await?;
+    // The maintenance of the node outlives its token, and comes before the services, also if they must all wait.
     server.delete(&delete).await?;
-    agent.put(MAINTENANCE, Value::Null).await?;
     for number in 0..70 {
         agent.put(REGISTER, web(&format!("w{number}"))).await?;
     }
     t.leave("a1").await?;
     server.soon(10.0, "GET /v1/catalog/service/web", ok(json!([]))).await?;
-    let (started, hidden) = join(t.start("a1", &[]), never_passes(t)).await;
-    started.and(hidden)?;
+    t.cut(&["a1"], &["s1"]);
+    t.start("a1", &[]).await?;
+    t.sleep(t.pick(&[0.0, 8.0, 20.0])).await;
+    t.heal();
+    for _ in 0..3 {
+        never_passes(t).await?;
+    }
     let instances = list(&server.get("/v1/catalog/service/web").await?).len();
     ensure!(instances == 71, "{instances} instances are back")
 }

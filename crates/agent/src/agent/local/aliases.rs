@@ -24,9 +24,16 @@ impl Local {
         let Work::Follow { service, .. } = &alias.work else { return false };
         let there = service.as_ref().is_none_or(|service| self.service(service).is_some());
         let others = self.checks_of(service.as_deref().unwrap_or_default()).filter(|other| other.id != alias.check.id);
-        let mut found = judge::together(there, others.filter(|other| judge::is_aliased(other, service.as_deref())));
+        let others = others.filter(|other| judge::is_aliased(other, service.as_deref()));
+        // The alias of a service has needed no right for the node, so it does not quote the node's checks.
+        let (of_node, own): (Vec<_>, Vec<_>) =
+            others.partition(|other| service.is_some() && other.service_id.is_empty());
+        let mut found = judge::together(there, own.into_iter());
         if found.status != Status::Passing && service.as_ref().is_some_and(|of| !self.may_quote(alias, of)) {
             found.output = "A check of the aliased service is failing.".into();
+        }
+        if let Some(status) = of_node.iter().map(|check| check.status).max().filter(|worst| *worst > found.status) {
+            (found.status, found.output) = (status, "A check of the node is failing.".into());
         }
         // Two checks can quote each other.
         found.output.truncate(found.output.floor_char_boundary(self.rules.output));

@@ -43,6 +43,11 @@ impl Local {
         [Item::Service(service.to_ascii_lowercase())].into_iter().chain(checks)
     }
 
+    /// The checks of the node that do not pass.
+    pub(in crate::agent) fn node_failures(&self) -> impl Iterator<Item = Item> {
+        self.ids_under("").into_iter().filter(|id| self.checks[id].check.status != Status::Passing).map(Item::Check)
+    }
+
     /// After a start, sends no service whose tags others may have set, until [`Local::send_deferred`].
     pub(in crate::agent) fn defer_overridden(&mut self) {
         let overridden = self.services.iter().filter(|(_, own)| own.service.enable_tag_override);
@@ -66,9 +71,7 @@ impl Local {
     pub(in crate::agent) fn unsent_failures(&mut self, now: Instant, most: usize) -> Vec<Item> {
         let mut due = self.unsent.order.iter().take_while(|(when, _)| *when <= now).take(most);
         let Some((next, _)) = due.find(|(_, item)| matches!(item, Item::Service(_))) else { return Vec::new() };
-        let failing = self.ids_under("").into_iter().filter(|id| self.checks[id].check.status != Status::Passing);
-        let earlier =
-            failing.map(Item::Check).filter(|item| self.unsent.times.get(item).is_some_and(|when| when <= next));
+        let earlier = self.node_failures().filter(|item| self.unsent.times.get(item).is_some_and(|when| when <= next));
         let taken = Vec::from_iter(earlier.take(most));
         taken.iter().for_each(|item| _ = self.unsent.remove(item));
         taken
