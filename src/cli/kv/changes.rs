@@ -35,11 +35,15 @@ pub fn is_marker(name: &str, value: &[u8]) -> bool {
     value.is_empty() && (name.is_empty() || name.ends_with('/'))
 }
 
+/// Whether a key with these flags belongs to a lock or a semaphore.
+pub fn is_lock(flags: u64) -> bool {
+    [LOCK_FLAGS, SEMAPHORE_FLAGS].contains(&flags)
+}
+
 /// Removes the keys of locks and semaphores from both sides of a change, which must not take them from their holders.
 pub fn leave_out_locks(old: &mut Values, new: &mut Values) {
-    let is_lock = |value: &Value| [LOCK_FLAGS, SEMAPHORE_FLAGS].contains(&value.flags);
-    new.retain(|name, value| !is_lock(value) && !old.get(name).is_some_and(is_lock));
-    old.retain(|_, value| !is_lock(value));
+    new.retain(|name, value| !is_lock(value.flags) && !old.get(name).is_some_and(|old| is_lock(old.flags)));
+    old.retain(|_, value| !is_lock(value.flags));
 }
 
 /// How much of a difference is printed.

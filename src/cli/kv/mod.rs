@@ -59,7 +59,7 @@ pub enum Kv {
     Push(push::Push),
     /// Writes a key, or takes or releases a lock
     Put(put::Put),
-    /// Returns a folder to an earlier revision
+    /// Returns a folder to an earlier revision, as far as the token may read it
     Rollback(push::Rollback),
     /// Says which folders keep versions, check values, are secret, or need a review
     #[command(subcommand)]

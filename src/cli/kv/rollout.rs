@@ -196,7 +196,11 @@ impl Target {
         };
         let mut progress = Progress::default();
         for host in hosts {
-            let elsewhere = host.draft != self.change.draft && drafts.iter().any(|draft| draft.name == host.draft);
+            // A host takes the newest draft that selects it.
+            let is_replaced =
+                |own: &Draft| !self.change.draft.is_empty() && selects(host) && own.revision < self.revision;
+            let own = drafts.iter().find(|draft| draft.name == host.draft && host.draft != self.change.draft);
+            let elsewhere = own.is_some_and(|own| !is_replaced(own));
             match host.draft == self.change.draft && host.revision >= self.revision {
                 true if host.error.is_empty() => progress.applied += 1,
                 true => progress.failed.push(host),

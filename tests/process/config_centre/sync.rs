@@ -9,6 +9,7 @@ use std::process::{Child, Command};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use quorate::client::lock::LOCK_FLAGS;
 use serde_json::json;
 
 use super::{Desk, has};
@@ -327,4 +328,53 @@ fn the_canary_of_a_first_draft_returns_to_an_empty_folder() {
     assert_eq!(desk.agent.put("/v1/snapshot", backup).status, 200);
     wait_until("the refusal", || desk.read("log").unwrap().contains("the folder is empty"));
     assert_eq!(desk.read("out/a").unwrap(), "1");
+}
+
+#[test]
+fn the_keys_of_locks_are_no_files() {
+    let desk = Desk::new();
+    let (sync, lock) = ("sync -once app out echo_run_>>runs", format!("put -flags={LOCK_FLAGS} app/a/.lock"));
+    desk.kv("put app/a 1");
+    desk.kv(sync);
+    desk.kv(&lock);
+    desk.kv(sync);
+    assert_eq!(desk.read("runs").unwrap(), "run\n");
+    desk.kv("delete app/a");
+    has(&desk.exits(1, sync), "the folder is empty");
+}
+
+#[test]
+fn foreign_directories_keep_their_modes_and_a_new_secret_is_private_in_both_generations() {
+    let desk = Desk::new();
+    let mode = |path: &Path| fs::metadata(path).unwrap().mode() & 0o777;
+    desk.kv("put app/conf/a 0");
+    desk.kv("sync -once app out");
+    desk.write("out/conf/private/key", "mine");
+    fs::set_permissions(desk.path("out/conf/private"), fs::Permissions::from_mode(0o700)).unwrap();
+    fs::create_dir(desk.path("out/conf/empty")).unwrap();
+    for value in 1..4 {
+        desk.kv(&format!("put app/conf/a {value}"));
+        desk.kv("sync -once app out");
+    }
+    assert_eq!(
+        (mode(&desk.path("out/conf/private")), desk.read("out/conf/private/key").unwrap()),
+        (0o700, "mine".into())
+    );
+    assert!(desk.path("out/conf/empty").is_dir());
+
+    let previous = fs::canonicalize(desk.path("out/conf/a")).unwrap();
+    desk.kv("rule set -secret app/");
+    desk.kv("sync -once app out");
+    assert_eq!([mode(&previous), mode(&desk.path("out/conf/a"))], [0o600; 2]);
+}
+
+#[test]
+fn a_wait_for_a_draft_counts_a_canary_that_still_has_an_older_one() {
+    let desk = Desk::new();
+    desk.write("in/a", "1");
+    desk.kv("push -draft=old -canary=Host_==_slow in app");
+    desk.kv("sync -once -host=slow app slow");
+    desk.kv("sync -once -host=fast app fast");
+    let _running = Running::start(&desk, "sync -host=fast app fast");
+    has(&desk.exits(1, "push -draft=new -canary=Host_!=_none -wait -timeout=3s in app"), "of 2 canaries");
 }

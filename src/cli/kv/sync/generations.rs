@@ -273,9 +273,21 @@ impl Directory {
         let written = self.manifest(name).await?.map(|manifest| manifest.files).unwrap_or_default();
         let stays = current.is_some_and(|now| now.manifest.previous.as_deref() == Some(name));
         let (entries, dirs) = self.walk(name).await?;
+        // A foreign directory moves as a whole, and so keeps its mode and its owner.
+        let own_dirs = BTreeSet::from_iter(written.keys().flat_map(|name| names::parents(name)).chain([""]));
+        for dir in dirs.iter().map(|dir| dir.trim_end_matches('/')).filter(|dir| !own_dirs.contains(dir)) {
+            if let Some(now) = current {
+                drop(self.adopt(&old.join(dir), &self.root.join(&now.name).join(dir)).await);
+            }
+        }
         for entry in &entries {
             match (written.contains_key(entry), current) {
                 (true, _) if !stays => self.remove(&old.join(entry)).await?,
+                // The value may be the same that has become a secret now.
+                (true, Some(now)) if !written[entry] && now.manifest.files.get(entry) == Some(&true) => {
+                    let path = old.join(entry);
+                    found(disk.make_private(&path).await).with_context(|| failed("change the mode of", &path))?;
+                }
                 // If the name is taken, the file stays where it is.
                 (false, Some(now)) => drop(self.adopt(&old.join(entry), &self.root.join(&now.name).join(entry)).await),
                 _ => {}

@@ -18,10 +18,10 @@ use quorate_base::backoff::Backoff;
 
 pub use names::{RESERVED, collides};
 
-use super::changes::is_marker;
+use super::changes::{is_lock, is_marker};
 use super::{folder, printable};
 use crate::api::duration::GoDuration;
-use crate::api::folder::{self as api, Report};
+use crate::api::folder::{self as api, Entry, Report};
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::folder::Follower;
@@ -194,7 +194,7 @@ impl Host {
         }
         let generation = self.directory.show(revision, &files).await?;
         let mut keys = self.follower.keys().iter();
-        let is_drafted = keys.all(|(key, entry)| entry.modify_index == report.revision || is_marker(key, &entry.value));
+        let is_drafted = keys.all(|(key, entry)| entry.modify_index == report.revision || !is_file(key, entry));
         self.is_first_draft = !has_published && !report.draft.is_empty() && is_drafted;
         if words.is_empty() || self.directory.is_applied(&generation, words).await {
             return Ok(());
@@ -218,12 +218,16 @@ impl Host {
     fn files(&self) -> Files<'_> {
         let keys =
             self.follower.keys().iter().filter_map(|(key, entry)| Some((key.strip_prefix(&self.prefix)?, entry)));
-        let keys = keys.filter(|(name, entry)| !is_marker(name, &entry.value));
+        let keys = keys.filter(|(name, entry)| is_file(name, entry));
         keys.map(|(name, entry)| {
             (name.to_owned(), File { bytes: &entry.value, private: entry.secret && !self.sync.share_secrets })
         })
         .collect()
     }
+}
+
+fn is_file(name: &str, entry: &Entry) -> bool {
+    !is_marker(name, &entry.value) && !is_lock(entry.flags)
 }
 
 fn outcome(report: &Report) -> String {
