@@ -157,7 +157,8 @@ pub struct Local {
     unsent: Unsent,
     /// The credentials of removed items, until the catalog has taken the removal.
     removed: BTreeMap<Item, Credential>,
-    /// The checks of removed services, for as long. They stay in the catalog if their service is registered again first.
+    /// The checks of each removed service, until the catalog has taken the removal. If the service is registered again
+    /// before that, the agent must remove them one by one.
     orphans: BTreeMap<String, BTreeSet<String>>,
     /// The services that wait for the first comparison with the catalog, which may have other tags for them.
     deferred: Vec<String>,

@@ -8,7 +8,7 @@ use crate::state::catalog::Status;
 use crate::world::Instant;
 
 impl Local {
-    /// Updates them all. An alias can follow another one, so it repeats that while a status changes.
+    /// Updates all local aliases. An alias can follow another one, so this repeats until no status changes.
     pub(super) fn follow(&mut self, now: Instant) {
         for _ in 0..limits::ALIAS_DEPTH {
             let changed = self.followers.clone().into_iter().filter(|id| self.update_alias(id, now)).count();
@@ -25,7 +25,7 @@ impl Local {
         let there = service.as_ref().is_none_or(|service| self.service(service).is_some());
         let others = self.checks_of(service.as_deref().unwrap_or_default()).filter(|other| other.id != alias.check.id);
         let others = others.filter(|other| judge::is_aliased(other, service.as_deref()));
-        // The alias of a service has needed no right for the node, so it does not quote the node's checks.
+        // The alias of a service needs no right for the node, so it must not quote the node's checks.
         let (of_node, own): (Vec<_>, Vec<_>) =
             others.partition(|other| service.is_some() && other.service_id.is_empty());
         let mut found = judge::together(there, own.into_iter());

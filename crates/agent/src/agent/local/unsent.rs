@@ -57,7 +57,7 @@ impl Local {
         }
     }
 
-    /// Call it after a comparison with the catalog, also if that was refused.
+    /// Queues the deferred services. Call it after a comparison with the catalog, also if that was refused.
     pub(in crate::agent) fn send_deferred(&mut self, now: Instant) {
         for id in std::mem::take(&mut self.deferred) {
             if self.services.contains_key(&id) {
