@@ -61,8 +61,13 @@ fn say_everything(ports: &[SocketAddr], key: Option<&[u8]>) {
 fn without_the_key_nothing_is_read_written_joined_or_stopped() {
     let mut cluster = Cluster::found_with(&[&format!("-encrypt={KEY}")]);
     assert!(put(cluster.http(0), "k", "1"));
+    // The leader and the server itself both register a server. They have finished when its version is in both rows.
     wait_until("all servers to be in the catalog", || {
-        cluster.agents[&0].get("/v1/health/service/consul?passing").text().matches("serfHealth").count() == 3
+        let servers = cluster.agents[&0].get("/v1/health/service/consul?passing").json();
+        let complete = |row: &&serde_json::Value| {
+            row["Node"]["Meta"]["consul-version"].is_string() && row["Service"]["Meta"]["version"].is_string()
+        };
+        servers.as_array().unwrap().iter().filter(complete).count() == 3
     });
     let before = seen(&cluster);
     let local = |port| SocketAddr::from(([127, 0, 0, 1], port));
