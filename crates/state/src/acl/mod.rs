@@ -27,4 +27,3 @@ pub use purpose::{Named, Purpose};
 pub use rights::{Access, Bearer, Denied, Resource, Rights};
 pub use rules::Rules;
 pub use secondary::{Primary, Resolution, TokenResolver};
-pub(crate) use stored::with_prefixes;

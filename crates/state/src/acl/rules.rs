@@ -5,14 +5,16 @@
 //!
 //! Start with [`Rules::parse`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Included, Unbounded};
 
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use super::policy::Policy;
 use super::{Access, Resource};
-use crate::hcl;
+use crate::hcl::{self, Node};
+use crate::limits::MAX_POLICY;
 use crate::state::etcd::{End, KeyRange};
 
 /// The rules of one or more policies.
@@ -159,6 +161,56 @@ impl Rules {
             *section != Section::default()
         });
         self
+    }
+
+    /// Parses a policy as Consul does, where the last of a repeated level counts.
+    pub(crate) fn of_consul(text: &str) -> Result<Rules, String> {
+        fn keep_last(node: &mut Node) {
+            match node {
+                Node::Scalar(_) => {}
+                Node::List(list) => list.iter_mut().for_each(keep_last),
+                Node::Object(entries) => {
+                    let mut seen = BTreeSet::new();
+                    entries.reverse();
+                    entries.retain(|(key, node)| node.scalar().is_none() || seen.insert(key.to_ascii_lowercase()));
+                    entries.iter_mut().for_each(|(_, node)| keep_last(node));
+                }
+            }
+        }
+        let mut document = hcl::document(text)?;
+        keep_last(&mut document);
+        let Policy { rules, error } = Policy::read(&document);
+        error.map_or(Ok(rules), Err)
+    }
+
+    /// What these rules mean in a token from before Consul 1.4: each name is a prefix, and later kinds do not count.
+    pub(crate) fn of_legacy_token(mut self) -> Rules {
+        self.0.retain(|resource, section| {
+            section.beginnings = std::mem::take(&mut section.names);
+            let is_later = matches!(resource, Resource::Acl | Resource::Mesh | Resource::EtcdKey | Resource::Znode);
+            !is_later && *section != Section::default()
+        });
+        self
+    }
+
+    /// A policy in JSON that has the rules of a parsed one, and that all releases read alike.
+    pub(crate) fn to_text(&self) -> String {
+        let mut policy = json!({});
+        for (resource, section) in &self.0 {
+            let (word, field) = match resource {
+                Resource::Intention => (Resource::Service.name(), "intentions"),
+                other => (other.name(), "policy"),
+            };
+            if let Some(access) = section.whole {
+                policy[word] = access.name().into();
+            }
+            for (word, rules) in [(word.to_string(), &section.names), (format!("{word}_prefix"), &section.beginnings)] {
+                for (name, access) in rules {
+                    policy[&word][&*String::from_utf8_lossy(name)][field] = access.name().into();
+                }
+            }
+        }
+        Some(format!("{policy:#}")).filter(|text| text.len() <= MAX_POLICY).unwrap_or_else(|| policy.to_string())
     }
 
     /// Names the first rule that `other` lacks, or has with another level.

@@ -70,14 +70,6 @@ impl Rules {
     }
 }
 
-/// The rules of a token from before Consul 1.4, where each name was a prefix, as a policy of today.
-pub(crate) fn with_prefixes(text: &str) -> Option<String> {
-    let Value::Object(rules) = legacy_value(&hcl::lenient(text).ok()?.0, hcl::is_json(text)) else { return None };
-    let has_names = |word: &str| Resource::ALL.iter().any(|resource| resource.has_names() && resource.name() == word);
-    let renamed = rules.into_iter().map(|(word, rule)| (if has_names(&word) { word + "_prefix" } else { word }, rule));
-    serde_json::to_string_pretty(&Map::from_iter(renamed)).ok()
-}
-
 pub(super) fn legacy_of(text: &str) -> Option<Rules> {
     legacy(text, &hcl::lenient(text).ok()?.0)
 }

@@ -16,10 +16,11 @@ use crate::acl::{self, Rules};
 use crate::api::acl as api;
 use crate::api::decode::Unknown;
 use crate::api::login::{self, Extended};
-use crate::limits::{MAX_DESCRIPTION, MAX_NAME};
+use crate::limits::{MAX_DESCRIPTION, MAX_NAME, MAX_POLICY};
 use crate::secret::Secret;
 use crate::state::acl::{
-    AuthMethod, Change, Extension, Grants, MANAGEMENT, NodeIdentity, Policy, READ_ONLY, Role, ServiceIdentity, Token,
+    ANONYMOUS, AuthMethod, Change, Extension, Grants, MANAGEMENT, NodeIdentity, Policy, READ_ONLY, Role,
+    ServiceIdentity, Token,
 };
 use crate::state::{Builder, Command};
 
@@ -71,6 +72,12 @@ impl Records {
                     import.builder.allow_long_descriptions();
                 }
                 let outcome = step(&mut import, &record);
+                // It would come back empty, without its deny rules.
+                if let (Err(why), Ok(ANONYMOUS)) = (&outcome, parse_id(&record.text("AccessorID"))) {
+                    return Err(format!(
+                        "the anonymous token cannot be imported ({why}). Change it in Consul, and save another snapshot"
+                    ));
+                }
                 import.refused.extend(outcome.is_err().then(|| record.text("ID")));
                 if is_cut && outcome.is_ok() {
                     let sentence = format!("{what} have their description cut to {MAX_DESCRIPTION} bytes");
@@ -95,12 +102,20 @@ impl Import<'_> {
         let api::Policy { id, name, description, rules, datacenters, .. } = record.decode()?;
         let id = parse_id(&id)?;
         let built_in = self.builder.state().acl().policy(id).filter(|_| [MANAGEMENT, READ_ONLY].contains(&id));
-        let (new, rules) = built_in.map_or((true, Rules::storable(rules)), |row| (false, row.policy.rules.clone()));
-        let warning = Rules::check_storable(&rules).err();
+        let (new, mut rules) = built_in.map_or((true, Rules::storable(rules)), |row| (false, row.policy.rules.clone()));
+        let (is_storable, meant) = (Rules::check_storable(&rules).is_ok(), Rules::of_consul(&rules).ok());
+        let is_same = is_storable && meant.as_ref().is_some_and(|meant| *meant == Rules::of_stored(&rules));
+        let rewritten = || meant.map(|meant| meant.to_text()).filter(|text| text.len() <= MAX_POLICY);
+        let warning = (!is_same).then(rewritten).map(|rewritten| match rewritten {
+            Some(text) => {
+                rules = text;
+                "policies are rewritten as JSON with the same rules, and lose their comments"
+            }
+            None => "policies may allow more or less than in Consul: quorate acl policy update says why",
+        });
         let policy = Policy { name, description, rules, datacenters: datacenters.unwrap_or_default() };
         self.change(Change::SetPolicy { id, new, policy })?;
-        if warning.is_some() {
-            let sentence = "policies may allow less than in Consul: quorate acl policy update says why";
+        if let Some(sentence) = warning {
             self.report.note(sentence, Some(&|| record.label()));
         }
         Ok(())
@@ -157,7 +172,7 @@ impl Import<'_> {
 
     /// Makes a policy of the rules that a token has itself.
     fn legacy_policy(&mut self, accessor: Uuid, rules: &str) -> Result<Uuid, String> {
-        let rules = acl::with_prefixes(&Rules::storable(rules.into())).ok_or("their own rules cannot be read")?;
+        let rules = Rules::of_consul(&Rules::storable(rules.into()))?.of_legacy_token().to_text();
         Rules::check_storable(&rules)?;
         let (id, name) = (derived_id("policy", &accessor.to_string()), format!("legacy-{accessor}"));
         let policy = Policy { name: name.clone(), rules, ..Policy::default() };

@@ -20,6 +20,7 @@ use crate::api::time::date;
 use crate::state::Builder;
 
 const DENIED: &str = "intentions deny, because quorate cannot enforce their rules";
+const REPLACED: &str = "intentions replace one with the same names and a lower precedence";
 
 #[derive(Default)]
 pub struct Entries {
@@ -27,6 +28,8 @@ pub struct Entries {
     entries: BTreeMap<(String, String), ConfigEntry>,
     /// By destination.
     sources: BTreeMap<String, Vec<Source>>,
+    /// By destination and source. With the namespaces `*` and `default`, two intentions can have the same names.
+    precedences: BTreeMap<(String, String), u64>,
     /// The JSON values that all of this holds.
     pub values: u64,
 }
@@ -107,6 +110,13 @@ impl Entries {
             read(serde_json::json!({"Name": record.text(name), "Action": DENY}))
         });
         let own = self.sources.entry(destination.into()).or_default();
+        let precedence = record.number("Precedence");
+        let highest = self.precedences.entry((destination.into(), record.text(name))).or_insert(precedence);
+        if precedence > *highest && sources.is_ok() {
+            *highest = precedence;
+            own.retain(|old| old.name != record.text(name));
+            report.note(REPLACED, Some(&label));
+        }
         let added = sources.and_then(|new| match new.iter().any(|new| own.iter().any(|old| old.name == new.name)) {
             true => Err("they are there twice".into()),
             false => {

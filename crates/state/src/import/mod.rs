@@ -30,10 +30,12 @@ use crate::api::duration::GoDuration;
 use crate::api::query::Query;
 use crate::api::register::Registration;
 use crate::archive::{self, Archive, Capacity, Meta, Own, Purpose, Summary, Unpacked, Unpacker};
+use crate::codec::hex;
 use crate::convert::to_state;
 use crate::error::{Error, Result};
-use crate::limits::{IMPORT_CONFIG_VALUES, MAX_CHECK_OUTPUT, MAX_LOCK_DELAY, MAX_REVISION, MAX_SESSION_TTL};
+use crate::limits::{IMPORT_CONFIG_VALUES, MAX_CHECK_OUTPUT, MAX_LOCK_DELAY, MAX_NAME, MAX_REVISION, MAX_SESSION_TTL};
 use crate::prepared_query;
+use crate::state::catalog::{Check, Node, Status};
 use crate::state::session::Behavior;
 use crate::state::{self, AutopilotConfig, Builder, Command, Key, Session, State};
 
@@ -151,6 +153,20 @@ impl Foreign {
     }
 }
 
+/// Registers a critical check in the place of one that is refused.
+fn substitute(node: String, refused: &Record, why: &str) -> Command {
+    let check = Check {
+        id: format!("not-imported:{}", &hex(&Sha256::digest(refused.bytes("CheckID")))[..16]),
+        name: "A check that was not imported".into(),
+        status: Status::Critical,
+        output: why.into(),
+        service_id: refused.text("ServiceID"),
+        ..Check::default()
+    };
+    let node = Node { name: node, ..Node::default() };
+    Command::Register(state::Registration { node, skip_node: true, service: None, checks: vec![check] }.into())
+}
+
 #[derive(Default)]
 struct Import {
     builder: Builder,
@@ -258,6 +274,7 @@ impl Import {
         let (node, service, mut check) = (record.text("Node"), record.part("Service"), record.part("Check"));
         let port = service.as_ref().and_then(|service| default_port(&service.json()));
         // Without its failing check, a service would look healthy.
+        let is_renamed = check.as_mut().is_some_and(|own| own.cut("Name", MAX_NAME));
         let is_cut =
             check.as_mut().is_some_and(|own| own.cut("Output", MAX_CHECK_OUTPUT) | own.cut("Notes", MAX_CHECK_OUTPUT));
         let (what, name, own) = match (&service, &check) {
@@ -272,7 +289,7 @@ impl Import {
             let mut asked: Registration = record.decode()?;
             if let Some((new, own)) = asked.check.as_mut().zip(check.as_ref()) {
                 new.definition = record::check_definition(new.definition.take());
-                (new.output, new.notes) = (own.text("Output"), own.text("Notes"));
+                (new.name, new.output, new.notes) = (own.text("Name"), own.text("Output"), own.text("Notes"));
             }
             if let Some(new) = asked.service.as_mut().filter(|new| new.port == 0) {
                 new.port = port.unwrap_or_default();
@@ -289,6 +306,16 @@ impl Import {
         }
         if registered.is_ok() && is_cut {
             self.report.note(&format!("checks have their output or notes cut to {MAX_CHECK_OUTPUT} bytes"), Some(name));
+        }
+        if registered.is_ok() && is_renamed {
+            self.report.note(&format!("checks have their name cut to {MAX_NAME} bytes"), Some(name));
+        }
+        if let (Err(why), Some(check)) = (&registered, &check)
+            && check.text("Status") != "passing"
+            && record.bytes("PeerName").is_empty()
+            && self.builder.execute(&substitute(record.text("Node"), check, why)).is_ok()
+        {
+            self.report.note("failing checks are replaced by a critical check with the id not-imported:…", Some(name));
         }
         self.report.record(what, own, name, registered);
     }

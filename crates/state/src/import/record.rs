@@ -133,8 +133,9 @@ fn json(value: &Value) -> Json {
         Value::Nil | Value::Ext(..) => Json::Null,
         Value::Boolean(flag) => (*flag).into(),
         Value::Integer(number) => number.as_u64().map_or_else(|| number.as_i64().into(), Json::from),
-        Value::F32(number) => (*number).into(),
-        Value::F64(number) => (*number).into(),
+        // As Go writes them: with the fewest digits, and whole ones without a fraction.
+        Value::F32(number) => number.to_string().parse().unwrap_or_default(),
+        Value::F64(number) => number.to_string().parse().unwrap_or_default(),
         Value::String(_) | Value::Binary(_) => text(value).into(),
         Value::Array(list) => list.iter().map(json).collect(),
         Value::Map(fields) => fields.iter().map(|(name, value)| (text(name), json(value))).collect(),

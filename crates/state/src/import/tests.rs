@@ -184,7 +184,77 @@ fn rules_with_trailing_commas_or_escapes_keep_their_grants() {
         let control = AccessControl::new(Access::Deny, false, "dc1");
         let access = |secret| control.rights(&state, secret).ok().map(|rights| rights.access(Resource::Key, "web"));
         assert_eq!(["linked", "legacy"].map(access), [Some(Access::Read); 2], "{rules}");
-        assert!(noted(&report, "policies may allow less").is_empty(), "{rules}");
+        assert!(noted(&report, "policies ").is_empty(), "{rules}");
+    }
+}
+
+#[test]
+fn rules_mean_what_they_meant_in_consul_however_they_are_spelled() {
+    let access = |field: &str, rules: &str| {
+        let mut token = json!({"AccessorID": id(2), "SecretID": "t"});
+        token[field] = if field == "Rules" { rules.into() } else { json!([{"ID": id(1)}]) };
+        let (state, _) = restored(&[(19, json!({"ID": id(1), "Name": "p", "Rules": rules})), (17, token)]);
+        let rights = AccessControl::new(Access::Deny, false, "dc1").rights(&state, "t").unwrap();
+        [(Resource::Key, "a"), (Resource::Key, "s/x"), (Resource::Acl, ""), (Resource::Intention, "web")]
+            .map(|(resource, name)| rights.access(resource, name).name())
+            .join(" ")
+    };
+    for (rules, expected) in [
+        (r#"acl = "write" key_prefix "" { policy = "write" }"#, "deny deny deny deny"),
+        (r#"key "" { policy = "write" } Key "s/" { policy = "deny" }"#, "write deny deny deny"),
+        (r#"{"key": {"s/": {"policy": "read"}}, "key": {"": {"policy": "write"}}}"#, "write read deny deny"),
+        (r#"key "s/" { policy = "read" } key_prefix "" { policy = "write" }"#, "deny read deny deny"),
+        (r#"service "w" { policy = "read" intentions = "write" }"#, "deny deny deny write"),
+    ] {
+        assert_eq!(access("Rules", rules), expected, "{rules}");
+    }
+    let rules = r#"acl = "read" key_prefix "" { policy = "write" } Key_Prefix "s/" { Policy = "read" }"#;
+    assert_eq!(access("Policies", rules), "write read read deny");
+    let repeated = r#"acl = "write" acl = "read" key "a" { policy = "write" Policy = "read" }
+        service "web" { policy = "read" intentions = "write" intentions = "read" }"#;
+    assert_eq!(access("Policies", repeated), "read deny read read");
+    assert_eq!(access("Rules", repeated), "read deny deny read");
+}
+
+#[test]
+fn an_anonymous_token_that_would_lose_its_deny_rules_refuses_the_snapshot() {
+    let records = [
+        (19, json!({"ID": id(1), "Name": "", "Rules": "key_prefix \"\" { policy = \"deny\" }"})),
+        (17, json!({"AccessorID": state::acl::ANONYMOUS, "SecretID": "anonymous", "Policies": [{"ID": id(1)}]})),
+    ];
+    let refusal = read(&mut &packed(&content(&records))[..], NOW).err().unwrap().to_string();
+    assert!(refusal.contains("the anonymous token cannot be imported"), "{refusal}");
+}
+
+#[test]
+fn no_instance_passes_because_its_failing_check_is_too_long() {
+    for field in ["Name", "CheckID"] {
+        let mut check = json!({"CheckID": "c", "Name": "c", "ServiceID": "web", "Status": "critical"});
+        check[field] = "x".repeat(600).into();
+        let (state, report) = restored(&[
+            (0, json!({"Node": "n", "Address": "10.0.0.1", "Service": {"ID": "web", "Service": "web"}})),
+            (0, json!({"Node": "n", "Address": "10.0.0.1", "Check": check})),
+        ]);
+        let checks = state.catalog().checks_on("n").map(|row| (&*row.check.service_id, row.check.status));
+        assert_eq!(Vec::from_iter(checks), [("web", Status::Critical)], "{report}");
+        assert_eq!(state.catalog().check("n", "c").is_some(), field == "Name", "{report}");
+    }
+}
+
+#[test]
+fn of_two_intentions_with_the_same_names_the_higher_precedence_counts() {
+    let intention = |namespace: &str, precedence: u8, action: &str| {
+        let record = json!({"SourceNS": namespace, "SourceName": "*", "DestinationName": "db",
+            "Precedence": precedence, "Action": action});
+        (12, record)
+    };
+    for (high, low) in [("deny", "allow"), ("allow", "deny")] {
+        let mut records = [intention("default", 8, high), intention("*", 7, low)];
+        for _ in 0..2 {
+            records.reverse();
+            let all = Vec::from_iter(restored(&records).0.config().intentions().map(ToString::to_string));
+            assert_eq!(all, [format!("* => db ({high})")]);
+        }
     }
 }
 
