@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use super::Remote;
 use super::keys::KeySet;
+use super::{Remote, is_https};
 use crate::limits;
 use crate::world::{Instant, World};
 
@@ -54,9 +54,21 @@ impl Issuer {
                     world.timeout((began + limits::JWKS_WAIT).since(asked), self.fetched_since(world, began)).await;
                 }
             }
-            _ => return self.newest_keys(world, asked).await,
+            _ => {
+                // The running fetch may have begun before this login. If it fails, the login gets one of its own.
+                let began = self.start(world);
+                if !self.fetched_since(world, began).await {
+                    return self.newest_keys(world, asked).await;
+                }
+            }
         }
         self.cached()
+    }
+
+    /// The keys of the fetch that is running, if there is one and it succeeds.
+    pub async fn coming_keys(self: &Arc<Self>, world: &World) -> Option<Arc<KeySet>> {
+        let began = self.cache.borrow().running?;
+        self.fetched_since(world, began).await.then(|| self.cached().ok())?
     }
 
     /// Keys that were fetched after this moment.
@@ -115,7 +127,11 @@ impl Issuer {
                 if document["issuer"] != **issuer {
                     return Err(format!("OIDCDiscoveryURL must be the issuer, which is {}", document["issuer"]));
                 }
-                document["jwks_uri"].as_str().ok_or("the discovery document has no jwks_uri")?.into()
+                let url = document["jwks_uri"].as_str().ok_or("the discovery document has no jwks_uri")?;
+                if is_https(issuer) && !is_https(url) {
+                    return Err("the issuer has HTTPS, and its jwks_uri has not: anybody could replace the keys".into());
+                }
+                url.into()
             }
         };
         KeySet::of_jwks(&self.remote.json(world, &url, None).await?)
@@ -130,10 +146,31 @@ fn unreachable() -> String {
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt;
+    use futures_util::future::join;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
     use crate::world::real::block_on;
+
+    #[test]
+    fn a_login_during_a_fetch_takes_its_keys() {
+        block_on(async |world| {
+            let listener = world.net.listen("127.0.0.1:0".parse().unwrap()).await.unwrap();
+            let url = format!("http://{}/keys", listener.local_addr().unwrap());
+            let issuer = Issuer::new(Remote::new(("", &url), ("", "")).unwrap(), Location::Jwks(url));
+            issuer.start(&world);
+            let (mut only, _) = listener.accept().await.unwrap();
+            drop(listener);
+            let answer = async {
+                assert!(only.read(&mut [0; 4096]).await.unwrap() > 0);
+                only.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 11\r\n\r\n{\"keys\":[]}").await.unwrap();
+            };
+            let logins = join(issuer.keys(&world, world.clock.now()), issuer.coming_keys(&world));
+            let ((first, rotated), ()) = join(logins, answer).await;
+            assert!(first.is_ok() && rotated.is_some());
+        })
+        .unwrap();
+    }
 
     #[test]
     fn logins_go_on_with_cached_keys_while_the_issuer_hangs() {

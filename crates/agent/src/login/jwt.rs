@@ -8,9 +8,9 @@ use jsonwebtoken::{Algorithm, AlgorithmFamily};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::Remote;
 use super::issuer::{Issuer, Location};
 use super::keys::KeySet;
+use super::{Remote, is_https};
 use crate::api::duration::GoDuration;
 use crate::api::login::Claims;
 use crate::world::World;
@@ -46,7 +46,7 @@ pub struct Config {
 }
 
 pub struct Verifier {
-    config: Config,
+    pub config: Config,
     /// Empty for all that have public keys.
     algorithms: Vec<Algorithm>,
     keys: Keys,
@@ -55,6 +55,20 @@ pub struct Verifier {
 enum Keys {
     Configured(KeySet),
     Fetched(Arc<Issuer>),
+}
+
+impl Config {
+    /// Refuses authorities that no connection would be checked with.
+    pub fn check_authorities(&self) -> Result<(), String> {
+        let pairs = [
+            ("JWKSCACert", &self.jwks_authorities, "JWKSURL", &self.jwks_url),
+            ("OIDCDiscoveryCACert", &self.discovery_authorities, "OIDCDiscoveryURL", &self.discovery_url),
+        ];
+        match pairs.into_iter().find(|(_, pem, _, url)| !pem.is_empty() && !is_https(url)) {
+            Some((pem, _, url, _)) => Err(format!("{pem} counts only for a {url} with https: change one of them")),
+            None => Ok(()),
+        }
+    }
 }
 
 impl Verifier {
@@ -106,7 +120,13 @@ impl Verifier {
             Keys::Configured(keys) => keys.verify(jwt, &header)?,
             Keys::Fetched(issuer) => {
                 let cached = issuer.keys(world, began).await?;
-                match cached.verify(jwt, &header) {
+                let mut verified = cached.verify(jwt, &header);
+                if verified.is_err()
+                    && let Some(coming) = issuer.coming_keys(world).await
+                {
+                    verified = coming.verify(jwt, &header);
+                }
+                match verified {
                     Ok(claims) => claims,
                     Err(why) => match issuer.newest_keys(world, began).await? {
                         newest if Arc::ptr_eq(&newest, &cached) => return Err(why),

@@ -51,7 +51,14 @@ impl Verifier {
 /// # Errors
 /// What is wrong with it.
 pub fn check(method: &AuthMethod) -> Result<(), String> {
-    Verifier::new(method, Unknown::Refused).map(drop)
+    match Verifier::new(method, Unknown::Refused)? {
+        Verifier::Jwt(verifier) => verifier.config.check_authorities(),
+        Verifier::Kubernetes(_) => Ok(()),
+    }
+}
+
+fn is_https(url: &str) -> bool {
+    url.parse::<http::Uri>().is_ok_and(|url| url.scheme_str() == Some("https"))
 }
 
 /// Adds the imported methods and rules that would be refused as new ones to a report. They stay, because the tokens of a
@@ -74,7 +81,7 @@ pub(crate) fn check_imported(acl: &Acl, report: &mut Report) {
     for (id, row) in acl.binding_rules_of(None) {
         let known = claims.get(&row.value.auth_method.to_ascii_lowercase());
         if let Some(Err(why)) = known.map(|known| binding::check_with(&row.value, known)) {
-            report.note(&format!("binding rules give no rights: {why}"), Some(&|| id.to_string()));
+            report.note(&format!("binding rules give no rights, or fail logins: {why}"), Some(&|| id.to_string()));
         }
     }
 }
@@ -89,10 +96,13 @@ pub fn variables(method: &AuthMethod) -> Vec<String> {
     config.claim_mappings.values().map(|name| format!("value.{name}")).chain(lists).collect()
 }
 
-/// The verifier of each method that was used, with the keys that it has fetched. By the index of the method's last
-/// change, and its name.
+/// The verifier of each method that was used, with the keys that it has fetched. By the index of the method's creation,
+/// and its name.
 #[derive(Default)]
-pub struct Verifiers(Mutex<BTreeMap<(u64, String), Arc<Verifier>>>);
+pub struct Verifiers(Mutex<BTreeMap<(u64, String), Cached>>);
+
+/// A verifier, with the method that it was made of.
+type Cached = (AuthMethod, Arc<Verifier>);
 
 impl Verifiers {
     /// # Errors
@@ -111,8 +121,11 @@ impl Verifiers {
 
     fn of(&self, method: &Indexed<AuthMethod>) -> Result<Arc<Verifier>, String> {
         let (key, mut known) =
-            ((method.modify_index, method.value.name.clone()), self.0.lock().unwrap_or_else(PoisonError::into_inner));
-        if let Some(verifier) = known.get(&key) {
+            ((method.create_index, method.value.name.clone()), self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        // A method that is written again keeps its keys, which matters while their issuer is down.
+        if let Some((former, verifier)) = known.get(&key)
+            && (&former.kind, &former.config) == (&method.value.kind, &method.value.config)
+        {
             return Ok(verifier.clone());
         }
         // An imported method may have settings of a later Consul.
@@ -121,7 +134,7 @@ impl Verifiers {
         if known.len() >= limits::LOGIN_VERIFIERS {
             known.pop_first();
         }
-        known.insert(key, verifier.clone());
+        known.insert(key, (method.value.clone(), verifier.clone()));
         Ok(verifier)
     }
 }

@@ -1,12 +1,14 @@
 //! Which keys of an issuer verify a JWT, and what an import says about methods and rules.
 
+use std::sync::Arc;
+
 use jsonwebtoken::{Algorithm, Header};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::keys::KeySet;
 use crate::import::Report;
-use crate::state::acl::{AuthMethod, BindingRule, Change};
+use crate::state::acl::{AuthMethod, BindingRule, Change, Indexed};
 use crate::state::{ClusterChange, Command, Entry, LogTime, Reply, State};
 
 /// The modulus of an RSA key, and a JWT that it has signed with RS256.
@@ -82,6 +84,28 @@ fn a_jwt_finds_its_key_among_many_by_its_id() {
 }
 
 #[test]
+fn an_authority_that_nothing_is_checked_with_is_refused() {
+    for config in [
+        json!({"JWKSURL": "https://127.0.0.1:1", "OIDCDiscoveryCACert": "any"}),
+        json!({"OIDCDiscoveryURL": "https://127.0.0.1:1", "JWKSCACert": "any"}),
+    ] {
+        let method = AuthMethod { kind: "jwt".into(), config: config.to_string(), ..AuthMethod::default() };
+        assert!(super::check(&method).unwrap_err().contains("CACert counts only for"), "{config}");
+    }
+}
+
+#[test]
+fn a_method_keeps_its_keys_until_its_configuration_changes() {
+    let verifiers = super::Verifiers::default();
+    let [first, again, changed] = [(1, 1), (2, 1), (3, 2)].map(|(modify_index, port)| {
+        let config = json!({"JWKSURL": format!("http://127.0.0.1:{port}")}).to_string();
+        let value = AuthMethod { kind: "jwt".into(), config, ..AuthMethod::default() };
+        verifiers.of(&Indexed { value, create_index: 1, modify_index }).unwrap()
+    });
+    assert!(Arc::ptr_eq(&first, &again) && !Arc::ptr_eq(&first, &changed));
+}
+
+#[test]
 fn an_import_names_the_methods_and_rules_that_do_not_work() {
     let method = |name: &str, config: Value| {
         let (name, kind, config) = (name.into(), "jwt".into(), config.to_string());
@@ -115,7 +139,7 @@ fn an_import_names_the_methods_and_rules_that_do_not_work() {
         [
             ("auth methods have a setting without effect", "later".into()),
             ("auth methods refuse new logins", "curve".into()),
-            ("binding rules give no rights", Uuid::from_u128(2).to_string()),
+            ("binding rules give no rights, or fail logins", Uuid::from_u128(2).to_string()),
         ]
     );
 }

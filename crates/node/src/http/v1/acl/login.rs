@@ -98,7 +98,9 @@ async fn login(call: ServerCall, body: Body) -> Outcome {
     let claims = call.edge.verifiers.verify(world, &row, &bearer_token).await.map_err(Failure::internal)?;
     let datacenter = &call.edge.identity.datacenter;
     // The verification can take seconds.
-    let is_current = |acl: &Acl| acl.auth_method(&name).is_some_and(|now| now.modify_index == row.modify_index);
+    let is_current = |acl: &Acl| {
+        acl.auth_method(&name).is_some_and(|now| (now.create_index, &now.value) == (row.create_index, method))
+    };
     let bound = stored(&call, |acl| is_current(acl).then(|| binding::bind(acl, method, &claims, datacenter))).await?;
     let changed_meanwhile = || Failure::internal("The auth method has just changed: log in again");
     let bound = bound
