@@ -170,3 +170,26 @@ fn who_waits_and_is_told_to_stop_leaves_nothing() {
     assert_eq!(waiter.wait(), Some(1));
     assert_eq!((queue(), agent.get("/v1/session/list").json().as_array().unwrap().len()), (0, 1));
 }
+
+#[test]
+fn on_linux_the_commands_of_a_shell_are_asked_to_stop_and_end_before_the_lock_is_free() {
+    let (agent, log) = (Agent::start(&["-dev"]), Log::new());
+    let worker =
+        "sh -c 'trap \"trap : TERM; sleep 0.3; echo cleaned; exit\" TERM; echo runs; while :; do sleep 0.02; done'";
+    // `timeout` has a process group of its own.
+    for (round, wrapper) in ["", "timeout 600"].into_iter().enumerate() {
+        let mut holder = Holder::start(&log, agent.http, &["-ttl=1h"], &format!("{wrapper} {worker} && true"));
+        wait_until("the worker", || log.lines().len() > 2 * round);
+        signal("TERM", holder.pid());
+        assert_eq!(holder.wait(), Some(0));
+        assert_eq!(log.lines()[2 * round..], ["runs", "cleaned"], "{wrapper}");
+    }
+}
+
+#[test]
+fn an_import_is_refused_under_a_lock_that_is_lost() {
+    let agent = Agent::start(&["-dev"]);
+    let import = agent.run(&["kv", "import", "-lock=job", "-fence=7", r#"[{"key": "a"}]"#]);
+    assert_eq!((import.status.code(), agent.get("/v1/kv/a").status), (Some(1), 404), "{}", stderr(&import));
+    assert!(stderr(&import).contains("409"), "{}", stderr(&import));
+}

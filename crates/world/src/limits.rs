@@ -41,6 +41,8 @@ pub const MAX_CONFIG_FILES: usize = 10_000;
 pub const LOCK_STOP: Duration = Duration::from_secs(5);
 /// The program is killed this long before the end of the lease. Longer than a busy machine keeps a process waiting.
 pub const LOCK_KILL_MARGIN: Duration = Duration::from_millis(500);
+/// How often a supervisor looks whether the processes of a stopped job have ended.
+pub(crate) const LOCK_SWEEP: Duration = Duration::from_millis(10);
 /// How often a supervisor looks at the clock where no timer counts during sleep. Far below [`LOCK_KILL_MARGIN`].
 pub const LOCK_TICK: Duration = Duration::from_millis(20);
 
@@ -68,3 +70,10 @@ pub(crate) const SLOW_NAMES: usize = 100_000;
 
 /// How long resolving the name of a node to join may take.
 pub const RESOLVE_WAIT: Duration = Duration::from_secs(2);
+
+// --- The log ---------------------------------------------------------------------------------------------------------
+
+/// How long a line of the log waits for standard output. Then no line waits until the reader has caught up.
+pub(crate) const OUTPUT_WAIT: Duration = Duration::from_millis(100);
+/// The bytes of the lines that this reader has not taken yet.
+pub(crate) const OUTPUT_BACKLOG: usize = 4 << 20;

@@ -29,6 +29,8 @@ pub struct Import {
     /// JSON, @FILE, or - for standard input
     data: String,
     #[command(flatten)]
+    under: super::Under,
+    #[command(flatten)]
     http: HttpFlags,
 }
 
@@ -55,13 +57,14 @@ pub async fn run(cx: &mut Context, import: Import) -> anyhow::Result<ExitCode> {
         }
         rows.push((key, value, entry.flags));
     }
-    let client = import.http.client(cx).await?;
+    let (client, under) = (import.http.client(cx).await?, import.under.named(cx)?);
     let bar = match cx.watched && rows.len() >= WORTH_A_BAR {
         true => ProgressBar::new(rows.len() as u64),
         false => ProgressBar::hidden(),
     };
     for (key, value, flags) in rows {
-        let options = PutOptions { flags, datacenter: import.http.datacenter.clone(), ..PutOptions::default() };
+        let datacenter = import.http.datacenter.clone();
+        let options = PutOptions { flags, under: under.clone(), datacenter, ..PutOptions::default() };
         let done = client.kv_put(&key, value.into(), &options).await;
         if !done.with_context(|| format!("Failed writing data for key {key}"))? {
             bail!("Failed writing data for key {key}");

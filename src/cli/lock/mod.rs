@@ -38,7 +38,7 @@ use held::{Held, Wanted};
     place of SIGTERM, which reaches only programs with a console, and what CHILD has started ends with it.\n\n\
     CHILD finds in its environment: CONSUL_LOCK_HELD=true, QUORATE_LOCK_KEY, QUORATE_LOCK_FENCE and QUORATE_LOCK_SESSION. It \
     inherits CONSUL_HTTP_TOKEN, but not the value of -token. Inside it, \
-    `quorate kv put` and `quorate kv delete` are refused as soon as another session holds the lock.\n\n\
+    `quorate kv put`, `delete` and `import` are refused as soon as another session holds the lock.\n\n\
     Exits with 0 if CHILD has ended, with 2 if CHILD failed and -child-exit-code is set, and with 1 if the lock was not \
     acquired or was lost.")]
 pub struct Lock {
@@ -54,7 +54,7 @@ pub struct Lock {
     /// The name of the session, for people [default: quorate lock PREFIX]
     #[arg(long)]
     name: Option<String>,
-    /// Pass this command's standard input to CHILD
+    /// Pass this command's standard input to CHILD, which cannot read a terminal
     #[arg(long)]
     pass_stdin: bool,
     /// Run CHILD as a command line with $SHELL or /bin/sh, on Windows with cmd.exe

@@ -11,6 +11,7 @@ pub mod child;
 mod clock;
 mod disk;
 mod net;
+mod output;
 pub mod owner;
 mod platform;
 pub mod process;

@@ -1,6 +1,8 @@
 //! The start of the program, CPU time, open files, unused signals, orphans, the service manager, syslog, and the
 //! permissions of new files.
 
+#[doc(hidden)]
+pub use super::output::LogOutput;
 pub use super::platform::{
     Syslog, cpu_of, create_private_files, discard_unused_signals, notify_ready, own_cpu, raise_open_files,
     reap_orphans, report_failure, run_main,

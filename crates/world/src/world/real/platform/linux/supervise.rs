@@ -1,20 +1,26 @@
-//! What Linux gives a supervisor: a signal for the death of a parent, and one `poll` for all that it waits for.
+//! What Linux gives a supervisor: a signal for the death of a parent, orphans, and one `poll` for all that it waits for.
 
+use std::fs;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::net::SendFlags;
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, set_parent_process_death_signal};
+use rustix::process::{
+    Pid, PidfdFlags, Signal, WaitOptions, getpid, pidfd_open, set_child_subreaper, set_parent_process_death_signal,
+    waitpid,
+};
 use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
 };
 
+use super::children;
 use crate::world::Instant;
 use crate::world::real::clock::HEAD_START;
+use crate::world::real::platform::unix::supervise::Descendant;
 
 /// What a supervisor cannot promise on this platform, as a sentence for the user.
 pub const CAVEAT: Option<&str> = None;
@@ -29,6 +35,50 @@ pub fn own_program() -> io::Result<PathBuf> {
 
 pub fn die_with_parent() -> io::Result<()> {
     Ok(set_parent_process_death_signal(Some(Signal::KILL))?)
+}
+
+/// Makes this process the parent of the orphans among its descendants, so that it finds them.
+pub fn adopt_orphans() {
+    // A sandbox can refuse it. Then only the job's group is stopped.
+    let _ = has_own_proc().then(|| set_child_subreaper(Some(getpid())));
+}
+
+/// In a new namespace of processes, `/proc` can still have the numbers of the old one.
+fn has_own_proc() -> bool {
+    fs::read_link("/proc/self").is_ok_and(|own| own == Path::new(&getpid().to_string()))
+}
+
+fn own_children() -> Vec<Pid> {
+    if has_own_proc() { children(getpid()) } else { Vec::new() }
+}
+
+/// Waits for the children that have ended, apart from the job.
+pub fn reap_orphans_of(job: Pid) {
+    for orphan in own_children().into_iter().filter(|child| *child != job) {
+        // It may still run.
+        let _ = waitpid(Some(orphan), WaitOptions::NOHANG);
+    }
+}
+
+/// The group and the session of a running process. rustix cannot return the 0 that stands for one in another namespace.
+fn group_and_session(process: Pid) -> Option<(i32, i32)> {
+    let stat = fs::read(format!("/proc/{process}/stat")).ok()?;
+    let stat = String::from_utf8_lossy(&stat);
+    let mut fields = stat.rsplit_once(") ").filter(|(_, rest)| !rest.starts_with('Z'))?.1.split(' ').skip(2);
+    fields.next()?.parse().ok().zip(fields.next()?.parse().ok())
+}
+
+/// A daemon has left on purpose, so the processes of another session do not count.
+pub fn descendants() -> Vec<Descendant> {
+    let (own, mut found) = (group_and_session(getpid()).map(|(_, session)| session), Vec::new());
+    let mut left = Vec::from_iter(own_children().into_iter().map(|child| (child, true)));
+    while let Some((pid, is_child)) = left.pop() {
+        if let Some((group, _)) = group_and_session(pid).filter(|(_, session)| Some(*session) == own) {
+            left.extend(children(pid).into_iter().map(|child| (child, false)));
+            found.push(Descendant { pid, group, is_child });
+        }
+    }
+    found
 }
 
 pub struct Waiter {

@@ -20,7 +20,9 @@ use crate::world::{Machine, Usage};
 
 pub use children::{Claim, Starting, children};
 pub use portable::{cpu_of, default_interface, lower_thread_priority, notify_ready, reap_orphans};
-pub use supervise::{CAVEAT, SEND_QUIETLY, Waiter, die_with_parent, own_program};
+pub use supervise::{
+    CAVEAT, SEND_QUIETLY, Waiter, adopt_orphans, descendants, die_with_parent, own_program, reap_orphans_of,
+};
 
 /// `OPEN_MAX`. The hard limit is usually "unlimited", but the kernel allows less, and may refuse a higher soft limit.
 const OPEN_MAX: u64 = 10_240;

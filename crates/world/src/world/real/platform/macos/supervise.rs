@@ -10,6 +10,7 @@ use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 
 use crate::world::Instant;
 use crate::world::real::platform::portable::tick;
+use crate::world::real::platform::unix::supervise::Descendant;
 
 /// What a supervisor cannot promise on this platform, as a sentence for the user.
 pub const CAVEAT: Option<&str> = Some(
@@ -27,6 +28,15 @@ pub fn own_program() -> io::Result<PathBuf> {
 /// macOS has no such signal. [`CAVEAT`] tells the user.
 pub fn die_with_parent() -> io::Result<()> {
     Ok(())
+}
+
+/// On macOS, orphans go to process 1. So the supervisor knows only the job's group.
+pub fn adopt_orphans() {}
+
+pub fn reap_orphans_of(_job: Pid) {}
+
+pub fn descendants() -> Vec<Descendant> {
+    Vec::new()
 }
 
 pub struct Waiter(Pid);

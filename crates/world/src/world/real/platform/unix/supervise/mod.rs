@@ -31,6 +31,13 @@ use crate::world::real::supervise::{Event, Job};
 /// The first argument of a child.
 const CHILD: &str = "lock-child";
 
+/// A running process that a supervisor has started, directly or not.
+pub struct Descendant {
+    pub pid: Pid,
+    pub group: i32,
+    pub is_child: bool,
+}
+
 /// A running job. Dropping it stops the job.
 pub struct Supervised {
     control: tokio::net::UnixStream,

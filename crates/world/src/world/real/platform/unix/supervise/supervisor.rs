@@ -12,9 +12,10 @@ use std::process::{Child, Command, Stdio};
 
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg};
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
-use super::{CHILD, os};
+use super::{CHILD, Descendant, os};
+use crate::limits;
 use crate::world::Clock;
 use crate::world::real::RealClock;
 use crate::world::real::supervise::Margins;
@@ -29,6 +30,7 @@ pub fn supervise(margins: Margins, program: &Program) -> io::Result<()> {
     let (first, stdin) = receive(&owner)?;
     let mut words = Words::default();
     let Some(watchdog) = protocol::first_orders(words.hear(&first), margins, RealClock.now()) else { return Ok(()) };
+    os::adopt_orphans();
     let child = match start(program, stdin) {
         Ok(child) => child,
         Err(error) => return writeln!(owner, "failed {error}"),
@@ -36,7 +38,7 @@ pub fn supervise(margins: Margins, program: &Program) -> io::Result<()> {
     let _ = writeln!(owner, "started {}", child.id());
     let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw).ok_or(io::ErrorKind::InvalidData)?;
     let waiter = os::Waiter::new(pid)?;
-    Supervisor { owner, words, listens: true, child, pid, waiter, watchdog }.run()
+    Supervisor { owner, words, listens: true, child, pid, waiter, watchdog, asked: Vec::new() }.run()
 }
 
 /// systemd sends SIGTERM to all processes at once. If the supervisor died from it, the kernel would kill the job
@@ -51,6 +53,8 @@ fn outlive_signals() -> io::Result<tokio::runtime::Runtime> {
         for kind in [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup(), SignalKind::quit()] {
             drop(signal(kind)?);
         }
+        // The end of an orphan interrupts the wait.
+        drop(signal(SignalKind::child())?);
     }
     Ok(runtime)
 }
@@ -97,6 +101,8 @@ struct Supervisor {
     pid: Pid,
     waiter: os::Waiter,
     watchdog: Watchdog,
+    /// The orphans that have got SIGTERM.
+    asked: Vec<Pid>,
 }
 
 impl Supervisor {
@@ -104,13 +110,13 @@ impl Supervisor {
         loop {
             let next = match self.watchdog.step(RealClock.now()) {
                 Step::Term => {
-                    // The job may have ended already.
-                    let _ = kill_process_group(self.pid, Signal::TERM);
+                    self.terminate();
+                    self.sweep();
                     let _ = writeln!(self.owner, "stopping with SIGTERM");
                     continue;
                 }
                 Step::Kill => {
-                    let _ = kill_process_group(self.pid, Signal::KILL);
+                    self.kill();
                     let _ = writeln!(self.owner, "stopping with SIGKILL");
                     continue;
                 }
@@ -120,16 +126,61 @@ impl Supervisor {
             if ended {
                 return self.finish();
             }
+            self.sweep();
             if spoken {
                 self.listen();
             }
         }
     }
 
+    /// Asks the job's group to end.
+    fn terminate(&self) {
+        // The job may have ended already. A process that has touched the terminal is stopped.
+        [Signal::TERM, Signal::CONT].into_iter().for_each(|signal| _ = kill_process_group(self.pid, signal));
+    }
+
+    /// Waits for orphans, and returns the processes of the job that still run. While the job is being stopped, an orphan
+    /// in another group, such as `timeout`, is asked to end once. Before it is an orphan, that is up to its parent.
+    fn sweep(&mut self) -> Vec<Pid> {
+        os::reap_orphans_of(self.pid);
+        let running = if self.watchdog.stops() { os::descendants() } else { Vec::new() };
+        for Descendant { pid, group, is_child } in &running {
+            if *is_child && *group != self.pid.as_raw_pid() && !self.asked.contains(pid) {
+                [Signal::TERM, Signal::CONT].into_iter().for_each(|signal| _ = kill_process(*pid, signal));
+                self.asked.push(*pid);
+            }
+        }
+        running.into_iter().map(|process| process.pid).collect()
+    }
+
+    /// Returns whether a process was still running.
+    fn kill(&self) -> bool {
+        // The group's number stays reserved until somebody waits for the job.
+        let _ = kill_process_group(self.pid, Signal::KILL);
+        let running = os::descendants();
+        running.iter().for_each(|process| _ = kill_process(process.pid, Signal::KILL));
+        !running.is_empty()
+    }
+
+    /// Ends what the job has left behind. A shell dies of SIGTERM at once, and its commands still get their time.
+    fn stop_others(&mut self) {
+        while !self.sweep().is_empty() && matches!(self.watchdog.step(RealClock.now()), Step::Wait(Some(_))) {
+            match self.listens && self.owner.set_read_timeout(Some(limits::LOCK_SWEEP)).is_ok() {
+                true => self.listen(),
+                false => std::thread::sleep(limits::LOCK_SWEEP),
+            }
+        }
+        // A process of another user cannot be killed.
+        let until = RealClock.now() + limits::LOCK_KILL_MARGIN;
+        while self.kill() && RealClock.now() < until {
+            std::thread::sleep(limits::LOCK_SWEEP);
+        }
+    }
+
     fn listen(&mut self) {
         let mut bytes = [0; MAX_MESSAGE];
         let read = match io::Read::read(&mut self.owner, &mut bytes) {
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => return,
+            Err(error) if matches!(error.kind(), io::ErrorKind::Interrupted | io::ErrorKind::WouldBlock) => return,
             read => read.unwrap_or(0),
         };
         let now = RealClock.now();
@@ -143,8 +194,7 @@ impl Supervisor {
 
     fn finish(mut self) -> io::Result<()> {
         if self.watchdog.stops() {
-            // Kills what the job has left behind. The group's number stays reserved until somebody waits for the job.
-            let _ = kill_process_group(self.pid, Signal::KILL);
+            self.stop_others();
         }
         let status = self.child.wait()?;
         let said = match status.signal() {
