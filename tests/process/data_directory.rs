@@ -160,3 +160,30 @@ fn a_client_agent_becomes_a_server_and_then_needs_its_log() {
         assert!(log.contains("is gone"), "{log}");
     }
 }
+
+#[test]
+fn the_files_behind_a_link_keep_their_modes() {
+    let (dir, shared) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let log = shared.path().join("other.log");
+    fs::write(&log, "").unwrap();
+    fs::set_permissions(&log, fs::Permissions::from_mode(0o644)).unwrap();
+    std::os::unix::fs::symlink(shared.path(), dir.path().join("audit")).unwrap();
+    let _agent = start(dir.path());
+    assert_eq!(fs::metadata(&log).unwrap().permissions().mode() & 0o777, 0o644);
+}
+
+#[test]
+fn the_status_of_a_check_is_stored_when_the_disk_works_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let (args, check) = (args(dir.path()), r#"-hcl=check { name = "c" ttl = "1h" status = "passing" }"#);
+    let agent = Agent::start(&Vec::from_iter(args.iter().map(String::as_str).chain([check])));
+    let has = |status| fs::read_to_string(dir.path().join("agent/states.json")).is_ok_and(|text| text.contains(status));
+    agent.put("/v1/agent/check/pass/c?note=good", "");
+    wait_until("the first status", || has("good"));
+    let obstacle = dir.path().join("agent/states.json.tmp");
+    fs::create_dir(&obstacle).unwrap();
+    agent.put("/v1/agent/check/fail/c?note=bad", "");
+    wait_until("the error", || agent.log().contains("cannot store the status of the checks"));
+    fs::remove_dir(&obstacle).unwrap();
+    wait_until("the second status", || has("bad"));
+}

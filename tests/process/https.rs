@@ -325,3 +325,33 @@ fn watches_and_remote_commands_need_no_http_port_and_get_no_more_rights() {
     client.signal("TERM");
     assert_eq!(client.wait(), Some(0));
 }
+
+#[test]
+fn a_reload_without_an_authority_is_refused_and_opens_nothing() {
+    let (dir, port) = (certificates(), free_port());
+    let authorities = tempfile::tempdir().unwrap();
+    fs::copy(dir.path().join(CA), authorities.path().join(CA)).unwrap();
+    let [ca, cert, key] = [CA, "dc1-server-consul-0.pem", "dc1-server-consul-0-key.pem"].map(|it| path(dir.path(), it));
+    let hcl = format!(
+        r#"-hcl=ports {{ https = {port} }}
+        tls {{ https {{ ca_path = {:?} cert_file = "{cert}" key_file = "{key}" verify_incoming = true }} }}"#,
+        authorities.path()
+    );
+    let agent = Agent::start(&["-dev", &hcl]);
+    fs::remove_file(authorities.path().join(CA)).unwrap();
+    let refusal = stderr(&agent.run(&["reload"]));
+    assert!(refusal.contains("no CAs found"), "{refusal}");
+    let address = format!("https://127.0.0.1:{port}");
+    assert!(!run(&[("CONSUL_HTTP_ADDR", &address), ("CONSUL_CACERT", &ca)], &["kv", "put", "k"]).status.success());
+}
+
+#[test]
+fn an_agent_that_verifies_the_names_of_servers_speaks_to_none_without_tls() {
+    let (dir, gossip) = (certificates(), free_port());
+    let _server = Agent::start(&["-dev", &format!("-serf-lan-port={gossip}")]);
+    let hcl = format!("-hcl=ca_file = {:?} verify_server_hostname = true", dir.path().join(CA));
+    let (data, join) = (format!("-data-dir={}", path(dir.path(), "data")), format!("-retry-join=127.0.0.1:{gossip}"));
+    let client =
+        Agent::spawn(&["-bind=127.0.0.1", "-node=c1", "-serf-lan-port=0", "-log-level=debug", &data, &join, &hcl]);
+    wait_until("the refusal", || client.log().contains("it does not encrypt"));
+}

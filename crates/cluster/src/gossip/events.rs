@@ -40,7 +40,16 @@ pub struct Recent {
     /// The number of all events so far.
     pub count: u64,
     seen: BTreeSet<Uuid>,
+    /// The events from before this process has met another node. `None` until then. They are only passed on.
+    past: Option<Arc<[Event]>>,
     time: u64,
+}
+
+impl Recent {
+    fn witness(&mut self, time: u64) {
+        // A false time must not bring the clock to its end.
+        self.time = self.time.max(time.min(self.time + limits::EVENT_JUMP));
+    }
 }
 
 impl Default for Heard {
@@ -68,11 +77,11 @@ impl Heard {
             // This agent no longer remembers events that are older than its oldest one. Others may still send them.
             let old = recent.events.len() == limits::EVENTS
                 && recent.events.front().is_some_and(|oldest| event.time < oldest.time);
-            let new = !old && !recent.seen.contains(&event.id);
+            let is_past = recent.past.as_ref().is_some_and(|past| past.iter().any(|past| past.id == event.id));
+            let new = !old && !is_past && !recent.seen.contains(&event.id);
             if new {
                 recent.seen.insert(event.id);
-                // A false time must not bring the clock to its end.
-                recent.time = recent.time.max(event.time.min(recent.time + limits::EVENT_JUMP));
+                recent.witness(event.time);
                 recent.count += 1;
                 recent.events.push_back(Arc::new(event));
                 if recent.events.len() > limits::EVENTS
@@ -85,9 +94,25 @@ impl Heard {
         })
     }
 
+    /// Adds the events that this agent has missed. Those of its first exchange are from before it has joined, and their
+    /// handlers must not run again with each start.
+    pub(super) fn catch_up(&self, events: Vec<Event>) {
+        self.0.send_if_modified(|recent| {
+            if recent.past.is_none() {
+                recent.past = Some(events.iter().filter(|event| !recent.seen.contains(&event.id)).cloned().collect());
+                events.iter().for_each(|event| recent.witness(event.time));
+            }
+            false
+        });
+        events.into_iter().for_each(|event| _ = self.hear(event));
+    }
+
     /// The newest events, encoded for another agent.
     pub fn written(&self) -> Vec<Vec<u8>> {
-        self.0.borrow().events.iter().filter_map(|event| write(event)).collect()
+        let recent = self.0.borrow();
+        let past = recent.past.as_deref().unwrap_or_default();
+        let surplus = (past.len() + recent.events.len()).saturating_sub(limits::EVENTS);
+        past.iter().chain(recent.events.iter().map(|event| &**event)).skip(surplus).filter_map(write).collect()
     }
 }
 
@@ -143,6 +168,16 @@ mod tests {
         let recent = heard.follow().borrow().clone();
         assert_eq!((recent.events.len(), recent.seen.len()), (limits::EVENTS, limits::EVENTS));
         assert_eq!((recent.events[0].id, recent.count), (Uuid::from_u128(2), limits::EVENTS as u64 + 1));
+    }
+
+    #[test]
+    fn an_agent_catches_up_only_with_events_since_it_has_joined() {
+        let heard = Heard::default();
+        heard.catch_up(vec![event(1, 7)]);
+        assert_eq!(heard.next_time(), 8);
+        heard.catch_up(vec![event(1, 7), event(2, 8)]);
+        assert_eq!(Vec::from_iter(heard.follow().borrow().events.iter().map(|event| event.time)), [8]);
+        assert_eq!(heard.written().len(), 2, "the next agent must know the past, too");
     }
 
     #[test]

@@ -140,9 +140,7 @@ impl Inner {
         if let Some(keys) = keys {
             self.keyring.hear(&keys).await?;
         }
-        for event in events.iter().take(limits::EVENTS).filter_map(|event| events::read(event)) {
-            self.heard.hear(event);
-        }
+        self.heard.catch_up(events.iter().take(limits::EVENTS).filter_map(|event| events::read(event)).collect());
         let aged: BTreeSet<Uuid> = departed.iter().map(|(member, _)| member.id().id).collect();
         let others = members.into_iter().filter(|member| !aged.contains(&member.id().id));
         let mut updates: Vec<_> = others.map(|member| (member, Duration::ZERO)).chain(departed).collect();

@@ -74,6 +74,21 @@ impl Keyring {
         Ok(keyring)
     }
 
+    /// For a node that has never belonged to a cluster: forgets the key that `encrypt` had before. It was probably
+    /// wrong, and as the oldest key it would become the one that the whole cluster uses.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] if the file cannot be read or written.
+    #[doc(hidden)]
+    pub async fn forget_unproven(world: &World, settings: &Encrypt, file: &Path) -> Result<()> {
+        match &settings.key {
+            Some(key) if settings.keyring_file && read(world, file).await?.has_only_another(&key.0) => {
+                write(world, file, &Ring::default()).await
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Writes the file with the keys of a Consul agent, the one in use first. A key in `encrypt` that is not among them
     /// counts as removed, until another node has it.
     ///

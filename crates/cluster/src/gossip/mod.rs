@@ -168,6 +168,14 @@ impl Dismissals {
         inner.probe_leaver(id).await
     }
 
+    /// Adds the pruned members that the leader has not removed yet, as having left. Unknown ones would get a grace.
+    pub(crate) fn with_pruned(&self, members: Members, remains: impl Fn(Uuid) -> bool) -> Members {
+        let Some(inner) = self.0.upgrade() else { return members };
+        let is_missing = |id| remains(id) && members.iter().all(|member| member.id != id);
+        let pruned = Vec::from_iter(swim::pruned(&inner.core().swim).filter(|member| is_missing(member.id)));
+        if pruned.is_empty() { members } else { Vec::from_iter(members.iter().cloned().chain(pruned)).into() }
+    }
+
     pub(crate) fn reconnect_timeout(&self) -> Option<Duration> {
         self.0.upgrade().map(|inner| inner.settings.reconnect)
     }

@@ -127,6 +127,12 @@ impl Ring {
         Ok(())
     }
 
+    /// Whether it has only the first key of a configuration, and that is not this one.
+    pub(super) fn has_only_another(&self, key: &[u8]) -> bool {
+        let mut first = Ring::default();
+        self.keys().first().is_some_and(|own| *own != key && first.configure(own) && first == *self)
+    }
+
     /// Marks an unknown key as removed before all changes. So the mark yields to any node that has the key.
     pub(super) fn presume_removed(&mut self, key: &[u8]) {
         self.0.entry(mark(key)).or_insert(Entry { changed: 0, key: None, chosen: 0 });

@@ -140,15 +140,23 @@ pub fn run_id(swim: &Swim, address: SocketAddr) -> Option<u64> {
     there.max_by_key(|card| card.issue).map(|card| card.run_id)
 }
 
+/// The members that `force-leave -prune` has taken off the list.
+pub fn pruned(swim: &Swim) -> impl Iterator<Item = Member> {
+    others(swim).filter(|known| known.id().gone == Gone::Forgotten).map(describe)
+}
+
 fn member(known: &Known) -> Option<Member> {
+    (known.id().gone != Gone::Forgotten).then(|| describe(known))
+}
+
+fn describe(known: &Known) -> Member {
     let Card { id, address, server_port, gone, name, datacenter, version, .. } = known.id().clone();
     let life = match (known.state(), gone) {
-        (_, Gone::Forgotten) => return None,
-        (_, Gone::Left) => Life::Left,
+        (_, Gone::Left | Gone::Forgotten) => Life::Left,
         (State::Alive | State::Suspect, Gone::No) => Life::Alive,
         (State::Down, Gone::No) => Life::Failed,
     };
-    Some(Member { id, name, address, server_port, datacenter, version, life })
+    Member { id, name, address, server_port, datacenter, version, life }
 }
 
 /// Everything that this node knows, itself included, to send it to another node.

@@ -115,6 +115,12 @@ fn spare_host(command: &mut Command, members: &Members) {
     }
 }
 
+/// Whether a command registers a server that runs as a client agent now. `hosts.rs` says whether that one is alive.
+fn registers_host(command: &Command, own: &Identity, members: &Members) -> bool {
+    let Command::Register(registration) = command else { return false };
+    members.iter().any(|one| Some(one.id) == registration.node.id && one.id != own.id && one.server_port.is_none())
+}
+
 /// An index that rises with every change that can make a refused registration possible.
 fn index(state: &State) -> u64 {
     let subjects = [Subject::Node, Subject::NodeServices, Subject::Check];
@@ -187,6 +193,10 @@ impl Registrar {
         raft: &Raft,
         (term, contact): (u64, &Contact),
     ) {
+        let members = members.map(|members| match &self.gossip {
+            Some(gossip) => gossip.with_pruned(members, |id| raft.view().state.catalog().node_by_id(id).is_some()),
+            None => members,
+        });
         let failure = members.as_ref().is_some_and(|members| has_new_failure(members, raft.view().state.catalog()));
         // Fast gossip can fail all hosts before this server has missed its majority.
         let connected = !failure || raft.confirmed().await.is_ok();
@@ -199,6 +209,7 @@ impl Registrar {
         let catalog = (view.state.catalog(), index(&view.state));
         let mut commands = self.reconcile(own, &servers, &alive, catalog, now);
         if let Some(members) = members {
+            commands.retain(|command| !registers_host(command, own, &members));
             commands.iter_mut().for_each(|command| spare_host(command, &members));
             let confirmed = |id| match members.iter().any(|one| one.id == id && one.life == Life::Left) {
                 true => left.contains(&id),

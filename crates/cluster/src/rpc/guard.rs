@@ -88,8 +88,6 @@ struct Inner {
 /// The TLS configuration that follows from the rules.
 struct Made {
     keys: Vec<Credential>,
-    accepts_plain: bool,
-    connects_plain: bool,
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
     /// The client's side for an agent that asks for a certificate.
@@ -99,8 +97,25 @@ struct Made {
     server_name: Option<Name>,
     /// The first certificate that this node shows.
     certificate: Option<CertificateDer<'static>>,
-    /// The number of its changes.
+    policy: Policy,
+    /// The number of changes of the certificate or the policy.
     shown: u64,
+}
+
+/// What a handshake demands, apart from the keys and the authorities. The default is that of a node without either.
+#[derive(Clone, Default, PartialEq, Eq)]
+struct Policy {
+    refuses_plain: bool,
+    encrypts: bool,
+    verify_incoming: bool,
+    verify_outgoing: bool,
+    server_name: Option<String>,
+}
+
+impl Policy {
+    fn of(made: Option<&Made>) -> Policy {
+        made.map(|made| made.policy.clone()).unwrap_or_default()
+    }
 }
 
 /// An accepted connection.
@@ -115,8 +130,8 @@ pub(super) struct Entrance {
 }
 
 impl Guard {
-    /// Changes the rules. They apply to new connections. Connections with a key that was removed end after
-    /// [`limits::OLD_KEY_GRACE`].
+    /// Changes the rules. They apply to new connections. Those with a key that was removed, or from before a change
+    /// of what is verified, end after [`limits::OLD_KEY_GRACE`].
     ///
     /// # Errors
     /// [`Error::Operator`] if a certificate cannot be used. Then nothing has changed.
@@ -128,9 +143,12 @@ impl Guard {
             true => None,
             false => {
                 let mut made = Made::new(world, &rules, hold(&self.0.agents).clone())?;
-                if let Some(before) = &*self.0.made.borrow() {
-                    made.shown = before.shown + u64::from(before.certificate != made.certificate);
-                }
+                made.shown = match &*self.0.made.borrow() {
+                    Some(old) => {
+                        old.shown + u64::from(old.certificate != made.certificate || old.policy != made.policy)
+                    }
+                    None => 1,
+                };
                 Some(Arc::new(made))
             }
         };
@@ -161,11 +179,11 @@ impl Guard {
 
     /// Whether all connections need a key or a certificate.
     pub fn is_closed(&self) -> bool {
-        self.0.made.borrow().as_ref().is_some_and(|made| !made.accepts_plain)
+        self.0.made.borrow().as_ref().is_some_and(|made| made.policy.refuses_plain)
     }
 
-    /// Rises when this node shows another certificate. Then older connections are replaced, because their key will soon
-    /// be removed. It also rises when this node follows another cluster.
+    /// Changes when this node shows another certificate, or verifies otherwise. Then older connections are replaced,
+    /// because they will soon end. It also changes when this node follows another cluster.
     pub fn shown(&self) -> u64 {
         self.0.made.borrow().as_ref().map_or(0, |made| made.shown) + hold(&self.1).changes
     }
@@ -173,17 +191,22 @@ impl Guard {
     /// Does the server's side of the TLS handshake, if there is one. The caller limits the time.
     pub(super) async fn accept(&self, world: &World, mut stream: BoxStream) -> Result<Entrance, Lost> {
         let made = self.0.made.borrow().clone();
-        let Some(made) = made else { return Ok(Entrance { stream, welcome: true, server: true, enrolls: false }) };
+        let plain = |stream| {
+            let (stream, welcome) =
+                (self.keep(world, made.as_deref(), stream, None), !Policy::of(made.as_deref()).refuses_plain);
+            Entrance { stream, welcome, server: true, enrolls: false }
+        };
+        let Some(made) = &made else { return Ok(plain(stream)) };
         let mut first = [0];
         stream.read_exact(&mut first).await.map_err(Lost::in_handshake)?;
         let stream: BoxStream = Box::new(Kept { first: Some(first[0]), ended: None, stream });
         if first[0] != HANDSHAKE {
-            return Ok(Entrance { stream, welcome: made.accepts_plain, server: true, enrolls: false });
+            return Ok(plain(stream));
         }
         let stream = TlsAcceptor::from(made.server.clone()).accept(stream).await.map_err(Lost::in_handshake)?;
         let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
         let (enrolls, welcome) =
-            (stream.get_ref().1.alpn_protocol() == Some(ENROLLMENT), shown.is_some() || made.accepts_plain);
+            (stream.get_ref().1.alpn_protocol() == Some(ENROLLMENT), shown.is_some() || !made.policy.refuses_plain);
         let mut chain = stream.get_ref().1.peer_certificates().into_iter().flatten();
         let is_of_agents = chain.any(|one| made.agents.iter().any(|root| mutual::is_issued_by(one, root)));
         let holder = shown.as_ref().map(Holder::of);
@@ -197,29 +220,46 @@ impl Guard {
             (Some(name), Some(shown)) => name.verify(shown).is_ok(),
             (Some(_), None) => false,
         };
-        Ok(Entrance { stream: self.keep(world, &made, Box::new(stream), shown), welcome, server, enrolls })
+        Ok(Entrance { stream: self.keep(world, Some(made), Box::new(stream), shown), welcome, server, enrolls })
     }
 
     /// Does the client's side of the TLS handshake, if there is one. The caller limits the time.
     pub(super) async fn connect(&self, world: &World, stream: BoxStream) -> Result<BoxStream, Lost> {
         let made = self.0.made.borrow().clone();
-        let Some(made) = made.filter(|made| !made.connects_plain) else { return Ok(stream) };
+        let Some(made) = made.as_deref().filter(|made| made.policy.encrypts) else {
+            return Ok(self.keep(world, made.as_deref(), stream, None));
+        };
         // TLS needs a name, but it is neither sent nor checked.
         let name = ServerName::try_from("quorate").map_err(|error| Lost::Io(error.to_string()))?;
         let connected = TlsConnector::from(made.client.clone()).connect(name, stream).await;
         let stream = connected.map_err(handshake_error)?;
         let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
-        Ok(self.keep(world, &made, Box::new(stream), shown))
+        Ok(self.keep(world, Some(made), Box::new(stream), shown))
     }
 
-    /// Wraps the stream so that it ends when the peer's key is removed.
-    fn keep(&self, world: &World, made: &Made, stream: BoxStream, shown: Option<CertificateDer<'static>>) -> BoxStream {
-        let Some(shown) = shown.filter(|shown| made.knows(shown)) else { return stream };
+    /// Wraps the stream so that it ends when the peer's key is removed, or when a new policy may refuse it.
+    fn keep(
+        &self,
+        world: &World,
+        made: Option<&Made>,
+        stream: BoxStream,
+        shown: Option<CertificateDer<'static>>,
+    ) -> BoxStream {
+        let key = shown.clone().filter(|shown| made.is_some_and(|made| made.knows(shown)));
+        let (policy, has_certificate) = (Policy::of(made), shown.is_some() && key.is_none());
         let (world, mut made) = (world.clone(), self.0.made.subscribe());
         let ended = async move {
-            if made.wait_for(|made| !made.as_ref().is_some_and(|made| made.knows(&shown))).await.is_err() {
-                // This node has stopped.
-                return;
+            let is_outdated = |made: &Option<Arc<Made>>| {
+                let is_removed = |key| !made.as_ref().is_some_and(|made| made.knows(key));
+                let now = Policy::of(made.as_deref());
+                let is_doubtful = if has_certificate { now.server_name != policy.server_name } else { now != policy };
+                is_doubtful || key.as_ref().is_some_and(is_removed)
+            };
+            if made.wait_for(is_outdated).await.is_err() {
+                // This node has stopped. Only a connection with a key depends on it.
+                return if key.is_none() {
+                    std::future::pending().await
+                };
             }
             // In this time, peers with another key open new connections and get their last answers on the old ones.
             world.sleep(limits::OLD_KEY_GRACE).await;
@@ -290,8 +330,13 @@ impl Made {
         let client = Side { shows: shows.clone(), believes: believes(only_out)? };
         Ok(Made {
             keys: keys.clone(),
-            accepts_plain,
-            connects_plain: !only_out && (keys.is_empty() || *connects_plain),
+            policy: Policy {
+                refuses_plain: !accepts_plain,
+                encrypts: only_out || !(keys.is_empty() || *connects_plain),
+                verify_incoming: only_in,
+                verify_outgoing: only_out,
+                server_name: own.as_ref().and_then(|own| own.server_name.clone()),
+            },
             server: server.into(),
             enrolling: enrolling.into(),
             agents,
@@ -321,7 +366,9 @@ impl AsyncRead for Kept {
             && ended.as_mut().poll(cx).is_ready()
         {
             *ended = std::future::ready(()).boxed();
-            return Poll::Ready(Err(io::Error::other("the key of this connection was removed")));
+            return Poll::Ready(Err(io::Error::other(
+                "the key of this connection was removed, or the tls settings have changed",
+            )));
         }
         if buffer.remaining() > 0
             && let Some(first) = self.first.take()

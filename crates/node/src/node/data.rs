@@ -202,6 +202,12 @@ fn nameless(dir: &Path, wal: &Wal) -> Error {
     ))
 }
 
+/// Whether the node of this directory has ever known a cluster or another node.
+pub(super) async fn has_met_others(world: &World, dir: &Path) -> bool {
+    let signs = ["cluster-id", "last-cluster-id", "left-cluster-id", "gossip"];
+    world.disk.list(dir).await.map_or(true, |names| names.iter().any(|name| signs.contains(&&**name)))
+}
+
 /// Makes the directory unreadable for other users of the machine, because it has all data of the clients. Older
 /// versions left some files readable.
 async fn make_private(world: &World, dir: &Path) {
@@ -213,6 +219,10 @@ async fn make_private(world: &World, dir: &Path) {
     }
     let mut left: Vec<PathBuf> = all.iter().filter(is_ours).map(|name| dir.join(name)).collect();
     while let Some(path) = left.pop() {
+        // A link can lead to files of others, such as a directory for all logs. Raft shares its directories with nobody.
+        if !path.starts_with(dir.join("raft")) && world.disk.read_link(&path).await.is_ok() {
+            continue;
+        }
         if let Err(error) = world.disk.make_private(&path).await {
             tracing::warn!(%error, path = %path.display(), "cannot make this unreadable for other users");
         }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-use super::server;
+use super::{data, server};
 use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::gossip::Keyring;
@@ -25,6 +25,8 @@ pub(super) struct Protection {
     pub(super) issued: Arc<Issued>,
     /// The guard of the port for other datacenters.
     pub(super) wan: Guard,
+    /// The guard of gossip, which has only the keys.
+    gossip: Guard,
     expiry: Arc<ExpiryMonitor>,
 }
 
@@ -46,6 +48,12 @@ struct Configured {
 }
 
 impl Issued {
+    fn new(machine: &World, guard: Guard, configured: Configured) -> Result<Issued> {
+        let issued = Issued { machine: machine.clone(), guard, https: OnceLock::new(), current: Mutex::default() };
+        issued.change(|(current, _)| *current = configured)?;
+        Ok(issued)
+    }
+
     pub fn install(&self, credential: Credential) -> Result<()> {
         self.change(|(_, issued)| *issued = Some(credential))
     }
@@ -95,19 +103,19 @@ impl Protection {
                 .await?;
         let wan = Guard::default();
         wan.change(machine, |rules| rules.own = configured.own.clone().map(for_wan))?;
-        let issued = Issued {
-            machine: machine.clone(),
-            guard: guard.clone(),
-            https: OnceLock::new(),
-            current: Mutex::default(),
-        };
-        issued.change(|(current, _)| *current = configured)?;
+        let issued = Issued::new(machine, guard.clone(), configured)?;
         let guards = vec![guard.clone(), wan.clone(), Guard::default()];
+        if !data::has_met_others(world, dir).await {
+            Keyring::forget_unproven(world, &config.encrypt, &dir.join(KEYRING)).await?;
+        }
         let keyring = Keyring::open(world, guards, &config.encrypt, Some(dir.join(KEYRING))).await?;
         expose(config, guard.is_closed(), keyring.guard().is_closed())?;
         let expiry = Arc::<ExpiryMonitor>::default();
         expiry.watch(machine, expiries);
-        Ok((Protection { machine: machine.clone(), issued: issued.into(), wan, expiry }, keyring))
+        Ok((
+            Protection { machine: machine.clone(), issued: issued.into(), wan, gossip: keyring.guard(), expiry },
+            keyring,
+        ))
     }
 
     pub(super) fn expiry(&self) -> Arc<ExpiryMonitor> {
@@ -133,10 +141,18 @@ impl Protection {
     /// # Errors
     /// Those of [`Protection::begin`].
     pub(super) async fn read(&self, config: &Config) -> Result<Renewed> {
-        Renewed::read(&self.machine, config, self.issued.https.get().is_some() && config.ports.https.is_some()).await
+        let serves_https = self.issued.https.get().is_some() && config.ports.https.is_some();
+        let renewed = Renewed::read(&self.machine, config, serves_https).await?;
+        // A trial finds what would fail in the middle of the reload.
+        let trial = Issued::new(&self.machine, Guard::default(), renewed.configured.clone())?;
+        if config.require_auth {
+            let has_key = self.gossip.is_closed();
+            expose(config, has_key || trial.guard.is_closed(), has_key)?;
+        }
+        Ok(renewed)
     }
 
-    /// Uses the certificates for new connections. Open connections do not change.
+    /// Uses the certificates for new connections. Open ones end only if a `verify_` setting has changed.
     ///
     /// # Errors
     /// [`Error::Operator`] if a certificate cannot be used. Then it is not replaced.
@@ -182,10 +198,13 @@ async fn own(machine: &World, config: &Config) -> Result<Option<Own>> {
     let wanted = &tls.internal_rpc;
     let certificates = wanted.files().read(machine).await?;
     let name = format!("server.{}.{}", config.datacenter, config.dns.domain.trim_end_matches('.'));
+    // As in Consul, these settings mean nothing without TLS, and so turn it on.
+    let implied = wanted.verify_server_hostname || (config.auto_encrypt.is_some() && config.encrypt.key.is_none());
+    let verify_outgoing = wanted.verify_outgoing || (implied && certificates.authorities.is_some());
     Ok((certificates.authorities.is_some() || certificates.credential.is_some()).then(|| Own {
         certificates,
         verify_incoming: wanted.verify_incoming,
-        verify_outgoing: wanted.verify_outgoing,
+        verify_outgoing,
         server_name: wanted.verify_server_hostname.then_some(name),
         keyed_clients: tls.keyed_clients,
     }))

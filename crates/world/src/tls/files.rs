@@ -85,7 +85,11 @@ impl Files {
     async fn authorities(&self, world: &World) -> Result<Option<RootCertStore>> {
         let files = self.authority_files(world).await?;
         if files.is_empty() {
-            return Ok(None);
+            // `None` would mean that nobody needs a certificate.
+            return self
+                .ca_path
+                .as_ref()
+                .map_or(Ok(None), |dir| Err(wrong(dir, "no CAs found: put their files there")));
         }
         let mut store = RootCertStore::empty();
         for file in &files {

@@ -6,7 +6,7 @@ use futures_util::future::join;
 use quorate_model::{Expected, list, ok, text};
 use serde_json::{Value, json};
 
-use crate::testbed::{THREE, Testbed};
+use crate::testbed::{THREE, Testbed, ip};
 use crate::world::Link;
 use crate::{Checked, ensure};
 
@@ -137,4 +137,55 @@ pub async fn failed_leave(t: &Testbed) -> Checked {
     t.sleep(10.0).await;
     t.heal();
     t.at(leader).soon(60.0, RAFT, servers(&THREE.join(" "))).await.map(drop)
+}
+
+async fn id_of(t: &Testbed, name: &'static str) -> String {
+    t.read_file(name, "node-id").await.trim().into()
+}
+
+/// No command of an operator takes the majority away, or reports a change that it has not made.
+pub async fn commands_beside_a_dead_voter(t: &Testbed) -> Checked {
+    t.found(&THREE, &[]).await?;
+    let [leader, follower, dead] = t.roles().await?;
+    t.kill(dead).await;
+    let remove = format!("DELETE /v1/operator/raft/peer?id={}", id_of(t, follower).await);
+    t.at(leader).refuses(&remove, Value::Null, "no majority").await?;
+    t.sleep(5.0).await;
+    let (client, before) = (t.at(follower), t.at(follower).get("/v1/status/leader").await?);
+    let transfer = format!("POST /v1/operator/raft/transfer-leader?id={}", id_of(t, dead).await);
+    client.refuses(&transfer, Value::Null, "does not answer the leader").await?;
+    client.shows("/v1/status/leader", before).await?;
+    for name in [follower, leader] {
+        let remove = format!("DELETE /v1/operator/raft/peer?id={}", id_of(t, name).await);
+        client.refuses(&remove, Value::Null, "no majority").await?;
+        let left = t.leave(name).await;
+        ensure!(left.as_ref().is_err_and(|why| why.contains(&format!("({dead})"))), "{name} leaves: {left:?}")?;
+        client.within(1.0, "PUT /v1/kv/a", Value::Null, ok(true)).await?;
+    }
+    client.delete(&format!("/v1/operator/raft/peer?id={}", id_of(t, dead).await)).await?;
+    t.leave(leader).await?;
+    client.soon(5.0, RAFT, servers(follower)).await.map(drop)
+}
+
+pub async fn servers_that_come_back_changed(t: &Testbed) -> Checked {
+    t.found(&THREE, &[STABILIZATION, "autopilot { min_quorum = 0 }"]).await?;
+    let client = t.at("s2");
+    // Only the first server has no `retry_join`.
+    t.leave("s1").await?;
+    t.start("s1", &[]).await?;
+    client.stays(10.0, RAFT, servers("s2 s3")).await?;
+    t.at("s1").put(&format!("/v1/agent/join/{}", ip("s2")), Value::Null).await?;
+    client.soon(20.0, RAFT, servers("s1 s2 s3")).await?;
+
+    t.start("s3", &[r#"node_name = "s2""#]).await?;
+    client.stays(10.0, RAFT, servers("s1 s2 s3")).await?;
+    t.start_without("s3", r#"node_name = "s2""#).await?;
+    t.sleep(5.0).await;
+
+    t.join("s3", &["server = false bootstrap_expect = 0"]).await?;
+    t.sleep(3.0).await;
+    let session = client.create("/v1/session/create", json!({"Node": "s3"})).await?;
+    client.soon(20.0, RAFT, servers("s1 s2")).await?;
+    client.shows(&format!("/v1/session/info/{session}"), json!([{}])).await?;
+    t.is_at_rest("s2", 5.0).await
 }

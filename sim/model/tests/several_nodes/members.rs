@@ -136,3 +136,27 @@ pub async fn coordinates(t: &Testbed) -> Checked {
     t.join("s1", &[on]).await?;
     server.soon(5.0, "GET /v1/coordinate/node/a3", status(404)).await.map(drop)
 }
+
+/// A prune does not wait until the leader has found the failure.
+pub async fn pruned_members(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[r#"autopilot { server_stabilization_time = "2s" }"#]).await?;
+    t.join("a1", &[]).await?;
+    t.join("s2", &["read_replica = true"]).await?;
+    for (name, seconds) in [("a1", 5.0), ("s2", 20.0)] {
+        t.at("s1").soon(5.0, &health(name), is("passing")).await?;
+        t.kill(name).await;
+        t.at("s1").put(&format!("/v1/agent/force-leave/{name}?prune"), Value::Null).await?;
+        t.at("s1").soon(seconds, &format!("GET /v1/catalog/node/{name}"), ok(Value::Null)).await?;
+    }
+    t.is_at_rest("s1", 3.0).await
+}
+
+pub async fn corrected_key(t: &Testbed) -> Checked {
+    let [right, wrong] = ["AAAAAAAAAAAAAAAAAAAAAA==", "AQEBAQEBAQEBAQEBAQEBAQ=="];
+    t.found(&["s1"], &[&format!("encrypt = {right:?}")]).await?;
+    for key in [wrong, right] {
+        t.join("a1", &[&format!("encrypt = {key:?}")]).await?;
+    }
+    let rings = t.at("s1").get("/v1/operator/keyring").await?;
+    ensure!(rings.to_string().contains(&format!(r#""Keys":{{"{right}":2}}"#)), "the keys are {rings}")
+}

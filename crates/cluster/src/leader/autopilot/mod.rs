@@ -124,6 +124,10 @@ impl Pilot {
         self.replicas.learn(answers, |id| servers().any(|server| server.id == *id));
 
         let members = inner.members.as_ref().map(|members| members.borrow().clone());
+        let members = members.map(|members| match &inner.dismissals {
+            Some(gossip) => gossip.with_pruned(members, |id| servers().any(|server| server.id == id)),
+            None => members,
+        });
         let looks = roster.servers.iter().map(|contact| Look {
             contact,
             life: members.as_ref().map(|members| life(members, &contact.server)),
@@ -165,9 +169,12 @@ impl Pilot {
     }
 }
 
-/// The status of a server in gossip.
+/// The status of a server in gossip. One that runs as a client agent now has left.
 fn life(members: &Members, server: &Server) -> Life {
-    members.iter().find(|member| member.id == server.id).map_or(Life::Unknown, |member| member.life)
+    match members.iter().find(|member| member.id == server.id) {
+        Some(member) if member.server_port.is_none() && !server.leader => Life::Left,
+        member => member.map_or(Life::Unknown, |member| member.life),
+    }
 }
 
 async fn execute(inner: &Inner, roster: &Roster, step: Step) -> Result<()> {

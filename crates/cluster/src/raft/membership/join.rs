@@ -55,6 +55,8 @@ pub(crate) struct Joining {
     pub(crate) id: Uuid,
     pub(crate) member: Member,
     pub(crate) discovery: Discovery,
+    /// [`Discovery::rejoin`], or an operator has told it to join.
+    pub(super) may_rejoin: watch::Sender<bool>,
     /// The reason why this server has given up.
     pub(crate) gave_up: watch::Sender<Option<Error>>,
     /// Until when this server is leaving. Each round of joining holds the lock, so that an earlier request to join cannot
@@ -74,9 +76,9 @@ pub(crate) struct Joining {
 impl Joining {
     pub(crate) fn new(id: Uuid, member: Member, discovery: Discovery) -> Self {
         let (met, hosts, answered) = Default::default();
-        let gave_up = watch::Sender::new(None);
+        let (may_rejoin, gave_up) = (watch::Sender::new(discovery.rejoin), watch::Sender::new(None));
         let (leaving, visits) = (tokio::sync::Mutex::default(), Semaphore::new(limits::MAX_SERVERS));
-        Joining { id, member, discovery, gave_up, leaving, met, hosts, answered, visits }
+        Joining { id, member, discovery, may_rejoin, gave_up, leaving, met, hosts, answered, visits }
     }
 
     /// Remembers a member of a cluster.
@@ -181,8 +183,8 @@ impl Raft {
                 Err(error) => tracing::warn!(address = %text, %error, "cannot resolve an address to join"),
             }
         }
-        // A server that has left joins again only where its configuration says so.
-        if joining.discovery.rejoin || !self.inner.links.cluster.has_left() {
+        // A server that has left joins again only where its configuration or its operator says so.
+        if *joining.may_rejoin.borrow() || !self.inner.links.cluster.has_left() {
             let members = self.servers_here().into_iter().map(|server| server.member);
             let known = members.chain(joining.sees(world).into_values()).chain(joining.hosts());
             found.extend(known.filter_map(|member| crate::raft::links::address(&member).ok()));
@@ -218,6 +220,11 @@ impl Raft {
         answers
     }
 
+    pub(super) async fn answers_now(&self, server: &super::Server) -> bool {
+        let (own, to) = (self.greeting(), (server.id, &server.member));
+        server.id == own.id || self.inner.links.ask::<call::Greet>(to, &own, limits::GREETING_WAIT).await.is_ok()
+    }
+
     /// Checks that a server answers at its new address. Anybody can ask to join, and a configuration can have a wrong
     /// address. If the cluster counted on a voter that it cannot reach, it could lack the majority to correct this.
     pub(in crate::raft) async fn visit(&self, Join { id, member, .. }: &Join) -> Result<()> {
@@ -243,11 +250,12 @@ impl Raft {
         }
     }
 
-    /// Refuses a new server with the name of a member that answers. The catalog has one node for a name, so the two
+    /// Refuses a new or renamed server with the name of a member that answers. The catalog has one node for a name, so the two
     /// would share their checks and sessions. The name of a dead member is free for its replacement.
     pub(in crate::raft) async fn check_name_of(&self, Join { id, member, moves }: &Join) -> Result<()> {
         let servers = self.servers_here();
-        if *moves || servers.iter().any(|server| server.id == *id) {
+        let known = servers.iter().find(|server| server.id == *id);
+        if known.map_or(*moves, |server| server.member.name.eq_ignore_ascii_case(&member.name)) {
             return Ok(());
         }
         let own = self.greeting();
@@ -316,6 +324,7 @@ impl Raft {
     async fn found(&self, greetings: &[(SocketAddr, Greeting)]) -> Result<()> {
         let own = self.greeting();
         check_founder_names(&own, greetings)?;
+        check_founder_count(&own, greetings)?;
         let Some(members) = founders(&own, greetings) else { return Ok(()) };
         let version = self.common_version(members.clone().into_iter().collect()).await?;
         self.inner.links.cluster.found(version).await?;
@@ -352,6 +361,22 @@ fn check_founder_names(own: &Greeting, greetings: &[(SocketAddr, Greeting)]) -> 
     Ok(())
 }
 
+/// Says why waiting founds no cluster. With more servers than expected, two groups of them could each found one.
+fn check_founder_count(own: &Greeting, greetings: &[(SocketAddr, Greeting)]) -> Result<()> {
+    let (expect, found) = (own.expect, own.sees.len());
+    let mut others = greetings.iter().map(|(_, greeting)| greeting);
+    let why = match others.find(|other| ![0, expect].contains(&other.expect)) {
+        _ if expect < 2 => return Ok(()),
+        Some(other) => format!("{} has bootstrap_expect {}", other.member.name, other.expect),
+        None if found > expect as usize => format!("{found} servers have bootstrap_expect"),
+        None => return Ok(()),
+    };
+    Err(Error::Operator(format!(
+        "{why}, and this one expects {expect}, so they found no cluster: give them all their number, or remove the \
+         setting from the extra ones, and restart them"
+    )))
+}
+
 /// The members of the new cluster, if the server `own` has to found it. There must be exactly as many as expected. Each
 /// of them must see exactly these, have no cluster, and expect the same number. Servers that only join do not count.
 fn founders(own: &Greeting, greetings: &[(SocketAddr, Greeting)]) -> Option<BTreeMap<Uuid, Member>> {
@@ -375,12 +400,16 @@ pub(crate) async fn run(raft: Raft) {
     let (world, joining) = (&raft.inner.world, &raft.inner.joining);
     let has_left = || raft.inner.links.cluster.has_left();
     if has_left() && joining.discovery.addresses.is_empty() && !joining.discovery.rejoin {
-        return tracing::warn!(
-            "this server has left its cluster and does not join again by itself: set rejoin_after_leave, or retry_join"
+        tracing::warn!(
+            "this server has left its cluster and does not join again by itself: run quorate join, or set \
+             rejoin_after_leave or retry_join"
         );
+        // `joining` has the sender.
+        let _ = joining.may_rejoin.subscribe().wait_for(|may| *may).await;
     }
     let started = world.clock.now();
     let mut answered = started;
+    let mut logged: Option<(String, Instant)> = None;
     loop {
         let lost = raft.is_lost(started);
         let looks = has_left() || !raft.is_member(joining.id, &joining.member);
@@ -413,7 +442,11 @@ pub(crate) async fn run(raft: Raft) {
                 joining.gave_up.send_replace(Some(Error::Operator(format!("cannot join the cluster: {error}"))));
                 return;
             }
-            tracing::warn!(%error, "cannot join the cluster yet");
+            let (text, now) = (error.to_string(), world.clock.now());
+            if logged.as_ref().is_none_or(|(last, at)| *last != text || now.since(*at) >= limits::LOST) {
+                tracing::warn!(%error, "cannot join the cluster yet");
+                logged = Some((text, now));
+            }
         }
         // A member never gives up.
         if !greetings.is_empty() || !looks {
@@ -447,6 +480,15 @@ mod tests {
         let member = |id: u128| Member { name: format!("n{id}"), address: format!("10.0.0.{id}:8300") };
         let sees = sees.iter().map(|id| (Uuid::from_u128(*id), member(*id))).collect();
         Greeting { id: Uuid::from_u128(id), member: member(id), initialized: false, expect: 3, sees }
+    }
+
+    #[test]
+    fn servers_say_why_they_found_no_cluster() {
+        let other = |expect| [("10.0.0.2:8300".parse().unwrap(), Greeting { expect, ..greeting(2, &[]) })];
+        let why = |sees: &[u128], expect| check_founder_count(&greeting(1, sees), &other(expect)).err();
+        assert!(why(&[1, 2, 3], 3).or(why(&[1], 0)).is_none());
+        assert!(why(&[1, 2, 3, 4], 3).unwrap().to_string().contains("4 servers have bootstrap_expect"));
+        assert!(why(&[1, 2], 5).unwrap().to_string().contains("n2 has bootstrap_expect 5"));
     }
 
     fn founds(own: &Greeting, others: &[Greeting]) -> bool {

@@ -67,7 +67,8 @@ impl Raft {
     /// Removes a server from the cluster, whether it runs or not.
     ///
     /// # Errors
-    /// [`Error::Request`] if there is no such server, or if it is the last voter. [`Error::Retry`], [`Error::Unknown`].
+    /// [`Error::Request`] if there is no such server, or if it is the last voter. [`Error::Retry`], also if the voters
+    /// that answer would be no majority afterwards. [`Error::Unknown`].
     pub async fn remove(&self, id: Uuid) -> Result<()> {
         if self.lead().is_ok() {
             self.remove_here(id).await
@@ -87,6 +88,7 @@ impl Raft {
         if self.servers_here().len() < 2 {
             return Ok(());
         }
+        let mut last = None;
         // Boxed, because this large future is rarely needed and would make all its callers' futures large.
         let leaving = Box::pin(async {
             let leaving = &self.inner.joining.leaving;
@@ -96,16 +98,22 @@ impl Raft {
                     return Err(error);
                 }
                 tracing::info!(%error, "cannot leave the cluster yet, trying again");
+                last = Some(error);
                 self.inner.world.sleep(limits::MEMBERSHIP_RETRY).await;
             }
             self.inner.links.cluster.leave().await?;
             *leaving.lock().await = crate::world::Instant(u64::MAX);
             Ok(())
         });
-        match self.inner.world.timeout(limits::LEAVE_TRIES, leaving).await {
-            Some(left) => left,
-            None => Err(Error::Retry("no leader agreed to it in time".into())),
-        }
+        let left = self.inner.world.timeout(limits::LEAVE_TRIES, leaving).await;
+        let why = last.map(|error| format!(": {error}")).unwrap_or_default();
+        left.unwrap_or_else(|| Err(Error::Retry(format!("no leader agreed to it in time{why}"))))
+    }
+
+    /// Lets a server that has left join again, because its operator has told it to.
+    #[doc(hidden)]
+    pub fn allow_rejoin(&self) {
+        self.inner.joining.may_rejoin.send_replace(true);
     }
 
     async fn try_to_leave(&self) -> Result<()> {
@@ -272,12 +280,16 @@ impl Raft {
     pub(super) async fn hand_over_here(&self, to: Option<Uuid>) -> Result<()> {
         let (own, alive) = (self.inner.links.cluster.identity().node, self.alive());
         let others = self.servers_here().into_iter().filter(|server| server.voter && server.id != own);
+        let asked = to;
         let to = match to {
             Some(to) if to == own => return Ok(()),
             Some(to) => others.map(|server| server.id).find(|id| *id == to),
             None => others.max_by_key(|server| (alive.contains(&server.id), server.last_index)).map(|server| server.id),
         };
         let to = to.ok_or_else(|| Error::Request(format!("{NO_OTHER_PEER}: no other voting server can lead")))?;
+        if asked.is_some() && !alive.contains(&to) {
+            return Err(Error::Retry(format!("server {to} does not answer the leader: start it, or choose another")));
+        }
         tracing::info!(%to, "handing over the lead");
         self.inner.raft.trigger().transfer_leader(to).await.map_err(|fatal| Error::Retry(cause(&fatal).into()))?;
         let mut metrics = self.inner.raft.server_metrics();
@@ -290,7 +302,26 @@ impl Raft {
             }
         };
         let moved = self.inner.world.timeout(limits::HAND_OVER_WAIT, moved).await;
-        moved.ok_or_else(|| Error::Retry(format!("server {to} did not take over the lead")))
+        let is_other = matches!(self.whereabouts(), Some(Leader::There(id, _)) if asked.is_some_and(|to| to != id));
+        moved.filter(|()| !is_other).ok_or_else(|| Error::Retry(format!("server {to} did not take over the lead")))
+    }
+
+    /// A change of voters needs a majority of the new ones, and cannot be undone. Without it the cluster would stop.
+    async fn check_majority_without(&self, removed: &BTreeSet<Uuid>) -> Result<()> {
+        let (alive, mut rest) = (self.alive(), self.servers_here());
+        rest.retain(|server| server.voter && !removed.contains(&server.id));
+        // One that has just died still counts as alive.
+        let answers = async |server: &Server| alive.contains(&server.id) && self.answers_now(server).await;
+        let answered = join_all(rest.iter().map(answers)).await;
+        let silent = rest.iter().zip(answered).filter(|(_, answered)| !answered);
+        let silent = Vec::from_iter(silent.map(|(server, _)| &*server.member.name));
+        if silent.len() * 2 < rest.len() {
+            return Ok(());
+        }
+        let names = silent.join(", ");
+        Err(Error::Retry(format!(
+            "the other voters would have no majority: first start or remove those that do not answer ({names})"
+        )))
     }
 
     /// Changes the membership, after all earlier changes. A change of voters has two steps, and a failed leader may
@@ -304,6 +335,9 @@ impl Raft {
                 // A leader that was just removed continues for a moment, but openraft refuses its changes.
                 if !self.servers_here().iter().any(|server| server.id == self.inner.joining.id) {
                     return Err(no_leader());
+                }
+                if let ChangeMembers::RemoveVoters(removed) = &change {
+                    self.check_majority_without(removed).await?;
                 }
                 let changed = self.inner.raft.change_membership(change.clone(), keep_removed_voters).await;
                 match changed {

@@ -217,3 +217,25 @@ fn a_peer_that_closes_a_new_connection_is_not_said_to_lack_the_key() {
         assert_eq!(guard.accept(&world, closed()).await.err(), Some(crate::rpc::error::Lost::Closed));
     });
 }
+
+#[test]
+fn unencrypted_connections_end_when_the_rules_demand_encryption() {
+    run(|world| async move {
+        let (world, (one, two)) = (faster(&world, 20), (me(1), me(2)));
+        let (service, server) = start(&world, &one).await;
+        let (counted, connects) = counting(&world);
+        let client = Client::new(&counted, &two, server.addr, None);
+        assert_eq!(echo(&client).await.unwrap(), "hello");
+        let stranger = me(3);
+        let (sender, mut receiver) = Client::new(&world, &stranger, server.addr, None).stream(BACK).await.unwrap();
+        sender.send(Bytes::from_static(b"first")).await.unwrap();
+        receiver.receive().await.unwrap();
+
+        set(&world, &one, rules(&["a"]));
+        set(&world, &two, rules(&["a"]));
+        assert_eq!(echo(&client).await.unwrap(), "hello");
+        assert_eq!(connects.load(SeqCst), 2, "it replaces its connection at once");
+        until(&world, || service.cut.load(SeqCst) == 1).await;
+        drop((sender, receiver));
+    });
+}

@@ -37,7 +37,7 @@ pub static ROUTES: &[Route] = &[
         path: "/v1/operator/autopilot/configuration",
         docs: "Replaces the settings of autopilot.",
         parameters: &[&[number("cas", "Replaces them only if their ModifyIndex is this.")]],
-        body: Content::Json("All settings. A missing setting gets its default value."),
+        body: Content::Json("All settings. A missing setting gets its default value, and MinQuorum 0."),
         needs: &[Right::Operator(Access::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(configure(call, body))),

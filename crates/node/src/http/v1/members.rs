@@ -179,10 +179,13 @@ fn done() -> Outcome {
 /// `PUT /v1/agent/join/:address`
 pub async fn join(call: Call) -> Outcome {
     let address = extract::rest(&call.head.uri, "/v1/agent/join/")?;
-    match gossip(&call).await?.join(&[address]).await {
-        Ok(_) => done(),
-        Err(error) => Err(Failure::internal(error.to_string())),
+    gossip(&call).await?.join(&[address]).await.map_err(|error| Failure::internal(error.to_string()))?;
+    if let Some(store) = call.edge.context.backend.store()
+        && !call.query.switch("wan")?
+    {
+        store.raft().allow_rejoin();
     }
+    done()
 }
 
 /// `PUT /v1/agent/force-leave/:node`
