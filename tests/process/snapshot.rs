@@ -364,3 +364,20 @@ fn a_report_after_a_restore_is_answered_when_the_catalog_has_the_service_again()
     assert_eq!(agent.put("/v1/agent/check/pass/web", "").status, 200);
     assert_eq!(agent.get("/v1/health/service/web?passing").json().as_array().unwrap().len(), 1);
 }
+
+#[test]
+fn save_replaces_no_pipe_and_no_link_to_one() {
+    let (agent, dir) = (Agent::start(&["-dev"]), tempfile::tempdir().unwrap());
+    let [pipe, link, latest] = ["pipe", "link", "latest"].map(|name| dir.path().join(name));
+    assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    std::os::unix::fs::symlink(&pipe, &link).unwrap();
+    for path in [&pipe, &link] {
+        let refusal = stderr(&agent.run(&["snapshot", "save", text(path)]));
+        assert!(refusal.contains("is a pipe or a device") && !path.is_file(), "{refusal}");
+    }
+    // A link to an older backup is replaced, as by Consul.
+    fs::write(dir.path().join("older"), "older").unwrap();
+    std::os::unix::fs::symlink("older", &latest).unwrap();
+    saved(&agent, &latest);
+    assert_eq!(fs::read_to_string(dir.path().join("older")).unwrap(), "older");
+}

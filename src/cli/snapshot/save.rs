@@ -13,7 +13,7 @@ use crate::cli::http_flags::HttpFlags;
 use crate::client::http::Http;
 use crate::client::snapshot::Download;
 use crate::limits;
-use crate::world::OpenMode;
+use crate::world::{FileType, OpenMode};
 
 /// Saves a backup to a file
 ///
@@ -45,6 +45,7 @@ enum Fact {
 pub async fn run(cx: &mut Context, save: Save) -> anyhow::Result<ExitCode> {
     let client = save.http.client(cx).await?;
     let path = place(&save, &client).await?;
+    check_replaceable(cx, &path).await?;
     let download = client.snapshot_download(save.http.stale, save.http.datacenter.as_deref());
     let download = super::waiting(cx, "The server measures the backup", None, download).await??;
     let meta = keep(cx, &path, download).await?;
@@ -70,6 +71,22 @@ async fn place(save: &Save, client: &Http) -> anyhow::Result<PathBuf> {
         Fact::Dc => save.http.datacenter.clone().filter(|named| !named.is_empty()).unwrap_or(facts.datacenter.clone()),
     };
     Ok(extended(&save.file, &save.append_filename.iter().map(fact).collect::<Vec<_>>()))
+}
+
+/// A rename would replace a pipe or a device, and not write to it.
+async fn check_replaceable(cx: &Context, path: &Path) -> anyhow::Result<()> {
+    let disk = &cx.world.disk;
+    let is_other = async |path: &Path| disk.file_type(path).await.is_ok_and(|found| found == FileType::Other);
+    // `/dev/stdout` is a link, too, and can lead to a file. A link to a pipe without a name has no canonical path.
+    let leads_to_file = path.parent() != Some(Path::new("/dev"))
+        && match disk.canonicalize(path).await {
+            Ok(target) => !is_other(&target).await,
+            Err(_) => disk.read_link(path).await.is_ok() && !path.starts_with("/dev"),
+        };
+    if is_other(path).await && !leads_to_file {
+        bail!("{} is a pipe or a device, and a backup is read back to verify it: name a file", path.display());
+    }
+    Ok(())
 }
 
 /// `a/b.snap` with `1` and `2` becomes `a/b-1-2.snap`.

@@ -369,6 +369,26 @@ fn foreign_directories_keep_their_modes_and_a_new_secret_is_private_in_both_gene
 }
 
 #[test]
+fn a_new_secret_hides_the_old_name_of_its_value_and_no_file_behind_a_link() {
+    let desk = Desk::new();
+    let mode = |path: &Path| fs::metadata(path).unwrap().mode() & 0o777;
+    desk.kv("put app/conf/password x");
+    desk.kv("put app/conf/linked x");
+    desk.kv("sync -once app out");
+    let previous = fs::canonicalize(desk.path("out/conf/password")).unwrap();
+    desk.write("outside", "x");
+    let before = mode(&desk.path("outside"));
+    fs::remove_file(desk.path("out/conf/linked")).unwrap();
+    std::os::unix::fs::symlink(desk.path("outside"), desk.path("out/conf/linked")).unwrap();
+
+    desk.kv("delete app/conf/password");
+    desk.kv("rule set -secret app/");
+    desk.kv("put app/secret/password x");
+    desk.kv("sync -once app out");
+    assert_eq!([mode(&previous), mode(&desk.path("outside"))], [0o600, before]);
+}
+
+#[test]
 fn a_wait_for_a_draft_counts_a_canary_that_still_has_an_older_one() {
     let desk = Desk::new();
     desk.write("in/a", "1");

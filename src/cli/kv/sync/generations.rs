@@ -176,7 +176,8 @@ impl Directory {
         for (name, file) in files.iter().filter(|(name, file)| now.manifest.files.get(*name) == Some(&file.private)) {
             let (disk, path) = (&self.world.disk, self.root.join(&now.name).join(name));
             let is_equal = disk.read_all(&path, file.bytes.len()).await.is_ok_and(|stored| stored == file.bytes);
-            if is_equal && (!file.private || disk.make_private(&path).await.is_ok()) {
+            let is_file = disk.file_type(&path).await.is_ok_and(|found| found == FileType::File);
+            if is_equal && is_file && (!file.private || disk.make_private(&path).await.is_ok()) {
                 unchanged.insert(name.clone());
             }
         }
@@ -280,13 +281,14 @@ impl Directory {
                 drop(self.adopt(&old.join(dir), &self.root.join(&now.name).join(dir)).await);
             }
         }
+        let is_new_secret = |(name, private): (&String, &bool)| *private && written.get(name) != Some(&true);
+        let has_new_secret = current.is_some_and(|now| now.manifest.files.iter().any(is_new_secret));
         for entry in &entries {
             match (written.contains_key(entry), current) {
                 (true, _) if !stays => self.remove(&old.join(entry)).await?,
-                // The value may be the same that has become a secret now.
-                (true, Some(now)) if !written[entry] && now.manifest.files.get(entry) == Some(&true) => {
-                    let path = old.join(entry);
-                    found(disk.make_private(&path).await).with_context(|| failed("change the mode of", &path))?;
+                // The value may be the same that has become a secret now, under this name or another.
+                (true, Some(now)) if has_new_secret && now.manifest.files.get(entry) != Some(&false) => {
+                    self.hide(&old.join(entry)).await?;
                 }
                 // If the name is taken, the file stays where it is.
                 (false, Some(now)) => drop(self.adopt(&old.join(entry), &self.root.join(&now.name).join(entry)).await),
@@ -304,6 +306,14 @@ impl Directory {
             self.remove(&self.root.join(format!("{name}{MANIFEST}"))).await?;
         }
         Ok(())
+    }
+
+    /// Makes a file private, or removes it if an edit has left a link or a file of another owner.
+    async fn hide(&self, path: &Path) -> anyhow::Result<()> {
+        match self.file_type(path).await? {
+            Some(FileType::File) if self.world.disk.make_private(path).await.is_ok() => Ok(()),
+            _ => self.remove(path).await,
+        }
     }
 
     async fn adopt(&self, from: &Path, to: &Path) -> io::Result<()> {
