@@ -71,7 +71,10 @@ impl Exec {
             ("-", false) => bail!("-shell=false: a script from standard input needs a shell"),
             ("-", true) => {
                 let mut script = Vec::new();
-                cx.input.by_ref().take(limits::MAX_VALUE as u64).read_to_end(&mut script)?;
+                cx.input.by_ref().take(limits::MAX_VALUE as u64 + 1).read_to_end(&mut script)?;
+                if script.len() > limits::MAX_VALUE {
+                    bail!("the script has more than {} bytes: let it download its data", limits::MAX_VALUE);
+                }
                 if script.is_empty() {
                     bail!("standard input is empty: what is to be run?");
                 }

@@ -472,3 +472,36 @@ fn a_client_agent_charges_the_waits_and_the_unread_answers_that_it_forwards() {
     drop(unread);
     wait_until("the end of the answer", || used("answer_bytes") == 0);
 }
+
+#[test]
+fn tokens_that_are_set_at_once_are_all_stored_and_a_removal_ends_with_the_process() {
+    let (dir, mut config) = (tempfile::tempdir().unwrap(), server(1));
+    config["acl"]["enable_token_persistence"] = true.into();
+    config["acl"]["tokens"]["default"] = ROOT.into();
+    let mut agent = spawn(dir.path(), "s1", 0, config.clone());
+    wait_until("the first token", || get(&agent, ROOT, "/v1/acl/token/self").status == 200);
+    std::thread::scope(|scope| {
+        for (purpose, token) in [("agent", ROOT), ("replication", ROOT), ("default", "")] {
+            let (http, path, body) = (agent.http, format!("/v1/agent/token/{purpose}"), json!({"Token": token}));
+            let set = move || request(http, "PUT", &path, &[("X-Consul-Token", ROOT)], body.to_string().as_bytes());
+            scope.spawn(move || (0..20).for_each(|_| assert_eq!(set().unwrap().status, 200)));
+        }
+    });
+    assert_eq!(agent.get("/v1/acl/tokens").status, 403);
+    agent.kill();
+    let agent = spawn(dir.path(), "s1", 0, config);
+    wait_until("the default token of the file", || agent.get("/v1/acl/tokens").status == 200);
+}
+
+#[test]
+fn a_request_whose_client_goes_away_is_audited() {
+    let site = Site::start();
+    let path = "/v1/kv/a?index=999999&wait=5m";
+    let mut stream = std::net::TcpStream::connect(site.server.http).unwrap();
+    let head = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nX-Consul-Token: {ROOT}\r\n\r\n");
+    std::io::Write::write_all(&mut stream, head.as_bytes()).unwrap();
+    let waiting = || get(&site.server, ROOT, "/v1/agent/self").json()["Stats"]["state"]["blocked_queries"].clone();
+    wait_until("the query to block", || waiting() != "0");
+    drop(stream);
+    site.audited("s1", json!({"path": path, "status": 499}));
+}

@@ -181,3 +181,31 @@ fn only_the_primary_datacenter_bootstraps() {
     let primary = Agent::start(&["-dev", ACL, r#"-hcl=primary_datacenter = "DC1""#]);
     wait_until("the bootstrap", || primary.put("/v1/acl/bootstrap", "").status == 200);
 }
+
+#[test]
+fn no_update_takes_the_management_away_or_publishes_a_secret() {
+    let agent = start(&["-hcl=acl { down_policy = \"deny\" }"]);
+    let path = "acl/policy/00000000-0000-0000-0000-000000000001";
+    let mut policy = get(&agent, ROOT, path).json();
+    policy["Datacenters"] = json!(["dc2"]);
+    assert_refused(&send(&agent, ROOT, "PUT", path, &policy), "Datacenters of the builtin");
+
+    let other = put(&agent, "acl/token", &json!({"ExpirationTime": "0001-01-01T00:00:00Z"}));
+    for body in [json!({"AccessorID": other["SecretID"]}), json!({"SecretID": other["AccessorID"]})] {
+        assert_refused(&send(&agent, ROOT, "PUT", "acl/token", &body), "is public");
+    }
+    let far = json!({"ExpirationTime": "9999-12-31T23:59:59-05:00"});
+    assert_refused(&send(&agent, ROOT, "PUT", "acl/token", &far), "year 10000");
+    let expanded = get(&agent, ROOT, &format!("acl/token/{}?expanded", text(&other["AccessorID"]))).json();
+    assert_eq!(expanded["AgentACLDownPolicy"], "deny");
+}
+
+#[test]
+fn a_token_is_cloned_without_its_deleted_policy() {
+    let agent = start(&[]);
+    let own = get(&agent, &token(&agent, "gone", r#"acl = "read""#), "acl/token/self").json();
+    let policy = format!("acl/policy/{}", text(&own["Policies"][0]["ID"]));
+    assert_eq!(send(&agent, ROOT, "DELETE", &policy, &Value::Null).status, 200);
+    let clone = put(&agent, &format!("acl/token/{}/clone", text(&own["AccessorID"])), &json!({}));
+    assert_ne!(clone["SecretID"], own["SecretID"]);
+}

@@ -138,3 +138,12 @@ fn the_archive_of_debug_has_no_secret() {
     assert!(text.contains("patient") && text.contains("quorate_keys"));
     assert!(!text.contains("t0ps3cret") && !text.contains(key));
 }
+
+#[test]
+fn a_log_file_that_was_removed_with_its_directory_is_written_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("logs/q.log");
+    let agent = Agent::start(&["-dev", &format!("-log-file={}", file.display())]);
+    std::fs::rename(dir.path().join("logs"), dir.path().join("moved")).unwrap();
+    wait_until("a new file", || agent.run(&["reload"]).status.success() && file.exists());
+}

@@ -92,3 +92,30 @@ fn a_url_is_told() {
     running.agent.put("/v1/kv/b/1", "news");
     wait_until("the next", || copy().contains("bmV3cw=="));
 }
+
+#[test]
+fn a_changed_watch_begins_when_the_handler_of_the_old_one_has_ended() {
+    let slow = |dir: &Path| {
+        let wait = format!("while [ ! -e {0}/go ]; do sleep 0.02; done; echo old >> {0}/order", dir.display());
+        json!([writes(dir, "a", &wait)])
+    };
+    let running = Configured::start(|dir, _| slow(dir));
+    let dir = running.dir.path();
+    wait_until("the first handler", || running.told("a").len() == 1);
+    running.reload(&json!([writes(dir, "a", &format!("echo new >> {}/order", dir.display()))]));
+    std::thread::sleep(std::time::Duration::from_millis(300));
+    fs::write(dir.join("go"), "").unwrap();
+    let order = || fs::read_to_string(dir.join("order")).unwrap_or_default();
+    wait_until("both handlers", || order().lines().count() == 2);
+    assert_eq!(order(), "old\nnew\n");
+}
+
+#[test]
+fn the_log_has_no_path_of_a_webhook_and_a_wrong_port_is_not_port_80() {
+    let handler = json!({"path": "http://127.0.0.1:80800/hook/SECRET?x=SECRET"});
+    let watch = json!([{"type": "key", "key": "a", "handler_type": "http", "http_handler_config": handler}]);
+    let running = Configured::start(|_, _| watch.clone());
+    wait_until("the failure", || running.agent.log().contains("the handler of a watch has failed"));
+    let log = running.agent.log();
+    assert!(log.contains("invalid port") && !log.contains("SECRET"), "{log}");
+}

@@ -42,6 +42,8 @@ pub const MAX_HISTORY_REVISIONS: u64 = 10_000_000;
 pub const MAX_HISTORY_BYTES: u64 = 4096 * MIB as u64;
 /// Lines of the audit log that wait for the disk.
 pub const AUDIT_LINES: usize = 8192;
+/// How soon lines go to a new file, after another program has moved a log file.
+pub(crate) const LOG_REOPEN: Duration = Duration::from_secs(1);
 /// Size of a file of the audit log before the next one begins. The configuration can change it. Consul's default.
 pub const AUDIT_BYTES: u64 = 25_165_824;
 /// Old files of the audit log that are kept. The configuration can change it. Consul's default.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
+use tokio::sync::{Mutex as AsyncMutex, watch};
 
 use crate::acl::{Named, Purpose};
 use crate::codec::{self, Stored};
@@ -21,8 +21,8 @@ pub struct Tokens {
     now: ArcSwap<Named>,
     parts: Mutex<Parts>,
     changes: watch::Sender<()>,
-    /// The file for tokens from the API (`acl.enable_token_persistence`).
-    file: Option<PathBuf>,
+    /// The file for tokens from the API (`acl.enable_token_persistence`). It has one writer at a time.
+    file: Option<Arc<AsyncMutex<PathBuf>>>,
 }
 
 #[derive(Default)]
@@ -61,14 +61,16 @@ impl Tokens {
             })?,
             _ => Given::default(),
         };
-        let parts = Parts { configured, given: given.0 };
+        let mut parts = Parts { configured, given: given.0 };
+        // Otherwise a removal would hide the token of the configuration for ever.
+        parts.given.retain(|_, secret| !secret.0.is_empty());
         let now = ArcSwap::from_pointee(parts.together());
         Ok(Arc::new(Tokens {
             world: world.clone(),
             now,
             parts: Mutex::new(parts),
             changes: watch::Sender::new(()),
-            file,
+            file: file.map(|path| Arc::new(AsyncMutex::new(path))),
         }))
     }
 
@@ -106,17 +108,24 @@ impl Tokens {
         self.change(|parts| parts.configured = configured);
     }
 
-    /// Sets the token for a purpose. An empty one removes it.
+    /// Sets the token for a purpose. An empty one removes it until the next start.
     ///
     /// # Errors
     /// The token cannot be stored. It is used until the agent stops.
     pub async fn give(&self, purpose: Purpose, secret: Secret) -> Result<()> {
+        let path = match &self.file {
+            Some(file) => Some(file.clone().lock_owned().await),
+            None => None,
+        };
         let given = self.change(|parts| {
             parts.given.insert(purpose, secret);
         });
-        let Some(path) = &self.file else { return Ok(()) };
+        let Some(path) = path else { return Ok(()) };
         let bytes = codec::seal(&Given(given)).map_err(|error| Error::Request(error.to_string()))?;
-        let written = small::replace(&self.world, path, |_| bytes).await;
+        // A client that goes away must not free the file in the middle of a write.
+        let world = self.world.clone();
+        let written = self.world.spawn(async move { small::replace(&world, &path, |_| bytes).await }).await;
+        let written = written.unwrap_or_else(|lost| Err(std::io::Error::other(lost)));
         written.map_err(|e| Error::io("the token is in use, but cannot be stored for the next start", &e))
     }
 

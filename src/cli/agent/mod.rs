@@ -19,7 +19,9 @@ use super::context::Context;
 use crate::error::Error;
 use crate::limits;
 use crate::world::World;
-use crate::world::real::process::{discard_unused_signals, notify_ready, own_pid, raise_open_files, reap_orphans};
+use crate::world::real::process::{
+    LogOutput, discard_unused_signals, notify_ready, own_pid, raise_open_files, reap_orphans,
+};
 use crate::world::real::{Signal, Signals};
 use quorate_agent::config::{Config, Flags};
 use quorate_agent::telemetry::log::{self, Logs};
@@ -54,13 +56,16 @@ pub async fn run(cx: &mut Context, agent: Agent) -> anyhow::Result<ExitCode> {
         config = Config::load(&world, &flags) => config?,
         _ = signals.next_stop() => return Ok(ExitCode::FAILURE),
     };
-    let (outputs, warnings) = output::Outputs::open(&world, &config.log_targets).await;
+    let stdout = LogOutput::start(std::io::stdout()).context("cannot start the thread of the log")?;
+    let (outputs, warnings) = output::Outputs::open(&world, stdout, &config.log_targets).await;
     let (subscriber, logs) =
         log::logger(log::level(config.log_level), config.log_json, world.clock.clone(), outputs.clone());
     tracing::subscriber::set_global_default(subscriber).context("a logger is running already")?;
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     let ended = Box::pin(live(cx, flags, config, logs, signals)).await;
     outputs.flush(&world).await;
+    // A last flush would wait for a reader that has stalled.
+    cx.out = Box::new(std::io::sink());
     ended
 }
 
@@ -184,6 +189,9 @@ async fn reload(world: &World, flags: &Flags, config: &mut Config, logs: &Logs, 
         }
     };
     logs.set_level(log::level(new.log_level));
+    for warning in new.warnings.iter().filter(|warning| !config.warnings.contains(warning)) {
+        warn!(target: "quorate::agent", "{warning}");
+    }
     let changed = config.changed_keys(&new);
     if changed.is_empty() {
         info!(target: "quorate::agent", "reloaded the configuration, nothing has changed");
@@ -197,6 +205,7 @@ async fn reload(world: &World, flags: &Flags, config: &mut Config, logs: &Logs, 
     }
     // Changes that need a restart are reported at each reload until the restart.
     config.take_over(&new);
+    config.warnings = new.warnings;
     Ok(())
 }
 

@@ -8,20 +8,21 @@ use tracing_subscriber::fmt::MakeWriter;
 
 use crate::limits;
 use crate::world::World;
-use crate::world::real::process::Syslog;
+use crate::world::real::process::{LogOutput, Syslog};
 use quorate_agent::config::LogTargets;
 use quorate_agent::telemetry::file::{Kind, LogFile};
 
 #[derive(Clone)]
 pub struct Outputs {
+    stdout: LogOutput,
     file: Option<LogFile>,
     syslog: Option<Arc<Syslog>>,
 }
 
 impl Outputs {
     /// Also returns warnings about the targets that cannot be used. They do not keep an agent from starting.
-    pub async fn open(world: &World, targets: &LogTargets) -> (Outputs, Vec<String>) {
-        let (mut outputs, mut warnings) = (Outputs { file: None, syslog: None }, Vec::new());
+    pub async fn open(world: &World, stdout: LogOutput, targets: &LogTargets) -> (Outputs, Vec<String>) {
+        let (mut outputs, mut warnings) = (Outputs { stdout, file: None, syslog: None }, Vec::new());
         match targets.syslog.map(Syslog::open).transpose() {
             Ok(syslog) => outputs.syslog = syslog.map(Arc::new),
             Err(error) => warnings.push(format!("enable_syslog has no effect: {error}")),
@@ -35,8 +36,9 @@ impl Outputs {
         (outputs, warnings)
     }
 
-    /// Waits until the last lines are in the file.
+    /// Waits until the last lines are written.
     pub async fn flush(&self, world: &World) {
+        self.stdout.flush(limits::SHUTDOWN_GRACE);
         if let Some(file) = &self.file {
             world.timeout(limits::SHUTDOWN_GRACE, file.flush()).await;
         }
@@ -60,13 +62,14 @@ impl<'a> MakeWriter<'a> for Outputs {
 
 impl Write for Line<'_> {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let Line(Outputs { file, syslog }, level) = self;
+        let Line(Outputs { stdout, file, syslog }, level) = self;
         file.iter().for_each(|file| _ = file.append(line.into()));
         syslog.iter().for_each(|syslog| syslog.send(*level, line));
-        io::stdout().write_all(line).map(|()| line.len())
+        stdout.append(line);
+        Ok(line.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        io::stdout().flush()
+        Ok(())
     }
 }

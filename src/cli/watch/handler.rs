@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
-use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::{HeaderMap, Method, Uri};
+use quorate_agent::agent::probe;
 
 use crate::client::address::Address;
 use crate::client::http::{Http, Request};
@@ -70,11 +71,14 @@ impl Post {
             _ => bail!("{url:?} is not of the form http://HOST:PORT/PATH"),
         };
         let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
-        let port = uri.port_u16().unwrap_or(if secure { 443 } else { 80 });
+        let port = probe::port(&uri)?;
         let address = Address { tls: secure.then(Arc::default), ..Address::open(host, port) };
         let path = uri.path_and_query().map_or("/", |path| path.as_str()).to_owned();
         let client = Http::new(world, address, None)?;
-        let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]);
+        let mut headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]);
+        if let Some((user, _)) = uri.authority().and_then(|authority| authority.as_str().rsplit_once('@')) {
+            headers.insert(AUTHORIZATION, probe::basic(user)?);
+        }
         Ok(Post { client, path, method: Method::POST, headers, patience: limits::HANDLER_PATIENCE })
     }
 }

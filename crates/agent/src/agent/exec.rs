@@ -165,9 +165,16 @@ async fn run(
             Err(error) => return answers.print(format!("\n{error}\n").into()).await.then_some(FAILED),
         }
     }
-    match program.end().await {
-        Ok(code) => Some(code.unwrap_or(SIGNALLED)),
-        Err(_) => Some(FAILED),
+    // A program that has redirected its output can run much longer.
+    loop {
+        match world.timeout(heartbeat, program.end()).await {
+            Some(ended) => return Some(ended.map_or(FAILED, |code| code.unwrap_or(SIGNALLED))),
+            None if answers.print(Bytes::new()).await => {}
+            None => {
+                tracing::info!(?words, "kills a remote command, because nobody waits for it");
+                return None;
+            }
+        }
     }
 }
 

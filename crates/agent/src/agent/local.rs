@@ -21,7 +21,7 @@ use twox_hash::XxHash3_128;
 
 use super::judge::{self, Judge};
 use super::probe::{Found, Probe};
-use super::work::Work;
+use super::work::{Work, output_limit};
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::phrase;
 use crate::config::CheckRules;
@@ -366,21 +366,15 @@ impl Local {
                     self.stand(&id, Status::Critical, refused.text().into(), now);
                     continue;
                 }
-                Work::Probe(probe) => What::Probe(probe.clone()),
+                // A reload can change the limit.
+                Work::Probe(probe) => {
+                    What::Probe(Probe { output: output_limit(&own.definition, &self.rules), ..probe.clone() })
+                }
                 Work::Follow { node, service } => {
                     What::Follow { node: node.clone().unwrap_or_default(), service: service.clone() }
                 }
                 Work::Report { within } => {
-                    // No program could report while the agent did not run, so this time does not count.
-                    let late = now.since(at);
-                    if late > limits::LATE_MIN {
-                        let again = now + late.min(*within);
-                        self.plan(&id, Some(again));
-                    } else {
-                        let output = judge::expired(&own.check.output);
-                        self.plan(&id, None);
-                        self.stand(&id, Status::Critical, output, now);
-                    }
+                    self.expire(&id, (at, *within), now);
                     continue;
                 }
                 Work::Nothing => {
@@ -394,6 +388,28 @@ impl Local {
         }
         self.follow(now);
         due
+    }
+
+    /// Ends the TTLs that are due, also behind checks that wait for their turn.
+    pub(super) fn expire_reports(&mut self, now: Instant) {
+        let due = self.schedule.iter().take_while(|(at, _)| *at <= now);
+        let reports = due.filter_map(|(at, id)| match self.checks[id].work {
+            Work::Report { within } => Some((id.clone(), (*at, within))),
+            _ => None,
+        });
+        Vec::from_iter(reports).into_iter().for_each(|(id, ttl)| self.expire(&id, ttl, now));
+    }
+
+    /// `at` is the end of the TTL, and `within` its length.
+    fn expire(&mut self, id: &str, (at, within): (Instant, Duration), now: Instant) {
+        // No program could report while the agent did not run, so this time does not count.
+        let late = now.since(at);
+        if late > limits::LATE_MIN {
+            return self.plan(id, Some(now + late.min(within)));
+        }
+        let output = judge::expired(&self.checks[id].check.output);
+        self.plan(id, None);
+        self.stand(id, Status::Critical, output, now);
     }
 
     /// Takes the result of a check that was due.

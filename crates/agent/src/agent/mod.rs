@@ -40,6 +40,7 @@ use tokio::sync::{Mutex as AsyncMutex, watch};
 
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::sidecar::Registration;
+use crate::backoff::Backoff;
 use crate::config::CheckRules;
 use crate::error::{Error, Result};
 use crate::gossip::Gossip;
@@ -433,15 +434,17 @@ impl Inner {
         Ok(())
     }
 
-    async fn keep_states(&self) {
-        // The check's own files first, because they count if both differ. An error is already in the log.
-        let _ = self.keep().await;
-        let Some(files) = &self.files else { return };
+    /// Stores the status of the checks. Returns what it has stored, or `None` after an error, which is in the log.
+    async fn keep_states(&self) -> Option<files::States> {
+        // The check's own files first, because they count if both differ.
+        let own = self.keep().await;
+        let Some(files) = &self.files else { return Some(self.local().states()) };
         let files = files.lock().await;
         let states = self.local().states();
-        if let Err(error) = files.keep_states(&states).await {
-            tracing::error!(%error, "cannot store the status of the checks: after a restart they begin as critical");
-        }
+        let stored = files.keep_states(&states).await.inspect_err(|error| {
+            tracing::error!(%error, "cannot store the status of the checks: a restart now would bring back an older one");
+        });
+        own.and(stored).ok().map(|()| states)
     }
 }
 
@@ -452,10 +455,15 @@ async fn files_follow(agent: Arc<Inner>) {
     while changes.changed().await.is_ok() {
         agent.world.sleep(limits::STATES_INTERVAL).await;
         changes.borrow_and_update();
-        let states = agent.local().states();
-        if states != kept {
-            agent.keep_states().await;
-            kept = states;
+        if agent.local().states() == kept {
+            continue;
         }
+        let mut backoff = Backoff::new(limits::STATES_INTERVAL, limits::REFUSED_AGAIN);
+        kept = loop {
+            match agent.keep_states().await {
+                Some(states) => break states,
+                None => agent.world.sleep(backoff.advance()).await,
+            }
+        };
     }
 }

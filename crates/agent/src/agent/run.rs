@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 
-use super::local::{Due, Item, What};
+use super::local::{Due, Item, Local, What};
 use super::{Inner, judge, probe};
 use crate::limits;
 use crate::state::catalog::Status;
@@ -18,10 +18,17 @@ pub(super) async fn run(agent: Arc<Inner>) {
     let files = agent.world.disk.open_files().saturating_sub(ports + limits::FILES_KEPT);
     let most = limits::PROBES.min(files).max(limits::COMMANDS);
     let (room, commands) = (Arc::new(Semaphore::new(most)), Arc::new(Semaphore::new(limits::COMMANDS)));
+    let mut swept = agent.world.clock.now();
     loop {
-        // Waits until one more check can run.
-        let Ok(first) = room.clone().acquire_owned().await else { return };
-        drop(first);
+        // Waits until one more check can run. A TTL needs no room.
+        while room.available_permits() == 0 {
+            let _ = agent.world.timeout(limits::LATE_MIN / 4, room.acquire()).await;
+            let now = agent.world.clock.now();
+            if now.since(swept) >= limits::LATE_MIN / 4 {
+                swept = now;
+                agent.change(Local::expire_reports);
+            }
+        }
         let due = agent.change(|local, now| local.due(now, room.available_permits()));
         for due in due {
             let permit = room.clone().try_acquire_owned();

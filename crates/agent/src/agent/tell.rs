@@ -15,6 +15,7 @@ use crate::backoff::Backoff;
 use crate::convert::to_api;
 use crate::error::Error;
 use crate::limits;
+use crate::secret::Secret;
 use crate::state::catalog::{Check, Node};
 use crate::state::session::SERF_HEALTH;
 use crate::state::{Catalog, Command, Registration};
@@ -308,6 +309,18 @@ impl Cleaning {
     }
 }
 
+/// Waits until the cluster has left `epoch`, or refuses the read. `index` is the newest that the agent has seen.
+async fn next_restore(agent: &Inner, token: &Secret, mut index: u64, epoch: u64) {
+    loop {
+        agent.world.sleep(limits::LOOK_PAUSE).await;
+        match agent.servers.watch_node(&agent.node.name, index, token).await {
+            Ok(view) if view.seen.epoch == epoch => index = view.seen.index,
+            Err(SyncError::Failed(_)) => {}
+            _ => return,
+        }
+    }
+}
+
 /// Compares the catalog with the agent after each change of this node there, and once a minute.
 pub(super) async fn look(agent: std::sync::Arc<Inner>) {
     let mut index = 0;
@@ -328,7 +341,11 @@ pub(super) async fn look(agent: std::sync::Arc<Inner>) {
                     agent.change(|local, now| compare(local, &agent.node, agent.server, &catalog, foreign, now));
                     // What the token may not read seems to be missing, and is synced again after each comparison.
                     index = if filtered { 0 } else { newest };
-                    if filtered { limits::LOOK_INTERVAL } else { limits::LOOK_PAUSE }
+                    if filtered {
+                        let restore = next_restore(&agent, &token, newest, epoch);
+                        let _ = agent.world.timeout(limits::LOOK_INTERVAL, restore).await;
+                    }
+                    limits::LOOK_PAUSE
                 }
                 Err(SyncError::Denied(_)) => {
                     // The sync of the node has the same token, and logs the refusal.

@@ -265,3 +265,18 @@ fn a_service_is_told_with_its_checks_also_among_many() {
     }
     assert_eq!(told, 100);
 }
+
+#[test]
+fn a_ttl_expires_behind_checks_that_wait_for_their_turn() {
+    let (mut local, at) =
+        (Local::new("n".into(), CheckRules::default()), |seconds: u64| Instant(seconds * 1_000_000_000));
+    for text in
+        [r#"{"Name": "slow", "TCP": "a:1", "Interval": "1s"}"#, r#"{"Name": "ttl", "TTL": "5s", "Status": "passing"}"#]
+    {
+        let check: CheckDefinition = json(text).unwrap();
+        local.register_check(check, Source::Program, at(0)).unwrap();
+    }
+    local.expire_reports(at(5));
+    assert_eq!(local.check("ttl").unwrap().check.status, Status::Critical);
+    assert_eq!(local.due(at(5), 9).len(), 1);
+}

@@ -31,6 +31,11 @@ pub enum Work {
     Nothing,
 }
 
+/// The bytes of its output that a check keeps.
+pub(super) fn output_limit(check: &CheckDefinition, rules: &CheckRules) -> usize {
+    if check.output_max_size == 0 { rules.output } else { rules.output.min(check.output_max_size as usize) }
+}
+
 impl Work {
     /// Reads the definition of a check.
     ///
@@ -65,12 +70,11 @@ impl Work {
                     Target::Command { .. } | Target::Docker { .. } => limits::COMMAND_TIMEOUT,
                     _ => limits::PROBE_TIMEOUT,
                 };
-                let output = if check.output_max_size == 0 { rules.output } else { check.output_max_size as usize };
                 Ok(Work::Probe(Probe {
                     target: target.clone(),
                     interval: interval.max(limits::PROBE_INTERVAL_MIN),
                     timeout: if timeout.is_zero() { default } else { timeout },
-                    output: output.min(rules.output),
+                    output: output_limit(check, rules),
                 }))
             }
             (_, _, true) => {

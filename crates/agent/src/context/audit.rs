@@ -13,8 +13,13 @@ use crate::world::Instant;
 /// The status of a request that was refused for its token.
 const FORBIDDEN: u16 = 403;
 
-/// A request that is written to the audit log after it is answered.
-pub struct Audited {
+/// The status of a request that ends without an answer, as nginx logs it. A write may have been done.
+const CANCELLED: u16 = 499;
+
+/// A request that is written to the audit log after it is answered or cancelled.
+pub struct Audited(Option<Pending>);
+
+struct Pending {
     context: Arc<Context>,
     audit: Audit,
     record: Record,
@@ -40,7 +45,7 @@ impl Context {
             status: 0,
             took_ms: 0,
         };
-        Some(Audited { context: self.clone(), audit, record, begun: self.world.clock.now(), unresolved })
+        Some(Audited(Some(Pending { context: self.clone(), audit, record, begun: self.world.clock.now(), unresolved })))
     }
 
     /// The accessor id of a token, as far as this node knows it.
@@ -59,8 +64,20 @@ impl Context {
 
 impl Audited {
     /// Writes the record, with the duration of the answer and the status that it has, or would have, in HTTP.
-    pub fn end(self, status: u16) {
-        let Audited { context, audit, record, begun, unresolved } = self;
+    pub fn end(mut self, status: u16) {
+        self.0.take().into_iter().for_each(|pending| pending.write(status));
+    }
+}
+
+impl Drop for Audited {
+    fn drop(&mut self) {
+        self.0.take().into_iter().for_each(|pending| pending.write(CANCELLED));
+    }
+}
+
+impl Pending {
+    fn write(self, status: u16) {
+        let Pending { context, audit, record, begun, unresolved } = self;
         let clock = &context.world.clock;
         let took_ms = u64::try_from(clock.now().since(begun).as_millis()).unwrap_or(u64::MAX);
         let mut record = Record { time: timestamp(clock.wall()), status, took_ms, ..record };
@@ -68,7 +85,7 @@ impl Audited {
         match (context.accessor(&secret), &context.backend, audit.reserve()) {
             (Some(accessor), ..) => audit.note(&Record { accessor, ..record }),
             // A request that needs no right has not resolved its token. The line waits for that, the client does not.
-            (None, Backend::Client(forwarder), Some(permit)) if status != FORBIDDEN => {
+            (None, Backend::Client(forwarder), Some(permit)) if ![FORBIDDEN, CANCELLED].contains(&status) => {
                 let forwarder = forwarder.clone();
                 context.world.clone().spawn(async move {
                     tokio::select! {

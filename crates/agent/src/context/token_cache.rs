@@ -45,6 +45,19 @@ struct Lookup {
     result: watch::Receiver<Option<Resolved>>,
 }
 
+impl super::Context {
+    /// `acl.down_policy`, as the configuration names it.
+    #[doc(hidden)]
+    pub fn down_policy(&self) -> &'static str {
+        match self.token_cache.down_policy {
+            DownPolicy::Allow => "allow",
+            DownPolicy::Deny => "deny",
+            DownPolicy::Extend if self.token_cache.async_cache => "async-cache",
+            DownPolicy::Extend => "extend-cache",
+        }
+    }
+}
+
 impl TokenCache {
     pub fn new(world: &World, (ttl, down_policy): (Duration, DownPolicy), async_cache: bool) -> Arc<TokenCache> {
         Arc::new(TokenCache { world: world.clone(), ttl, down_policy, async_cache, tables: Mutex::default() })

@@ -48,9 +48,17 @@ struct Entry {
     known: watch::Receiver<Known>,
     /// When a client last asked for it.
     asked: Instant,
+    /// A datacenter that was built anew has another one.
+    forwarder: Weak<super::Inner>,
     /// See [`Forwarder::generation`].
     generation: u64,
     keeper: Task<()>,
+}
+
+impl Entry {
+    fn is_from(&self, forwarder: &Forwarder, generation: u64) -> bool {
+        self.forwarder.as_ptr() == Arc::as_ptr(&forwarder.inner) && self.generation == generation
+    }
 }
 
 impl Drop for Entry {
@@ -184,7 +192,12 @@ impl AnswerCache {
             Known::Failed(_) | Known::TooLarge => true,
         };
         // After the wait, the newest answer counts, even if it has not changed.
-        let _ = forwarder.world().timeout(until.since(forwarder.now()), known.wait_for(newer)).await;
+        let waiting = async { known.wait_for(newer).await.is_err() };
+        // An unchanged answer would make the client ask again at once, and evict the entry of the next one.
+        if forwarder.world().timeout(until.since(forwarder.now()), waiting).await == Some(true) {
+            let rest = with(head, &format!("wait={}ms", until.since(forwarder.now()).as_millis().max(1)));
+            return forwarder.send(rest.unwrap_or_else(|| head.clone()), Content::nothing()).await.map(missed);
+        }
         let found = known.borrow().clone();
         match found {
             Known::Answer(answer, lost) => Ok(answer.given(there.is_some().then(|| answer.age(lost, forwarder)))),
@@ -203,8 +216,8 @@ impl Inner {
     fn follow(self: &Arc<Self>, forwarder: &Forwarder, head: &Parts) -> watch::Receiver<Known> {
         let question = question(head, &ASIDE);
         let mut entries = self.entries();
-        let generation = forwarder.generation();
-        if let Some(entry) = entries.get_mut(&question).filter(|entry| entry.generation == generation) {
+        let (own, generation) = (Arc::downgrade(&forwarder.inner), forwarder.generation());
+        if let Some(entry) = entries.get_mut(&question).filter(|entry| entry.is_from(forwarder, generation)) {
             entry.asked = forwarder.now();
             return entry.known.clone();
         }
@@ -222,7 +235,10 @@ impl Inner {
             head.clone(),
             send,
         ));
-        entries.insert(question, Entry { known: known.clone(), asked: forwarder.now(), generation, keeper });
+        entries.insert(
+            question,
+            Entry { known: known.clone(), asked: forwarder.now(), forwarder: own, generation, keeper },
+        );
         known
     }
 
@@ -248,7 +264,7 @@ async fn keep(
     if let Some(inner) = inner.upgrade() {
         let mut entries = inner.entries();
         // Dropping the entry also ends this task.
-        if entries.get(&question).is_some_and(|entry| entry.generation == generation) {
+        if entries.get(&question).is_some_and(|entry| entry.is_from(&forwarder, generation)) {
             entries.remove(&question);
         }
     }

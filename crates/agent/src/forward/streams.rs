@@ -40,7 +40,8 @@ impl Streams {
                 .max_concurrent_streams(limits::CARRIED_AT_ONCE)
                 // After a pause, this server finds all the requests that the agent has moved to another one cancelled.
                 .max_pending_accept_reset_streams(limits::CARRIED_AT_ONCE as usize)
-                .max_header_list_size(limits::MAX_HEAD as u32)
+                // The agent adds headers, and HTTP/2 counts 32 more bytes for each.
+                .max_header_list_size(2 * limits::MAX_HEAD as u32)
                 .initial_stream_window_size(limits::CARRIED_WINDOW)
                 .initial_connection_window_size(limits::CARRIED_CONNECTION_WINDOW)
                 .serve_connection(TokioIo::new(pipe::pipe(&mut incoming, &outgoing)), service);

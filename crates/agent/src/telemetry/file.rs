@@ -42,7 +42,10 @@ struct Writer {
 struct Open {
     file: Arc<dyn File>,
     size: u64,
+    /// Its age counts from here.
     since: Instant,
+    /// When its path was last opened.
+    opened: Instant,
 }
 
 impl LogFile {
@@ -52,11 +55,6 @@ impl LogFile {
         let writer = Writer { world: world.clone(), settings, kind };
         let failed =
             |e| Error::io(format!("cannot write the {} {}", writer.name(), writer.settings.path.display()), &e);
-        let created = match kind {
-            Kind::Audit => world.disk.create_dir_all(writer.dir()),
-            Kind::Log => world.disk.create_shared_dir_all(writer.dir()),
-        };
-        created.await.map_err(failed)?;
         let (open, (jobs, queue)) = (writer.open().await.map_err(failed)?, mpsc::channel(limits::AUDIT_LINES));
         world.spawn(writer.run(open, queue));
         Ok(LogFile(jobs))
@@ -87,13 +85,18 @@ impl Writer {
     /// Continues at the end of the file, if it exists.
     async fn open(&self) -> io::Result<Open> {
         let (disk, path) = (&self.world.disk, &self.settings.path);
+        match self.kind {
+            Kind::Audit => disk.create_dir_all(self.dir()).await?,
+            Kind::Log => disk.create_shared_dir_all(self.dir()).await?,
+        }
         let file = match disk.open(path, OpenMode::Write).await {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Err(_) if self.kind == Kind::Audit => disk.open(path, OpenMode::Create).await?,
             Err(_) => disk.create_shared(path).await?,
             Ok(file) => file,
         };
-        Ok(Open { size: file.size().await?, file, since: self.world.clock.now() })
+        let now = self.world.clock.now();
+        Ok(Open { size: file.size().await?, file, since: now, opened: now })
     }
 
     async fn run(self, mut open: Open, mut queue: mpsc::Receiver<Job>) {
@@ -116,7 +119,12 @@ impl Writer {
 
     /// If the rotation fails, the lines go to the old file.
     async fn write(&self, open: &mut Open, lines: Vec<u8>) -> io::Result<()> {
-        // logrotate may have truncated it.
+        // logrotate may have moved it, or truncated it.
+        if self.world.clock.now().since(open.opened) >= limits::LOG_REOPEN
+            && let Ok(again) = self.open().await
+        {
+            *open = Open { since: open.since, ..again };
+        }
         open.size = open.size.min(open.file.size().await?);
         let is_old = self.world.clock.now().since(open.since) >= self.settings.age;
         let mut rotated = Ok(());

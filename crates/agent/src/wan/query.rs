@@ -20,7 +20,7 @@ use crate::prepared_query::{self, near::Asking};
 use crate::rpc::{Call, CallKind};
 use crate::secret::Secret;
 use crate::state::State;
-use crate::store::{AccessError, AuthorizedStore, Caller, Consistency, ReadOptions};
+use crate::store::{AccessError, AuthorizedStore, Caller, Consistency, ReadOptions, Store};
 
 struct ExecuteQuery;
 
@@ -55,6 +55,26 @@ impl Stored for ExecuteQueryRequest {
 impl Stored for ExecuteQueryResponse {
     const NAME: &'static str = "result of a prepared query";
     const VERSION: u8 = 1;
+}
+
+/// In a secondary datacenter without a copy of the tokens: asks the primary one about the token of a query.
+/// `find` returns that token.
+///
+/// # Errors
+/// The primary datacenter does not answer.
+#[doc(hidden)]
+pub async fn resolve_token(
+    (store, access): (&Store, &AccessControl),
+    find: &(dyn Fn(&State) -> Option<String> + Sync),
+) -> Result<()> {
+    let unresolved = |state: &State| {
+        let secret = find(state).filter(|secret| !secret.is_empty() && access.needs_primary(state, secret))?;
+        Some((access.resolver_for(state, &secret)?.clone(), secret))
+    };
+    match access.primary.as_ref().and_then(|_| store.here(unresolved)) {
+        Some((resolver, secret)) => resolver.resolve(&secret).await,
+        None => Ok(()),
+    }
 }
 
 /// The instances that a query finds in one state. A query can have its own token, which then decides what it finds.
@@ -119,6 +139,7 @@ pub async fn answer(store: &AuthorizedStore, request: &[u8]) -> Result<Bytes> {
         serde_json::from_str(&query).map_err(|error| Error::Request(format!("invalid query: {error}")))?;
     let caller = Caller::client(token, None, "".into(), "".into());
     store.wait_for_token(&caller).await?;
+    resolve_token((store.unchecked(), store.access()), &|_| Some(query.token.clone())).await?;
     let consistency = if stale { Consistency::Stale } else { Consistency::Default };
     // The client is not near any node here.
     let order = (Asking { agent: "", client: None }, store.unchecked().world().entropy.u64(), limit as usize);

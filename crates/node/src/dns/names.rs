@@ -59,6 +59,14 @@ pub fn datacenter(Question { name, kind, .. }: &Question, settings: &Settings) -
     candidates.find(needs).map(str::to_ascii_lowercase)
 }
 
+/// The prepared query in the name of a question, in lower case.
+pub(super) fn query(Question { name, kind, .. }: &Question, settings: &Settings) -> Option<String> {
+    match in_zone(name, &settings.zone_of(name)?, *kind, &settings.datacenter)? {
+        Asked::Query(query) => Some(query.to_ascii_lowercase()),
+        _ => None,
+    }
+}
+
 /// Reads the labels before the zone. `None` if no name can have this form.
 pub fn read(labels: &[&str], kind: Rtype, datacenter: &str) -> Option<Asked> {
     let is = |label: &str, word: &str| label.eq_ignore_ascii_case(word);

@@ -15,10 +15,12 @@ use crate::api::query::Query;
 use crate::error::Result;
 use crate::forward::Forwarder;
 use crate::limits;
+use crate::prepared_query;
 use crate::secret::Secret;
 use crate::state::State;
 use crate::store::{AuthorizedStore, Caller, Consistency, ReadOptions, Store};
 use crate::wan::Wan;
+use crate::wan::query::resolve_token;
 
 /// A question, with everything but the state that its answer depends on.
 #[derive(Clone, Copy)]
@@ -59,6 +61,11 @@ impl<'a> Resolver<'a> {
         }
         let (node, translate) = if is_from_here { (node, false) } else { ("", settings.translate) };
         let access = self.access;
+        let token = |state: &State| match query {
+            Some(query) => Some(query.token.clone()),
+            None => Some(prepared_query::resolve(state, &names::query(question, settings)?).ok()??.token),
+        };
+        resolve_token((self.store, access), &token).await?;
         let look = |state: &State, authorizer: &Authorizer| {
             let facts =
                 Facts { settings, state, node, client, seed, now, aliases, authorizer, access, translate, query };

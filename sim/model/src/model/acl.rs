@@ -122,7 +122,11 @@ pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<Val
         (_, "token") if let Some(of) = request.name.strip_suffix("/clone") => {
             let original = tables.tokens.get(of).ok_or(status(403))?;
             require(original["AuthMethod"] == "", 500)?;
-            original["Links"].clone()
+            let mut links = original["Links"].clone();
+            for (field, table) in [("Policies", &tables.policies), ("Roles", &tables.roles)] {
+                links[field] = list(&links[field]).iter().filter(|id| table.contains_key(text(id))).cloned().collect();
+            }
+            links
         }
         (_, "token" | "role") => {
             let (policies, roles) = (resolve("Policies", &tables.policies)?, resolve("Roles", &tables.roles)?);

@@ -7,6 +7,7 @@ use quorate_model::{Answer, list, ok, status, text};
 use serde_json::{Value, json};
 
 use crate::client::Client;
+use crate::replicas::WAN;
 use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, THREE, Testbed};
 use crate::world::Link;
 use crate::{Checked, ensure};
@@ -222,4 +223,47 @@ pub async fn cache_after_a_pause(t: &Testbed) -> Checked {
     t.pause("a1", 6);
     t.sleep(8.0).await;
     answers(&agent, WEB, 3, Some([0, 0])).await.map(drop)
+}
+
+pub async fn cache_of_another_datacenter(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[WAN]).await?;
+    t.found(&["t1"], &[]).await?;
+    t.join("a1", &[]).await?;
+    let (server, agent, remote) = (t.at("s1"), t.at("a1"), format!("{WEB}&dc=dc2"));
+    let row = |port: u16| json!({"Node": "n", "Address": "a", "Service": {"Service": "web", "Port": port}});
+    t.at("t1").put("/v1/catalog/register", row(1)).await?;
+    for client in [&server, &agent] {
+        answers(client, &remote, 1, None).await?;
+    }
+    t.destroy("t1").await;
+    t.sleep(40.0).await;
+    for client in [&server, &agent] {
+        answers(client, &remote, 1, Some([15, 40])).await?;
+    }
+
+    server.put("/v1/agent/force-leave/t1.dc2?wan=1&prune", Value::Null).await?;
+    t.found(&["t1"], &[]).await?;
+    t.at("t1").put("/v1/catalog/register", row(2)).await?;
+    for client in [&server, &agent] {
+        client.soon(30.0, &format!("GET {remote}"), ok(json!([{"ServicePort": 2}]))).await?;
+    }
+    Ok(())
+}
+
+pub async fn wait_for_an_evicted_answer(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[]).await?;
+    t.join("a1", &[]).await?;
+    register(t, 1).await?;
+    let agent = t.at("a1");
+    let line = format!("GET {WEB}&wait=5m&index={}", agent.index(WEB).await);
+    let evict = async {
+        t.sleep(1.0).await;
+        for number in 0..1000 {
+            agent.get(&format!("/v1/catalog/service/other?cached&number={number}")).await?;
+        }
+        t.sleep(1.0).await;
+        register(t, 2).await
+    };
+    let (waited, evicted) = join(agent.expect(&line, Value::Null, ok(json!([{"ServicePort": 2}]))), evict).await;
+    evicted.and(waited.map(drop))
 }

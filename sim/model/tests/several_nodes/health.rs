@@ -43,7 +43,7 @@ pub async fn alias_of_a_dead_host(t: &Testbed) -> Checked {
 pub async fn maintenance_in_a_new_catalog(t: &Testbed) -> Checked {
     start(t).await?;
     let (server, agent) = (t.at("s1"), t.at("a1"));
-    // The agent cannot read its services, so only a report shows that the backup lacks one.
+    // The agent cannot read its services, so a report can be the first to show that the backup lacks one.
     let (weak, _) = server.create_token(r#"node "a1" { policy = "write" }"#).await?;
     agent.put("/v1/agent/token/agent", json!({"Token": weak})).await?;
     let (brief, delete) = server.create_token(r#"node "a1" { policy = "write" }"#).await?;
@@ -62,6 +62,9 @@ pub async fn maintenance_in_a_new_catalog(t: &Testbed) -> Checked {
         agent.put("/v1/agent/check/warn/w", Value::Null).await?;
         agent.put("/v1/agent/service/maintenance/w?enable=false", Value::Null).await?;
     }
+    // The agent notices a restore without a report, too.
+    server.restore(&backup).await?;
+    server.soon(5.0, "GET /v1/health/state/critical", ok(json!([{"CheckID": "_node_maintenance"}]))).await?;
 
     // The maintenance of the node outlives its token, and comes before the services, also if they must all wait.
     server.delete(&delete).await?;

@@ -92,14 +92,17 @@ macro_rules! cases {
 
 cases! {
     anti_entropy: syncs_with_weak_tokens syncs_without_enforcement repairs_of_the_catalog large_nodes syncs_after_a_cut;
-    autopilot: votes_and_removals health_of_servers read_replicas failed_leave;
-    cache: cached_answers cache_without_servers cache_after_a_pause bounds_of_the_cache shared_queries;
+    autopilot: votes_and_removals health_of_servers read_replicas failed_leave commands_beside_a_dead_voter
+        servers_that_come_back_changed;
+    cache: cached_answers cache_without_servers cache_after_a_pause bounds_of_the_cache shared_queries
+        cache_of_another_datacenter wait_for_an_evicted_answer;
     forward: requests_leave_a_bad_server lost_responses rolling_restart relayed_requests relayed_waits
         streamed_bodies;
     health: alias_of_a_dead_host maintenance_in_a_new_catalog registrations_over_an_outage;
     lag: server_that_lags server_without_a_leader leases_at_a_server_that_lags;
     locks: queue_of_a_lock many_leases leases_and_leaders remote_sessions;
-    members: hosts_in_the_catalog nodes_without_a_member servers_in_the_catalog coordinates;
+    members: hosts_in_the_catalog nodes_without_a_member servers_in_the_catalog coordinates pruned_members
+        corrected_key;
     replicas: copies_follow_their_source beginning_and_end_of_a_copy copy_above_the_quota failback_of_keys
         lost_source;
     restore: large_restore restore_into_another_cluster interrupted_restore delays_after_a_recovery;

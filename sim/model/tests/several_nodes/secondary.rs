@@ -98,6 +98,13 @@ pub async fn secondary_without_a_copy(t: &Testbed) -> Checked {
     works(&copy, &token, false).await?;
     reports(t, "t1", "tokens", "refuses acl.tokens.replication").await?;
 
+    // The token of a prepared query is resolved, too.
+    let (finder, _) = source.create_token(r#"service "web" { policy = "read" } node "n" { policy = "read" }"#).await?;
+    copy.put("/v1/catalog/register", json!({"Node": "n", "Address": "a", "Service": {"Service": "web"}})).await?;
+    let query = json!({"Name": "q", "Token": finder, "Service": {"Service": "web"}});
+    copy.expect("POST /v1/query", query, status(200)).await?;
+    copy.shows("/v1/query/q/execute", json!({"Nodes": [{}]})).await?;
+
     // Reading the tokens is enough for their digests, and not for their secrets.
     let (reader, _) = source.create_token(r#"acl = "read""#).await?;
     copy.put("/v1/agent/token/replication", json!({"Token": reader})).await?;

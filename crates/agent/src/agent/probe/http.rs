@@ -151,7 +151,7 @@ async fn ask(
             Some("https") => Some(question.tls),
             _ => return Err(io::Error::other(format!("{} does not begin with http:// or https://", message.uri))),
         };
-        let port = message.uri.port_u16().unwrap_or(if tls.is_some() { 443 } else { 80 });
+        let port = port(&message.uri)?;
         let address = format!("{}:{port}", message.uri.host().unwrap_or_default());
         let proxy = Proxy::for_url(world, &message.uri)?;
         let stream = match (&proxy, tls) {
@@ -294,8 +294,23 @@ impl Message {
     }
 }
 
+/// The port of a URL, or that of its scheme.
+///
+/// # Errors
+/// It is no number up to 65535. The library would take that for none.
+pub fn port(url: &Uri) -> io::Result<u16> {
+    let host = url.authority().and_then(|authority| authority.as_str().rsplit(['@', ']']).next());
+    match host.and_then(|host| host.split_once(':')).map(|(_, port)| port) {
+        None | Some("") => Ok(if url.scheme_str() == Some("https") { 443 } else { 80 }),
+        Some(text) => text.parse().map_err(|_| io::Error::other(format!("invalid port {text:?}: use 1 to 65535"))),
+    }
+}
+
 /// The authorization for the `user:password` or the `user` of a URL.
-pub(super) fn basic(user: &str) -> io::Result<HeaderValue> {
+///
+/// # Errors
+/// It makes no header.
+pub fn basic(user: &str) -> io::Result<HeaderValue> {
     let separator = (!user.contains(':')).then_some(b':');
     let user: Vec<u8> = percent_decode_str(user).chain(separator).collect();
     HeaderValue::from_str(&format!("Basic {}", STANDARD.encode(user))).map_err(io::Error::other)

@@ -28,6 +28,8 @@ use crate::tls::{self, Certificates, Trust};
 use crate::world::World;
 pub use command::{Unended, run};
 pub use http::{Question, fetch};
+#[doc(hidden)]
+pub use http::{basic, port};
 
 /// Filters of logs and rules of firewalls compare the whole text.
 const USER_AGENT: &str = "Consul Health Check";

@@ -11,7 +11,7 @@ use ipnet::IpNet;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::dial;
-use super::http::basic;
+use super::http::{self, basic};
 use crate::limits;
 use crate::tls;
 use crate::world::{BoxStream, World};
@@ -40,12 +40,11 @@ impl Proxy {
             return Ok(None);
         }
         let proxy: Option<Uri> = if text.contains("://") { text } else { format!("http://{text}") }.parse().ok();
-        let parts = proxy.as_ref().and_then(|proxy| Some((proxy.scheme_str()?, proxy.authority()?)));
-        let Some((scheme @ ("http" | "https"), authority)) = parts else {
+        let parts = proxy.as_ref().and_then(|url| Some((url.scheme_str()?, url.authority()?, http::port(url).ok()?)));
+        let Some((scheme @ ("http" | "https"), authority, port)) = parts else {
             return Err(io::Error::other(format!("{name} is not of the form http://HOST:PORT")));
         };
         let is_secure = scheme == "https";
-        let port = authority.port_u16().unwrap_or(if is_secure { 443 } else { 80 });
         let authorization = authority.as_str().rsplit_once('@').map(|(user, _)| basic(user)).transpose()?;
         Ok(Some(Proxy { address: format!("{}:{port}", authority.host()), is_secure, authorization }))
     }

@@ -86,7 +86,7 @@ impl Handler {
                 let (target, timeout) = (request(to, &index, body), self.patience);
                 let probe = Probe { target, interval: Duration::ZERO, timeout, output: limits::HANDLER_OUTPUT };
                 let found = probe::look(world, &probe, &Default::default()).await;
-                if found.status == Status::Passing { Ok(()) } else { Err(found.output) }
+                if found.status == Status::Passing { Ok(()) } else { Err(without_path(&found.output, &to.path)) }
             }
         }
     }
@@ -101,6 +101,12 @@ impl Handler {
             Err(Unended::Failed(why)) => Err(why),
         }
     }
+}
+
+/// The path of a webhook is often its secret.
+fn without_path(text: &str, url: &str) -> String {
+    let rest = url.split_once("://").and_then(|(_, rest)| rest.get(rest.find(['/', '?'])?..));
+    rest.filter(|rest| rest.len() > 1).map_or(text.into(), |rest| text.replace(rest, "/…"))
 }
 
 /// The request to a URL.

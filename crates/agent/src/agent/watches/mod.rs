@@ -47,6 +47,8 @@ struct Running {
     definition: WatchDefinition,
     /// Tells the watch of a reload. When it is dropped, the watch ends.
     reloads: watch::Sender<()>,
+    /// It closes when the watch has ended, with its handler.
+    ended: watch::Receiver<()>,
 }
 
 /// Reads the definitions of watches.
@@ -79,18 +81,38 @@ impl Watches {
         let Some(agent) = &self.agent else { return };
         let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
         let mut before = std::mem::take(&mut *running);
+        let mut new = Vec::new();
         for watch in watches {
-            let definition = watch.definition.clone();
-            if let Some(same) = before.iter().position(|old| old.definition == definition) {
-                before[same].reloads.send_replace(());
-                running.push(before.swap_remove(same));
-                continue;
+            match before.iter().position(|old| old.definition == watch.definition) {
+                Some(same) => {
+                    before[same].reloads.send_replace(());
+                    running.push(before.swap_remove(same));
+                }
+                None => new.push(watch),
             }
-            let reloads = watch::Sender::new(());
-            self.world.spawn(watch.follow(self.world.clone(), agent.clone(), reloads.subscribe()));
-            running.push(Running { definition, reloads });
+        }
+        for watch in new {
+            // The handler of the watch that this one replaces could finish last, with an older result.
+            let replaced = before.iter().filter(|old| subject(&old.definition) == subject(&watch.definition));
+            let replaced = Vec::from_iter(replaced.map(|old| old.ended.clone()));
+            let (definition, reloads, (alive, ended)) =
+                (watch.definition.clone(), watch::Sender::new(()), watch::channel(()));
+            let following = watch.follow(self.world.clone(), agent.clone(), reloads.subscribe());
+            self.world.spawn(async move {
+                for mut old in replaced {
+                    let _ = old.changed().await;
+                }
+                following.await;
+                drop(alive);
+            });
+            running.push(Running { definition, reloads, ended });
         }
     }
+}
+
+/// What a watch looks at.
+fn subject(WatchDefinition { kind, key, prefix, service, name, .. }: &WatchDefinition) -> impl PartialEq {
+    (kind, key, prefix, service, name)
 }
 
 impl Watch {

@@ -184,9 +184,11 @@ enum Sharing {
 
 /// How a request can be shared. If the request is malformed, the server will say so.
 fn sharing(edge: &Edge, incoming: &Incoming) -> Result<Sharing, Failure> {
-    let Incoming { route, head, query, .. } = incoming;
+    let Incoming { route, head, query, source } = incoming;
     let waits = route.declares("index") && !ENDLESS.contains(&route.path);
-    let kept = route.declares("cached") && edge.config.cached && !head.headers.contains_key(forward::RELAYED);
+    // Only the first agent has a cache. It would take an old answer of a second one for a new one.
+    let is_first = source.peer.is_some() && !head.headers.contains_key(forward::RELAYED);
+    let kept = route.declares("cached") && edge.config.cached && is_first;
     if route.method != Method::GET || !(waits || kept) {
         return Ok(Sharing::Nothing);
     }

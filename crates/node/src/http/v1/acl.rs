@@ -367,8 +367,18 @@ pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
         None if asked.accessor_id.is_empty() => call.new_id()?,
         None => accessor(&asked.accessor_id)?,
     };
+    if named.is_none() && call.store.unchecked().here(|state| publishes_a_secret(state.acl(), id, &token.secret.0)) {
+        return Err(Failure::internal(
+            "An AccessorID is public, and must not be the SecretID of any token: choose another",
+        ));
+    }
     store_token(&call, Change::SetToken { accessor: id, new: named.is_none(), token, life }.extended(extension), id)
         .await
+}
+
+fn publishes_a_secret(acl: &Acl, accessor: Uuid, secret: &str) -> bool {
+    let is_accessor = Uuid::try_parse(secret).is_ok_and(|id| id == accessor || acl.token(id).is_some());
+    is_accessor || acl.borne(&accessor.to_string()).is_some()
 }
 
 async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> Outcome {
@@ -383,7 +393,12 @@ async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> Outcome {
     let description = if description.is_empty() { row.token.description.clone() } else { description };
     let (secret, created) = (Secret(world.entropy.uuid().to_string()), call.edge.access.time());
     let life = row.token.ends.map(|ends| Duration::from_millis(ends.saturating_sub(created)));
-    let token = Token { secret, description, created, ..row.token.clone() };
+    let mut token = Token { secret, description, created, ..row.token.clone() };
+    // A token keeps its links to what was deleted, and a new one may have none.
+    call.store.unchecked().here(|state| {
+        token.grants.policies.retain(|id| state.acl().policy(*id).is_some());
+        token.grants.roles.retain(|id| state.acl().role(*id).is_some());
+    });
     store_token(call, Change::SetToken { accessor: id, new: true, token, life }.extended(extension), id).await
 }
 
@@ -441,6 +456,12 @@ pub async fn set_policy(call: ServerCall, body: Body) -> Outcome {
         rules,
         datacenters: asked.datacenters.unwrap_or_default(),
     };
+    // Nobody could undo it here.
+    if id == crate::state::acl::MANAGEMENT && !policy.datacenters.is_empty() {
+        return Err(Failure::internal(
+            "Changing the Datacenters of the builtin global-management policy is not permitted",
+        ));
+    }
     change_named(&call, Change::SetPolicy { id, new, policy }, "Policy", &asked.name).await?;
     answer(&call, &made(&call, |acl| acl.policy(id).map(|row| policy_of(id, row))).await?)
 }
@@ -680,16 +701,24 @@ fn fine_name(what: &str, name: &str, also: &str) -> Result<(), Failure> {
     )))
 }
 
+/// In milliseconds since 1970.
+const YEAR_10000: u64 = 253_402_300_800_000;
+
 /// The time until a new token expires.
 fn life(asked: &api::Token, now: WallTime) -> Result<Option<Duration>, Failure> {
     let wrong = |why: &str| Failure::internal(format!("Invalid expiration of the token: {why}"));
-    let life = match (&asked.expiration_ttl, &*asked.expiration_time) {
+    let written = Some(&*asked.expiration_time).filter(|time| *time != super::datacenters::NEVER);
+    let life = match (&asked.expiration_ttl, written.unwrap_or_default()) {
         (Some(ttl), "") => ttl.to_std().ok_or_else(|| wrong("ExpirationTTL must be above 0"))?,
         (None, "") => return Ok(None),
         (Some(_), _) => return Err(wrong("ExpirationTTL and ExpirationTime exclude each other")),
         (None, written) => {
             let ends =
                 time::unix_millis(written).ok_or_else(|| wrong("ExpirationTime is written as 2030-01-31T12:00:00Z"))?;
+            // Go's clients could read no list with this token.
+            if ends >= YEAR_10000 {
+                return Err(wrong("it must be before the year 10000"));
+            }
             Duration::from_millis(ends.saturating_sub(now.0))
         }
     };

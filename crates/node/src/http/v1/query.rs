@@ -19,7 +19,7 @@ use crate::http::{Call, Outcome, ServerCall};
 use crate::prepared_query;
 use crate::state::{Command, Key, QueryRow, Reply, State, Subject};
 use crate::store::{Answer, Found, Scope};
-use crate::wan::query::{fail_over, instances};
+use crate::wan::query::{fail_over, instances, resolve_token};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -164,6 +164,9 @@ pub async fn execute(call: ServerCall) -> Outcome {
     let asked_near = call.query.text("near").filter(|near| !near.is_empty()).map(|near| near.into_owned());
     let (identity, seed) = (&call.edge.identity, call.edge.world.entropy.u64());
     let in_mesh = call.query.switch("connect")?;
+    let name = extract::rest(&call.head.uri, QUERY)?;
+    let token = |state: &State| Some(prepared_query::resolve(state, name.strip_suffix("/execute")?).ok()??.token);
+    resolve_token((call.store.unchecked(), &call.edge.access), &token).await?;
     let found = resolved(&call, "/execute", |state, sight, mut query| {
         query.service.connect |= in_mesh;
         query.service.near = asked_near.clone().unwrap_or(query.service.near);

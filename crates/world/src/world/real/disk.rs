@@ -112,7 +112,20 @@ impl Disk for RealDisk {
 
     async fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
         let dir = dir.to_path_buf();
-        off_thread(move || platform::create_private_dirs(&dir)).await
+        off_thread(move || {
+            let dir = Path::new(".").join(dir);
+            let missing = dir.ancestors().take_while(|dir| !dir.exists()).count();
+            platform::create_private_dirs(&dir)?;
+            // A power loss must not take a new directory away, with files that were synced in it.
+            for parent in dir.ancestors().skip(1).take(missing) {
+                match platform::sync_dir(parent) {
+                    Err(error) if error.kind() != io::ErrorKind::PermissionDenied => return Err(error),
+                    _ => {}
+                }
+            }
+            Ok(())
+        })
+        .await
     }
 
     async fn create_shared_dir_all(&self, dir: &Path) -> io::Result<()> {

@@ -110,7 +110,7 @@ pub(super) fn behind(call: &Call, acl: &Acl, row: &TokenRow, token: Extended<api
         expanded_policies: Some(policies.collect()).filter(|policies: &Vec<_>| !policies.is_empty()),
         expanded_roles: Some(roles).filter(|roles| !roles.is_empty()),
         agent_acl_default_policy: call.edge.default_acl_policy().into(),
-        agent_acl_down_policy: "extend-cache".into(),
+        agent_acl_down_policy: call.edge.context.down_policy().into(),
         resolved_by_agent: call.caller.agent().into(),
         namespace_default_policy_ids: None,
         namespace_default_role_ids: None,
