@@ -184,6 +184,13 @@ fn on_linux_the_commands_of_a_shell_are_asked_to_stop_and_end_before_the_lock_is
         assert_eq!(holder.wait(), Some(0));
         assert_eq!(log.lines()[2 * round..], ["runs", "cleaned"], "{wrapper}");
     }
+    // systemd signals all processes, and the shell can die first.
+    let mut holder = Holder::start(&log, agent.http, &["-ttl=1h"], &format!("{worker} && true"));
+    wait_until("the worker", || log.lines().len() > 4);
+    let group = format!("-{}", holder.child());
+    assert!(std::process::Command::new("kill").args(["-TERM", "--", &group]).status().unwrap().success());
+    holder.wait();
+    assert_eq!(log.lines()[4..], ["runs", "cleaned"]);
 }
 
 #[test]

@@ -39,8 +39,10 @@ pub fn die_with_parent() -> io::Result<()> {
 
 /// Makes this process the parent of the orphans among its descendants, so that it finds them.
 pub fn adopt_orphans() {
-    // A sandbox can refuse it. Then only the job's group is stopped.
-    let _ = has_own_proc().then(|| set_child_subreaper(Some(getpid())));
+    // Without the list they would stay zombies, and a sandbox can refuse it. Then only the job's group is stopped.
+    if has_own_proc() && Path::new("/proc/thread-self/children").exists() {
+        let _ = set_child_subreaper(Some(getpid()));
+    }
 }
 
 /// In a new namespace of processes, `/proc` can still have the numbers of the old one.

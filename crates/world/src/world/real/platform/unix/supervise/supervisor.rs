@@ -12,7 +12,7 @@ use std::process::{Child, Command, Stdio};
 
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg};
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, kill_process_group, waitid};
 
 use super::{CHILD, Descendant, os};
 use crate::limits;
@@ -38,7 +38,7 @@ pub fn supervise(margins: Margins, program: &Program) -> io::Result<()> {
     let _ = writeln!(owner, "started {}", child.id());
     let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw).ok_or(io::ErrorKind::InvalidData)?;
     let waiter = os::Waiter::new(pid)?;
-    Supervisor { owner, words, listens: true, child, pid, waiter, watchdog, asked: Vec::new() }.run()
+    Supervisor { owner, words, listens: true, child, pid, waiter, watchdog, asked: vec![pid.as_raw_pid()] }.run()
 }
 
 /// systemd sends SIGTERM to all processes at once. If the supervisor died from it, the kernel would kill the job
@@ -101,8 +101,8 @@ struct Supervisor {
     pid: Pid,
     waiter: os::Waiter,
     watchdog: Watchdog,
-    /// The orphans that have got SIGTERM.
-    asked: Vec<Pid>,
+    /// The groups that need no further SIGTERM.
+    asked: Vec<i32>,
 }
 
 impl Supervisor {
@@ -144,11 +144,11 @@ impl Supervisor {
     fn sweep(&mut self) -> Vec<Pid> {
         os::reap_orphans_of(self.pid);
         let running = if self.watchdog.stops() { os::descendants() } else { Vec::new() };
-        for Descendant { pid, group, is_child } in &running {
-            if *is_child && *group != self.pid.as_raw_pid() && !self.asked.contains(pid) {
-                [Signal::TERM, Signal::CONT].into_iter().for_each(|signal| _ = kill_process(*pid, signal));
-                self.asked.push(*pid);
-            }
+        let orphans =
+            Vec::from_iter(running.iter().filter(|process| process.is_child && !self.asked.contains(&process.group)));
+        for Descendant { pid, group, .. } in orphans {
+            [Signal::TERM, Signal::CONT].into_iter().for_each(|signal| _ = kill_process(*pid, signal));
+            self.asked.push(*group);
         }
         running.into_iter().map(|process| process.pid).collect()
     }
@@ -192,7 +192,19 @@ impl Supervisor {
         self.words.hear(&bytes[..read]).for_each(|line| protocol::obey(&line, &mut self.watchdog, now));
     }
 
+    /// Whether the job has died of a request to stop. systemd sends one to all processes, ahead of the owner's message.
+    fn was_terminated(&self) -> bool {
+        let status = waitid(WaitId::Pid(self.pid), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).ok().flatten();
+        let signal = status.and_then(|status| status.terminating_signal());
+        [Signal::TERM, Signal::INT, Signal::HUP].iter().any(|stop| Some(stop.as_raw()) == signal)
+    }
+
     fn finish(mut self) -> io::Result<()> {
+        if !self.watchdog.stops() && self.was_terminated() {
+            // Its group has probably got that signal too, so only the time for SIGKILL begins.
+            self.watchdog.ask(RealClock.now());
+            self.watchdog.step(RealClock.now());
+        }
         if self.watchdog.stops() {
             self.stop_others();
         }
