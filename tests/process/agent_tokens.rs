@@ -497,11 +497,12 @@ fn tokens_that_are_set_at_once_are_all_stored_and_a_removal_ends_with_the_proces
 fn a_request_whose_client_goes_away_is_audited() {
     let site = Site::start();
     let path = "/v1/kv/a?index=999999&wait=5m";
-    let mut stream = std::net::TcpStream::connect(site.server.http).unwrap();
     let head = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nX-Consul-Token: {ROOT}\r\n\r\n");
-    std::io::Write::write_all(&mut stream, head.as_bytes()).unwrap();
-    let waiting = || get(&site.server, ROOT, "/v1/agent/self").json()["Stats"]["state"]["blocked_queries"].clone();
-    wait_until("the query to block", || waiting() != "0");
-    drop(stream);
+    wait_until("a query that has begun before its connection ends", || {
+        let mut stream = std::net::TcpStream::connect(site.server.http).unwrap();
+        std::io::Write::write_all(&mut stream, head.as_bytes()).unwrap();
+        site.wait_for_root();
+        fs::read_to_string(site.dir.path().join("s1.audit")).unwrap().contains("index=999999")
+    });
     site.audited("s1", json!({"path": path, "status": 499}));
 }

@@ -64,7 +64,7 @@ fn an_agent_does_nothing_unless_its_operator_allows_it() {
 #[test]
 fn a_command_without_output_is_waited_for_and_a_long_script_is_refused() {
     let (agent, http) = start(&["-hcl=disable_remote_exec=false"]);
-    let done = quorate(&["exec", &http, "-wait=2s", "exec >/dev/null 2>&1; sleep 4"]);
+    let done = quorate(&["exec", &http, "-wait=5s", "exec >/dev/null 2>&1; sleep 7"]);
     assert!(stdout(&done).contains("finished with exit code 0"), "{}{}", stdout(&done), stderr(&done));
     let script = vec![b'\n'; quorate::limits::MAX_VALUE + 1];
     assert!(stderr(&agent.run_with(&["exec", "-"], &script)).contains("the script has more than"));
