@@ -41,9 +41,8 @@ pub const MAX_CONFIG_FILES: usize = 10_000;
 pub const LOCK_STOP: Duration = Duration::from_secs(5);
 /// The program is killed this long before the end of the lease. Longer than a busy machine keeps a process waiting.
 pub const LOCK_KILL_MARGIN: Duration = Duration::from_millis(500);
-/// How often a supervisor looks whether the processes of a stopped job have ended.
-pub(crate) const LOCK_SWEEP: Duration = Duration::from_millis(10);
-/// How often a supervisor looks at the clock where no timer counts during sleep. Far below [`LOCK_KILL_MARGIN`].
+/// How often a supervisor looks at the processes of a stopped job, and at the clock where no timer counts during sleep.
+/// Far below [`LOCK_KILL_MARGIN`].
 pub const LOCK_TICK: Duration = Duration::from_millis(20);
 
 // --- The process -----------------------------------------------------------------------------------------------------

@@ -165,15 +165,15 @@ impl Supervisor {
     /// Ends what the job has left behind. A shell dies of SIGTERM at once, and its commands still get their time.
     fn stop_others(&mut self) {
         while !self.sweep().is_empty() && matches!(self.watchdog.step(RealClock.now()), Step::Wait(Some(_))) {
-            match self.listens && self.owner.set_read_timeout(Some(limits::LOCK_SWEEP)).is_ok() {
+            match self.listens && self.owner.set_read_timeout(Some(limits::LOCK_TICK)).is_ok() {
                 true => self.listen(),
-                false => std::thread::sleep(limits::LOCK_SWEEP),
+                false => std::thread::sleep(limits::LOCK_TICK),
             }
         }
         // A process of another user cannot be killed.
         let until = RealClock.now() + limits::LOCK_KILL_MARGIN;
         while self.kill() && RealClock.now() < until {
-            std::thread::sleep(limits::LOCK_SWEEP);
+            std::thread::sleep(limits::LOCK_TICK);
         }
     }
 
