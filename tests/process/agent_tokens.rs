@@ -474,7 +474,7 @@ fn a_client_agent_charges_the_waits_and_the_unread_answers_that_it_forwards() {
 }
 
 #[test]
-fn tokens_that_are_set_at_once_are_all_stored_and_a_removal_ends_with_the_process() {
+fn tokens_that_are_set_at_once_are_all_stored_and_a_removal_outlives_a_restart() {
     let (dir, mut config) = (tempfile::tempdir().unwrap(), server(1));
     config["acl"]["enable_token_persistence"] = true.into();
     config["acl"]["tokens"]["default"] = ROOT.into();
@@ -490,7 +490,8 @@ fn tokens_that_are_set_at_once_are_all_stored_and_a_removal_ends_with_the_proces
     assert_eq!(agent.get("/v1/acl/tokens").status, 403);
     agent.kill();
     let agent = spawn(dir.path(), "s1", 0, config);
-    wait_until("the default token of the file", || agent.get("/v1/acl/tokens").status == 200);
+    wait_until("the first token", || get(&agent, ROOT, "/v1/acl/token/self").status == 200);
+    assert_eq!(agent.get("/v1/acl/tokens").status, 403, "the configured default token is back");
 }
 
 #[test]

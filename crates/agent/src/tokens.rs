@@ -61,9 +61,7 @@ impl Tokens {
             })?,
             _ => Given::default(),
         };
-        let mut parts = Parts { configured, given: given.0 };
-        // Otherwise a removal would hide the token of the configuration for ever.
-        parts.given.retain(|_, secret| !secret.0.is_empty());
+        let parts = Parts { configured, given: given.0 };
         let now = ArcSwap::from_pointee(parts.together());
         Ok(Arc::new(Tokens {
             world: world.clone(),
@@ -108,7 +106,7 @@ impl Tokens {
         self.change(|parts| parts.configured = configured);
     }
 
-    /// Sets the token for a purpose. An empty one removes it until the next start.
+    /// Sets the token for a purpose. An empty one removes it.
     ///
     /// # Errors
     /// The token cannot be stored. It is used until the agent stops.

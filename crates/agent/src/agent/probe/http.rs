@@ -309,7 +309,7 @@ pub fn port(url: &Uri) -> io::Result<u16> {
 /// The authorization for the `user:password` or the `user` of a URL.
 ///
 /// # Errors
-/// It makes no header.
+/// The text cannot be the value of a header.
 pub fn basic(user: &str) -> io::Result<HeaderValue> {
     let separator = (!user.contains(':')).then_some(b':');
     let user: Vec<u8> = percent_decode_str(user).chain(separator).collect();
