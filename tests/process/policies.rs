@@ -201,6 +201,15 @@ fn no_update_takes_the_management_away_or_publishes_a_secret() {
 }
 
 #[test]
+fn an_expanded_token_shows_the_templated_policies_of_its_roles() {
+    let agent = start(&[]);
+    put(&agent, "acl/role", &json!({"Name": "team", "TemplatedPolicies": [{"TemplateName": "builtin/dns"}]}));
+    let token = put(&agent, "acl/token", &json!({"Roles": [{"Name": "team"}]}));
+    let expanded = get(&agent, ROOT, &format!("acl/token/{}?expanded", text(&token["AccessorID"]))).json();
+    assert_eq!(expanded["ExpandedRoles"][0]["TemplatedPolicies"][0]["TemplateName"], "builtin/dns");
+}
+
+#[test]
 fn a_token_is_cloned_without_its_deleted_policy() {
     let agent = start(&[]);
     let own = get(&agent, &token(&agent, "gone", r#"acl = "read""#), "acl/token/self").json();

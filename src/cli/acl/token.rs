@@ -277,10 +277,15 @@ async fn read(cx: &mut Context, read: Read) -> anyhow::Result<()> {
         return read.output.print(cx, &token, |meta| page(&token, &token.extension, meta));
     }
     let found = Extended { base: acl.expanded(&token.accessor_id).await?, extension: token.extension };
+    let mut roles = Vec::new();
+    for role in found.expanded_roles.iter().flatten() {
+        roles.extend(acl.read::<Extended<Role>>(&role.id).await?);
+    }
     let mut document = json!(found);
+    document["ExpandedRoles"] = json!(Some(&roles).filter(|roles| !roles.is_empty()));
     document["ExpandedPolicies"] =
         json!(found.expanded_policies.as_ref().map(|all| all.iter().map(policy::document).collect::<Vec<_>>()));
-    read.output.print(cx, &document, |meta| whole_page(&found, meta))
+    read.output.print(cx, &document, |meta| whole_page(&found, &roles, meta))
 }
 
 async fn update(cx: &mut Context, mut update: Update) -> anyhow::Result<()> {
@@ -368,15 +373,24 @@ pub fn page(token: &Token, extension: &Extension, meta: bool) -> String {
 }
 
 /// The token with the rules of its policies and roles.
-fn whole_page(found: &Extended<Expanded>, meta: bool) -> String {
+fn whole_page(found: &Extended<Expanded>, roles: &[Extended<Role>], meta: bool) -> String {
     let mut text = page(&found.token, &found.extension, meta);
     for policy in found.expanded_policies.iter().flatten() {
-        let role = |role: &&Role| role.policies.iter().any(|link| link.id == policy.id);
-        let roles: Vec<&str> = found.expanded_roles.iter().flatten().filter(role).map(|role| &*role.name).collect();
+        let role = |role: &&Extended<Role>| role.policies.iter().any(|link| link.id == policy.id);
+        let roles: Vec<&str> = roles.iter().filter(role).map(|role| &*role.name).collect();
         let by = if roles.is_empty() { String::new() } else { format!(", by the role {}", roles.join(", ")) };
         let mut rules = Page::new(0);
         rules.block(&format!("Rules of {}{by}", policy.name), &policy.rules);
         text += &format!("\n{}", rules.finish());
+    }
+    for role in roles {
+        let mut rights = Page::new(0);
+        links::show(&mut rights, &[], &[], &role.service_identities, &role.node_identities);
+        links::show_templates(&mut rights, &role.extension);
+        let rights = rights.finish();
+        if !rights.is_empty() {
+            text += &format!("\nBy the role {}:\n{rights}", role.name);
+        }
     }
     let Expanded { agent_acl_default_policy: otherwise, resolved_by_agent: agent, .. } = &found.base;
     text + &format!("\nWithout a matching rule: {otherwise} (acl.default_policy of {agent})\n")

@@ -306,7 +306,7 @@ pub async fn token(call: ServerCall) -> Outcome {
         let row =
             acl.token(id).filter(|row| !row.has_expired(state, || call.edge.access.time())).ok_or_else(no_token)?;
         let token = token_of(acl, id, row, may_write(sight));
-        let shown = if expanded { json_of(&behind(&call, acl, row, token)) } else { json_of(&token) };
+        let shown = if expanded { behind(&call, acl, row, token) } else { json_of(&token) };
         Ok(Found { value: Some(shown), index: state.index_of(Subject::Acl) })
     };
     let answer = call.read(&call.query.read_options()?, everything(), look).await?;

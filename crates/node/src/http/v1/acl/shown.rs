@@ -1,9 +1,10 @@
 //! Tokens, policies and roles as the API shows them.
 
+use serde_json::Value;
 use twox_hash::XxHash3_128;
 use uuid::Uuid;
 
-use super::HIDDEN;
+use super::{HIDDEN, json_of};
 use crate::api::acl as api;
 use crate::api::login::Extended;
 use crate::http::Call;
@@ -97,23 +98,26 @@ fn nodes(grants: &Grants) -> Vec<api::NodeIdentity> {
 }
 
 /// A token with its policies and roles in full.
-pub(super) fn behind(call: &Call, acl: &Acl, row: &TokenRow, token: Extended<api::Token>) -> Extended<api::Expanded> {
+pub(super) fn behind(call: &Call, acl: &Acl, row: &TokenRow, token: Extended<api::Token>) -> Value {
     let grants = &row.token.grants;
     let roles: Vec<_> = grants.roles.iter().filter_map(|id| Some((*id, acl.role(*id)?))).collect();
     let mut ids = grants.policies.clone();
     ids.extend(roles.iter().flat_map(|(_, row)| row.role.grants.policies.iter().copied()));
     let mut seen = std::collections::BTreeSet::new();
     let policies = ids.into_iter().filter(|id| seen.insert(*id)).filter_map(|id| Some(policy_of(id, acl.policy(id)?)));
-    let roles: Vec<_> = roles.into_iter().map(|(id, row)| role_of(acl, id, row).base).collect();
+    let roles: Vec<_> = roles.into_iter().map(|(id, row)| role_of(acl, id, row)).collect();
     let base = api::Expanded {
         token: token.base,
         expanded_policies: Some(policies.collect()).filter(|policies: &Vec<_>| !policies.is_empty()),
-        expanded_roles: Some(roles).filter(|roles| !roles.is_empty()),
+        expanded_roles: None,
         agent_acl_default_policy: call.edge.default_acl_policy().into(),
         agent_acl_down_policy: call.edge.context.down_policy().into(),
         resolved_by_agent: call.caller.agent().into(),
         namespace_default_policy_ids: None,
         namespace_default_role_ids: None,
     };
-    Extended { base, extension: token.extension }
+    let mut shown = json_of(&Extended { base, extension: token.extension });
+    // The type of the field has no room for a role's templated policies.
+    shown["ExpandedRoles"] = json_of(&Some(roles).filter(|roles| !roles.is_empty()));
+    shown
 }
