@@ -18,7 +18,7 @@ use crate::api::intention::{ALLOW, DEFAULT_HEADER, Decision, Intention, decide};
 use crate::client::http::{Http, Reply};
 use crate::client::path::Path;
 use crate::error::Result;
-use crate::world::Connection;
+use crate::world::{Connection, Listener};
 
 /// Who may connect. The default denies everybody.
 #[derive(Default, PartialEq)]
@@ -57,16 +57,16 @@ pub(super) fn follow(client: &Http, service: &str) -> Followed<Arc<Policy>> {
     watch::follow(client, path.with("name", Some(service)), Policy::read)
 }
 
-/// Opens the port, once the intentions are known. The result serves it.
-pub(super) async fn listen<'a>(
+/// Serves the port for other services.
+pub(super) fn accept<'a>(
     proxy: &'a Arc<Proxy>,
+    listener: Arc<dyn Listener>,
     public: &Public,
-    mut policy: Followed<Arc<Policy>>,
-) -> Result<BoxFuture<'a, Infallible>> {
-    newest(&mut policy).await;
-    let (listener, public) = (proxy.listen(&public.host, public.port).await?, Arc::new(public.clone()));
+    policy: Followed<Arc<Policy>>,
+) -> BoxFuture<'a, Infallible> {
     tracing::info!(host = public.host, port = public.port, "listening for the mesh");
-    Ok(proxy.accept(listener, move |client| serve(proxy.clone(), public.clone(), policy.clone(), client)).boxed())
+    let public = Arc::new(public.clone());
+    proxy.accept(listener, move |client| serve(proxy.clone(), public.clone(), policy.clone(), client)).boxed()
 }
 
 async fn serve(
@@ -75,6 +75,10 @@ async fn serve(
     mut policy: Followed<Arc<Policy>>,
     Connection { stream, control }: Connection,
 ) -> io::Result<()> {
+    let Ok(handshake) = proxy.handshakes.try_acquire() else {
+        tracing::warn!("a client is refused: too many others have not finished their handshakes");
+        return Ok(());
+    };
     let tls = proxy.identity.borrow().tls.clone();
     // Boxed, because an open connection would keep the room of its handshake.
     let (stream, client) = match Box::pin(proxy.within(public.handshake_timeout, tls.accept(buffered(stream)))).await {
@@ -85,7 +89,9 @@ async fn serve(
         }
         accepted => accepted?,
     };
-    drop(tls);
+    drop((tls, handshake));
+    // A client that only sends would take a clean end for a delivery.
+    control.set_reset_on_close(true);
     let denied = async {
         loop {
             match newest(&mut policy).await.decide(&client.name) {

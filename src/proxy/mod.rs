@@ -3,13 +3,15 @@
 //! It is a client of an agent's HTTP API, and follows what it needs with blocking queries (`watch.rs`). So a connection
 //! asks nobody, and the proxy goes on with what it knows while the agent is away. It never reads what it relays.
 //!
-//! Start with [`run`]. `inbound.rs` decides who may connect, and `outbound.rs` finds an instance of an upstream.
+//! Start with [`run`]. `inbound.rs` decides who may connect, and `outbound.rs` connects to an instance of an upstream.
 
 mod defaults;
+mod discovery;
 mod identity;
 mod inbound;
 mod limit;
 mod outbound;
+mod port;
 mod relay;
 mod settings;
 mod watch;
@@ -20,19 +22,21 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::join_all;
 use futures_util::{FutureExt, TryFutureExt};
 use tokio::sync::{Semaphore, oneshot};
 
+use self::discovery::Discoveries;
 use self::identity::Identity;
 use self::limit::OpenConnections;
-use self::settings::{Outbound, Public, Settings};
+use self::port::{OpenPort, Port};
+use self::settings::Settings;
 pub(crate) use self::settings::{Source, find_sidecar};
 use crate::client::http::Http;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::seats::affordable;
-use crate::world::{BoxListener, Connection, World};
+use crate::world::{Connection, Listener, World};
 
 /// What all connections share.
 struct Proxy {
@@ -42,58 +46,67 @@ struct Proxy {
     identity: tokio::sync::watch::Receiver<Identity>,
     /// One permit for each connection.
     connections: Arc<Semaphore>,
+    /// Clients that have not proved who they are get only half of the connections.
+    handshakes: Semaphore,
     open: OpenConnections,
+    discoveries: Discoveries,
 }
 
-/// One port of the proxy.
-#[derive(Clone, PartialEq)]
-enum Port {
-    Public(Public),
-    Upstream(Outbound),
-}
-
-/// Runs a proxy, and tells `ready` when its ports are open. If its registration changes, it opens the ports that differ
-/// anew, and open connections go on.
+/// Runs a proxy, and tells `ready` when its ports are open. If its registration changes, new connections get the new
+/// settings, and open ones go on.
 ///
 /// # Errors
 /// The first settings cannot be read or used.
 pub(crate) async fn run(client: Http, source: Source, ready: oneshot::Sender<()>) -> Result<Infallible> {
-    let (world, mut settings) = (client.world().clone(), source.follow(&client).await?);
+    // Its own requests go over connections that end with them.
+    let (world, mut settings) = (client.world().clone(), source.follow(&client.another()).await?);
     let service = settings.borrow().service.clone();
-    let (identity, policy) = (identity::follow(&client, &service).await?, inbound::follow(&client, &service));
+    let identity = identity::follow(&client.another(), &service).await?;
+    let policy = inbound::follow(&client, &service);
     // Each connection has two sockets.
-    let connections = Arc::new(Semaphore::new(affordable(world.disk.open_files(), limits::PROXY_CONNECTIONS, 4)));
-    let proxy = Arc::new(Proxy { world, client, service, identity, connections, open: OpenConnections::default() });
-    let (mut open, mut ready): (Vec<(Port, BoxFuture<'_, Infallible>)>, _) = (Vec::new(), Some(ready));
+    let most = affordable(world.disk.open_files(), limits::PROXY_CONNECTIONS, 4);
+    let proxy = Arc::new(Proxy {
+        world,
+        client,
+        service,
+        identity,
+        connections: Arc::new(Semaphore::new(most)),
+        handshakes: Semaphore::new(most.div_ceil(2)),
+        open: OpenConnections::default(),
+        discoveries: Discoveries::default(),
+    });
+    let (mut open, mut ready): (Vec<OpenPort<'_>>, _) = (Vec::new(), Some(ready));
     loop {
         let Settings { service, public, upstreams } = settings.borrow_and_update().clone();
         if service != proxy.service {
             return Err(Error::Operator(format!("this is now the proxy of {service:?}: start it again")));
         }
+        proxy.discoveries.retain(&upstreams);
         let wanted =
             Vec::from_iter(public.map(Port::Public).into_iter().chain(upstreams.into_iter().map(Port::Upstream)));
-        open.retain(|(port, _)| wanted.contains(port));
+        open.retain(|own| wanted.iter().any(|port| port.address() == own.port.address()));
+        let mut changed = Vec::from_iter(open.extract_if(.., |own| !wanted.contains(&own.port)));
         for port in &wanted {
-            let listening = match port {
-                _ if open.iter().any(|(own, _)| own == port) => continue,
-                Port::Public(public) => inbound::listen(&proxy, public, policy.clone()).await,
-                Port::Upstream(upstream) => outbound::listen(&proxy, upstream).await,
-            };
-            match listening {
-                Ok(serving) => open.push((port.clone(), serving)),
+            if open.iter().any(|own| own.port == *port) {
+                continue;
+            }
+            let before = changed.extract_if(.., |own| own.port.address() == port.address()).next();
+            match port.clone().open(&proxy, &policy, before.map(|own| own.listener)).await {
+                Ok(port) => open.push(port),
                 Err(error) if ready.is_none() => {
                     tracing::error!(%error, "a port of the proxy stays closed; trying again")
                 }
                 Err(error) => return Err(error),
             }
         }
+        drop(changed);
         if let Some(ready) = ready.take() {
             let _ = ready.send(());
             tracing::info!(service, "the proxy is ready");
         }
         let (has_any, has_all) = (!open.is_empty(), open.len() == wanted.len());
         tokio::select! {
-            _ = join_all(open.iter_mut().map(|(_, serving)| serving)), if has_any => {}
+            _ = join_all(open.iter_mut().map(|own| &mut own.serving)), if has_any => {}
             () = proxy.world.sleep(limits::PROXY_HANDSHAKE), if !has_all => {}
             () = watch::changed(&mut settings) => tracing::info!("the settings of the proxy have changed"),
         }
@@ -101,14 +114,6 @@ pub(crate) async fn run(client: Http, source: Source, ready: oneshot::Sender<()>
 }
 
 impl Proxy {
-    async fn listen(&self, host: &str, port: u16) -> Result<BoxListener> {
-        let listen = async {
-            let address = self.resolve(host, port).await?.into_iter().next().ok_or(io::ErrorKind::NotFound)?;
-            self.world.net.listen(address).await
-        };
-        listen.await.map_err(|error| Error::io(format!("cannot listen on {host}:{port}"), &error))
-    }
-
     async fn resolve(&self, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
         let ips = match host.trim_matches(['[', ']']).parse() {
             Ok(ip) => vec![ip],
@@ -138,7 +143,7 @@ impl Proxy {
     }
 
     /// Serves each connection in a task of its own. At the bound, new ones wait in the queue of the port.
-    async fn accept<F>(&self, listener: BoxListener, serve: impl Fn(Connection) -> F) -> Infallible
+    async fn accept<F>(&self, listener: Arc<dyn Listener>, serve: impl Fn(Connection) -> F) -> Infallible
     where
         F: Future<Output = io::Result<()>> + Send + 'static,
     {

@@ -7,6 +7,7 @@ use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{Either, pending, select};
@@ -71,21 +72,49 @@ impl AsyncWrite for Buffered {
 }
 
 /// What both directions know of one connection.
-struct Side {
+struct Side<'a> {
+    world: &'a World,
+    /// The time that the other side has after a failure of this one.
+    linger: Duration,
     control: Box<dyn Control>,
     /// The system reports a reset only once. If a write has got the report, a read finds what looks like a clean end.
     is_reset: AtomicBool,
 }
 
-impl Side {
+impl<'a> Side<'a> {
     /// Until a clean end is passed on, any other end is a reset: also a denial, or the death of this process.
-    fn new(control: Box<dyn Control>) -> Side {
+    fn new(world: &'a World, linger: Duration, control: Box<dyn Control>) -> Side<'a> {
         control.set_reset_on_close(true);
-        Side { control, is_reset: false.into() }
+        Side { world, linger, control, is_reset: false.into() }
     }
 
     async fn sent(&self) {
         poll_fn(|cx| self.control.poll_sent(cx)).await;
+    }
+
+    /// Waits for the other side, while no read would report a failure of this one. `None` if the time after a failure
+    /// is over.
+    async fn unless_failed<T>(&self, wait: impl Future<Output = T>) -> Option<T> {
+        let expired = async {
+            while !self.control.has_failed() {
+                self.world.sleep(self.linger / 2).await;
+            }
+            self.world.sleep(self.linger).await;
+        };
+        match select(pin!(wait), pin!(expired)).await {
+            Either::Left((done, _)) => Some(done),
+            Either::Right(_) => None,
+        }
+    }
+
+    /// Lets the side that is left take its last bytes. `drain` reads from it, because it may read only after it has sent
+    /// all. Callers box this, because an open connection would keep its room.
+    async fn linger(&self, deliver: impl Future<Output = ()>, drain: impl Future<Output = ()>) {
+        let drain = async {
+            drain.await;
+            pending::<()>().await;
+        };
+        self.world.timeout(self.linger, select(pin!(deliver), pin!(drain))).await;
     }
 }
 
@@ -95,22 +124,32 @@ enum Failure<R> {
     Read(io::Error),
     /// With the source, which may still be sending.
     Write(io::Error, R),
+    /// The source has failed, and the sink has not taken the rest in time.
+    Expired,
 }
 
 /// Copies in both directions until both have ended. The end of one direction is passed on.
-pub(super) async fn relay(world: &World, one: Connection, other: Connection) -> io::Result<()> {
+pub(super) fn relay(world: &World, one: Connection, other: Connection) -> impl Future<Output = io::Result<()>> {
+    relay_with(world, PROXY_LINGER, one, other)
+}
+
+async fn relay_with(world: &World, linger: Duration, one: Connection, other: Connection) -> io::Result<()> {
     let ((from_one, to_one), (from_other, to_other)) = (tokio::io::split(one.stream), tokio::io::split(other.stream));
-    let (one, other) = (Side::new(one.control), Side::new(other.control));
+    let (one, other) = (Side::new(world, linger, one.control), Side::new(world, linger, other.control));
     let (there, back) = (pin!(copy(from_one, to_other, &one, &other)), pin!(copy(from_other, to_one, &other, &one)));
     let (ended, opposite, source, sink) = match select(there, back).await {
         Either::Left((ended, back)) => (ended, back, &one, &other),
         Either::Right((ended, there)) => (ended, there, &other, &one),
     };
-    match ended {
-        Ok(()) => match opposite.await {
-            Ok(()) => Ok(()),
-            Err(Failure::Read(error)) => Box::pin(linger(world, source.sent(), async {}, error)).await,
-            Err(Failure::Write(error, _)) => Err(error),
+    let error = match ended {
+        Ok(()) => match source.unless_failed(opposite).await {
+            Some(Ok(())) => return Ok(()),
+            Some(Err(Failure::Read(error))) => {
+                Box::pin(sink.linger(source.sent(), async {})).await;
+                error
+            }
+            Some(Err(Failure::Write(error, _))) => error,
+            Some(Err(Failure::Expired)) | None => io::ErrorKind::TimedOut.into(),
         },
         Err(Failure::Read(error)) => {
             let drain = async {
@@ -118,7 +157,8 @@ pub(super) async fn relay(world: &World, one: Connection, other: Connection) -> 
                     discard(from).await;
                 }
             };
-            Box::pin(linger(world, sink.sent(), drain, error)).await
+            Box::pin(source.linger(sink.sent(), drain)).await;
+            error
         }
         // The sink may have answered before it closed.
         Err(Failure::Write(error, from)) => {
@@ -127,24 +167,11 @@ pub(super) async fn relay(world: &World, one: Connection, other: Connection) -> 
                     source.sent().await;
                 }
             };
-            Box::pin(linger(world, deliver, discard(from), error)).await
+            Box::pin(sink.linger(deliver, discard(from))).await;
+            error
         }
-    }
-}
-
-/// Lets the side that is left take its last bytes. `drain` reads from it, because it may read only after it has sent all.
-/// Callers box this, because an open connection would keep its room.
-async fn linger(
-    world: &World,
-    deliver: impl Future<Output = ()>,
-    drain: impl Future<Output = ()>,
-    error: io::Error,
-) -> io::Result<()> {
-    let drain = async {
-        drain.await;
-        pending::<()>().await;
+        Err(Failure::Expired) => io::ErrorKind::TimedOut.into(),
     };
-    world.timeout(PROXY_LINGER, select(pin!(deliver), pin!(drain))).await;
     Err(error)
 }
 
@@ -155,8 +182,8 @@ async fn discard(mut from: impl AsyncRead + Unpin) {
 async fn copy<R: AsyncRead + Unpin>(
     mut from: R,
     mut to: impl AsyncWrite + Unpin,
-    source: &Side,
-    sink: &Side,
+    source: &Side<'_>,
+    sink: &Side<'_>,
 ) -> Result<(), Failure<R>> {
     let error = loop {
         let chunk = match poll_fn(|cx| poll_chunk(&mut from, cx)).await {
@@ -169,14 +196,14 @@ async fn copy<R: AsyncRead + Unpin>(
                 return Err(Failure::Read(io::ErrorKind::ConnectionReset.into()));
             }
             // Closing resets a connection with unread bytes, and the system would drop the unsent ones.
-            sink.sent().await;
+            source.unless_failed(sink.sent()).await.ok_or(Failure::Expired)?;
             sink.control.set_reset_on_close(false);
             match to.shutdown().await {
                 Ok(()) => return Ok(()),
                 Err(error) => break error,
             }
         }
-        if let Err(error) = write(&mut to, &chunk).await {
+        if let Err(error) = source.unless_failed(write(&mut to, &chunk)).await.ok_or(Failure::Expired)? {
             break error;
         }
     };
@@ -240,7 +267,7 @@ mod tests {
             let read = async {
                 let (mut part, mut total) = (vec![0; 16_384], 0);
                 loop {
-                    world.sleep(std::time::Duration::from_millis(1)).await;
+                    world.sleep(Duration::from_millis(1)).await;
                     match client.stream.read(&mut part).await {
                         Ok(length @ 1..) => total += length,
                         end => return (total, end.map_err(|error| error.kind())),
@@ -249,6 +276,32 @@ mod tests {
             };
             let (_, (), read) = tokio::join!(relay(&world, one, other), answer, read);
             assert_eq!(read, (1 << 20, Err(io::ErrorKind::ConnectionReset)));
+        })
+        .unwrap();
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_server_that_never_reads_does_not_keep_the_connection_of_a_failed_client() {
+        crate::world::real::block_on(async |world| {
+            for uploads in [false, true] {
+                let ((mut client, one), (other, _server)) = (pair(&world).await, pair(&world).await);
+                let give_up = async {
+                    let moment = Duration::from_millis(200);
+                    if uploads {
+                        while world.timeout(moment, client.stream.write_all(&[7; 1 << 16])).await.is_some() {}
+                    } else {
+                        client.stream.shutdown().await.unwrap();
+                        world.sleep(moment).await;
+                    }
+                    client.control.set_reset_on_close(true);
+                    drop(client);
+                };
+                let relayed =
+                    world.timeout(Duration::from_secs(20), relay_with(&world, Duration::from_millis(50), one, other));
+                let (relayed, ()) = tokio::join!(relayed, give_up);
+                assert!(matches!(relayed, Some(Err(_))), "uploads: {uploads}, {relayed:?}");
+            }
         })
         .unwrap();
     }

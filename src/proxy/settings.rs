@@ -8,6 +8,7 @@ use serde_json::Value;
 use tokio::sync::watch::{Receiver, Sender};
 
 use super::defaults::{Defaults, Fields, FollowedDefaults};
+use super::limit::Destination;
 use super::watch::{self, changed, newest};
 use crate::api::catalog::Service;
 use crate::api::sidecar::{LOOPBACK, PROXY, Upstream, whole};
@@ -41,6 +42,7 @@ pub(crate) struct Outbound {
 /// The port for other services.
 #[derive(Clone, PartialEq)]
 pub(crate) struct Public {
+    /// Empty for all addresses.
     pub host: String,
     pub port: u16,
     pub application: Application,
@@ -59,7 +61,7 @@ pub(crate) enum Application {
 fn number(config: &Fields, key: &str) -> Result<Option<u64>> {
     let parse = |value: &Value| value.as_str().map_or_else(|| whole(value), |text| text.parse().ok());
     let wrong = || Error::Operator(format!("{key} in the Config of the proxy must be a whole number, 0 or more"));
-    config.get(key).map(|value| parse(value).ok_or_else(wrong)).transpose()
+    config.get(key).filter(|value| !value.is_null()).map(|value| parse(value).ok_or_else(wrong)).transpose()
 }
 
 /// 0 is no limit.
@@ -81,6 +83,15 @@ impl Outbound {
         let max_connections = limit(&config, "max_connections").map_err(named)?;
         Ok(Outbound { upstream, connect_timeout, max_connections })
     }
+
+    pub(super) fn destination(&self) -> Destination {
+        let name = self.upstream.destination_name.clone();
+        if self.upstream.destination_type == "prepared_query" {
+            Destination::Query(name)
+        } else {
+            Destination::Upstream(name)
+        }
+    }
 }
 
 impl Settings {
@@ -92,11 +103,7 @@ impl Settings {
         let or_loopback = |host: &str| if host.is_empty() { LOOPBACK } else { host }.to_owned();
         let port = number(&config, "bind_port")?.map_or(Ok(*port), u16::try_from);
         let public = Public {
-            host: config
-                .get("bind_address")
-                .and_then(Value::as_str)
-                .unwrap_or(if address.is_empty() { "0.0.0.0" } else { address })
-                .into(),
+            host: config.get("bind_address").and_then(Value::as_str).unwrap_or(address).into(),
             port: port.map_err(|_| Error::Operator("bind_port must be at most 65535".into()))?,
             application: match proxy.local_service_socket_path.as_str() {
                 "" => Application::Port(or_loopback(&proxy.local_service_address), proxy.local_service_port),

@@ -220,6 +220,71 @@ fn limits_of_both_services_count_the_open_connections() {
 }
 
 #[test]
+fn a_connection_that_does_not_reach_the_service_is_reset() {
+    let (mut mesh, local, nowhere) = (Mesh::start(), free_port(), free_port());
+    mesh.sidecar("db", echo_server(), json!([]));
+    let upstream = |name, port| json!({"DestinationName": name, "LocalBindPort": port});
+    mesh.sidecar("web", 1, json!([upstream("none", nowhere), upstream("db", local)]));
+    mesh.run("intention create", &["web", "db"]);
+    wait_until("a connection", || connect(local).is_some());
+    mesh.run("intention delete", &["web", "db"]);
+    wait_until("the denial", || connect(local).is_none());
+    for port in [local, nowhere] {
+        for _ in 0..10 {
+            // A write could take the error, which is reported only once.
+            let end = TcpStream::connect(("127.0.0.1", port)).and_then(|mut stream| stream.read(&mut [0]));
+            assert_eq!(end.map_err(|error| error.kind()), Err(ErrorKind::ConnectionReset));
+        }
+    }
+}
+
+#[test]
+fn upstreams_go_on_through_new_settings_and_without_servers_or_agent() {
+    let (mut mesh, [by_name, by_query, added]) = (Mesh::start(), [(); 3].map(|()| free_port()));
+    mesh.sidecar("db", echo_server(), json!([]));
+    let query = json!({"Name": "any-db", "Service": {"Service": "db"}});
+    assert_eq!(mesh.host.request("POST", "/v1/query?token=root", query.to_string().as_bytes()).status, 200);
+    let mut upstreams = vec![
+        json!({"DestinationName": "db", "LocalBindPort": by_name}),
+        json!({"DestinationName": "any-db", "DestinationType": "prepared_query", "LocalBindPort": by_query}),
+    ];
+    let web = mesh.sidecar("web", 1, upstreams.clone().into());
+    mesh.run("intention create", &["web", "db"]);
+    wait_until("connections", || connect(by_name).is_some() && connect(by_query).is_some());
+
+    mesh.server.kill();
+    upstreams[0]["Config"] = json!({"limits": {"max_connections": 1000}, "connect_timeout_ms": null});
+    upstreams.push(json!({"DestinationName": "db", "LocalBindPort": added}));
+    let sidecar = json!({"Port": free_port(), "Proxy": {"Upstreams": upstreams}});
+    let body = json!({"Name": "web", "Port": 1, "Connect": {"SidecarService": sidecar}});
+    let path = format!("/v1/agent/service/register?token={}", web["SecretID"].as_str().unwrap());
+    assert_eq!(mesh.host.put(&path, body.to_string()).status, 200);
+    wait_until("the new settings", || {
+        assert!(connect(by_name).is_some(), "the port stays open, and its instances stay known");
+        connect(added).is_some()
+    });
+    mesh.host.kill();
+    assert!(connect(by_name).is_some() && connect(by_query).is_some());
+}
+
+#[test]
+fn a_proxy_without_an_address_listens_on_all_and_stays_registered() {
+    let (mut mesh, port) = (Mesh::start(), free_port());
+    let mut proxy = Command::new(program());
+    proxy.args(["connect", "proxy", "-service=db", "-service-addr=:1", "-register", "-token=root"]);
+    proxy.args([format!("-listen=:{port}"), format!("-http-addr={}", mesh.host.http)]);
+    mesh.proxies.push(proxy.stdout(Stdio::null()).spawn().unwrap());
+    let is_registered = || mesh.host.get("/v1/agent/service/db-proxy?token=root").status == 200;
+    wait_until("the registration", is_registered);
+    assert!(TcpStream::connect(("127.0.0.1", port)).is_ok());
+    if cfg!(target_os = "linux") && TcpListener::bind("[::1]:0").is_ok() {
+        assert!(TcpStream::connect(("::1", port)).is_ok());
+    }
+    assert_eq!(mesh.host.put("/v1/agent/service/deregister/db-proxy?token=root", "").status, 200);
+    wait_until("a new registration", is_registered);
+}
+
+#[test]
 fn every_request_for_a_certificate_needs_the_right_and_its_key_stays_on_the_agent() {
     let mesh = Mesh::start();
     let secret = |service| mesh.token(service)["SecretID"].as_str().unwrap().to_owned();

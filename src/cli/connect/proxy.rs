@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, anyhow, bail};
 use clap::Args;
+use http::{Method, StatusCode};
 use serde_json::{Map, Value};
 
 use crate::api::catalog::Service;
@@ -11,6 +12,8 @@ use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::sidecar::{LOOPBACK, PROXY, host_and_port};
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
+use crate::client::http::{Http, Request};
+use crate::client::path::Path;
 use crate::limits;
 use crate::proxy::{self, Source};
 use crate::world::Pool;
@@ -82,7 +85,7 @@ pub async fn run(cx: &mut Context, flags: Proxy) -> anyhow::Result<ExitCode> {
     ) {
         (Some(given), ..) => Source::Given(given.clone().into()),
         (_, Some(id), _) => Source::Registered(id),
-        (_, _, Some(service)) => Source::Registered(proxy::find_sidecar(&client, &service).await?),
+        (_, _, Some(service)) => Source::Registered(proxy::find_sidecar(&client.another(), &service).await?),
         _ => bail!("say which proxy this is: -sidecar-for, -proxy-id or -service"),
     };
     let registration = given.filter(|_| flags.register).map(registration);
@@ -92,6 +95,7 @@ pub async fn run(cx: &mut Context, flags: Proxy) -> anyhow::Result<ExitCode> {
         if let (Some(registration), Ok(())) = (&registration, listening.await) {
             client.register_service(registration).await?;
             registered = Some(&registration.id);
+            stay_registered(&client, registration).await;
         }
         std::future::pending::<anyhow::Result<ExitCode>>().await
     };
@@ -107,6 +111,21 @@ pub async fn run(cx: &mut Context, flags: Proxy) -> anyhow::Result<ExitCode> {
         client.deregister_service(id).await?;
     }
     ended
+}
+
+/// Registers again whenever the agent has lost the registration, for example with its data directory.
+async fn stay_registered(client: &Http, registration: &ServiceDefinition) {
+    let path = String::from(Path::named("/v1/agent/service/", &registration.id));
+    loop {
+        client.world().sleep(limits::SIDECAR_CHECK_INTERVAL).await;
+        let reply = client.send(Request::new(Method::GET, path.clone())).await;
+        if reply.is_ok_and(|reply| reply.status == StatusCode::NOT_FOUND) {
+            match client.register_service(registration).await {
+                Ok(()) => tracing::info!("the proxy has registered again"),
+                Err(error) => tracing::warn!(%error, "the proxy is not registered; trying again"),
+            }
+        }
+    }
 }
 
 impl Proxy {

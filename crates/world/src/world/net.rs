@@ -34,6 +34,10 @@ pub trait Control: Send + Sync {
     fn poll_sent(&self, _cx: &mut Context<'_>) -> Poll<()> {
         Poll::Ready(())
     }
+    /// Whether the connection was reset or has timed out. A read still gets what came before, and then the error.
+    fn has_failed(&self) -> bool {
+        false
+    }
 }
 
 impl From<BoxStream> for Connection {

@@ -109,6 +109,11 @@ impl Control for SharedStream {
         }
         Poll::Ready(())
     }
+
+    fn has_failed(&self) -> bool {
+        // The event queue knows it. Asking the socket would take the error away from the next read.
+        self.lock().here().and_then(|stream| stream.try_io(Interest::ERROR, || Ok(()))).is_ok()
+    }
 }
 
 impl AsyncRead for SharedStream {

@@ -1,0 +1,118 @@
+//! Finds the healthy instances of the upstreams. What is known of a destination outlives changes of its ports.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use serde::Deserialize;
+
+use super::limit::Destination;
+use super::settings::Outbound;
+use super::watch::{self, Followed, newest};
+use crate::api::catalog::ServiceEntry;
+use crate::api::sidecar::PROXY;
+use crate::client::http::{Http, Reply};
+use crate::client::path::Path;
+use crate::error::Error;
+use crate::sync::{Mutex, MutexGuard, PoisonError};
+
+#[derive(PartialEq)]
+pub(super) struct Endpoint {
+    pub host: String,
+    pub port: u16,
+    /// The name that its certificate must have.
+    pub service: String,
+}
+
+type Endpoints = Arc<[Endpoint]>;
+
+pub(super) enum Discovery {
+    Service {
+        endpoints: Followed<Endpoints>,
+        /// Counts the connections.
+        turn: AtomicUsize,
+    },
+    /// A prepared query is no blocking query, so each connection executes it.
+    Query {
+        client: Box<Http>,
+        path: Path,
+        /// The last answer, for a time without one.
+        last: Mutex<Option<Endpoints>>,
+    },
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Executed {
+    nodes: Option<Vec<ServiceEntry>>,
+}
+
+fn endpoints(entries: impl IntoIterator<Item = ServiceEntry>) -> impl Iterator<Item = Endpoint> {
+    entries.into_iter().map(|ServiceEntry { node, service, .. }| Endpoint {
+        host: if service.address.is_empty() { node.address } else { service.address },
+        port: service.port,
+        service: if service.kind == PROXY { service.proxy.destination_service_name } else { service.service },
+    })
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Discovery {
+    fn start(client: &Http, port: &Outbound) -> Discovery {
+        let name = &port.upstream.destination_name;
+        if matches!(port.destination(), Destination::Query(_)) {
+            let path = format!("{}/execute", String::from(Path::named("/v1/query/", name)));
+            let path = Path::new(path).with("connect", Some("true")).with("cached", None);
+            return Discovery::Query { client: client.another().into(), path, last: Mutex::new(None) };
+        }
+        let wanted = name.clone();
+        let read = move |client: &Http, reply: &Reply| {
+            // The catalog ignores the case of names, and certificates do not.
+            Ok(endpoints(watch::json::<Vec<_>>(client, reply)?).filter(|own| own.service == wanted).collect())
+        };
+        let endpoints = watch::follow(client, Path::named("/v1/health/connect/", name).with("passing", None), read);
+        // Proxies begin at different instances.
+        Discovery::Service { endpoints, turn: AtomicUsize::new(client.world().entropy.below(1 << 16) as usize) }
+    }
+
+    /// The instances, and the position of the one to try first.
+    pub async fn find(&self, proxy: &super::Proxy, timeout: Duration) -> io::Result<(Endpoints, usize)> {
+        match self {
+            Discovery::Service { endpoints, turn } => {
+                let all = proxy.within(timeout, async { Ok(newest(&mut endpoints.clone()).await) }).await?;
+                Ok((all, turn.fetch_add(1, Ordering::Relaxed)))
+            }
+            Discovery::Query { client, path, last } => {
+                let answer = proxy.world.timeout(timeout, watch::get::<Executed>(client, path.clone())).await;
+                let answer = answer.unwrap_or_else(|| Err(Error::Retry("the query has timed out".into())));
+                let answer = answer.map(|executed| endpoints(executed.nodes.into_iter().flatten()).collect());
+                let mut last = lock(last);
+                // A refusal is an answer, too.
+                if matches!(answer, Ok(_) | Err(Error::Request(_))) {
+                    *last = answer.as_ref().ok().cloned();
+                }
+                // A query has its own order.
+                Ok((answer.or_else(|error| last.clone().ok_or_else(|| io::Error::other(error)))?, 0))
+            }
+        }
+    }
+}
+
+/// One discovery for each destination.
+#[derive(Default)]
+pub(super) struct Discoveries(Mutex<BTreeMap<Destination, Arc<Discovery>>>);
+
+impl Discoveries {
+    pub fn of(&self, client: &Http, port: &Outbound) -> Arc<Discovery> {
+        lock(&self.0).entry(port.destination()).or_insert_with(|| Discovery::start(client, port).into()).clone()
+    }
+
+    /// Ends the discoveries that none of these ports needs.
+    pub fn retain(&self, ports: &[Outbound]) {
+        lock(&self.0).retain(|destination, _| ports.iter().any(|port| port.destination() == *destination));
+    }
+}
