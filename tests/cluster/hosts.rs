@@ -226,6 +226,29 @@ fn what_many_programs_of_a_host_wait_for_is_one_query_at_the_servers() {
 }
 
 #[test]
+fn new_rights_wake_all_equal_queries_of_a_host() {
+    let acl =
+        r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" agent = "root" } }"#;
+    let (gossip, data) = (free_port(), tempfile::TempDir::new().unwrap());
+    let server = Agent::start(&["-dev", acl, &format!("-serf-lan-port={gossip}")]);
+    let (join, data) = (format!("-retry-join=127.0.0.1:{gossip}"), format!("-data-dir={}", data.path().display()));
+    let host = Agent::spawn(&[acl, "-node=host", "-bind=127.0.0.1", &join, &data]);
+    host.wait_for_leader();
+    wait_until("a key", || server.put("/v1/kv/k?token=root", "").status == 200);
+    let token =
+        server.put("/v1/acl/token?token=root", r#"{"SecretID": "20000000-0000-4000-8000-000000000002"}"#).json();
+    let path = format!("/v1/kv/?keys&token={}", token["SecretID"].as_str().unwrap());
+    let (http, path) = (host.http, format!("{path}&wait=10m&index={}", host.get(&path).index()));
+    let wait = |path: String| thread::spawn(move || request(http, "GET", &path, &[], b"").unwrap());
+    let waiting = [(); 3].map(|()| wait(path.clone()));
+    // Nothing shows that a query waits behind another one.
+    thread::sleep(std::time::Duration::from_secs(2));
+    let path = format!("/v1/acl/token/{}?token=root", token["AccessorID"].as_str().unwrap());
+    assert_eq!(server.put(&path, r#"{"Policies": [{"Name": "global-management"}]}"#).status, 200);
+    assert_eq!(waiting.map(|query| query.join().unwrap().json()[0].take()), ["k"; 3]);
+}
+
+#[test]
 fn a_query_is_never_answered_with_what_was_read_before_it_came() {
     let cluster = Cluster::found();
     let host = cluster.host("web1", &[]);

@@ -2,10 +2,12 @@
 
 use std::net::SocketAddr;
 use std::thread::{self, JoinHandle};
+use std::time::Duration;
 
 use super::Cluster;
 use super::{put, stat};
-use crate::support::{Connection, Response, request, stderr, wait_until};
+use crate::support::records::Records;
+use crate::support::{Connection, HANG, Response, request, stderr, wait_until};
 
 fn ask(http: SocketAddr, path: &str) -> Response {
     request(http, "GET", path, &[], b"").unwrap_or_else(|e| panic!("GET {path}: {e}"))
@@ -45,6 +47,18 @@ fn b5_a_query_that_waits_at_any_server_is_answered_by_a_change_at_any_other() {
     assert!(answer.status == 200 && answer.index() > before.index());
     let unchanged = ask(at_follower, &format!("/v1/kv/web/key1?index={}&wait=10ms", answer.index()));
     assert_eq!((unchanged.status, unchanged.index()), (200, answer.index()), "time is up: the same again");
+}
+
+#[test]
+fn a_server_without_a_leader_sends_bookmarks_only_to_stale_streams() {
+    let mut cluster = Cluster::found();
+    let alone = cluster.follower();
+    let [mut fresh, mut bounded, mut stale] =
+        ["", "max_stale=1s", "stale"].map(|mode| Records::open(cluster.http(alone), mode));
+    (0..3).filter(|number| *number != alone).for_each(|number| cluster.kill(number));
+    assert!([&mut fresh, &mut bounded, &mut stale].into_iter().all(|stream| stream.next(HANG).is_some()));
+    assert_eq!(stale.next(HANG).unwrap()["Type"], "bookmark");
+    assert_eq!([fresh, bounded].map(|mut stream| stream.next(Duration::from_millis(500))), [None, None]);
 }
 
 #[test]

@@ -1,8 +1,11 @@
 //! Policies, tokens and secrets count as they were written, or are refused.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 
-use crate::support::{Agent, Response, free_port, request, wait_until};
+use crate::support::records::Records;
+use crate::support::{Agent, HANG, Response, free_port, request, wait_until};
 
 const ROOT: &str = "ABCDEF00-0000-4000-8000-000000000001";
 const ACL: &str = r#"-hcl=acl { enabled = true default_policy = "deny" }"#;
@@ -207,6 +210,25 @@ fn an_expanded_token_shows_the_templated_policies_of_its_roles() {
     let token = put(&agent, "acl/token", &json!({"Roles": [{"Name": "team"}]}));
     let expanded = get(&agent, ROOT, &format!("acl/token/{}?expanded", text(&token["AccessorID"]))).json();
     assert_eq!(expanded["ExpandedRoles"][0]["TemplatedPolicies"][0]["TemplateName"], "builtin/dns");
+}
+
+#[test]
+fn a_stream_gets_bookmarks_beside_hidden_changes_but_not_after_its_token_is_deleted() {
+    let agent = start(&[]);
+    let [kept, deleted] = ["kept", "deleted"].map(|name| token(&agent, name, r#"key "shown" { policy = "read" }"#));
+    let mut idle = Records::open(agent.http, &format!("prefix=idle&token={deleted}"));
+    let mut busy = Records::open(agent.http, &format!("token={kept}"));
+    assert!(idle.next(HANG).is_some() && busy.next(HANG).is_some());
+    let own = get(&agent, &deleted, "acl/token/self").json();
+    assert_eq!(
+        send(&agent, ROOT, "DELETE", &format!("acl/token/{}", text(&own["AccessorID"])), &Value::Null).status,
+        200
+    );
+    wait_until("a bookmark", || {
+        put(&agent, "kv/hidden", &json!(1));
+        busy.next(Duration::from_secs(1)).is_some_and(|record| record["Type"] == "bookmark")
+    });
+    assert_eq!(idle.next(HANG), None);
 }
 
 #[test]

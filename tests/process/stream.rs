@@ -3,7 +3,8 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 
-use crate::support::Agent;
+use crate::support::records::Records;
+use crate::support::{Agent, HANG};
 
 const VALUE: usize = 100_000;
 const WRITES: usize = 400;
@@ -30,6 +31,17 @@ fn records(stream: TcpStream) -> Vec<serde_json::Value> {
     }
     let lines = String::from_utf8(body).unwrap();
     lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+#[test]
+fn the_index_of_a_blocking_query_starts_a_stream() {
+    let agent = Agent::start(&["-dev"]);
+    agent.put("/v1/kv/k", "1");
+    let index = agent.get("/v1/kv/k").index();
+    agent.put("/v1/kv/k", "2");
+    let first = |index: u64| Records::open(agent.http, &format!("index={index}")).next(HANG).unwrap();
+    assert_eq!(first(index)["Changes"][0]["Entry"]["Value"], "Mg==");
+    assert_eq!(first(0)["Type"], "bookmark");
 }
 
 #[test]

@@ -209,6 +209,8 @@ pub(crate) const UNSENT_NODE_PAGES: usize = 64 * MIB;
 pub(crate) const SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a server may take for a DNS lookup of a client agent. Resolvers ask again after five seconds.
 pub const DNS_LOOK: Duration = Duration::from_secs(2);
+/// A blocking query that is answered this long before its end has not timed out. Clocks and rounding explain less.
+pub(crate) const EARLY_ANSWER: Duration = Duration::from_millis(100);
 /// Answers that a client agent caches for `?cached`.
 pub const KEPT_ANSWERS: usize = 1_000;
 /// KiB of all cached answers together.

@@ -72,7 +72,7 @@ impl SharedQueries {
 
 /// Sends the equal queries of one question, until none is left.
 async fn serve(lines: Arc<Lines>, forwarder: Forwarder, question: Question, head: Parts) {
-    let mut first = true;
+    let (mut first, mut rights_changed) = (true, false);
     loop {
         let mut group = {
             let mut lines = lines.lock().unwrap_or_else(PoisonError::into_inner);
@@ -84,12 +84,19 @@ async fn serve(lines: Arc<Lines>, forwarder: Forwarder, question: Question, head
             }
             group
         };
-        let soonest = group.iter().map(|one| one.until).min().filter(|_| !first);
+        let now = forwarder.now();
+        let until = group.iter().map(|one| one.until).min().filter(|_| !rights_changed).unwrap_or(now);
         // The time that a query has waited here counts.
-        let request = soonest.map_or_else(|| head.clone(), |until| shortened(&head, until, forwarder.now()));
-        first = false;
+        let request = if first { head.clone() } else { shortened(&head, until, now) };
+        (first, rights_changed) = (false, false);
         let count = group.len();
-        let asked = async { copies(forwarder.send(request, Content::nothing()).await, count).await };
+        let asked = async {
+            let answer = forwarder.send(request, Content::nothing()).await;
+            // Other rights end a wait without raising the index, so the next group would wait for what has happened.
+            let is_early = until.since(forwarder.now()) > until.since(now) / 100 + limits::EARLY_ANSWER;
+            rights_changed = is_early && answer.as_ref().is_ok_and(|answer| has_old_index(&head, answer));
+            copies(answer, count).await
+        };
         let gone = async {
             for one in &mut group {
                 one.answer.closed().await;
@@ -104,6 +111,14 @@ async fn serve(lines: Arc<Lines>, forwarder: Forwarder, question: Question, head
             let _ = one.answer.send(answer);
         }
     }
+}
+
+/// Whether the index of an answer is not above the one that its query has waited for.
+fn has_old_index(head: &Parts, answer: &Response<Body>) -> bool {
+    let asked = head.uri.query().and_then(|query| query.split('&').find_map(|part| part.strip_prefix("index=")));
+    let given = answer.headers().get("x-consul-index").and_then(|index| index.to_str().ok());
+    let [asked, given] = [asked, given].map(|index| index?.parse::<u64>().ok());
+    given.is_some() && given <= asked
 }
 
 /// One answer for each query, or `None` if the answer is too large to be copied.

@@ -147,6 +147,15 @@ impl Stream {
 
     /// The next event, if there is one now. No event follows [`Event::Gone`] or [`Event::Restored`].
     pub fn ready(&mut self) -> Option<Event> {
+        let event = self.next_event()?;
+        if matches!(event, Event::Changes { .. }) {
+            self.postpone_bookmark();
+        }
+        Some(event)
+    }
+
+    /// [`Stream::ready`] for a caller that may leave changes out. It postpones the bookmark for those that it delivers.
+    pub(super) fn next_event(&mut self) -> Option<Event> {
         if self.over {
             return None;
         }
@@ -168,9 +177,6 @@ impl Stream {
             self.position = revision;
             let changes = history::net(&changes);
             if !changes.is_empty() {
-                if self.store.inner.world.clock.now() < self.bookmark {
-                    self.rest();
-                }
                 return Some(Event::Changes { revision, changes });
             }
         }
@@ -192,6 +198,13 @@ impl Stream {
     /// Whether the last event has come.
     pub fn is_over(&self) -> bool {
         self.over
+    }
+
+    /// A stream that delivers changes needs no bookmark, unless one is due already.
+    pub(super) fn postpone_bookmark(&mut self) {
+        if self.store.inner.world.clock.now() < self.bookmark {
+            self.rest();
+        }
     }
 
     fn rest(&mut self) {

@@ -41,6 +41,8 @@ struct Inner {
     told: u64,
     /// The same in the revisions of etcd's key space. Waits for its keys count in these.
     told_etcd: u64,
+    /// Counts the publications.
+    round: u64,
 }
 
 /// The waits for one subject.
@@ -64,6 +66,8 @@ struct Waiter {
     since: AtomicU64,
     /// The first change since then, or 0.
     first: AtomicU64,
+    /// The last publication that has woken it.
+    round: AtomicU64,
 }
 
 impl Waiter {
@@ -116,7 +120,7 @@ impl WatchIndex {
         inner.next_id += 1;
         let id = inner.next_id;
         let since = inner.told_of(scope.subject()).into();
-        let waiter = Arc::new(Waiter { changed: Notify::new(), since, first: AtomicU64::new(0) });
+        let waiter = Arc::new(Waiter { changed: Notify::new(), since, first: 0.into(), round: 0.into() });
         let waiting = inner.subjects.entry(scope.subject()).or_default();
         match &scope {
             Scope::Key(_, key) => waiting.keys.entry(key.clone()).or_default().insert(id, waiter.clone()),
@@ -206,14 +210,19 @@ impl Scope {
 }
 
 impl Waiting {
-    fn wake(&self, key: &Key, revision: u64) {
+    fn wake(&self, key: &Key, revision: u64, round: u64) {
+        // The waits of one scope wake together, and once in a round. So many keys do not multiply with many waits.
+        let wake = |waits: &Waits| {
+            let asleep = waits.values().take_while(|waiter| waiter.round.swap(round, Relaxed) != round);
+            asleep.for_each(|waiter| waiter.hear(revision));
+        };
         if let Some(waits) = self.keys.get(key) {
-            waits.values().for_each(|waiter| waiter.hear(revision));
+            wake(waits);
         }
         let bytes = key.as_bytes();
         for (length, _) in self.lengths.range((Bound::Unbounded, Bound::Included(bytes.len()))) {
             if let Some(waits) = self.prefixes.get(&bytes[..*length]) {
-                waits.values().for_each(|waiter| waiter.hear(revision));
+                wake(waits);
             }
         }
     }
@@ -228,7 +237,7 @@ impl Inner {
         if let Some(waiting) = self.subjects.get(&change.subject) {
             // A change does not say which of etcd's revisions it has. It is not before the first new one.
             let revision = if change.subject == Subject::Etcd { self.told_etcd + 1 } else { change.revision };
-            waiting.wake(&change.key, revision);
+            waiting.wake(&change.key, revision, self.round);
         }
     }
 
@@ -268,6 +277,7 @@ impl Observer for WatchIndex {
         match touched {
             Some([]) => {}
             Some(touched) => {
+                inner.round += 1;
                 inner.remember(touched);
                 touched.iter().for_each(|change| inner.wake(change));
             }
@@ -378,6 +388,18 @@ mod tests {
         assert!(woken(&own) && prefixes.iter().all(woken));
         assert!(!woken(&longer) && !beside.iter().any(woken));
         assert!(!woken(&own), "a change wakes once");
+    }
+
+    #[test]
+    fn many_changes_at_once_wake_every_wait_with_the_first_revision() {
+        let index = Arc::new(WatchIndex::default());
+        let waits = [(); 3].map(|()| index.wait(prefix("a")).unwrap());
+        let touched =
+            [(4, "a1"), (5, "a2")].map(|(revision, key)| Touched { revision, subject: Subject::Kv, key: key.into() });
+        index.published(&Arc::default(), Some(&touched));
+        assert!(waits.iter().all(|wait| woken(wait) && wait.quiet_after(0) == 3));
+        touch(&index, 6, "a1");
+        assert!(waits.iter().all(woken));
     }
 
     #[test]

@@ -4,7 +4,7 @@ use super::{AccessError, AuthorizedStore, Caller};
 use crate::acl::Authorizer;
 use crate::error::Error;
 use crate::state::Key;
-use crate::store::{Event, Forgotten, ReadOptions, Stream};
+use crate::store::{Consistency, Event, Forgotten, ReadOptions, Stream};
 
 /// A [`Stream`] without the changes that its caller may not see.
 pub struct AuthorizedStream {
@@ -12,6 +12,7 @@ pub struct AuthorizedStream {
     store: AuthorizedStore,
     caller: Caller,
     prefix: Key,
+    options: ReadOptions,
     /// Whether the caller's token has been deleted or may no longer list the prefix, which ends the stream.
     revoked: bool,
 }
@@ -38,8 +39,8 @@ impl AuthorizedStore {
         }
         let authorizer = self.authorizer(caller, &view.state)?;
         self.0.access.authorize_listing(&authorizer, prefix.as_bytes())?;
-        let (store, caller) = (self.clone(), caller.clone());
-        Ok(begun.map(|stream| AuthorizedStream { stream, store, caller, prefix, revoked: false }))
+        let (store, caller, options) = (self.clone(), caller.clone(), options.clone());
+        Ok(begun.map(|stream| AuthorizedStream { stream, store, caller, prefix, options, revoked: false }))
     }
 }
 
@@ -52,11 +53,11 @@ impl AuthorizedStream {
     /// The next event that the caller may see, if there is one now.
     pub fn ready(&mut self) -> Option<Event> {
         while !self.revoked {
-            let (revision, mut changes) = match self.stream.ready()? {
-                Event::Changes { revision, changes } => (revision, changes),
-                other => return Some(other),
-            };
-            // This server's state is at least as new as the change, so its rights apply.
+            let event = self.stream.next_event()?;
+            if self.stream.is_over() {
+                return Some(event);
+            }
+            // This server's state is at least as new as the event, so its rights apply.
             let may_list = |it: &Authorizer| {
                 !it.rights().is_unconfirmed()
                     && self.store.0.access.authorize_listing(it, self.prefix.as_bytes()).is_ok()
@@ -65,12 +66,26 @@ impl AuthorizedStream {
                 self.revoked = true;
                 break;
             };
+            let Event::Changes { revision, mut changes } = event else {
+                // A client that gets nothing connects again, and its agent chooses another server.
+                return self.is_fresh().then_some(event);
+            };
             changes.retain(|change| authorizer.key(change.key.as_bytes()));
             if !changes.is_empty() {
+                self.stream.postpone_bookmark();
                 return Some(Event::Changes { revision, changes });
             }
         }
         None
+    }
+
+    /// Whether this server is as fresh as the caller has asked for.
+    fn is_fresh(&self) -> bool {
+        let raft = self.store.0.store.raft();
+        match self.options.max_stale {
+            Some(most) => !raft.lags() || raft.last_contact().is_some_and(|age| age <= most),
+            None => !raft.lags() || self.options.consistency == Consistency::Stale,
+        }
     }
 
     /// Waits until there may be an event.

@@ -14,7 +14,7 @@ use super::listing;
 use crate::api::json::{Style, Writer};
 use crate::budget::{Account, Resource};
 use crate::http::extract::{self, Query};
-use crate::http::parameters::{FRESH, WAIT, flag, number, text};
+use crate::http::parameters::{FRESH, duration, flag, number, text};
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Edge, Outcome, ServerCall};
@@ -31,10 +31,11 @@ pub static ROUTES: &[Route] = &[Route {
            before (`prev`).",
     parameters: &[
         FRESH,
-        WAIT,
         &[
             text("prefix", "Only keys that begin with this."),
             number("since", "Starts with the first change after this index."),
+            number("index", "The same as `since`, but 0 starts now. Servers of 0.1.0 ignore it."),
+            duration("wait", "Has no effect, because a stream does not end."),
             flag("prev", "Adds the old entry to each change."),
         ],
     ],
@@ -79,7 +80,7 @@ pub async fn get(call: ServerCall) -> Outcome {
 /// The index to start after. The header of a browser that connects again overrides the parameter in the URL.
 fn since(query: &Query, headers: &HeaderMap) -> Result<Option<u64>, Failure> {
     match headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty()) {
-        None => query.index("since"),
+        None => Ok(query.index("since")?.or(query.index("index")?.filter(|index| *index > 0))),
         Some(id) => {
             let index = id.to_str().ok().and_then(|id| id.parse().ok());
             index.map(Some).ok_or_else(|| Failure::bad_request("Invalid Last-Event-ID: expected an index"))
