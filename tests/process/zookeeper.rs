@@ -134,6 +134,21 @@ fn event(kind: EventKind, path: &str) -> (i32, String) {
 }
 
 #[test]
+fn pipelined_creates_succeed_however_much_their_access_lists_grow() {
+    const CREATES: usize = 100;
+    let server = Server::start(&[]);
+    let mut session = server.open();
+    session.log_in(&format!("{}:password", "u".repeat(900))).unwrap();
+    let grant = |permissions| Grant { permissions, identity: Identity { scheme: "auth".into(), id: String::new() } };
+    let (acl, mut frames) = (Acl::from(Vec::from_iter((1..32).map(grant))), Writer::default());
+    for number in 0..CREATES {
+        frames.frame(|out| _ = out.int(7).int(opcode::CREATE).bytes(format!("/{number}")).bytes("").acl(&acl).int(0));
+    }
+    session.stream.write_all(&frames.0).unwrap();
+    assert_eq!([(); CREATES].map(|()| session.reply().map(drop)), [Ok(()); CREATES]);
+}
+
+#[test]
 fn a_frame_that_is_malformed_or_too_large_closes_its_connection_at_once() {
     let server = Server::start(&[]);
     let truncated = Writer::default().frame(|out| _ = out.int(1).int(opcode::GET_DATA).int(i32::MAX)).0.clone();

@@ -25,7 +25,7 @@ use crate::context::Audited;
 use crate::error::Error;
 use crate::limits;
 use crate::secret::Secret;
-use crate::state::zookeeper::{self, Code, Identity};
+use crate::state::zookeeper::{self, Code, Identity, Op};
 use crate::store::Caller;
 use crate::store::zookeeper::{Lease, Read, Session};
 use crate::world::{BoxStream, Instant, World};
@@ -259,11 +259,11 @@ impl<'a> Pipeline<'a> {
     async fn write(&mut self) -> Result<(), Closed> {
         self.output.flush().await?;
         let (mut requests, mut pending, mut bytes) = (Vec::new(), Vec::new(), 0);
-        // An access list with `auth` grows by these.
+        // Each grant to `auth` grows by these.
         let identities: usize = self.session.client.credentials.identities.iter().map(Identity::bytes).sum();
         let most = self.service.world.entropy.portion(limits::ZOOKEEPER_BATCH);
         while let Some(next) = self.queue.front().filter(|next| matches!(next.request.body, Body::Write(_))) {
-            bytes += next.bytes + identities;
+            bytes += next.bytes + identities * auth_grants(&next.request.body);
             if self.is_over || requests.len() == most || (bytes > limits::ZOOKEEPER_BATCH_BYTES && !requests.is_empty())
             {
                 break;
@@ -388,4 +388,16 @@ impl<'a> Pipeline<'a> {
         }
         Ok(if identities.len() > limits::ZOOKEEPER_IDENTITIES { Err(Code::AuthFailed) } else { Ok(()) })
     }
+}
+
+/// The number of grants to the sender's identities in a write.
+fn auth_grants(body: &Body) -> usize {
+    let Body::Write(zookeeper::Request::Ops(ops)) = body else { return 0 };
+    let count = |op: &Op| match op {
+        Op::Create { acl, .. } | Op::SetAcl { acl, .. } => {
+            acl.grants().iter().filter(|grant| grant.identity.scheme == "auth").count()
+        }
+        _ => 0,
+    };
+    ops.iter().map(count).sum()
 }
