@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::support::datacenter::{Datacenter, root_as, wait_for};
 use crate::support::{Agent, free_port, noise, request, stderr, stdout, wait_until};
 
 const ROOT: &str = "10000000-0000-4000-8000-000000000001";
@@ -58,6 +59,16 @@ fn a_server_whose_wan_port_is_taken_starts_and_is_joined_by_its_port_for_servers
     let locked = one.run(&["lock", "-datacenter=dc2", "job", "echo", "held"]);
     assert_eq!(stdout(&locked).trim(), "held", "{}", stderr(&locked));
     assert_eq!(two.get("/v1/kv/k?raw").text(), "v");
+}
+
+#[test]
+fn a_lone_server_forgets_the_address_of_a_datacenter_that_has_left() {
+    let primary = Datacenter::primary(1, &[]);
+    let secondary = primary.secondary(1, &[&root_as("replication")]);
+    let stored = || std::fs::read_to_string(primary.data("s1").join("gossip-wan")).unwrap_or_default();
+    wait_for("the address", secondary.wan_address() + "\n", stored);
+    secondary.client().run("leave").unwrap();
+    wait_for("no address", "", stored);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use super::{Inner, Life, Member, Settings};
+use super::{Inner, Life, Member, Settings, swim};
 use crate::limits;
 use crate::storage::small;
 use crate::world::World;
@@ -63,16 +63,37 @@ pub(super) async fn keep(inner: Arc<Inner>) {
         let (own, known) = (inner.id(), members.borrow_and_update().clone());
         // The agent may have followed another cluster during the pause.
         store_cluster(&inner, &mut cluster).await;
-        let text = lines(&known, own);
-        // Without any live member, the old addresses are more useful than none.
-        if text.is_empty() || text == kept {
-            continue;
-        }
+        let text = match lines(&known, own) {
+            text if text == kept && !text.is_empty() => continue,
+            text if !text.is_empty() => text,
+            // Without any live member, the old addresses are more useful than none.
+            _ => match without_departed(&inner, &known).await {
+                Some(rest) => rest,
+                None => continue,
+            },
+        };
         match small::replace(&inner.world, file, |_| text.clone().into_bytes()).await {
             Ok(()) => kept = text,
             Err(error) => tracing::warn!(%error, file = %file.display(), "cannot store the addresses of known members"),
         }
     }
+}
+
+/// The stored addresses of the WAN pool without those of servers that have left, if it has any. Another cluster could get
+/// such an address.
+async fn without_departed(inner: &Inner, members: &[Member]) -> Option<String> {
+    if !inner.area.is_wan() {
+        return None;
+    }
+    let left = members.iter().filter(|one| one.life == Life::Left).map(|one| one.address);
+    let pruned = Vec::from_iter(swim::pruned(&inner.core().swim).map(|one| one.address));
+    let is_used = |address: &_| members.iter().any(|one| one.address == *address && one.life != Life::Left);
+    let departed = Vec::from_iter(left.chain(pruned).filter(|address| !is_used(address)).map(|it| it.to_string()));
+    if departed.is_empty() {
+        return None;
+    }
+    let (gone, rest): (Vec<_>, Vec<_>) = load(inner).await.into_iter().partition(|line| departed.contains(line));
+    (!gone.is_empty()).then(|| rest.into_iter().map(|line| line + "\n").collect())
 }
 
 /// The addresses to store, or nothing if no other member is alive. Servers come first, because they are replaced less
