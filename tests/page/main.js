@@ -120,6 +120,7 @@ test('quick: who manages access makes a policy and a token that may do no more',
       await page.click('New token');
       await page.focus('label.wide input');
       await page.type('the web shop');
+      await until('the new policy', () => page.run('document.querySelector("#known-Policies [value=web]") !== null'));
       await page.focus('input[list=known-Policies]');
       await page.type('web');
       // Nothing is made while a name is typed and not added: it would be lost.

@@ -12,11 +12,12 @@ const BLANK = {
     Roles: [],
     ServiceIdentities: [],
     NodeIdentities: [],
+    TemplatedPolicies: [],
     Local: false,
     ExpirationTTL: null,
   },
   policies: { Name: '', Description: '', Rules: '', Datacenters: [] },
-  roles: { Name: '', Description: '', Policies: [], ServiceIdentities: [], NodeIdentities: [] },
+  roles: { Name: '', Description: '', Policies: [], ServiceIdentities: [], NodeIdentities: [], TemplatedPolicies: [] },
 };
 export const KINDS = Object.keys(BLANK);
 
@@ -43,10 +44,16 @@ export function nameOf(one) {
   return one.Name || one.Description || idOf(one).slice(0, 8);
 }
 
+/** A templated policy, with the service or the node that it is for. */
+export function templateOf({ TemplateName, TemplateVariables }) {
+  return TemplateVariables?.name ? `${TemplateName} (${TemplateVariables.name})` : TemplateName;
+}
+
 /** The names of all that a token or a role gets its rights from. */
-export function sources({ Policies = [], Roles = [], ServiceIdentities = [], NodeIdentities = [] }) {
+export function sources({ Policies = [], Roles = [], ServiceIdentities = [], NodeIdentities = [], TemplatedPolicies = [] }) {
   const links = [...Policies, ...Roles].map((link) => link.Name);
-  return [...links, ...ServiceIdentities.map((one) => one.ServiceName), ...NodeIdentities.map((one) => one.NodeName)];
+  const identities = [...ServiceIdentities.map((one) => one.ServiceName), ...NodeIdentities.map((one) => one.NodeName)];
+  return [...links, ...identities, ...TemplatedPolicies.map(templateOf)];
 }
 
 /** What every cluster has from its beginning: two policies, and the token of those who send none. */

@@ -6,6 +6,7 @@
 
 import { datacenter } from './place.js';
 import { remembered, shared } from './shared.js';
+import { t } from './texts.js';
 
 /** When the agent stopped answering. Null while it answers. */
 export const lost = shared(null);
@@ -109,7 +110,10 @@ document.addEventListener('visibilitychange', () => {
 });
 
 async function send(path, { signal, dc = datacenter, message, ...request }) {
-  const headers = token.value ? { 'X-Consul-Token': token.value } : {};
+  // A browser removes `.` and `..` from a path, even if they are escaped. The request would be about something else.
+  if (/^[^?]*\/\.\.?([/?]|$)/.test(path)) throw new Error(t('unnameable'));
+  // With other characters `fetch` can fail as if nobody answered. This way the agent refuses the token.
+  const headers = token.value ? { 'X-Consul-Token': token.value.replaceAll(/[^ -~]/g, '?') } : {};
   if (message) headers['X-Quorate-Message'] = encodeURIComponent(message);
   let response;
   try {

@@ -3,6 +3,11 @@
 import { act, get, keyPath, query } from './api.js';
 import { t } from './texts.js';
 
+/** The entry of a key in an answer. If there is no `a//b` or `/a/b`, the server answers with `a/b`. */
+export function named(key, { data }) {
+  return data?.find(({ Key }) => Key === key);
+}
+
 /** Decodes a value: its bytes, and its text if it is text. */
 export function opened(entry) {
   const bytes = Uint8Array.from(atob(entry?.Value ?? ''), (char) => char.charCodeAt(0));
@@ -15,8 +20,14 @@ export function opened(entry) {
   // eslint-disable-next-line no-control-regex
   if (/[\0-\x08\x0e-\x1a\x1c-\x1f]/.test(text)) return { bytes };
   // A text field has only one kind of line break. Saving restores the original kind.
-  const windows = /\r\n/.test(text) && !/[^\r]\n/.test(text);
-  return { bytes, text: text.replaceAll('\r\n', '\n'), windows, mixed: !windows && text.includes('\r') };
+  const windows = /\r\n/.test(text) && !/(^|[^\r])\n/.test(text);
+  const plain = text.replaceAll('\r\n', '\n');
+  return { bytes, text: plain, windows, mixed: (windows ? plain : text).includes('\r') };
+}
+
+/** The text of a field, with the line breaks of the entry that it replaces. */
+export function bodyOf(text, entry) {
+  return opened(entry).windows ? text.replaceAll('\n', '\r\n') : text;
 }
 
 /**
@@ -28,14 +39,18 @@ export async function write(key, body, cas, flags = 0, message = '') {
 }
 
 /**
- * Writes a value if the key still has the text `base`. Its index can have changed without the text, because the lock
- * has a new holder, or because this page has just saved it. Returns whether the value was written.
+ * Writes a text if the key still has the text `base`. Its index can have changed without the text, because the lock
+ * has a new holder, or because this page has just saved it. The key keeps the flags and the line breaks that it has
+ * then. `entry` is what the user has seen. Returns whether the text was written.
  */
-export async function replace(key, body, { index, base }, flags, message) {
-  for (let at = index; ;) {
-    if (await write(key, body, at, flags, message)) return true;
-    const now = (await get(keyPath('/v1/kv/', key))).data?.[0];
-    if (!now || now.ModifyIndex === at || opened(now).text !== base) return false;
+export async function replace(key, text, { index, base }, entry, message) {
+  for (let [at, now] = [index, entry]; ;) {
+    if (await write(key, bodyOf(text, now), at, now?.Flags, message)) return true;
+    now = named(key, await get(keyPath('/v1/kv/', key)));
+    const theirs = opened(now);
+    if (!now || now.ModifyIndex === at || theirs.text !== base) return false;
+    // Equal texts say nothing about bytes that a field cannot hold.
+    if ((base === undefined || theirs.mixed) && now.Value !== entry?.Value) return false;
     at = now.ModifyIndex;
   }
 }

@@ -1,6 +1,6 @@
 // One token, policy or role: to see, to make, to change and to delete.
 
-import { HIDDEN, changeable, idOf, isBuiltIn, mistakeIn, nameOf, route, sources } from './acl.js';
+import { HIDDEN, changeable, idOf, isBuiltIn, mistakeIn, nameOf, route, sources, templateOf } from './acl.js';
 import { act, query } from './api.js';
 import { Conflict } from './difference.js';
 import { useDraft } from './drafts.js';
@@ -13,7 +13,7 @@ import { useShared } from './shared.js';
 import { Sources } from './sources.js';
 import { t } from './texts.js';
 import { When, clock, number, span } from './time.js';
-import { become, bearer } from './token.js';
+import { bearer } from './token.js';
 
 /** Users that are named; the others are counted. */
 const NAMED = 20;
@@ -25,13 +25,13 @@ let made;
 
 export function Grant({ kind, id, all, contains }) {
   const live = useLive(id && query(route(kind, id), { expanded: kind === 'tokens' }));
-  const [saved, setSaved] = useState(made);
+  const [known, setKnown] = useState({ one: made });
   const [fresh] = useState(Boolean(made));
   useEffect(() => {
     made = undefined;
   }, []);
-  // What was saved may not be back yet.
-  const now = saved?.ModifyIndex > (live.data?.ModifyIndex ?? 0) ? saved : live.data;
+  // What a save has learnt counts until the next answer. Its index can be that of another datacenter.
+  const now = (known.over === live.data && known.one) || live.data;
   const gone = live.error && all[kind] && !all[kind].some((one) => idOf(one) === id);
   return html`
     <header class="detail-head">
@@ -40,8 +40,8 @@ export function Grant({ kind, id, all, contains }) {
     </header>
     ${gone ? html`<p class="empty">${t('access.gone')}</p>` : html`<${Trouble} error=${live.error} />`}
     ${now && html`<${About} of=${now} fresh=${fresh} />`}
-    ${(now || !id) && html`<${Form} kind=${kind} id=${id} now=${now} all=${all} onSaved=${setSaved} />`}
-    ${now && kind === 'tokens' && live.data && html`<${Allowed} token=${live.data} />`}
+    ${(now || !id) && html`<${Form} kind=${kind} id=${id} now=${now} all=${all} onLearnt=${(one) => setKnown({ one, over: live.data })} />`}
+    ${now && kind === 'tokens' && live.data && html`<${Allowed} token=${live.data} roles=${all.roles} />`}
     ${now && kind !== 'tokens' && html`<section aria-label=${t('users')}><h2>${t('users')}</h2><${Users} of=${all.users?.get(id)} /></section>`}
   `;
 }
@@ -67,7 +67,7 @@ function Secret({ of, fresh }) {
   return html`${fresh && html`<p>${t('token.fresh')}</p>`}<${Copy} text=${of} />`;
 }
 
-function Form({ kind, id, now, all, onSaved }) {
+function Form({ kind, id, now, all, onLearnt }) {
   const [draft, keep] = useDraft(`${kind}/${id}`);
   const [error, setError] = useState();
   const [asking, setAsking] = useState(false);
@@ -79,6 +79,8 @@ function Form({ kind, id, now, all, onSaved }) {
   const others = draft && draft.base !== same && text !== same;
   const builtIn = kind === 'policies' && isBuiltIn(id);
   const open = all.changes && !builtIn;
+  // The server lets no token delete itself.
+  const own = useShared(bearer)?.AccessorID === id;
   const refused = kind === 'policies' ? mistakeIn(of.Rules, error) : undefined;
 
   // Whoever makes something new begins to type at once.
@@ -100,15 +102,16 @@ function Form({ kind, id, now, all, onSaved }) {
     saving.current = true;
     setError(undefined);
     try {
-      // The server does not compare. If somebody was faster, their version is on its way here.
+      // The server does not compare. If somebody was faster, their version is shown as a conflict.
       const newest = id && (await (await act('GET', route(kind, id))).json());
-      if (id && JSON.stringify(changeable(kind, newest)) !== seen) return;
-      const answer = await (await act('PUT', route(kind, id), text)).json();
+      if (id && JSON.stringify(changeable(kind, newest)) !== seen) return onLearnt(newest);
+      // It replaces everything, also the fields that the form does not have.
+      const answer = await (await act('PUT', route(kind, id), JSON.stringify({ ...newest, ...of }))).json();
       // More may have been typed meanwhile.
       const base = JSON.stringify(changeable(kind, answer));
       keep((latest) => (latest && JSON.stringify(latest.of) !== text ? { ...latest, base } : undefined));
       say(t('saved'));
-      if (id) onSaved(answer);
+      if (id) onLearnt(answer);
       else go(kind, idOf((made = answer)));
     } catch (failure) {
       setError(failure);
@@ -157,10 +160,10 @@ function Form({ kind, id, now, all, onSaved }) {
       html`<div class="buttons">
         <button type="submit" class="first" disabled=${text === same || others}>${id ? t('save') : t('create')}</button>
         ${text !== same && !others && html`<button type="button" onClick=${() => keep(undefined)}>${t('discard')}</button>`}
-        ${id && !isBuiltIn(id) && html`<span class="end"><button type="button" class="quiet bad" onClick=${() => setAsking(true)}>${t('delete')}</button></span>`}
+        ${id && !isBuiltIn(id) && !own && html`<span class="end"><button type="button" class="quiet bad" onClick=${() => setAsking(now.ModifyIndex)}>${t('delete')}</button></span>`}
       </div>`}
     </form>
-    ${asking && html`<${Delete} kind=${kind} one=${now} users=${all.users?.get(id)} onDone=${() => keep(undefined)} onEnd=${() => setAsking(false)} />`}
+    ${asking === now?.ModifyIndex && html`<${Delete} kind=${kind} one=${now} users=${all.users?.get(id)} onDone=${() => keep(undefined)} onEnd=${() => setAsking(false)} />`}
   `;
 }
 
@@ -194,26 +197,25 @@ function Users({ of = [], names }) {
 }
 
 function Delete({ kind, one, users, onDone, onEnd }) {
-  const own = useShared(bearer)?.AccessorID === idOf(one);
   const name = nameOf(one);
   const yes = async () => {
     await act('DELETE', route(kind, idOf(one)));
     onDone();
-    if (own) become('');
-    else go(kind);
+    go(kind);
     say(t('deleted', { name }));
   };
   return html`<${Question} title=${t('delete.title', { name })} action=${t('delete')} onYes=${yes} onNo=${onEnd}>
     ${kind === 'tokens'
-      ? html`<p>${own ? t('delete.own') : t('delete.token')}</p>`
+      ? html`<p>${t('delete.token')}</p>`
       : html`<p>${users ? t('delete.used') : t('users.none')}</p>${users && html`<${Users} of=${users} names />`}`}
   <//>`;
 }
 
 /** What a token may do: the rules of its policies and roles, and what services and nodes need. */
-function Allowed({ token }) {
-  const all = [token, ...(token.ExpandedRoles ?? [])];
-  const names = (field, name) => [...new Set(all.flatMap((one) => one[field] ?? []).map((one) => one[name]))];
+function Allowed({ token, roles }) {
+  // The expanded roles of a token lack their templated policies.
+  const all = [token, ...roles.filter(({ ID }) => token.Roles?.some((role) => role.ID === ID))];
+  const names = (field, name) => [...new Set(all.flatMap((one) => one[field] ?? []).map(name))];
   return html`<section aria-labelledby="allowed">
     <h2 id="allowed">${t('allowed')}</h2>
     ${token.ExpandedPolicies?.map(
@@ -222,8 +224,9 @@ function Allowed({ token }) {
         <pre class="hex" tabindex="0">${Rules}</pre>
       </details>`,
     )}
-    ${names('ServiceIdentities', 'ServiceName').map((name) => html`<p class="allowed">${t('allowed.service', { name })}</p>`)}
-    ${names('NodeIdentities', 'NodeName').map((name) => html`<p class="allowed">${t('allowed.node', { name })}</p>`)}
+    ${names('ServiceIdentities', (one) => one.ServiceName).map((name) => html`<p class="allowed">${t('allowed.service', { name })}</p>`)}
+    ${names('NodeIdentities', (one) => one.NodeName).map((name) => html`<p class="allowed">${t('allowed.node', { name })}</p>`)}
+    ${names('TemplatedPolicies', templateOf).map((name) => html`<p class="allowed">${t('allowed.template', { name })}</p>`)}
     <p class="empty">${token.AgentACLDefaultPolicy === 'allow' ? t('allowed.else') : t('allowed.not')}</p>
   </section>`;
 }

@@ -272,10 +272,10 @@ function Form({ now, contains }) {
       <div class="buttons">
         <button type="submit" class="first" disabled=${text === same || others}>${now ? t('save') : t('create')}</button>
         ${text !== same && !others && html`<button type="button" onClick=${() => keep(undefined)}>${t('discard')}</button>`}
-        ${now && html`<span class="end"><button type="button" class="quiet bad" onClick=${() => setAsking(true)}>${t('delete')}</button></span>`}
+        ${now && html`<span class="end"><button type="button" class="quiet bad" onClick=${() => setAsking(now.ModifyIndex)}>${t('delete')}</button></span>`}
       </div>
     </form>
-    ${asking && html`<${Delete} one=${now} contains=${contains} onDone=${() => keep(undefined)} onEnd=${() => setAsking(false)} />`}
+    ${asking === now?.ModifyIndex && html`<${Delete} one=${now} contains=${contains} onDone=${() => keep(undefined)} onEnd=${() => setAsking(false)} />`}
   `;
 }
 

@@ -66,7 +66,7 @@ function List({ folder, name, search, frame }) {
   const detail = open
     ? html`<${Value} key=${name} name=${name} search=${search} />`
     : search.new
-      ? html`<${NewKey} key=${folder} folder=${folder} wished=${search.wished} />`
+      ? html`<${NewKey} key=${search.wished ?? folder} folder=${folder} wished=${search.wished} />`
       : search.import && html`<${Import} key=${folder} folder=${folder} />`;
   const list = html`
     <${Search} value=${contains ?? ''} label=${folder ? t('keys.search.in', { folder }) : t('keys.search')} onSearch=${(text) => find({ contains: text })} />
@@ -76,7 +76,7 @@ function List({ folder, name, search, frame }) {
       ${!replica && !detail && html`<a class="button quiet" href=${link('keys', folder, { import: 'yes' })}>${t('import')}</a>`}
       ${total > 0 && !contains && !detail && html`<${Export} folder=${folder} />`}
       <span class="end faint">${total > 0 && !(contains && values) && t('here', { n: number(total) })}</span>
-      ${folder && total > 0 && !contains && !replica && html`<button type="button" class="quiet bad" onClick=${() => setAsking(true)}>${t('delete.folder')}</button>`}
+      ${folder && total > 0 && !contains && !replica && html`<button type="button" class="quiet bad" onClick=${() => setAsking(folder)}>${t('delete.folder')}</button>`}
     </div>
     ${contains &&
     html`<${Choices}
@@ -99,7 +99,7 @@ function List({ folder, name, search, frame }) {
           onAnswer=${(answer) => setTotal(answer.Total)}
           row=${(key) => html`<${Row} of=${key} folder=${folder} found=${found} current=${key.Key === name} />`}
         />`}
-    ${asking && html`<${DeleteFolder} folder=${folder} onEnd=${() => setAsking(false)} />`}
+    ${asking === folder && html`<${DeleteFolder} folder=${folder} onEnd=${() => setAsking(false)} />`}
   `;
   return frame(list, detail);
 }

@@ -3,6 +3,7 @@
 import { act, keyPath, query } from './api.js';
 import { useDatacenter } from './cluster.js';
 import { lockCommand, lockPrefix } from './commands.js';
+import { named } from './entry.js';
 import { html, useEffect, useState } from './html.js';
 import { LongList } from './list.js';
 import { useLive } from './live.js';
@@ -90,7 +91,7 @@ function Lock({ name }) {
               <div><dt>${t('lock.since')}</dt><dd><${When} index=${lock.Fence} /></dd></div>
               <div><dt>${t('lock.fence')}</dt><dd class="mono">${lock.Fence}</dd></div>
             <//>
-            <${End} session=${lock.Holder} next=${lock.Queue[0]} />
+            <${End} key=${lock.Holder.ID} session=${lock.Holder} next=${lock.Queue[0]} />
           </section>`
         : html`<p class="empty">${lock.Fence > 0 ? t('lock.hidden') : t('lock.delayed')}</p>`}
       <section aria-label=${t('lock.queue')}>
@@ -114,9 +115,10 @@ function Lock({ name }) {
 /** The command that waits for this lock, if there is one. */
 function Take({ name }) {
   const prefix = lockPrefix(name);
-  const held = useLive(prefix && keyPath('/v1/kv/', name)).data?.[0];
+  const held = named(name, useLive(prefix && keyPath('/v1/kv/', name)));
   // The limit of a semaphore is not in the key that a contender holds.
-  const beside = useLive(prefix && name !== `${prefix}/.lock` && keyPath('/v1/kv/', `${prefix}/.lock`)).data?.[0];
+  const limit = `${prefix}/.lock`;
+  const beside = named(limit, useLive(prefix && name !== limit && keyPath('/v1/kv/', limit)));
   const { shown } = useDatacenter();
   const command = held && shown && lockCommand(held, beside ?? held, shown);
   return command ? html`<${Copy} text=${command} label=${t('lock.take')} />` : null;
@@ -140,7 +142,7 @@ function Session({ id }) {
         ${session.Locks.map((key) => html`<li key=${key}><a class="mono" href=${link('locks', key)}>${key}</a></li>`)}
       </ul>
       ${session.Holds > session.Locks.length && html`<p class="faint">${t('more.n', { n: number(session.Holds - session.Locks.length) })}</p>`}
-      <${End} session=${session} />
+      <${End} key=${session.ID} session=${session} />
     `}
   `;
 }
@@ -181,6 +183,7 @@ function Lease({ session }) {
   </span>`;
 }
 
+/** Its `key` must be the session, so that a question about one never ends another. */
 function End({ session, next }) {
   const [asking, setAsking] = useState(false);
   const name = nameOf(session);

@@ -53,6 +53,7 @@ export function Proposal({ title, action, folder, changes, base, message: first 
   return html`<${Question} wide gentle title=${title} action=${drafted ? t('draft.store') : action} disabled=${!changes.length} onYes=${yes} onNo=${onEnd}>
     ${children}
     <${Differences} changes=${changes} titles=${[t('version.now'), t('version.after')]} />
+    ${changes.some(({ before, after }) => before && after) && html`<p class="faint">${t('save.expiry')}</p>`}
     ${drafted || rule?.Versions > 0
       ? html`<${Field} name="message" label=${t('message')} value=${message} onType=${setMessage} autofocus />`
       : html`<${Unversioned} folder=${folder} />`}

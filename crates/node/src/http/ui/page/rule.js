@@ -3,9 +3,10 @@
 import { act } from './api.js';
 import { operates, useDatacenter } from './cluster.js';
 import { commandLine } from './commands.js';
+import { useDraft } from './drafts.js';
 import { Editor } from './editor.js';
 import { folderPath } from './folder.js';
-import { html, useState } from './html.js';
+import { html, useLayoutEffect, useState } from './html.js';
 import { Copy, Question, Tick, Trouble, say } from './parts.js';
 import { link } from './place.js';
 import { loadRules, useRule } from './rules.js';
@@ -38,12 +39,23 @@ export function FolderRule({ folder }) {
 
 /** @param {{ folder: string, rule: Rule | null, fixed: boolean }} properties */
 function Form({ folder, rule, fixed }) {
-  const [now, setNow] = useState({ ...OFFER, ...rule, Prefix: folder });
+  const [draft, keep] = useDraft(`rule/${folder}`);
+  const there = { ...OFFER, ...rule, Prefix: folder };
+  const now = { ...there, ...draft };
   const [error, setError] = useState();
   const [asking, setAsking] = useState('');
-  const set = (/** @type {Partial<Rule>} */ change) => setNow({ ...now, ...change });
+  const set = (/** @type {Partial<Rule>} */ change) => keep({ ...draft, ...change });
+  // This also ends the draft when what was saved is back.
+  useLayoutEffect(() => {
+    if (draft && JSON.stringify(now) === JSON.stringify(there)) keep(undefined);
+  }, [draft]);
+  const discard = ({ target }) => {
+    target.form.elements.Versions.value = there.Versions;
+    keep(undefined);
+  };
   const send = async (/** @type {string} */ method, /** @type {string} */ body) => {
     await act(method, folderPath('rule', folder), body);
+    if (!body) keep(undefined);
     say(t('saved'));
     await loadRules();
   };
@@ -78,6 +90,7 @@ function Form({ folder, rule, fixed }) {
       ${!fixed &&
       html`<p class="buttons">
         <button type="submit" class="first">${t('rule.set')}</button>
+        ${draft && html`<button type="button" onClick=${discard}>${t('discard')}</button>`}
         ${rule?.Prefix === folder && html`<button type="button" class="quiet bad end" onClick=${() => setAsking('remove')}>${t('rule.remove')}</button>`}
       </p>`}
     </form>

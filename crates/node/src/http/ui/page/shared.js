@@ -40,6 +40,8 @@ export function remembered(name, first, storage = () => localStorage) {
     }
   };
   const value = shared(read());
+  // "Back" can revive a page as it was left, although a later one has stored something else.
+  addEventListener('pageshow', ({ persisted }) => persisted && (value.value = read()));
   value.listeners.add((next) => {
     try {
       storage().setItem(name, next);

@@ -1,5 +1,6 @@
 // What a token or a role gets its rights from: policies, roles, and the services and nodes that need rights of their own.
 
+import { templateOf } from './acl.js';
 import { useDatacenter } from './cluster.js';
 import { html, useRef } from './html.js';
 import { link } from './place.js';
@@ -26,16 +27,17 @@ export function Sources({ of, all, onChange }) {
       nameOf: (one) => one.NodeName,
       place: (one) => link('nodes', one.NodeName),
     },
+    TemplatedPolicies: { nameOf: templateOf },
   };
   return Object.entries(fields)
-    .filter(([field]) => of[field])
+    .filter(([field, { make }]) => (make ? of[field] : of[field].length))
     .map(
       ([field, ways]) =>
         html`<${Names} key=${field} field=${field} of=${of[field]} ...${ways} onChange=${onChange && ((list) => onChange({ [field]: list }))} />`,
     );
 }
 
-/** A field for several names. `make` gives what a name stands for, or nothing if there is no such. */
+/** A field for several names. `make` gives what a name stands for, or nothing if there is no such. Without it, none can be added. */
 function Names({ field, of, known, make, nameOf, place, onChange }) {
   const input = useRef();
   const add = () => {
@@ -62,7 +64,7 @@ function Names({ field, of, known, make, nameOf, place, onChange }) {
   };
   const remove = (one) => {
     onChange(of.filter((other) => other !== one));
-    input.current.focus();
+    input.current?.focus();
   };
   return html`<fieldset class="names">
     <legend>${t(`source.${field}`)}</legend>
@@ -70,13 +72,14 @@ function Names({ field, of, known, make, nameOf, place, onChange }) {
     html`<ul>
       ${of.map(
         (one) => html`<li key=${nameOf(one)}>
-          <a href=${place(one)}>${nameOf(one)}</a>
+          <a href=${place?.(one)}>${nameOf(one)}</a>
           ${onChange && html`<button type="button" class="quiet" aria-label=${t('source.remove', { name: nameOf(one) })} onClick=${() => remove(one)}>×</button>`}
         </li>`,
       )}
     </ul>`}
     ${!of.length && !onChange && html`<p class="faint">–</p>`}
     ${onChange &&
+    make &&
     html`<div class="add">
       <input
         ref=${input}

@@ -1,10 +1,14 @@
 // Signing in with a token, and signing out. Without access control, this file shows nothing.
 
 import { nameOf } from './acl.js';
-import { get, token } from './api.js';
+import { calm, get, leaderless, query, token } from './api.js';
 import { html, useEffect, useRef } from './html.js';
+import { sleep } from './live.js';
 import { remembered, shared, useShared } from './shared.js';
 import { t } from './texts.js';
+
+/** The pause before the agent is asked again who is signed in, in milliseconds. */
+const PAUSE = 2500;
 
 /** The token that is signed in with, or null. Undefined without access control. */
 export const bearer = shared(undefined);
@@ -15,10 +19,30 @@ const guest = remembered('guest', '', () => sessionStorage);
 const refusal = shared(null);
 
 /** Everything that is shown depends on the rights, so all of it is asked for anew. */
-export function become(secret) {
+function become(secret) {
   token.value = secret;
   guest.value = '';
   location.reload();
+}
+
+// A page that "Back" revives still shows what its old token could see.
+const loadedWith = token.value;
+addEventListener('pageshow', ({ persisted }) => persisted && token.value !== loadedWith && location.reload());
+
+/** Asks who is signed in, until the agent can tell. */
+async function identify() {
+  for (;;) {
+    try {
+      bearer.value = (await get(query('/v1/acl/token/self', { stale: leaderless.value }))).data;
+      return;
+    } catch (failure) {
+      if (failure.status === 403) [refusal.value, bearer.value] = [failure, null];
+      // 401 is the answer of an agent that asks for no tokens.
+      if (failure.status === 403 || failure.status === 401) return;
+    }
+    await sleep(PAUSE);
+    await calm();
+  }
 }
 
 /** Whether the sign-in stands in the place of every view. */
@@ -31,12 +55,7 @@ export function Token() {
   const own = useShared(bearer);
   const signingIn = useSignIn();
   useEffect(() => {
-    const refused = (failure) => {
-      refusal.value = failure;
-      // 401 is the answer of an agent that asks for no tokens.
-      if (failure.status === 403) bearer.value = null;
-    };
-    get('/v1/acl/token/self').then(({ data }) => (bearer.value = data), refused);
+    identify();
   }, []);
 
   if (own === undefined || signingIn) return null;

@@ -8,7 +8,7 @@ import { commandLine } from './commands.js';
 import { Conflict } from './difference.js';
 import { useDraft } from './drafts.js';
 import { Editor } from './editor.js';
-import { folderOf, opened, replace, restored, write } from './entry.js';
+import { bodyOf, folderOf, named, opened, replace, restored, write } from './entry.js';
 import { entryOf } from './folder.js';
 import { html, useLayoutEffect, useMemo, useState } from './html.js';
 import { useLive, useOnce } from './live.js';
@@ -26,7 +26,7 @@ const HEX_BYTES = 1024;
 
 export function Value({ name, search }) {
   const live = useLive(keyPath('/v1/kv/', name));
-  const entry = live.data?.[0];
+  const entry = named(name, live);
   const value = useMemo(() => opened(entry), [entry?.ModifyIndex]);
   const replica = useReplica(name);
   const { shown } = useDatacenter();
@@ -108,7 +108,7 @@ function Change({ name, entry, value, fixed }) {
     return html`<p class="empty">${t('key.none')}</p>
       ${!fixed && html`<p class="buttons"><a class="button" href=${link('keys', folderOf(name), { new: 'yes', wished: name })}>${t('key.create')}</a></p>`}`;
   }
-  const others = draft && !draft.saved && draft.index !== index && draft.base !== value.text;
+  const others = draft && !draft.saved && draft.index !== index && (!entry || draft.base !== value.text);
   const type = (typed) => {
     // The last text can be saved, but not be back from the server yet.
     const seen = draft?.saved ? { index: draft.index, base: draft.text } : (draft ?? { index, base: value.text });
@@ -118,10 +118,9 @@ function Change({ name, entry, value, fixed }) {
   const save = (seen) => {
     if (!draft || draft.saved) return;
     const [{ index, base }, sent] = [seen, draft.text];
-    const body = value.windows ? sent.replaceAll('\n', '\r\n') : sent;
-    propose(body, async (message) => {
+    propose(bodyOf(sent, entry), async (message) => {
       // If another user was faster, the new value will arrive in a moment.
-      if (!(await replace(name, body, { index, base }, entry?.Flags, message))) return;
+      if (!(await replace(name, sent, { index, base }, entry, message))) return say(t('key.changed'));
       keep({ index, base, text: sent, saved: true });
       say(t('saved'));
     });
@@ -183,7 +182,7 @@ function Change({ name, entry, value, fixed }) {
       <span class="end">
         ${!fixed && html`<label class="button quiet">${t('replace')}<input type="file" class="unseen" onChange=${upload} /></label>`}
         <button type="button" class="quiet" onClick=${() => download(name, value.bytes)}>${t('download')}</button>
-        ${!fixed && html`<button type="button" class="quiet bad" onClick=${() => setAsking(true)}>${t('delete')}</button>`}
+        ${!fixed && entry && html`<button type="button" class="quiet bad" onClick=${() => setAsking(entry)}>${t('delete')}</button>`}
       </span>
     </div>
     ${proposed &&
@@ -195,7 +194,7 @@ function Change({ name, entry, value, fixed }) {
       onDone=${(drafted) => drafted && keep(undefined)}
       onEnd=${() => setProposed(undefined)}
     />`}
-    ${asking && html`<${Delete} name=${name} entry=${entry} bytes=${value.bytes} onDone=${() => keep(undefined)} onEnd=${() => setAsking(false)} />`}
+    ${asking && html`<${Delete} name=${name} entry=${asking} onDone=${() => keep(undefined)} onEnd=${() => setAsking(false)} />`}
   `;
 }
 
@@ -220,7 +219,8 @@ export function download(name, bytes) {
   URL.revokeObjectURL(anchor.href);
 }
 
-function Delete({ name, entry, bytes, onDone, onEnd }) {
+/** `entry` is the key as it was when the question was asked. A newer one is not deleted. */
+function Delete({ name, entry, onDone, onEnd }) {
   const rule = useRule(name);
   const yes = async (message) => {
     const answer = await act('DELETE', query(keyPath('/v1/kv/', name), { cas: entry.ModifyIndex }), undefined, message);
@@ -228,27 +228,30 @@ function Delete({ name, entry, bytes, onDone, onEnd }) {
     onDone();
     go('keys', folderOf(name));
     const run = async () => {
-      say(await restored(write(name, bytes, 0, entry.Flags)));
+      say(await restored(write(name, opened(entry).bytes, 0, entry.Flags)));
       go('key', name);
     };
     say(t('deleted', { name }), { label: t('undo'), run });
   };
   const words = { title: t('delete.title', { name }), action: t('delete') };
-  const text = html`<p>${entry?.Session ? t('delete.held') : t('delete.text')}</p>`;
+  const text = html`<p>${entry.Session ? t('delete.held') : t('delete.text')}</p>`;
   if (rule === null) return html`<${Question} ...${words} onYes=${yes} onNo=${onEnd}>${text}<//>`;
   return html`<${Proposal} ...${words} folder=${folderOf(name)} changes=${[{ key: name, before: entry }]} write=${yes} onEnd=${onEnd}>${text}<//>`;
 }
 
 /** The form for a new key. */
 export function NewKey({ folder, wished }) {
-  const [name, setName] = useState(wished ?? folder);
-  const [text, setText] = useState('');
+  const first = wished ?? folder;
+  const [draft, keep] = useDraft(`new/${first}`);
+  const { name, text } = draft ?? { name: first, text: '' };
+  const change = (name, text) => keep(name === first && text === '' ? undefined : { name, text });
   const [error, setError] = useState();
   const replica = useReplica(name);
   const rule = useRule(name);
   const [proposed, setProposed] = useState(false);
   const put = async (message) => {
     if (!(await write(name, text, 0, 0, message))) throw Object.assign(new Error(t('new.taken')), { taken: name });
+    keep(undefined);
     say(t('saved'));
     go('key', name);
   };
@@ -268,13 +271,16 @@ export function NewKey({ folder, wished }) {
     <form onSubmit=${create}>
       <label class="wide">
         ${t('new.name')}
-        <input class="mono" value=${name} onInput=${(event) => setName(event.target.value)} required autofocus autocomplete="off" spellcheck=${false} />
+        <input class="mono" value=${name} onInput=${(event) => change(event.target.value, text)} required autofocus autocomplete="off" spellcheck=${false} />
       </label>
       <${Replicated} replica=${replica} view="key" name=${name} />
-      <${Editor} text=${text} language=${languageOf(name, text)} label=${t('value')} onType=${setText} onSave=${create} />
+      <${Editor} text=${text} language=${languageOf(name, text)} label=${t('value')} onType=${(typed) => change(name, typed)} onSave=${create} />
       <${Trouble} error=${error} />
       ${error?.taken && html`<p><a href=${link('key', error.taken)}>${t('new.see')}</a></p>`}
-      <p class="buttons"><button type="submit" class="first" disabled=${Boolean(replica) || name === '' || name === '.' || name === '..'}>${t('create')}</button></p>
+      <p class="buttons">
+        <button type="submit" class="first" disabled=${Boolean(replica) || name === '' || name === '.' || name === '..'}>${t('create')}</button>
+        ${draft && html`<button type="button" onClick=${() => keep(undefined)}>${t('discard')}</button>`}
+      </p>
     </form>
     ${proposed &&
     html`<${Proposal}
@@ -283,6 +289,7 @@ export function NewKey({ folder, wished }) {
       folder=${folderOf(name)}
       changes=${[{ key: name, after: entryOf(name, text) }]}
       write=${put}
+      onDone=${() => keep(undefined)}
       onEnd=${() => setProposed(false)}
     />`}
   `;

@@ -1,0 +1,248 @@
+// The page changes only what its user has seen and meant. It loses no data, no rights and no typed text.
+
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+
+import { Agent, session } from './agent.js';
+import { Browser, until } from './browser.js';
+
+const TOKEN = '10000000-0000-4000-8000-000000000001';
+
+let browser;
+/** Without access control. */
+let agent;
+let closed;
+
+before(async () => {
+  [browser, agent] = await Promise.all([Browser.start(), Agent.dev()]);
+  closed = await Agent.closed(TOKEN);
+});
+after(() => Promise.all([browser?.close(), agent?.stop(), closed?.stop()]));
+
+/** Opens a view, signs in if the agent asks for it, and runs `what` there. */
+async function at(server, place, what) {
+  const page = await browser.open(`${server.url}/ui/#/${place}`);
+  try {
+    if (server.token) await page.signIn(server.token);
+    await what(page);
+    assert.deepEqual(page.complaints, []);
+  } finally {
+    await page.close();
+  }
+}
+
+async function enter(page, field, text) {
+  await page.focus(field);
+  await page.type(text);
+}
+
+const visit = (page, place) => page.run(`location.hash = ${JSON.stringify(`#/${place}`)}`);
+const holds = (page, field, text) =>
+  until(`${text} in ${field}`, async () => (await page.run(`document.querySelector('${field}')?.value`)) === text);
+const agree = (page) =>
+  until('a question', () => page.run('{ const yes = document.querySelector("dialog[open] [type=submit]:enabled"); yes?.click(); Boolean(yes) }'));
+
+/** Whether the browser would ask before it closes the page. */
+const unsaved = (page) => page.run('!dispatchEvent(new Event("beforeunload", { cancelable: true }))');
+
+test('templated policies are shown, and a save keeps them', async () => {
+  const TemplatedPolicies = [{ TemplateName: 'builtin/service', TemplateVariables: { Name: 'web' } }];
+  const role = await closed.put('/v1/acl/role', { Name: 'resolvers', TemplatedPolicies: [{ TemplateName: 'builtin/dns' }] });
+  const token = await closed.put('/v1/acl/token', { TemplatedPolicies, Roles: [{ ID: role.ID }], ExpirationTTL: '1h' });
+  await at(closed, 'tokens', async (page) => {
+    for (const [place, path, one] of [
+      [`roles/${role.ID}`, `/v1/acl/role/${role.ID}`, role],
+      [`tokens/${token.AccessorID}`, `/v1/acl/token/${token.AccessorID}`, token],
+    ]) {
+      await visit(page, place);
+      await page.sees(one.AccessorID ?? one.ID);
+      await enter(page, '.pair-detail form input', 'renamed');
+      await page.click('Save');
+      await until('the save', async () => (await closed.get(path)).ModifyIndex > one.ModifyIndex);
+      const now = await closed.get(path);
+      for (const field of ['TemplatedPolicies', 'SecretID', 'ExpirationTime']) assert.deepEqual(now[field], one[field]);
+    }
+    await page.sees('the templated policy builtin/service (web) allows', 'the templated policy builtin/dns allows');
+    await page.seesNo('Discard');
+    await page.click('Remove builtin/service (web)');
+    await page.click('Save');
+    await page.seesNo('builtin/service');
+  });
+});
+
+test('a token is not offered to delete itself', async () => {
+  const { AccessorID } = await closed.get('/v1/acl/token/self');
+  await at(closed, `tokens/${AccessorID}`, async (page) => {
+    await page.sees('What it may do', 'Save');
+    assert.doesNotMatch(await page.text(), /Delete/);
+  });
+});
+
+test('"Back" does not undo signing out', async () => {
+  await closed.put('/v1/kv/private', 'for the operator');
+  await at(closed, 'key/private', async (page) => {
+    await holds(page, 'textarea', 'for the operator');
+    await page.run('location.assign("?dc=dc1#/roles")');
+    await page.sees('New role');
+    await page.click('Sign out');
+    await page.sees('Secret of a token');
+    await page.run('history.back()');
+    await until('the earlier page', () => page.run('location.hash === "#/key/private"').catch(() => false));
+    await page.sees('Secret of a token');
+  });
+});
+
+test('a token with a character that no header can carry is refused', () =>
+  at({ url: closed.url }, 'keys', async (page) => {
+    await enter(page, 'input[type=password]', `${TOKEN}\u200b`);
+    await page.press('Enter');
+    await page.sees('Secret of a token', 'ACL not found');
+    await page.signIn(TOKEN);
+  }));
+
+test('the sign-in appears although the first question about the token has failed', () =>
+  at({ url: closed.url }, 'keys', async (page) => {
+    await page.sees('Secret of a token');
+    await page.call('Network.setBlockedURLs', { urls: ['*/v1/acl/token/self*'] });
+    await page.call('Page.reload');
+    await page.sees('New key');
+    await page.call('Network.setBlockedURLs', { urls: [] });
+    await page.signIn(TOKEN);
+  }));
+
+test('the question about a session goes when its lock changes hands', async () => {
+  const [first, second] = [await session(agent, 'first', { TTL: '1h' }), await session(agent, 'second', { TTL: '1h' })];
+  await agent.put(`/v1/kv/leader?acquire=${first}`);
+  await at(agent, 'locks/leader', async (page) => {
+    await page.click('End session');
+    await page.sees('End session first on n1?');
+    const verbs = [['unlock', first], ['lock', second]];
+    await agent.put('/v1/txn', verbs.map(([Verb, Session]) => ({ KV: { Verb, Key: 'leader', Session } })));
+    await page.sees(second);
+    assert.doesNotMatch(await page.text(), /End session \w+ on n1\?/);
+  });
+});
+
+test('the question about an intention goes when it changes', async () => {
+  const set = (Action) => agent.put('/v1/connect/intentions/exact?source=a&destination=b', { Action });
+  await set('allow');
+  await at(agent, 'intentions?source=a&destination=b', async (page) => {
+    await page.click('Delete');
+    await page.sees('Delete a → b?');
+    await set('deny');
+    await page.seesNo('Delete a → b?');
+  });
+});
+
+test('a value that is newer than the question is not deleted', async () => {
+  await agent.put('/v1/kv/doomed', 'seen');
+  await at(agent, 'key/doomed', async (page) => {
+    await page.click('Delete');
+    await page.sees('Delete doomed?');
+    await agent.put('/v1/kv/doomed', 'newer');
+    await holds(page, 'textarea', 'newer');
+    await agree(page);
+    await page.sees('The key has changed meanwhile.');
+    assert.equal(await agent.value('doomed'), 'newer');
+  });
+});
+
+test('a prefix that is a dot does not stand for all keys', async () => {
+  for (const key of ['.env', 'bystander']) await agent.put(`/v1/kv/${key}`, 'kept');
+  await at(agent, 'keys/.', async (page) => {
+    await page.click('Delete all');
+    await enter(page, 'dialog input', '.');
+    await agree(page);
+    await page.sees(/cannot ask for the name|is deleted/);
+    assert.equal(await agent.value('bystander'), 'kept');
+  });
+});
+
+test('a name with an extra slash is a key of its own', async () => {
+  await agent.put('/v1/kv/a/b', 'clean');
+  for (const name of ['a//b', '/a/b']) {
+    await at(agent, `key/${name}`, async (page) => {
+      await page.sees('There is no such key.');
+      await page.click('Create it');
+      await enter(page, 'textarea', 'made');
+      await page.click('Create');
+      await page.sees('Download');
+      await enter(page, 'textarea', 'changed');
+      await page.click('Save');
+      await agree(page);
+      await until('the save', async () => (await agent.value(encodeURIComponent(name))) === 'changed');
+    });
+  }
+  assert.equal(await agent.value('a/b'), 'clean');
+});
+
+test('a save keeps the flags and the line breaks that came after its question', async () => {
+  await agent.put('/v1/kv/flagged?flags=1', 'a\nb\n');
+  await at(agent, 'key/flagged', async (page) => {
+    await enter(page, 'textarea', 'a\nc\n');
+    await page.click('Save');
+    await page.sees('Save this change?');
+    await agent.put('/v1/kv/flagged?flags=42', 'a\r\nb\r\n');
+    await agree(page);
+    await page.sees('Saved.');
+    assert.deepEqual([(await agent.get('/v1/kv/flagged'))[0].Flags, await agent.value('flagged')], [42, 'a\r\nc\r\n']);
+  });
+});
+
+test('an empty key that is deleted while one types is a conflict', async () => {
+  await agent.put('/v1/kv/empty', '');
+  await at(agent, 'key/empty', async (page) => {
+    await enter(page, 'textarea', 'typed');
+    await agent.request('DELETE', '/v1/kv/empty');
+    await page.click('Save mine over it');
+    await agree(page);
+    await until('the save', async () => (await agent.value('empty')) === 'typed');
+  });
+});
+
+test('a save warns of what it changes besides the text', async () => {
+  await agent.put('/v1/kv/odd?expire=1h', 'a\r\nb\rc\r\n');
+  await at(agent, 'key/odd', async (page) => {
+    await page.sees('The lines of this value end in different ways.');
+    await enter(page, 'textarea', 'typed');
+    await page.click('Save');
+    await page.sees('this change makes it permanent');
+  });
+});
+
+test('the text of a new key and of a schema is there again when one comes back', async () => {
+  for (const [place, action] of [['keys/typed/?new=yes', 'Create'], ['keys/typed/?show=rule', 'Set the rule']]) {
+    await at(agent, place, async (page) => {
+      await enter(page, 'textarea', '{"type": "object"}');
+      await page.click('Services');
+      await page.seesNo(action);
+      assert.equal(await unsaved(page), true);
+      await visit(page, place);
+      await holds(page, 'textarea', '{"type": "object"}');
+      await page.click(action);
+      await until('the end of the draft', async () => !(await unsaved(page)));
+    });
+  }
+});
+
+test('in a secondary datacenter, a form follows changes after a save', async () => {
+  const acl = (tokens) => `-hcl=primary_datacenter = "east" acl { enabled = true default_policy = "allow" tokens { ${tokens} = "${TOKEN}" } }`;
+  const east = Object.assign(await Agent.datacenter('east', null, acl('initial_management')), { token: TOKEN });
+  let west;
+  try {
+    // The indexes of the primary are far ahead.
+    for (let n = 0; n < 150; n += 1) await east.put('/v1/kv/busy', String(n));
+    const { ID } = await east.put('/v1/acl/policy', { Name: 'one' });
+    west = Object.assign(await Agent.datacenter('west', east, acl('replication')), { token: TOKEN });
+    await until('the copy', () => west.get(`/v1/acl/policy/${ID}`).catch(() => false));
+    await at(west, `policies/${ID}`, async (page) => {
+      await enter(page, '.pair-detail form input', 'two');
+      await page.click('Save');
+      await page.sees('Saved.');
+      await east.put(`/v1/acl/policy/${ID}`, { Name: 'three' });
+      await holds(page, '.pair-detail form input', 'three');
+    });
+  } finally {
+    await Promise.all([east.stop(), west?.stop()]);
+  }
+});
