@@ -1,13 +1,15 @@
 //! Whether access control is on is a fact of the cluster. A server's file cannot weaken it.
 
 use std::net::{SocketAddr, UdpSocket};
+use std::thread;
 
 use bytes::Bytes;
 use domain::base::iana::Rtype;
 use domain::base::{Message, MessageBuilder, Name};
 use serde_json::{Value, json};
 
-use crate::support::datacenter::{Client, Datacenter, ROOT, retry, wait_for};
+use crate::support::cluster::stat;
+use crate::support::datacenter::{Client, DENY, Datacenter, ROOT, retry, root_as, wait_for};
 use crate::support::{HANG, free_port, request};
 
 /// The number of addresses of the service `web`.
@@ -83,4 +85,55 @@ fn a_server_without_the_acl_block_stays_closed_and_is_reported_until_an_operator
     assert_eq!(first.with("").get("/v1/operator/cluster")["ACL"], "off");
     wait_for("the end of the conflict", Value::Null, || first.get("/v1/operator/cluster")["SettingConflicts"].take());
     wait_for("the metric", Some(0.0), || conflict_count(&first));
+
+    // Queries that wait when it is turned on again end, with the rights of their own tokens.
+    let path = "/v1/catalog/service/web?stale";
+    let path = format!("{path}&wait=10m&index={}", first.must("GET", path, "").index());
+    let blocked = || stat(first.http, "state", "blocked_queries").parse::<u64>().unwrap();
+    let before = blocked();
+    let queries = [ROOT, ""].map(|token| (first.with(token), path.clone()));
+    let queries = queries.map(|(client, path)| thread::spawn(move || client.send("GET", &path, "").json()));
+    wait_for("the queries", true, || blocked() >= before + 2);
+    dc.files.push(DENY.into());
+    dc.start("s3");
+    assert_eq!(queries.map(|query| query.join().unwrap().as_array().unwrap().len()), [1, 0]);
+}
+
+#[test]
+fn one_server_turns_it_on_in_a_secondary_and_nobody_can_take_the_first_token() {
+    let primary = Datacenter::primary(1, &[]);
+    let join = format!(r#"retry_join_wan = ["{}"]"#, primary.wan_address());
+    let mut dc = Datacenter::new("dc2", 2, &[r#"primary_datacenter = "dc1""#, &join]);
+    dc.start_servers();
+    dc.wait_until_ready();
+    dc.files.extend([
+        DENY.into(),
+        "acl { enable_token_replication = true }".into(),
+        root_as("replication"),
+        root_as("agent"),
+    ]);
+    let (old, new) = (dc.client(), dc.start("s3"));
+    wait_for("the old servers to deny", 403, || old.write_status(""));
+    let refusal = old.with("").run("acl bootstrap").unwrap_err();
+    assert!(refusal.contains("Only the primary"), "{refusal}");
+    wait_for("the tokens of the primary", 200, || new.write_status(ROOT));
+}
+
+#[test]
+fn a_secondary_turns_it_off_before_its_primary_and_stops_to_copy_tokens() {
+    let primary = Datacenter::primary(1, &[]);
+    let mut dc = primary.secondary(1, &[&root_as("replication")]);
+    dc.files.push("acl { enabled = false }".into());
+    dc.restart_servers();
+    let client = dc.client();
+    let metrics = || client.must("GET", "/v1/agent/metrics?format=prometheus", "").text();
+    let copies = || metrics().contains(r#"quorate_replication_up{kind="policies""#);
+    wait_for("the copy", true, copies);
+    retry("the step that turns it off", || client.run("operator cluster set -acl=off"));
+    dc.files.retain(|file| *file != root_as("replication"));
+    dc.restart_servers();
+    // The copy of the config entries is listed together with that of the tokens.
+    wait_for("the replicas", true, || metrics().contains("quorate_replication_up{"));
+    assert!(!copies());
+    assert_eq!(client.write_status(""), 200);
 }

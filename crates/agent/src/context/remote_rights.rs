@@ -149,7 +149,9 @@ pub async fn resolve_here(store: &AuthorizedStore, request: &[u8]) -> Result<Byt
     }
     let access = store.access();
     if datacenter.is_some() && (!access.is_on() || access.primary.is_some()) {
-        return Err(Error::Operator("it is no primary datacenter with access control".into()));
+        return Err(Error::Operator(
+            "it is no primary datacenter with access control: turn that on there first".into(),
+        ));
     }
     if store.needs_primary(&secret) {
         store.catch_up_with_primary().await;

@@ -23,7 +23,7 @@ use crate::forward::{Forwarder, Retry};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::replica::{self, Dataset, Position, ReplicaChange, ReplicaRow};
-use crate::state::{Command, FACTS_VERSION, Reply};
+use crate::state::{AclMode, Command, FACTS_VERSION, Reply};
 use crate::store::Store;
 use crate::sync::{Mutex, MutexGuard, PoisonError};
 use crate::tokens::Tokens;
@@ -99,7 +99,8 @@ impl Replication {
         let of_config = config.other_primary.clone().map(|datacenter| replica::Source { datacenter, hashed: false });
         let of_config = (of_config.is_some() || node.config.is_primary).then_some((Dataset::Config, of_config));
         let configured = of_keys.chain(of_tokens).chain(of_config).collect();
-        let supervisor = Supervisor { node, configured, tokens, shown: replicas.clone(), running: BTreeMap::new() };
+        let (has_acl, shown) = (config.acl.enabled, replicas.clone());
+        let supervisor = Supervisor { node, configured, tokens, has_acl, shown, running: BTreeMap::new() };
         Replication { replicas, _supervisor: Arc::new(Stopping(world.spawn(supervisor.run()))) }
     }
 
@@ -246,6 +247,8 @@ struct Supervisor {
     configured: BTreeMap<Dataset, Option<replica::Source>>,
     /// The monitor of the tokens, which access control asks.
     tokens: Arc<Monitor>,
+    /// `acl.enabled`
+    has_acl: bool,
     shown: Arc<Replicas>,
     running: BTreeMap<Dataset, Running>,
 }
@@ -263,7 +266,10 @@ impl Supervisor {
             let (store, mut wanted) = (self.node.store.clone(), self.configured.clone());
             // A replica that this server's configuration does not name goes on. The others may have a newer one.
             store.here(|state| {
-                for row in state.replicas().iter() {
+                // Without access control, the copy of the tokens ends with the replication token.
+                let has_token = !self.node.tokens.get(Purpose::Replication).is_empty();
+                let is_on = self.has_acl || state.acl_mode() > AclMode::Off || state.cluster_version() < FACTS_VERSION;
+                for row in state.replicas().iter().filter(|row| is_on || has_token || row.dataset != Dataset::Acl) {
                     wanted.entry(row.dataset.clone()).or_insert_with(|| Some(row.source.clone()));
                 }
             });

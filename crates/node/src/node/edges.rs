@@ -54,7 +54,9 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     let file = config.data_dir.as_ref().filter(|_| config.acl.persist).map(|dir| dir.join(TOKENS));
     let tokens = Tokens::open(world, config.acl.tokens.clone(), file).await?;
     let access = Arc::new(access_control(config));
-    let _settings = store.map(|store| spawn(settings::follow(store, &access, server::founded(config, world)).boxed()));
+    let follow =
+        |store| settings::follow(store, &access, server::founded(config, world), config.other_primary.is_some());
+    let _settings = store.map(|store| spawn(follow(store).boxed()));
     let replication = store
         .zip(wan.clone())
         .map(|(store, wan)| Replication::start(store.clone(), wan, &access, tokens.clone(), config));

@@ -90,6 +90,7 @@ pub(super) fn follow(
     store: &Store,
     access: &AccessControl,
     founded: Option<Change>,
+    is_secondary: bool,
 ) -> impl Future<Output = ()> + use<> {
     let (store, configured, has_caught_up) = (store.clone(), access.configured_mode(), Arc::<AtomicBool>::default());
     access.join(Box::new(Cluster { store: store.clone(), has_caught_up: has_caught_up.clone() }));
@@ -103,7 +104,10 @@ pub(super) fn follow(
             if let Err(error) = raise_acl(&store, configured, founded.as_ref()).await {
                 tracing::debug!(%error, "cannot store the cluster's access control; trying again");
             }
-            if configured == AclMode::Off && store.world().clock.now() >= next_handover && hand_over(&store).await {
+            if configured == AclMode::Off
+                && store.world().clock.now() >= next_handover
+                && hand_over(&store, is_secondary).await
+            {
                 next_handover = store.world().clock.now() + limits::SETTINGS_HANDOVER;
             }
             let conflicts = store.setting_conflicts();
@@ -119,10 +123,12 @@ pub(super) fn follow(
     }
 }
 
-/// A leader without the block `acl` has no replication token, so its datacenter would not hear of deleted tokens. Returns
+/// A leader without the block `acl` has no replication token, so its datacenter would not hear of new or deleted tokens. Returns
 /// whether it has tried to find a successor.
-async fn hand_over(store: &Store) -> bool {
-    if !store.here(|state| state.replicas().acl().is_some()) || !store.figures().raft.leads {
+async fn hand_over(store: &Store, is_secondary: bool) -> bool {
+    let needs_copy =
+        |state: &State| state.replicas().acl().is_some() || (is_secondary && state.acl_mode() > AclMode::Off);
+    if !store.here(needs_copy) || !store.figures().raft.leads {
         return false;
     }
     let (configured, alive) = (store.servers_stricter_than(AclMode::Off).await, store.raft().alive());

@@ -63,16 +63,16 @@ impl AuthorizedStore {
         }
         {
             // Before the decision, so that no change falls between it and the wait.
-            let changes = self.0.access.may_be_on().then(|| self.0.acl_index.subscribe());
+            let changes = self.0.acl_index.subscribe();
             let allowed = |state: &State, authorizer: &Authorizer| {
                 evaluate(state, authorizer).map(|_| self.0.access.rights(state, caller.token()))
             };
-            let followed = match changes {
+            let rights = match self.0.access.may_be_on() {
                 // A refusal does not wait for a change.
-                Some(changes) => Some((changes, self.decide(caller, false, &allowed).await?)),
-                None => None,
+                true => self.decide(caller, false, &allowed).await?,
+                false => store.here(|state| self.0.access.rights(state, caller.token())),
             };
-            let changed = pin!(self.rights_changed(caller, followed));
+            let changed = pin!(self.rights_changed(caller, (changes, rights)));
             let reading = pin!(store.read(options, scope.clone(), &authorized));
             tokio::select! {
                 biased;
@@ -84,10 +84,9 @@ impl AuthorizedStore {
     }
 
     /// Waits until the rights of the caller's token differ from these.
-    async fn rights_changed(&self, caller: &Caller, mut followed: Option<Followed>) {
-        while let Some((changes, before)) = &mut followed
-            && changes.changed().await.is_ok()
-        {
+    async fn rights_changed(&self, caller: &Caller, mut followed: Followed) {
+        let (changes, before) = &mut followed;
+        while changes.changed().await.is_ok() {
             if self.0.store.here(|state| self.0.access.rights(state, caller.token())) != *before {
                 return;
             }

@@ -150,10 +150,7 @@ fn caller(
 
 /// The secret of the request's token. Without one, the default token of the agent that the client asked counts.
 pub fn token(edge: &Edge, query: &Query, headers: &HeaderMap) -> String {
-    // The servers of a client agent can have access control although the agent has none.
-    if !edge.access.may_be_on() && matches!(edge.backend, Backend::Server(_)) {
-        return String::new();
-    }
+    // Also without access control: a wait, a stream or a registration can last until it is turned on.
     let asked = query.text("token").filter(|token| !token.is_empty()).map(Cow::into_owned);
     match asked.or_else(|| borne(headers)) {
         Some(token) => token,

@@ -209,7 +209,7 @@ pub(crate) const HIDDEN: &str = "<hidden>";
 pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
     is_on(&call)?;
     // The operator expects the tokens of the primary here, and so will never take the first one.
-    if let Some(primary) = &call.edge.access.primary {
+    if let Some(primary) = &call.edge.config.primary {
         return Err(Failure::internal(format!(
             "Only the primary datacenter {primary} can bootstrap access control: send the request there. Its tokens count \
              here once the servers have acl.tokens.replication"
