@@ -224,8 +224,9 @@ fn a_stream_gets_bookmarks_beside_hidden_changes_but_not_after_its_token_is_dele
         send(&agent, ROOT, "DELETE", &format!("acl/token/{}", text(&own["AccessorID"])), &Value::Null).status,
         200
     );
+    let mut values = 0..;
     wait_until("a bookmark", || {
-        put(&agent, "kv/hidden", &json!(1));
+        put(&agent, "kv/hidden", &json!(values.next()));
         busy.next(Duration::from_secs(1)).is_some_and(|record| record["Type"] == "bookmark")
     });
     assert_eq!(idle.next(HANG), None);
