@@ -240,9 +240,12 @@ fn new_rights_wake_all_equal_queries_of_a_host() {
     let path = format!("/v1/kv/?keys&token={}", token["SecretID"].as_str().unwrap());
     let (http, path) = (host.http, format!("{path}&wait=10m&index={}", host.get(&path).index()));
     let wait = |path: String| thread::spawn(move || request(http, "GET", &path, &[], b"").unwrap());
-    let waiting = [(); 3].map(|()| wait(path.clone()));
-    // Nothing shows that a query waits behind another one.
-    thread::sleep(std::time::Duration::from_secs(2));
+    // Queries that come together are sent as one, and nothing shows that a query waits behind another.
+    let waiting = [(); 3].map(|()| {
+        let query = wait(path.clone());
+        thread::sleep(std::time::Duration::from_secs(1));
+        query
+    });
     let path = format!("/v1/acl/token/{}?token=root", token["AccessorID"].as_str().unwrap());
     assert_eq!(server.put(&path, r#"{"Policies": [{"Name": "global-management"}]}"#).status, 200);
     assert_eq!(waiting.map(|query| query.join().unwrap().json()[0].take()), ["k"; 3]);
