@@ -103,20 +103,15 @@ fn a_server_without_the_acl_block_stays_closed_and_is_reported_until_an_operator
 fn one_server_turns_it_on_in_a_secondary_and_nobody_can_take_the_first_token() {
     let primary = Datacenter::primary(1, &[]);
     let join = format!(r#"retry_join_wan = ["{}"]"#, primary.wan_address());
-    let mut dc = Datacenter::new("dc2", 2, &[r#"primary_datacenter = "dc1""#, &join]);
+    let mut dc = Datacenter::new("dc2", 2, &[r#"primary_datacenter = "dc1""#, &join, &root_as("replication")]);
     dc.start_servers();
     dc.wait_until_ready();
-    dc.files.extend([
-        DENY.into(),
-        "acl { enable_token_replication = true }".into(),
-        root_as("replication"),
-        root_as("agent"),
-    ]);
+    dc.files.extend([DENY.into(), root_as("agent")]);
     let (old, new) = (dc.client(), dc.start("s3"));
     wait_for("the old servers to deny", 403, || old.write_status(""));
     let refusal = old.with("").run("acl bootstrap").unwrap_err();
     assert!(refusal.contains("Only the primary"), "{refusal}");
-    wait_for("the tokens of the primary", 200, || new.write_status(ROOT));
+    wait_for("the tokens of the primary", [200; 2], || [&old, &new].map(|client| client.write_status(ROOT)));
 }
 
 #[test]

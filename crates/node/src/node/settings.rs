@@ -85,12 +85,13 @@ impl ClusterView for Cluster {
 }
 
 /// Lets access control follow the cluster. Returns the task that tells the cluster of this server's configuration, and
-/// reports differences. `founded` has the first tokens and policies.
+/// reports differences. `founded` has the first tokens and policies. With `wants_copy`, they are to come from the primary
+/// datacenter as soon as access control is on.
 pub(super) fn follow(
     store: &Store,
     access: &AccessControl,
     founded: Option<Change>,
-    is_secondary: bool,
+    wants_copy: bool,
 ) -> impl Future<Output = ()> + use<> {
     let (store, configured, has_caught_up) = (store.clone(), access.configured_mode(), Arc::<AtomicBool>::default());
     access.join(Box::new(Cluster { store: store.clone(), has_caught_up: has_caught_up.clone() }));
@@ -106,7 +107,7 @@ pub(super) fn follow(
             }
             if configured == AclMode::Off
                 && store.world().clock.now() >= next_handover
-                && hand_over(&store, is_secondary).await
+                && hand_over(&store, wants_copy).await
             {
                 next_handover = store.world().clock.now() + limits::SETTINGS_HANDOVER;
             }
@@ -125,9 +126,9 @@ pub(super) fn follow(
 
 /// A leader without the block `acl` has no replication token, so its datacenter would not hear of new or deleted tokens. Returns
 /// whether it has tried to find a successor.
-async fn hand_over(store: &Store, is_secondary: bool) -> bool {
+async fn hand_over(store: &Store, wants_copy: bool) -> bool {
     let needs_copy =
-        |state: &State| state.replicas().acl().is_some() || (is_secondary && state.acl_mode() > AclMode::Off);
+        |state: &State| state.replicas().acl().is_some() || (wants_copy && state.acl_mode() > AclMode::Off);
     if !store.here(needs_copy) || !store.figures().raft.leads {
         return false;
     }

@@ -80,6 +80,10 @@ impl AuthorizedStore {
                 () = changed => {}
             }
         }
+        // Access control is turned on a moment before the first tokens exist.
+        if self.lacks_acl_state(caller) {
+            Box::pin(self.wait_for_acl()).await.map_err(AccessError::from)?;
+        }
         settled(store.read(&ReadOptions { index: 0, ..options.clone() }, scope.clone(), &authorized).await)
     }
 
