@@ -121,14 +121,16 @@ fn a_secondary_turns_it_off_before_its_primary_and_stops_to_copy_tokens() {
     dc.files.push("acl { enabled = false }".into());
     dc.restart_servers();
     let client = dc.client();
-    let metrics = || client.must("GET", "/v1/agent/metrics?format=prometheus", "").text();
-    let copies = || metrics().contains(r#"quorate_replication_up{kind="policies""#);
-    wait_for("the copy", true, copies);
+    // Whether it copies anything, and whether it copies tokens.
+    let copies = || {
+        let metrics = client.must("GET", "/v1/agent/metrics?format=prometheus", "").text();
+        ["", r#"kind="policies""#].map(|label| metrics.contains(&format!("quorate_replication_up{{{label}")))
+    };
+    wait_for("the copy", [true, true], copies);
     retry("the step that turns it off", || client.run("operator cluster set -acl=off"));
     dc.files.retain(|file| *file != root_as("replication"));
     dc.restart_servers();
-    // The copy of the config entries is listed together with that of the tokens.
-    wait_for("the replicas", true, || metrics().contains("quorate_replication_up{"));
-    assert!(!copies());
+    // Until it has applied the end of its log, a restarted server has access control on.
+    wait_for("only config entries to be copied", [true, false], copies);
     assert_eq!(client.write_status(""), 200);
 }
