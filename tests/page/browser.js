@@ -138,6 +138,33 @@ class Page {
     await until(`${url} to load`, () => this.run('document.readyState === "complete"').catch(() => false));
   }
 
+  /** Opens a view, after the last action has ended and the page has drawn the view that it led to. */
+  async visit(place) {
+    const rests = `import('./place.js').then(({ parse, place }) =>
+      !document.querySelector('dialog') && JSON.stringify(place.value) === JSON.stringify(parse(location.hash)))`;
+    await until('the end of the last action', () => this.run(rests).catch(() => false));
+    await this.run(`location.hash = ${JSON.stringify(`#/${place}`)}`);
+  }
+
+  /** Runs `begin`, and holds back the write that it causes until `meanwhile` has ended. */
+  async delayWrite(begin, meanwhile) {
+    await this.run(`{
+      const send = fetch;
+      window.release = undefined;
+      window.fetch = async (path, request) => {
+        if ((request.method ?? 'GET') !== 'GET') {
+          window.fetch = send;
+          await new Promise((resolve) => (window.release = resolve));
+        }
+        return send(path, request);
+      };
+    }`);
+    await begin();
+    await until('a write', () => this.run('Boolean(window.release)'));
+    await meanwhile();
+    await this.run('window.release()');
+  }
+
   /** Evaluates an expression in the page. */
   async run(expression) {
     const answer = await this.call('Runtime.evaluate', { expression, awaitPromise: true, returnByValue: true });

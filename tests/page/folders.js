@@ -63,7 +63,6 @@ async function enter(page, field, text) {
   await page.type(text);
 }
 
-const visit = (page, place) => page.run(`location.hash = ${JSON.stringify(`#/${place}`)}`);
 const red = (page) => page.run('[...document.querySelectorAll(".trouble")].map((one) => one.innerText)');
 const rule = (folder, fields) => operator.put(`/v1/folder/rule/${folder}`, { Versions: 10, ...fields });
 const log = (folder) => operator.get(`/v1/folder/log/${folder}`);
@@ -88,7 +87,7 @@ for (const [quick, language] of [['quick: ', 'en'], ['', 'zh']]) {
     const revision = await push(folder, first, { Message: 'the first settings' });
     const story = async (page, w) => {
       await page.sees(w('all keys', '所有键'), 'shop/');
-      await visit(page, `key/${folder}app.json`);
+      await page.visit(`key/${folder}app.json`);
       await enter(page, 'textarea', '{\n  "vat": }');
       await page.click(w('Save', '保存'));
       await page.sees(w('Save this change?', '保存此修改？'));
@@ -143,7 +142,7 @@ for (const [quick, language] of [['quick: ', 'en'], ['', 'zh']]) {
     for (const Host of ['web-1', 'web-2', 'web-3']) await report(folder, { Host, Revision: revision });
     const write = async (page, w) => {
       for (const [key, text] of [['limit', '50'], ['mode', 'fast']]) {
-        await visit(page, `key/${folder}${key}`);
+        await page.visit(`key/${folder}${key}`);
         await enter(page, 'textarea', text);
         await page.click(w('Save', '保存'));
         await page.sees(w('This folder needs a review', '此文件夹需要审核'));
@@ -207,7 +206,7 @@ for (const [quick, language] of [['quick: ', 'en'], ['', 'zh']]) {
         [`changes?prefix=${folder}`, false],
       ]) {
         await page.sees(w('There is no such page', '没有这个页面'));
-        await visit(page, place);
+        await page.visit(place);
         await page.sees('••••••••');
         assert.equal(await shown(), false, place);
         if (asks) {
@@ -215,7 +214,7 @@ for (const [quick, language] of [['quick: ', 'en'], ['', 'zh']]) {
           await page.click(w('Show it', '显示'));
           await until(`the value in ${place}`, shown);
         }
-        await visit(page, 'nowhere');
+        await page.visit('nowhere');
       }
     };
     await at(developer, 'nowhere', look, language);
@@ -234,7 +233,7 @@ for (const [quick, language] of [['quick: ', 'en'], ['', 'zh']]) {
         [`keys/${folder}`, w('This folder keeps no versions', '此文件夹不保留版本')],
         [`key/${folder}motd?history=yes`, /20\d\d.* 3 B .*20\d\d.* 3 B/],
       ]) {
-        await visit(page, place);
+        await page.visit(place);
         await page.sees(text);
         assert.deepEqual(await red(page), [], place);
         await picture(page, `developer-${place}`);
@@ -331,7 +330,7 @@ test('a folder is searched by value, exported, and imported into another with it
     await page.sees(`db.yaml host: db.(old) ${EVIL}`);
     await picture(page, 'found');
 
-    await visit(page, 'keys/shop/live/');
+    await page.visit('keys/shop/live/');
     await page.click('Import');
     for (const [text, refusal] of [
       ['{"a": 1}', 'This file is no export'],
@@ -357,7 +356,7 @@ test('a folder is searched by value, exported, and imported into another with it
     assert.deepEqual(await values('shop/live/'), await values('shop/test/'));
     assert.equal((await log('shop/live/'))[0].Keys.length, 5, 'an import is one revision');
 
-    await visit(page, 'key/shop/live/flagged');
+    await page.visit('key/shop/live/flagged');
     await enter(page, 'textarea', 'y');
     await page.click('Save');
     await page.sees('Save this change?');
@@ -409,7 +408,7 @@ test('under a rule, creating, deleting and restoring a key ask for a message', a
     await page.click('Delete');
     await answer(page, 'deleted');
     await page.sees('No keys yet.');
-    await visit(page, `key/${folder}k?history=yes`);
+    await page.visit(`key/${folder}k?history=yes`);
     await page.click('Restore this version');
     await answer(page, 'restored');
     assert.deepEqual(await values(folder), { k: 'kept' });
@@ -433,13 +432,13 @@ test('the sides of a folder fit a phone, and wait on two connections at most', a
       ['contains=x&values=yes', 'long-'],
     ]) {
       await page.sees('There is no such page');
-      await visit(page, `keys/${folder}?${search}`);
+      await page.visit(`keys/${folder}?${search}`);
       await page.sees(text);
       await page.fitsAPhone(search);
       await picture(page, `phone-${search}`);
       const waits = [...page.open.values()].filter((url) => url.includes('index='));
       assert.ok(waits.length <= 2, `${search}: ${waits}`);
-      await visit(page, 'nowhere');
+      await page.visit('nowhere');
     }
   });
 });
@@ -451,7 +450,7 @@ test('an instance of this agent, and one of a node without an agent, go into mai
     await page.sees('agent n1');
     for (const service of ['cart', 'mail']) {
       const passing = async () => (await operator.get(`/v1/health/service/${service}?passing`)).length;
-      await visit(page, `services/${service}`);
+      await page.visit(`services/${service}`);
       await page.sees(`/v1/health/service/${service}`, '1 passing');
       await page.run('document.querySelector(".instance").click()');
       await page.click('Start maintenance');

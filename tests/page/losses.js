@@ -7,6 +7,7 @@ import { Agent, session } from './agent.js';
 import { Browser, until } from './browser.js';
 
 const TOKEN = '10000000-0000-4000-8000-000000000001';
+const AS_DRAFT = 'Store it as a draft, and publish it later';
 
 let browser;
 /** Without access control. */
@@ -36,7 +37,6 @@ async function enter(page, field, text) {
   await page.type(text);
 }
 
-const visit = (page, place) => page.run(`location.hash = ${JSON.stringify(`#/${place}`)}`);
 const holds = (page, field, text) =>
   until(`${text} in ${field}`, async () => (await page.run(`document.querySelector('${field}')?.value`)) === text);
 const agree = (page) =>
@@ -54,7 +54,7 @@ test('templated policies are shown, and a save keeps them', async () => {
       [`roles/${role.ID}`, `/v1/acl/role/${role.ID}`, role],
       [`tokens/${token.AccessorID}`, `/v1/acl/token/${token.AccessorID}`, token],
     ]) {
-      await visit(page, place);
+      await page.visit(place);
       await page.sees(one.AccessorID ?? one.ID);
       await enter(page, '.pair-detail form input', 'renamed');
       await page.click('Save');
@@ -217,12 +217,140 @@ test('the text of a new key and of a schema is there again when one comes back',
       await page.click('Services');
       await page.seesNo(action);
       assert.equal(await unsaved(page), true);
-      await visit(page, place);
+      await page.visit(place);
       await holds(page, 'textarea', '{"type": "object"}');
       await page.click(action);
       await until('the end of the draft', async () => !(await unsaved(page)));
     });
   }
+});
+
+test('the end of a slow action leaves the user in the view that they have gone to', async (t) => {
+  const push = (folder, Draft) => closed.put(`/v1/folder/content/${folder}`, { Set: [{ Key: `${folder}k`, Value: btoa('1') }], Draft });
+  await closed.put('/v1/folder/rule/log/', { Versions: 5 });
+  const { Revision } = await push('log/');
+  for (const key of ['log/k', 'slow/a', 'slow/b', 'slow/c', 'all/k']) await closed.put(`/v1/kv/${key}`, '2');
+  for (const folder of ['good/', 'bad/']) await push(folder, 'd');
+  const { ID } = await closed.put('/v1/acl/policy', { Name: 'slow' });
+  await closed.put('/v1/connect/intentions/exact?source=a&destination=b', { Action: 'allow' });
+  // A step is a button, or a field with its text. The last one writes.
+  for (const [place, said, ...steps] of [
+    ['key/slow/a', 'is deleted', 'Delete', 'Delete'],
+    ['key/slow/b', /restored/i, 'Delete', 'Delete', 'Undo'],
+    ['key/slow/c', 'is stored', ['textarea', '3'], 'Save', AS_DRAFT, ['[name=draft]', 'd'], 'Store the draft'],
+    ['keys/slow/?new=yes&wished=slow/d', 'Saved.', ['textarea', '3'], 'Create'],
+    ['keys/all/', 'is deleted', 'Delete all', ['dialog input', 'all/'], 'Delete'],
+    [`keys/log/?show=history&revision=${Revision}`, 'Saved.', 'Roll back to this', 'Roll back'],
+    ['keys/good/?show=drafts&draft=d', 'is published', 'Publish', 'Publish'],
+    ['keys/bad/?show=drafts&draft=d', 'is discarded', 'Discard the draft', 'Discard the draft'],
+    ['roles', 'Saved.', 'New role', ['.pair-detail form input', 'slow'], 'Create'],
+    [`policies/${ID}`, 'is deleted', 'Delete', 'Delete'],
+    ['intentions', 'Saved.', 'New intention', ['[name=SourceName]', 'c'], ['[name=DestinationName]', 'd'], 'Create'],
+    ['intentions?source=a&destination=b', 'is deleted', 'Delete', 'Delete'],
+  ]) {
+    // The notice shows that the rules are known, which decide whether an action asks first.
+    const story = async (page) => {
+      await page.sees('This folder keeps no versions');
+      await page.visit(place);
+      for (const step of steps.slice(0, -1)) await (Array.isArray(step) ? enter(page, ...step) : page.click(step));
+      await page.delayWrite(
+        () => page.click(steps.at(-1)),
+        () => page.run('location.hash = "#/nodes"'),
+      );
+      await page.sees(said);
+      assert.equal(await page.run('location.hash'), '#/nodes');
+    };
+    await t.test(`a slow action in ${place}`, () => at(closed, 'keys/none/?show=history', story));
+  }
+});
+
+test('a token that is created after its user has left is not shown in the place of another', async () => {
+  const { AccessorID, SecretID } = await closed.put('/v1/acl/token', { Description: 'earlier' });
+  await at(closed, 'tokens?new=yes', async (page) => {
+    await enter(page, '.pair-detail form input', 'later');
+    await page.delayWrite(
+      () => page.click('Create'),
+      () => page.visit('nodes'),
+    );
+    await page.sees('Saved.');
+    await page.visit(`tokens/${AccessorID}`);
+    await page.sees('What it may do');
+    await holds(page, '.pair-detail form input', 'earlier');
+    assert.doesNotMatch(await page.text(), new RegExp(SecretID));
+  });
+});
+
+test('a search does not follow the user to another view', () =>
+  at(agent, 'services', async (page) => {
+    await page.focus('[data-search]');
+    // The page hears of the address at once, and the timer of the search is due before this one.
+    await page.run(`new Promise((resolve) => {
+      Object.assign(document.activeElement, { value: 'late' }).dispatchEvent(new Event('input'));
+      location.hash = '#/nodes';
+      dispatchEvent(new Event('hashchange'));
+      setTimeout(resolve, 500);
+    })`);
+    assert.equal(await page.run('location.hash'), '#/nodes');
+  }));
+
+/** Stores these keys as the draft `d` of a folder, as another user does. */
+const storeDraft = (folder, values, Canary) =>
+  agent.put(`/v1/folder/content/${folder}`, {
+    Set: Object.entries(values).map(([name, value]) => ({ Key: folder + name, Value: btoa(value) })),
+    Draft: 'd',
+    Canary,
+  });
+
+async function drafted(folder) {
+  const { Keys } = await agent.get(`/v1/folder/content/${folder}?draft=d`);
+  return Object.fromEntries(Keys.map(({ Key, Value }) => [Key.slice(folder.length), atob(Value)]));
+}
+
+const CONDITION = { todo: 'the server ignores `cas` when it stores a draft' };
+
+for (const exists of [false, true]) {
+  const kind = exists ? 'an existing' : 'a new';
+  /** Adds the key `a`. `what` orders the last click and the write of `theirs`. Only a second click may succeed. */
+  const adding = async (folder, theirs, what) => {
+    await agent.put(`/v1/kv/${folder}a`, 'old');
+    await agent.put(`/v1/folder/content/${folder}`, { Delete: [`${folder}a`], Draft: exists ? 'd' : 'other' });
+    await at(agent, `key/${folder}a`, async (page) => {
+      await enter(page, 'textarea', 'mine');
+      await page.click('Save');
+      await page.click(AS_DRAFT);
+      await enter(page, '[name=draft]', 'd');
+      await until('the drafts', () => page.run('Boolean(document.querySelector("#drafts option"))'));
+      await what(page, () => storeDraft(folder, theirs, 'Host == "web-1"'));
+      await page.sees(/has changed meanwhile|The agent refuses|is stored/);
+      assert.deepEqual(await drafted(folder), { a: 'old', ...theirs });
+      await holds(page, '[name=canary]', 'Host == "web-1"');
+      await page.click('Store the draft');
+      await page.sees('Draft d is stored.');
+      assert.deepEqual(await drafted(folder), { ...theirs, a: 'mine' });
+    });
+  };
+
+  test(`an addition to ${kind} draft does not replace one that came after its question`, () =>
+    adding(`asked-${exists}/`, { a: 'theirs', b: 'theirs' }, async (page, other) => {
+      await other();
+      await page.click('Store the draft');
+    }));
+
+  test(`an addition to ${kind} draft does not replace one that overtakes it`, CONDITION, () =>
+    adding(`overtaken-${exists}/`, { b: 'theirs' }, (page, other) => page.delayWrite(() => page.click('Store the draft'), other)));
+}
+
+test('choosing canaries does not replace an addition that overtakes it', CONDITION, async () => {
+  await storeDraft('chosen/', { a: '1' });
+  await at(agent, 'keys/chosen/?show=drafts&draft=d', async (page) => {
+    await page.click('Choose canaries');
+    await page.delayWrite(
+      () => page.click('Store the draft'),
+      () => storeDraft('chosen/', { a: '1', b: '2' }),
+    );
+    await page.sees(/has changed meanwhile|is stored/);
+    assert.deepEqual(await drafted('chosen/'), { a: '1', b: '2' });
+  });
 });
 
 test('in a secondary datacenter, a form follows changes after a save', async () => {

@@ -90,11 +90,12 @@ export function stringify(value, indent) {
  * @param {string} folder
  * @param {Change[]} changes
  * @param {{ Base: number, Message: string, Draft?: string, Canary?: string }} head
+ * @param {number} [cas] The revision of the draft that this one replaces, or 0 for none.
  */
-export function push(folder, changes, head) {
+export function push(folder, changes, head, cas) {
   const set = changes.flatMap(({ key, after }) => (after ? [{ Key: key, Value: after.Value ?? '', Flags: after.Flags }] : []));
   const gone = changes.filter(({ after }) => !after).map(({ key }) => key);
-  return act('PUT', folderPath('content', folder), stringify({ ...head, Set: set, Delete: gone }));
+  return act('PUT', folderPath('content', folder, { cas }), stringify({ ...head, Set: set, Delete: gone }));
 }
 
 /**
@@ -115,15 +116,17 @@ export async function changesOf(draft) {
  * @param {string} folder
  * @param {Change[]} changes
  * @param {{ Message: string, Draft: string, Canary: string }} head
+ * @param {number} seen The revision of the draft that the user was told about, or 0. Another one is not replaced.
  */
-export async function addToDraft(folder, changes, head) {
+export async function addToDraft(folder, changes, head, seen) {
   const [now, { data: drafts }] = await Promise.all([content(folder), get(folderPath('drafts', folder))]);
   const current = new Map(now.Keys.map((one) => [one.Key, one]));
   if (changes.some(({ key, before }) => !same(before, current.get(key)))) throw new Error(t('folder.changed'));
   const old = drafts.find((/** @type {Draft} */ one) => one.Prefix === folder && one.Name === head.Draft);
-  if (!old) return push(folder, changes, { ...head, Base: now.Revision });
+  if ((old?.Revision ?? 0) !== seen) throw new Error(t('draft.changed', { name: head.Draft }));
+  if (!old) return push(folder, changes, { ...head, Base: now.Revision }, seen);
   const others = await changesOf(old);
   if (old.Base < now.Revision) throw new Error(t('draft.old.add', { name: old.Name }));
   const all = new Map([...others.changes, ...changes].map((change) => [change.key, change]));
-  return push(folder, [...all.values()], { ...head, Message: head.Message || old.Message, Base: now.Revision });
+  return push(folder, [...all.values()], { ...head, Message: head.Message || old.Message, Base: now.Revision }, seen);
 }

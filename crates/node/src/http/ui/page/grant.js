@@ -8,7 +8,7 @@ import { Editor, saves } from './editor.js';
 import { html, useEffect, useLayoutEffect, useRef, useState } from './html.js';
 import { useLive } from './live.js';
 import { Copy, Question, Trouble, say } from './parts.js';
-import { go, link } from './place.js';
+import { goLater, link } from './place.js';
 import { useShared } from './shared.js';
 import { Sources } from './sources.js';
 import { t } from './texts.js';
@@ -100,6 +100,7 @@ function Form({ kind, id, now, all, onLearnt }) {
     // A second click makes no second token.
     if (saving.current) return;
     saving.current = true;
+    const go = goLater();
     setError(undefined);
     try {
       // The server does not compare. If somebody was faster, their version is shown as a conflict.
@@ -112,7 +113,7 @@ function Form({ kind, id, now, all, onLearnt }) {
       keep((latest) => (latest && JSON.stringify(latest.of) !== text ? { ...latest, base } : undefined));
       say(t('saved'));
       if (id) onLearnt(answer);
-      else go(kind, idOf((made = answer)));
+      else if (go(kind, idOf(answer))) made = answer;
     } catch (failure) {
       setError(failure);
     } finally {
@@ -199,6 +200,7 @@ function Users({ of = [], names }) {
 function Delete({ kind, one, users, onDone, onEnd }) {
   const name = nameOf(one);
   const yes = async () => {
+    const go = goLater();
     await act('DELETE', route(kind, idOf(one)));
     onDone();
     go(kind);

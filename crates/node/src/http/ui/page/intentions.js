@@ -10,7 +10,7 @@ import { html, useEffect, useLayoutEffect, useRef, useState } from './html.js';
 import { arrows } from './list.js';
 import { useLive } from './live.js';
 import { Choices, Grow, Question, Search, Trouble, say } from './parts.js';
-import { go, link, refine } from './place.js';
+import { goLater, link, refine } from './place.js';
 import { t } from './texts.js';
 import { When, number } from './time.js';
 
@@ -214,6 +214,7 @@ function Form({ now, contains }) {
     keep({ base: draft?.base ?? same, of: { ...of, ...news } });
   };
   const save = async (seen) => {
+    const go = goLater();
     setError(undefined);
     const pair = now ? pairOf(now) : { source: of.SourceName.trim(), destination: of.DestinationName.trim() };
     try {
@@ -287,6 +288,7 @@ function lines(of) {
 function Delete({ one, contains, onDone, onEnd }) {
   const name = nameOf(pairOf(one));
   const yes = async () => {
+    const go = goLater();
     await act('DELETE', query(`${ROUTE}/exact`, pairOf(one)));
     onDone();
     go('intentions', '', { contains });

@@ -9,7 +9,7 @@ import { html, useEffect, useState } from './html.js';
 import { LongList } from './list.js';
 import { Log } from './log.js';
 import { Choices, Field, Question, Search, say } from './parts.js';
-import { go, link, refine } from './place.js';
+import { go, goLater, link, refine } from './place.js';
 import { Drafts } from './review.js';
 import { Rollout } from './rollout.js';
 import { FolderRule } from './rule.js';
@@ -131,9 +131,10 @@ function DeleteFolder({ folder, onEnd }) {
     get(query('/v1/summary/keys', { prefix: folder, limit: 1 })).then(({ data }) => setTotal(data.Total));
   }, []);
   const yes = async () => {
+    const leave = goLater();
     await act('DELETE', `${keyPath('/v1/kv/', folder)}?recurse`, undefined, message);
     say(t('deleted', { name: folder }));
-    go('keys', folderOf(folder.slice(0, -1)));
+    leave('keys', folderOf(folder.slice(0, -1)));
   };
   return html`<${Question} title=${t('delete.title', { name: folder })} word=${folder} action=${t('delete')} onYes=${yes} onNo=${onEnd}>
     <p>${total === undefined ? '…' : t(versioned ? 'delete.folder.kept' : 'delete.folder.text', { n: total, folder })}</p>

@@ -5,7 +5,7 @@ import { html, useState } from './html.js';
 import { arrows } from './list.js';
 import { useLive, useTask } from './live.js';
 import { Choices, Trouble } from './parts.js';
-import { go, link } from './place.js';
+import { link } from './place.js';
 import { Differences, Proposal } from './proposal.js';
 import { useRule } from './rules.js';
 import { t } from './texts.js';
@@ -103,7 +103,7 @@ function Revision({ folder, at, commit, newest, close }) {
       action=${t('rollback.yes')}
       folder=${folder}
       message=${rule?.Versions > 0 ? t('rollback.message', { n: at }) : ''}
-      onDone=${(/** @type {boolean} */ drafted) => drafted || go('keys', folder, { show: 'history' })}
+      show="history"
       onEnd=${() => setRollback(undefined)}
     />`}
   `;

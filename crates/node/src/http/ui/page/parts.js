@@ -77,6 +77,8 @@ export function Search({ value, onSearch, label, note }) {
   useEffect(() => {
     if (value !== sent.current) setText((sent.current = value));
   }, [value]);
+  // A late search would change the address of another view.
+  useLayoutEffect(() => () => clearTimeout(timer.current), []);
   const search = (next) => {
     setText(next);
     clearTimeout(timer.current);

@@ -85,6 +85,20 @@ export function go(view, name, search) {
   location.hash = link(view, name, search);
 }
 
+/**
+ * Returns the `go` for the end of an action that begins now. It does nothing if the user has gone elsewhere meanwhile,
+ * and returns whether it has opened the view.
+ */
+export function goLater() {
+  const from = location.hash;
+  return (view, name, search) => {
+    // `place` hears of a new address only later.
+    const stayed = location.hash === from;
+    if (stayed) go(view, name, search);
+    return stayed;
+  };
+}
+
 /** Changes the search in the address, without a new entry in the browser's history. */
 export function refine(change) {
   const { view, name, search } = place.value;

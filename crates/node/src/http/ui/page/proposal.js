@@ -6,7 +6,7 @@ import { addToDraft, folderPath, push } from './folder.js';
 import { html, useMemo, useState } from './html.js';
 import { useOnce } from './live.js';
 import { Field, Grow, Question, Tick, say } from './parts.js';
-import { go } from './place.js';
+import { goLater } from './place.js';
 import { Secret, Unversioned, useRule } from './rules.js';
 import { t } from './texts.js';
 import { bytes, number } from './time.js';
@@ -17,14 +17,14 @@ import { bytes, number } from './time.js';
  */
 
 /**
- * With `base`, the changes are written as one revision of a folder that is still at this revision. Otherwise `write`
- * writes the change of one key. `onDone` is told whether they went into a draft.
+ * With `base`, the changes are written as one revision of a folder that is still at this revision, and its side `show`
+ * opens. Otherwise `write` writes the change of one key. `onDone` is told whether they went into a draft.
  *
- * @param {{ title: string, action: string, folder: string, changes: Change[], base?: number, message?: string,
+ * @param {{ title: string, action: string, folder: string, changes: Change[], base?: number, show?: string, message?: string,
  *   write?: (message: string) => Promise<unknown>, onDone?: (drafted: boolean) => void, onEnd: () => void,
  *   children?: unknown }} properties
  */
-export function Proposal({ title, action, folder, changes, base, message: first = '', write, onDone, onEnd, children }) {
+export function Proposal({ title, action, folder, changes, base, show, message: first = '', write, onDone, onEnd, children }) {
   const rule = useRule(write ? changes[0].key : folder);
   // The changes of single keys meet in the drafts of their rule.
   const home = write && rule ? rule.Prefix : folder;
@@ -32,18 +32,30 @@ export function Proposal({ title, action, folder, changes, base, message: first 
   const [wished, setWished] = useState(false);
   const [name, setName] = useState('');
   const [typed, setTyped] = useState();
+  const [failures, setFailures] = useState(0);
   const drafted = wished || Boolean(rule?.Review);
   /** @type {Draft[]} */
-  const drafts = useOnce(drafted && folderPath('drafts', home)).data?.filter((/** @type {Draft} */ one) => one.Prefix === home) ?? [];
+  const drafts = useOnce(drafted && folderPath('drafts', home), failures).data?.filter((/** @type {Draft} */ one) => one.Prefix === home) ?? [];
   const old = drafts.find((one) => one.Name === name);
   const canary = typed ?? old?.Canary ?? '';
 
+  const add = async () => {
+    try {
+      await addToDraft(home, changes, { Message: message, Draft: name, Canary: canary }, old?.Revision ?? 0);
+    } catch (failure) {
+      // The question stays open, and shows the draft as it is now.
+      setFailures(failures + 1);
+      throw failure;
+    }
+  };
   const yes = async () => {
-    if (drafted) await addToDraft(home, changes, { Message: message, Draft: name, Canary: canary });
+    const go = goLater();
+    if (drafted) await add();
     else if (write) await write(message);
     else {
       await push(folder, changes, { Base: base, Message: message });
       say(t('saved'));
+      go('keys', folder, { show });
     }
     onDone?.(drafted);
     if (!drafted) return;

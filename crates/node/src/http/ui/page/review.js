@@ -7,7 +7,7 @@ import { arrows } from './list.js';
 import { useLive, useTask } from './live.js';
 import { Authored } from './log.js';
 import { Grow, Question, Trouble, say } from './parts.js';
-import { go, link } from './place.js';
+import { goLater, link } from './place.js';
 import { Canary, Differences } from './proposal.js';
 import { Hosts } from './rollout.js';
 import { useRule } from './rules.js';
@@ -66,17 +66,25 @@ function Review({ draft }) {
   useLayoutEffect(() => setAsking((/** @type {string} */ now) => (now === 'discard' ? now : '')), [status?.Revision]);
 
   const publish = async () => {
+    const go = goLater();
     const answer = await act('PUT', folderPath('draft', folder, { name, revision: draft.Revision }));
     say(t('draft.published', { name, n: (await answer.json()).Revision }));
     go('keys', folder, { show: status?.Hosts.length ? 'rollout' : 'history' });
   };
   const discard = async () => {
+    const go = goLater();
     await act('DELETE', folderPath('draft', folder, { name }));
     say(t('draft.discarded', { name }));
     go('keys', folder, { show: 'drafts' });
   };
   const store = async () => {
-    await push(folder, data.changes, { Base: data.revision, Message: draft.Message, Draft: name, Canary: canary });
+    try {
+      await push(folder, data.changes, { Base: data.revision, Message: draft.Message, Draft: name, Canary: canary }, draft.Revision);
+    } catch (failure) {
+      // The change that has won closes the question, and the error in it.
+      if (failure.status === 409) say(t('folder.changed'));
+      throw failure;
+    }
     say(t('draft.stored', { name }));
   };
   return html`

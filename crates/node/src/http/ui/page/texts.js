@@ -106,6 +106,7 @@ const TEXTS = {
   "draft.adds": ["This draft exists, by {author}. Your change is added to it, and replaces what it has for the same keys.", "此草稿已存在，作者是 {author}。你的修改会加入其中，并取代它对相同键的修改。"],
   "draft.again": ["Store it again", "重新保存草稿"],
   "draft.author": ["This makes you the author of the draft. Then another token must publish it.", "这会使你成为草稿的作者，之后必须由另一个令牌发布。"],
+  "draft.changed": ["Draft {name} has changed meanwhile. Your change was not stored. Store it again, or choose another name.", "草稿 {name} 已被修改，你的修改尚未保存。请再次保存，或换一个名称。"],
   "draft.discard": ["Discard the draft", "丢弃草稿"],
   "draft.discard.text": ["Its changes are lost. Its canaries go back to what is published.", "其中的修改会丢失。灰度主机会回到已发布的内容。"],
   "draft.discard.title": ["Discard {name}?", "丢弃 {name}？"],

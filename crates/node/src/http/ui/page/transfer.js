@@ -5,7 +5,7 @@ import { folderOf } from './entry.js';
 import { changesToWrite, content, stringify } from './folder.js';
 import { html, useState } from './html.js';
 import { Field, Question, Tick, Trouble, say } from './parts.js';
-import { go, link } from './place.js';
+import { link } from './place.js';
 import { Proposal } from './proposal.js';
 import { t } from './texts.js';
 import { download } from './value.js';
@@ -122,7 +122,6 @@ export function Import({ folder }) {
       title=${t('import.title', { name: folder || t('keys.all') })}
       action=${t('import')}
       folder=${folder}
-      onDone=${(/** @type {boolean} */ drafted) => drafted || go('keys', folder)}
       onEnd=${() => setProposal(undefined)}
     />`}
   `;

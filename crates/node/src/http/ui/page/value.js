@@ -13,7 +13,7 @@ import { entryOf } from './folder.js';
 import { html, useLayoutEffect, useMemo, useState } from './html.js';
 import { useLive, useOnce } from './live.js';
 import { Choices, Copy, Question, Trouble, say } from './parts.js';
-import { go, link, linkIn, refine } from './place.js';
+import { goLater, link, linkIn, refine } from './place.js';
 import { Proposal } from './proposal.js';
 import { Secret, Unversioned, reveal, useRule } from './rules.js';
 import { useShared } from './shared.js';
@@ -223,13 +223,15 @@ export function download(name, bytes) {
 function Delete({ name, entry, onDone, onEnd }) {
   const rule = useRule(name);
   const yes = async (message) => {
+    const go = goLater();
     const answer = await act('DELETE', query(keyPath('/v1/kv/', name), { cas: entry.ModifyIndex }), undefined, message);
     if (!(await answer.json())) throw new Error(t('key.changed'));
     onDone();
     go('keys', folderOf(name));
     const run = async () => {
+      const back = goLater();
       say(await restored(write(name, opened(entry).bytes, 0, entry.Flags)));
-      go('key', name);
+      back('key', name);
     };
     say(t('deleted', { name }), { label: t('undo'), run });
   };
@@ -250,6 +252,7 @@ export function NewKey({ folder, wished }) {
   const rule = useRule(name);
   const [proposed, setProposed] = useState(false);
   const put = async (message) => {
+    const go = goLater();
     if (!(await write(name, text, 0, 0, message))) throw Object.assign(new Error(t('new.taken')), { taken: name });
     keep(undefined);
     say(t('saved'));
