@@ -1,13 +1,15 @@
 //! Client agents: every endpoint works there, services follow the state of their host, and the agent replaces a dead
 //! server without an error for its clients.
 
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use crate::support::cluster::{Cluster, get, put, stat};
-use crate::support::{Agent, Response, free_port, request, stdout, wait_until};
+use crate::support::{Agent, HANG, Response, free_port, request, stdout, wait_until};
 
 fn register(agent: &Agent, name: &str) {
     let body = format!(r#"{{"Name": "{name}", "Port": 80, "Check": {{"TTL": "1h", "Status": "passing"}}}}"#);
@@ -249,6 +251,27 @@ fn new_rights_wake_all_equal_queries_of_a_host() {
     let path = format!("/v1/acl/token/{}?token=root", token["AccessorID"].as_str().unwrap());
     assert_eq!(server.put(&path, r#"{"Policies": [{"Name": "global-management"}]}"#).status, 200);
     assert_eq!(waiting.map(|query| query.join().unwrap().json()[0].take()), ["k"; 3]);
+}
+
+#[test]
+fn a_host_charges_a_stream_to_its_client_until_that_has_read_it() {
+    let cluster = Cluster::found();
+    let host = cluster.host("web1", &[]);
+    let mut stream = TcpStream::connect(host.http).unwrap();
+    stream.set_read_timeout(Some(HANG)).unwrap();
+    stream.write_all(b"GET /v1/watch HTTP/1.0\r\n\r\n").unwrap();
+    let mut lines = BufReader::new(stream).lines().map(Result::unwrap);
+    assert!(lines.next().unwrap().contains("200"));
+    // More than a connection can buffer.
+    (0..24).for_each(|key| assert!(put(cluster.http(0), &key.to_string(), &"v".repeat(500_000))));
+    let charged = || {
+        let metrics = host.get("/v1/agent/metrics?format=prometheus").text();
+        let series = r#"quorate_budget_used{resource="answer_bytes"} "#;
+        metrics.lines().find_map(|line| line.strip_prefix(series)).unwrap().parse::<f64>().unwrap()
+    };
+    wait_until("the charge", || charged() >= 1e6);
+    assert_eq!(lines.by_ref().filter(|line| line.len() > 500_000).take(24).count(), 24);
+    wait_until("the end of the charge", || charged() == 0.0);
 }
 
 #[test]

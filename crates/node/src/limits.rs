@@ -137,6 +137,8 @@ pub const HELD_WAIT: Duration = BUDGET_WAIT;
 
 /// Largest request body that a client agent keeps until the answer arrives, so that it can ask another server.
 pub const CARRIED_BODY: usize = MAX_VALUE_CEILING;
+/// How long a client may be behind a forwarded stream before it is charged. One change can reach thousands of streams.
+pub(crate) const UNCHARGED_BACKLOG: Duration = Duration::from_secs(2);
 /// DNS answers that a client agent caches with `dns_config.use_cache`.
 pub(crate) const DNS_CACHE_ANSWERS: usize = 16_384;
 /// Bytes of these answers together.

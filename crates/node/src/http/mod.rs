@@ -16,6 +16,7 @@
 
 mod admission;
 mod authorize;
+mod backlog;
 mod extract;
 mod middleware;
 pub mod parameters;

@@ -8,7 +8,7 @@ use hyper::body::Body as _;
 use super::admission::waits_of;
 use super::middleware::gate;
 use super::server::reply::Response;
-use super::{ENDLESS, Edge, Incoming, may_wait};
+use super::{ENDLESS, Edge, Incoming, backlog, may_wait};
 use crate::budget::Resource::{self, Answers, Waits};
 use crate::budget::{Account, Client, Connection, Permit};
 use crate::error::Result;
@@ -55,7 +55,7 @@ impl<'a> Transit<'a> {
         let buffered = response.body().size_hint().upper().map_or(window, |size| size.min(window)) as usize;
         let (response, memory) = match again {
             _ if buffered <= limits::UNCOUNTED_BYTES => return Ok(response),
-            _ if self.is_endless => (response, Permit::default()),
+            _ if self.is_endless => (response.map(|body| self.stream(body, buffered)), Permit::default()),
             None => (response, self.account().charge(Answers, buffered)),
             Some(again) => match self.try_acquire(Answers, buffered).await {
                 Some(permit) => (response, permit),
@@ -74,6 +74,18 @@ impl<'a> Transit<'a> {
                 error
             }))
         }))
+    }
+
+    /// Charges the `window` of an endless answer only while the client is behind.
+    fn stream(&self, body: Body, window: usize) -> Body {
+        let client = (self.edge.context.clone(), self.caller.clone(), self.connection.clone());
+        backlog::charged(&self.edge.world, body, move || {
+            let (context, caller, connection) = client.clone();
+            async move {
+                context.identify(&caller).await;
+                connection.account(context.client(&caller)).acquire_now(Answers, window)
+            }
+        })
     }
 
     pub fn client(&self) -> Client {
