@@ -11,6 +11,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
+use crate::support::grpc::{Grpc, framed};
 use crate::support::{Agent, HANG, free_port, quorate, request, stderr, stdout, wait_until};
 
 pub const ACL: &str = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" } }"#;
@@ -243,6 +244,39 @@ fn a_token_has_only_its_keys_and_its_watch_ends_with_it() {
     etcd.token = "root".into();
     etcd.put("a", "2");
     assert_eq!(watch.next().unwrap()["canceled"], true);
+}
+
+#[test]
+fn open_streams_without_a_token_follow_the_default_token() {
+    let mut etcd = Etcd::start(&[ACL]);
+    let [old, new] = [(); 2].map(|()| etcd.token_with(r#"etcd_key "a" { policy = "write" }"#));
+    let http = etcd.agent.http;
+    let set_default = |token: &Value| {
+        let body = json!({"Token": token}).to_string();
+        let answer = request(http, "PUT", "/v1/agent/token/default?token=root", &[], body.as_bytes());
+        assert_eq!(answer.unwrap().status, 200);
+    };
+    set_default(&old["SecretID"]);
+    etcd.call("lease/grant", json!({"TTL": 600, "ID": 7}));
+    let mut client = Grpc::open(etcd.port, "");
+    let renewals = client.begin("Lease/LeaseKeepAlive");
+    let mut renew = || {
+        client.send(renewals, &framed(&[8, 7]));
+        client.message(renewals).is_some()
+    };
+    etcd.token.clear();
+    let mut watch = etcd.watch(&[json!({"create_request": {"key": "YQ=="}})]);
+    assert!(watch.next().unwrap()["created"] == true && renew());
+    etcd.token = "root".into();
+
+    set_default(&new["SecretID"]);
+    etcd.manage("DELETE", &format!("/v1/acl/token/{}", old["AccessorID"].as_str().unwrap()), Value::Null);
+    etcd.put("a", "1");
+    assert_eq!((watch.next().unwrap()["events"][0]["kv"]["value"].as_str(), renew()), (Some("MQ=="), true));
+
+    set_default(&"".into());
+    etcd.put("a", "2");
+    assert_eq!((watch.next().unwrap()["canceled"].as_bool(), renew()), (Some(true), false));
 }
 
 #[test]

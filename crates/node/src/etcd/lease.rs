@@ -49,7 +49,7 @@ pub(super) fn keep_alive(call: &Call, requests: Requests) -> Response<Body> {
 }
 
 /// A lease that is gone has the TTL 0. A stream can always have one renewal under way, by its `turn`.
-async fn renew(call: Call, id: i64, turn: Arc<Semaphore>) -> Result<LeaseResponse, Status> {
+async fn renew(mut call: Call, id: i64, turn: Arc<Semaphore>) -> Result<LeaseResponse, Status> {
     let service = call.service.clone();
     let permit = match service.renewals.clone().try_acquire_owned() {
         Ok(permit) => Some(permit),
@@ -58,6 +58,7 @@ async fn renew(call: Call, id: i64, turn: Arc<Semaphore>) -> Result<LeaseRespons
     // A stream that is not read is not polled. Its renewals must still end, because they hold calls to the leader.
     let renewal = service.world.run(Box::pin(async move {
         let _permit = permit;
+        call.refresh_token().await;
         call.service.keys.renew(&call.caller, id).await
     }));
     let lease = renewal.await.map_err(|lost| Error::Retry(lost.to_string()))??;

@@ -45,7 +45,9 @@ use crate::error::Result;
 use crate::limits;
 use crate::secret::Secret;
 use crate::serve::backups::Permits;
-use crate::serve::{self, Acceptor, Capacity, Port, Ports, Protocol, Reload, Tls, certificates};
+use crate::serve::{
+    self, Acceptor, Capacity, CertificateTokens, ImplicitToken, Port, Ports, Protocol, Reload, Tls, certificates,
+};
 use crate::store::etcd::EtcdStore;
 use crate::store::{Caller, Confirm, Store};
 use crate::tls;
@@ -67,7 +69,7 @@ struct Service {
     world: World,
     keys: EtcdStore,
     context: Arc<Context>,
-    certificate_tokens: ArcSwap<BTreeMap<String, Secret>>,
+    certificate_tokens: CertificateTokens,
     allowed_hosts: Vec<String>,
     /// Why streams must end, if they must.
     health: channel::Sender<Health>,
@@ -90,6 +92,8 @@ enum Health {
 struct Call {
     service: Arc<Service>,
     caller: Caller,
+    /// `None` if the client has sent a token.
+    implicit_token: Option<ImplicitToken>,
     account: Account,
     /// The metadata `hasleader`: the client would rather ask another server than wait for a leader.
     requires_leader: bool,
@@ -173,7 +177,7 @@ impl Protocol for Server {
         if port == "etcd" { &self.addrs } else { &[] }
     }
 
-    /// New connections get the new certificates, and new calls the new tokens.
+    /// New connections get the new certificates, and all of them the new tokens.
     async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<Reload<'a>> {
         let Some(etcd) = config.etcd.as_ref().filter(|_| !self.addrs.is_empty()) else {
             return Ok(Box::new(|| Ok(())));
@@ -196,6 +200,16 @@ impl Protocol for Server {
 }
 
 impl Call {
+    /// Lets a stream go on with the token that a new call of its client would have.
+    async fn refresh_token(&mut self) {
+        let Service { context, certificate_tokens, keys, .. } = &*self.service;
+        let Some(implicit) = &self.implicit_token else { return };
+        let Some(caller) = implicit.replacement(context, certificate_tokens, &self.caller) else { return };
+        // If this server cannot learn the token, its next use is refused.
+        let _ = Box::pin(keys.authorized().wait_for_token(&caller)).await;
+        self.caller = caller;
+    }
+
     /// Refuses a client that may not even read one key, in the words of any other refusal.
     async fn demand_any_right(&self) -> Result<(), Status> {
         let may = |authorizer: &Authorizer| authorizer.rights().demand_any(Resource::EtcdKey, Access::Read);

@@ -13,13 +13,13 @@ use super::requests::{self, DecodedSize, Requests};
 use super::status::{self, Code, Status};
 use super::transport::{Format, GRPC};
 use super::{Call, Service, cluster, election, health, kv, lease, lock, maintenance, metrics, watch};
-use crate::acl::{Access, Purpose, Right};
+use crate::acl::{Access, Right};
 use crate::api::metrics::PROMETHEUS;
 use crate::budget::Resource;
 use crate::limits;
 use crate::secret::Secret;
 use crate::serve::body::holding;
-use crate::serve::{Answers, Client, browser};
+use crate::serve::{Answers, Client, ImplicitToken, browser};
 use crate::store::Confirm;
 
 pub(super) struct Route {
@@ -161,8 +161,7 @@ fn find(format: Format, path: &str) -> Option<usize> {
 /// Answers the calls of a connection.
 pub(super) struct Router {
     service: Arc<Service>,
-    /// The name in the client's certificate.
-    common_name: Option<String>,
+    implicit_token: ImplicitToken,
 }
 
 impl Answers for Router {
@@ -181,7 +180,7 @@ impl Answers for Router {
     }
 
     fn for_certificate(self: Arc<Self>, common_name: String) -> Arc<Self> {
-        Arc::new(Router { service: self.service.clone(), common_name: Some(common_name) })
+        Arc::new(Router { service: self.service.clone(), implicit_token: ImplicitToken::new(Some(&common_name)) })
     }
 
     async fn answer(&self, request: Request<Body>, client: Client) -> Response<Body> {
@@ -222,7 +221,7 @@ impl Answers for Router {
 
 impl Router {
     pub fn new(service: Arc<Service>) -> Router {
-        Router { service, common_name: None }
+        Router { service, implicit_token: ImplicitToken::default() }
     }
 
     /// The token is the one that the client sends, else that of its certificate, else the agent's default.
@@ -231,13 +230,13 @@ impl Router {
         let metadata = |name: &str| head.headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()));
         let sent = metadata("token").or_else(|| metadata(AUTHORIZATION.as_str())).filter(|token| !token.is_empty());
         let sent = sent.map(|token| Secret(token.strip_prefix("Bearer ").unwrap_or(&token).into()));
-        let token = sent.or_else(|| service.certificate_tokens.load().get(self.common_name.as_ref()?).cloned());
-        let token = token.unwrap_or_else(|| Secret(service.context.tokens.get(Purpose::Default)));
+        let implicit_token = sent.is_none().then(|| self.implicit_token.clone());
+        let token = sent.unwrap_or_else(|| self.implicit_token.current(&service.context, &service.certificate_tokens));
         let requires_leader = metadata("hasleader").or_else(|| metadata("grpc-metadata-hasleader"));
         let requires_leader = requires_leader.is_some_and(|value| value == "true");
         let caller = service.context.caller(token, Some(client.address));
         let account = client.connection.account(service.context.client(&caller));
-        Call { caller, account, service, requires_leader, deadline: None }
+        Call { caller, implicit_token, account, service, requires_leader, deadline: None }
     }
 
     /// Answers what is no call.

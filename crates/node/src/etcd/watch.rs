@@ -156,6 +156,7 @@ impl Watches {
     /// Fills the empty queue from the newest state, once the client has room for events.
     async fn prepare<T>(&mut self, fill: impl FnOnce(&mut Watches, &State) -> T) -> T {
         self.call.account.room(Resource::Decoded).await;
+        self.call.refresh_token().await;
         let filled = self.call.service.clone().store().here(|state| fill(self, state));
         self.queued = self.call.account.charge(Resource::Decoded, self.queued_bytes(0));
         filled
@@ -180,6 +181,7 @@ impl Watches {
             self.queue.push_back(WatchResponse { header, watch_id: id, canceled: true, ..WatchResponse::default() });
         }
         let Some(request) = create_request else { return Ok(()) };
+        self.call.refresh_token().await;
         let created = match self.create(request).await {
             Ok(created) => created,
             // The client can try another server.

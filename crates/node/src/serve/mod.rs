@@ -12,6 +12,7 @@ mod connection;
 mod cork;
 pub(crate) mod dial;
 mod http2;
+mod implicit_token;
 mod patience;
 mod port;
 mod request_line;
@@ -23,6 +24,7 @@ use std::net::SocketAddr;
 use async_trait::async_trait;
 
 pub(crate) use self::connection::{Acceptor, Answers, Client, Tls, serve_connection};
+pub(crate) use self::implicit_token::{CertificateTokens, ImplicitToken};
 pub(crate) use self::port::{Accepted, Capacity, Port, Ports, listen};
 use crate::config::Config;
 use crate::error::Result;

@@ -15,12 +15,10 @@ use super::pipeline::{Output, Pipeline, Queued};
 use super::requests::Request;
 use super::wire::{Frames, Hello, Malformed, Reader, Writer};
 use super::{Service, words};
-use crate::acl::Purpose;
 use crate::budget::{self, Account, Permit, Resource};
 use crate::error::Error;
 use crate::limits;
-use crate::secret::Secret;
-use crate::serve::Accepted;
+use crate::serve::{Accepted, ImplicitToken};
 use crate::state::Quota;
 use crate::state::zookeeper::{Credentials, Handshake, Identity};
 use crate::store::zookeeper::{Client, Lease};
@@ -61,7 +59,7 @@ async fn run(
         return Err(Closed::NoLeader);
     }
     let budget = service.context.budgets.connection();
-    let (client, default_token) = identify(service, address, names, &budget);
+    let (client, implicit_token) = identify(service, address, names, &budget);
     let (account, accounts) = watch::channel(client.account.clone());
     let (mut answer, handshake, quota) = negotiate(service, address, zxid, hello);
     let connecting = world.timeout(handshake.timeout / 3, service.nodes.connect(client, handshake, quota));
@@ -82,7 +80,7 @@ async fn run(
     let ((input, socket), (sender, inbox)) = (tokio::io::split(stream), mpsc::channel(limits::ZOOKEEPER_BATCH));
     let mut output = Output::new(world, socket, &lease);
     output.frames.frame(|out| answer.write(out.int(0)));
-    let pipeline = Pipeline::new(service, session, output, zxid, (budget, account), default_token);
+    let pipeline = Pipeline::new(service, session, output, zxid, (budget, account), implicit_token);
     tokio::select! {
         biased;
         result = receive(service, (input, frames), &lease, accounts, sender) => result,
@@ -135,24 +133,21 @@ async fn disconnected(stream: &mut BoxStream, frames: &mut Frames) {
     std::future::pending().await
 }
 
-/// Until the client sends a token, it has that of its certificate, or else the agent's default. In that case it also
-/// returns what tells of a new one.
+/// Who the client is until it sends a token.
 fn identify(
     service: &Service,
     address: IpAddr,
     names: Option<Names>,
     budget: &budget::Connection,
-) -> (Client, Option<watch::Receiver<()>>) {
-    let common_name = names.as_ref().and_then(|names| names.common.as_ref());
-    let token = common_name.and_then(|name| service.certificate_tokens.load().get(name).cloned());
-    let default_token = token.is_none().then(|| service.context.tokens.subscribe());
-    let token = token.unwrap_or_else(|| Secret(service.context.tokens.get(Purpose::Default)));
+) -> (Client, ImplicitToken) {
+    let implicit_token = ImplicitToken::new(names.as_ref().and_then(|names| names.common.as_deref()));
+    let token = implicit_token.current(&service.context, &service.certificate_tokens);
     let caller = service.context.caller(token, Some(address));
     let identities =
         Vec::from_iter(names.map(|names| Identity { scheme: Identity::X509.into(), id: names.distinguished }));
     let account = budget.clone().account(service.context.client(&caller));
     let credentials = Credentials { address: Some(address), identities, is_superuser: false };
-    (Client { caller, credentials, account }, default_token)
+    (Client { caller, credentials, account }, implicit_token)
 }
 
 /// The answer to a handshake if it succeeds, and what the store needs for that. Only a new session has a quota.

@@ -13,7 +13,6 @@ mod requests;
 pub mod wire;
 mod words;
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -26,7 +25,6 @@ use crate::config::{Config, ZooKeeper};
 use crate::context::{Backend, Context};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::secret::Secret;
 use crate::serve::{self, Capacity, Port, Ports, Protocol, Reload, Tls, certificates};
 use crate::store::Store;
 use crate::store::zookeeper::{self, ZooKeeperStore};
@@ -66,7 +64,7 @@ struct Service {
     port: u16,
     sessions_per_client: u32,
     tls: Option<Tls>,
-    certificate_tokens: ArcSwap<BTreeMap<String, Secret>>,
+    certificate_tokens: serve::CertificateTokens,
     long_lists: Arc<Semaphore>,
     counters: Counters,
 }
@@ -127,7 +125,7 @@ impl Protocol for Server {
         self.listening.as_ref().filter(|_| port == "zookeeper").map_or(&[], |listening| &listening.addrs)
     }
 
-    /// New connections get the new certificates and their tokens.
+    /// New connections get the new certificates, and all of them the new tokens.
     async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<Reload<'a>> {
         let Some((Listening { service, .. }, settings)) = self.listening.as_ref().zip(config.zookeeper.as_ref()) else {
             return Ok(Box::new(|| Ok(())));

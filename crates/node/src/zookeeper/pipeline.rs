@@ -19,12 +19,12 @@ use super::metrics::{Closed, Outstanding};
 use super::replies::{self, ReplyTo};
 use super::requests::{Body, Request};
 use super::wire::{Writer, opcode};
-use crate::acl::Purpose;
 use crate::budget::{self, Account, Permit, Resource};
 use crate::context::Audited;
 use crate::error::Error;
 use crate::limits;
 use crate::secret::Secret;
+use crate::serve::ImplicitToken;
 use crate::state::zookeeper::{self, Code, Identity, Op};
 use crate::store::Caller;
 use crate::store::zookeeper::{Lease, Read, Session};
@@ -130,8 +130,8 @@ pub(super) struct Pipeline<'a> {
     budget: budget::Connection,
     /// Tells the receiving side who pays.
     account: watch::Sender<Account>,
-    /// While the client has the agent's default token, this tells of a new one.
-    default_token: Option<watch::Receiver<()>>,
+    /// `None` once the client has sent a token.
+    implicit_token: Option<ImplicitToken>,
     is_over: bool,
 }
 
@@ -143,7 +143,7 @@ impl<'a> Pipeline<'a> {
         output: Output<'a>,
         promised: u64,
         (budget, account): (budget::Connection, watch::Sender<Account>),
-        default_token: Option<watch::Receiver<()>>,
+        implicit_token: ImplicitToken,
     ) -> Pipeline<'a> {
         Pipeline {
             service,
@@ -154,7 +154,7 @@ impl<'a> Pipeline<'a> {
             promised,
             budget,
             account,
-            default_token,
+            implicit_token: Some(implicit_token),
             is_over: false,
         }
     }
@@ -170,7 +170,7 @@ impl<'a> Pipeline<'a> {
             {
                 self.queue.extend(piece);
             }
-            self.follow_default_token();
+            self.refresh_token();
             match self.queue.front().map(|queued| &queued.request.body) {
                 Some(Body::Write(_)) => self.write().await?,
                 Some(body) if self.confirmed == 0 && self.needs_round(body) => {
@@ -196,14 +196,13 @@ impl<'a> Pipeline<'a> {
         Ok(self.output.socket.shutdown().await?)
     }
 
-    fn follow_default_token(&mut self) {
-        if self.default_token.as_mut().is_some_and(|changes| changes.borrow_and_update().has_changed()) {
-            self.set_caller(self.caller_with(self.service.context.tokens.get(Purpose::Default)));
+    fn refresh_token(&mut self) {
+        let Service { context, certificate_tokens, .. } = self.service;
+        if let Some(implicit) = &self.implicit_token
+            && let Some(caller) = implicit.replacement(context, certificate_tokens, &self.session.client.caller)
+        {
+            self.set_caller(caller);
         }
-    }
-
-    fn caller_with(&self, token: String) -> Caller {
-        self.service.context.caller(Secret(token), self.session.client.caller.address())
     }
 
     fn set_caller(&mut self, caller: Caller) {
@@ -375,12 +374,12 @@ impl<'a> Pipeline<'a> {
         let id = format!("{user}:{}", STANDARD.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, text.as_bytes())));
         let identity = Identity { scheme: Identity::DIGEST.into(), id };
         if user == TOKEN_USER {
-            let caller = self.caller_with(password.into());
+            let caller = self.service.context.caller(Secret(password.into()), self.session.client.caller.address());
             if !self.session.knows_token(&caller).await? {
                 return Ok(Err(Code::AuthFailed));
             }
             self.set_caller(caller);
-            self.default_token = None;
+            self.implicit_token = None;
         }
         let identities = &mut self.session.client.credentials.identities;
         if !identities.contains(&identity) {

@@ -264,7 +264,9 @@ impl Watcher {
             inner.connections.insert(self.id, Connection { paths, events, memory, ready: self.ready.clone() });
             self.table.usage.notify_one();
         }
-        if inner.connections.contains_key(&self.id) { Ok((view, Locked { inner, id: self.id })) } else { Err(lost()) }
+        // A client that reconnects can set its watches before it presents its token.
+        inner.connections.get_mut(&self.id).ok_or_else(lost)?.memory.account = account.clone();
+        Ok((view, Locked { inner, id: self.id }))
     }
 
     /// Takes some of the events up to a zxid of this server.
