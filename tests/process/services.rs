@@ -131,3 +131,28 @@ fn what_many_programs_register_at_the_same_time_outlives_a_kill() {
     agent.kill();
     assert_eq!(services(&start(dir.path())), before);
 }
+
+#[test]
+fn a_reload_keeps_overridden_tags_unless_the_file_changes_them() {
+    let dir = tempfile::TempDir::new().unwrap();
+    fs::create_dir(dir.path().join("conf")).unwrap();
+    let define = |tag: &str, port: u16| {
+        let text = format!(r#"service {{ name = "db" tags = ["{tag}"] port = {port} enable_tag_override = true }}"#);
+        fs::write(dir.path().join("conf/db.hcl"), text).unwrap();
+    };
+    define("replica", 1);
+    let agent = start(dir.path());
+    let instance = || agent.get("/v1/catalog/service/db").json().get(0).cloned().unwrap_or_default();
+    wait_until("the service", || instance()["ServicePort"] == 1);
+    let row = r#"{"Service": "db", "Port": 1, "Tags": ["primary"], "EnableTagOverride": true}"#;
+    wait_until("the agent to take the tag", || {
+        agent.put("/v1/catalog/register", format!(r#"{{"Node": "n1", "SkipNodeUpdate": true, "Service": {row}}}"#));
+        agent.get("/v1/agent/service/db").json()["Tags"][0] == "primary"
+    });
+    for (defined, port, wanted) in [("replica", 2, "primary"), ("spare", 3, "spare")] {
+        define(defined, port);
+        assert_eq!(agent.put("/v1/agent/reload", "").status, 200);
+        wait_until("the new port", || instance()["ServicePort"] == port);
+        assert_eq!(instance()["ServiceTags"][0], wanted);
+    }
+}

@@ -58,8 +58,15 @@ impl Local {
         let source = origin.source();
         self.assign_port(&mut definition)?;
         let checks = take_checks(&mut definition);
-        let service = taken::service(&definition).map_err(Refused::Invalid)?;
+        let mut service = taken::service(&definition).map_err(Refused::Invalid)?;
         let id = service.id.to_ascii_lowercase();
+        // A reload keeps the tags that others have set, unless the file has new ones.
+        if source == Source::Configuration
+            && service.enable_tag_override
+            && let Some(old) = self.services.get(&id).filter(|old| old.definition.tags == definition.tags)
+        {
+            service.tags.clone_from(&old.service.tags);
+        }
         let checks = checks.into_iter().map(|check| self.prepare(check, origin, Some(&service)));
         let checks = checks.collect::<Result<Vec<_>>>()?;
         let new = [Item::Service(id.clone())].into_iter().chain(checks.iter().map(|(id, _)| Item::Check(id.clone())));
