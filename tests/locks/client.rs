@@ -136,6 +136,17 @@ fn a_wait_is_cancelled_although_the_agent_does_not_answer() {
     real::block_on(test).unwrap();
 }
 
+#[test]
+fn a_wait_ends_before_its_request_times_out_if_the_agent_does_not_answer() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let test = |world: World| async move {
+        let http = Http::new(world.clone(), silent.local_addr().unwrap().to_string().parse().unwrap(), None).unwrap();
+        let error = Lock::new(&http, "k").acquire(Some(Duration::from_millis(50))).await.err().unwrap();
+        assert!(error.may_pass() && error.to_string().contains("after the end of the wait"), "{error}");
+    };
+    real::block_on(test).unwrap();
+}
+
 /// Opens connections until the agent refuses one.
 async fn use_up_connections(http: &Http, open: &mut Vec<Http>) {
     loop {

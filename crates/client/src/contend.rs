@@ -21,7 +21,7 @@ impl Contest<'_> {
     /// caller has cancelled the contest.
     ///
     /// # Errors
-    /// Those of the first session, and those of `take`.
+    /// Those of the first session, and those of `take`. [`Error::Unknown`] if the agent does not answer in time.
     pub async fn win<T, F>(
         &self,
         called_off: impl Future<Output = ()>,
@@ -30,16 +30,16 @@ impl Contest<'_> {
     where
         F: Future<Output = Result<Option<T>>>,
     {
-        let mut called_off = std::pin::pin!(called_off);
+        let mut called_off = std::pin::pin!(self.unless_overdue(called_off));
         let mut keeper = tokio::select! {
             biased;
-            () = &mut called_off => return Ok(None),
+            ended = &mut called_off => return ended.map(|()| None),
             first = Keeper::start(self.http, self.session) => first?,
         };
         loop {
             let taken = tokio::select! {
                 biased;
-                () = &mut called_off => Some(Ok(None)),
+                ended = &mut called_off => Some(ended.map(|()| None)),
                 _ = keeper.lost() => None,
                 taken = take(keeper.session()) => match taken {
                     // The keeper would notice it only at its next renewal.
@@ -62,12 +62,24 @@ impl Contest<'_> {
                     let again = persist(self.http.world(), self.deadline(), || Keeper::start(self.http, self.session));
                     keeper = tokio::select! {
                         biased;
-                        () = &mut called_off => return Ok(None),
+                        ended = &mut called_off => return ended.map(|()| None),
                         again = again => again?,
                     };
                 }
             }
         }
+    }
+
+    /// Waits for a cancellation. The timeouts of single requests would add up to far more than a short wait.
+    async fn unless_overdue(&self, called_off: impl Future<Output = ()>) -> Result<()> {
+        let (address, overtime) = (self.http.address(), limits::LOCK_OVERTIME);
+        let cancelled = self.http.world().timeout(self.left().saturating_add(overtime), called_off).await;
+        cancelled.ok_or_else(|| {
+            Error::Unknown(format!(
+                "{address} has not decided about the lock {overtime:?} after the end of the wait: check that the agent \
+                 runs, and that its cluster has a leader"
+            ))
+        })
     }
 
     /// Pauses after an error that can pass, if there is time left.

@@ -35,6 +35,8 @@ pub const LOCK_RETRY: Duration = Duration::from_millis(250);
 /// How long one request waits for a lock before the client repeats it and keeps its place. Below proxies' idle
 /// timeouts.
 pub const LOCK_TURN: Duration = Duration::from_secs(30);
+/// How long the requests of a waiter may go on after the end of its wait. Longer than a server waits for a leader.
+pub(crate) const LOCK_OVERTIME: Duration = Duration::from_secs(8);
 /// How long a holder may be refused the read of its key, for example while its token is replaced.
 pub(crate) const LOCK_REFUSAL: Duration = Duration::from_secs(5);
 /// How long a client tries to release a lock. If that fails, the session ends by itself.
