@@ -306,8 +306,6 @@ async function drafted(folder) {
   return Object.fromEntries(Keys.map(({ Key, Value }) => [Key.slice(folder.length), atob(Value)]));
 }
 
-const CONDITION = { todo: 'the server ignores `cas` when it stores a draft' };
-
 for (const exists of [false, true]) {
   const kind = exists ? 'an existing' : 'a new';
   /** Adds the key `a`. `what` orders the last click and the write of `theirs`. Only a second click may succeed. */
@@ -336,11 +334,11 @@ for (const exists of [false, true]) {
       await page.click('Store the draft');
     }));
 
-  test(`an addition to ${kind} draft does not replace one that overtakes it`, CONDITION, () =>
+  test(`an addition to ${kind} draft does not replace one that overtakes it`, () =>
     adding(`overtaken-${exists}/`, { b: 'theirs' }, (page, other) => page.delayWrite(() => page.click('Store the draft'), other)));
 }
 
-test('choosing canaries does not replace an addition that overtakes it', CONDITION, async () => {
+test('choosing canaries does not replace an addition that overtakes it', async () => {
   await storeDraft('chosen/', { a: '1' });
   await at(agent, 'keys/chosen/?show=drafts&draft=d', async (page) => {
     await page.click('Choose canaries');

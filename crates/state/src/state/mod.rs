@@ -70,7 +70,7 @@ pub use session::{Session, SessionRow, SessionTable, Standing};
 pub use stored::{Loader, STATE_FORMAT, StoredRow};
 pub use subject::Subject;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use uuid::Uuid;
@@ -148,6 +148,8 @@ struct Step<'a> {
     stamp: Option<Arc<folder::Stamp>>,
     /// The first key under a rule with review whose value or expiry this command has changed, also if only for a moment.
     under_review: Option<Key>,
+    /// The versions that this command has pushed out, by key.
+    displaced: BTreeMap<Key, folder::Displaced>,
 }
 
 impl<'a> Step<'a> {
@@ -162,6 +164,7 @@ impl<'a> Step<'a> {
             touched,
             stamp: None,
             under_review: None,
+            displaced: BTreeMap::new(),
         }
     }
 
@@ -182,6 +185,7 @@ impl<'a> Step<'a> {
         self.granted.clear();
         self.freed.clear();
         self.under_review = None;
+        self.displaced.clear();
         self.changed = false;
     }
 

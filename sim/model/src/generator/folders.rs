@@ -42,6 +42,9 @@ impl Draw<'_> {
             "Canary": if draft.is_empty() { "" } else { self.pick(&canaries) },
             "DryRun": is_dry,
         });
+        if !draft.is_empty() && self.chance(30) {
+            self.with_index("cas", draft);
+        }
     }
 
     pub fn read_folder(&mut self) {

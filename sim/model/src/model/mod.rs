@@ -85,6 +85,8 @@ pub struct Model {
     freed: BTreeSet<String>,
     /// The keys whose value or expiry this entry has changed, also if only for a moment.
     edited: BTreeSet<String>,
+    /// The versions that they had before this entry.
+    earlier_versions: folder::Versions,
 }
 
 /// The model after an entry.
@@ -134,6 +136,7 @@ impl Model {
             stamp,
             granted,
             edited,
+            earlier_versions: Default::default(),
             ..self.clone()
         }
     }

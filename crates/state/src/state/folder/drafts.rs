@@ -52,6 +52,8 @@ pub struct NewDraft {
     pub name: String,
     /// A filter over hosts, or empty.
     pub canary: String,
+    /// Nothing is done unless the draft of this name has this revision. 0 stands for no draft.
+    pub cas: Option<u64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -234,6 +236,13 @@ impl State {
         if new.canary.len() > FILTER_TEXT {
             return Err(Error::Request(format!("the filter of a canary has at most {FILTER_TEXT} bytes")));
         }
+        let current = self.draft(prefix, &new.name).map_or(0, |old| old.revision);
+        if new.cas.is_some_and(|cas| cas != current) {
+            return Ok(Outcome::Conflict(format!(
+                "draft {:?} has changed meanwhile. Nothing was written: read it again, and repeat the change",
+                new.name
+            )));
+        }
         let stamp = Stamp::clone(&step.stamp.clone().unwrap_or_default());
         let mut authors = self.draft(prefix, &new.name).map_or(Vec::new(), |old| old.authors.clone());
         authors.retain(|author| *author != stamp.client());
@@ -250,7 +259,7 @@ impl State {
         }
         let (id, base) = (step.revision, self.folder_revision(prefix.as_bytes()));
         let base_keys = count(&self.kv.rows, prefix.as_bytes()) as u64;
-        let NewDraft { name, canary } = new.clone();
+        let NewDraft { name, canary, .. } = new.clone();
         let draft = Draft { prefix: prefix.clone(), name, id, revision: id, base, base_keys, canary, stamp, authors };
         let drafts = &mut self.folders_mut().drafts;
         drafts.heads.insert(row_key(prefix.as_bytes(), new.name.as_bytes()), draft);

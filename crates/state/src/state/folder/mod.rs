@@ -27,6 +27,7 @@ pub use review::{KeyWrite, REVIEW_REQUIRED};
 pub use revision::Unreachable;
 pub use rules::{Format, INVALID_VALUE, Rule, Rules};
 pub use stamp::{Annotated, Stamp};
+pub(super) use versions::Displaced;
 pub use versions::{Content, Erasure, Value, Version, Versions};
 
 use super::table::{Row, Table};

@@ -90,6 +90,9 @@ pub struct Versions {
     by_revision: OrdSet<(u64, Key)>,
 }
 
+/// Versions that a key has lost, with their stamps.
+pub(in crate::state) type Displaced = Vec<(Version, Option<Arc<Stamp>>)>;
+
 fn version_key(key: &[u8], revision: u64) -> Key {
     row_key(key, &revision.to_be_bytes())
 }
@@ -119,30 +122,41 @@ impl Versions {
     }
 
     /// Adds a version, and drops those beyond the most that the key keeps.
-    pub(super) fn record(&mut self, key: &Key, row: Option<&KvRow>, most: u32, step: &Step<'_>) {
+    pub(super) fn record(&mut self, key: &Key, row: Option<&KvRow>, most: u32, step: &mut Step<'_>) {
         let revision = step.revision;
         let value = row.map(|row| Value { bytes: row.value.clone(), flags: row.flags });
-        // A transaction can change a key twice.
+        // A transaction can change a key twice. Only the last change is a version, and may push out another.
+        for (version, stamp) in step.displaced.remove(key).into_iter().flatten() {
+            self.insert(key, version, stamp);
+        }
         let is_first = self.of(key.as_bytes()).next().is_none_or(|it| it.revision == revision && it.is_first);
         let version = Version { revision, content: value.map_or(Content::Deleted, Content::Value), is_first };
+        self.insert(key, version, step.stamp.clone());
+        step.displaced.insert(key.clone(), self.trim(key, most, row.is_some()));
+    }
+
+    fn insert(&mut self, key: &Key, version: Version, stamp: Option<Arc<Stamp>>) {
+        let revision = version.revision;
         self.load(version_key(key.as_bytes(), revision), version);
-        if let Some(stamp) = step.stamp.as_ref().filter(|_| self.stamp(revision).is_none()) {
-            self.stamps.insert(Key::from(&revision.to_be_bytes()[..]), stamp.clone());
+        if let Some(stamp) = stamp.filter(|_| self.stamp(revision).is_none()) {
+            self.stamps.insert(Key::from(&revision.to_be_bytes()[..]), stamp);
         }
-        self.trim(key, most, row.is_some());
     }
 
     /// The deletion of a key that does not exist is not counted, so that it can always be undone.
-    fn trim(&mut self, key: &Key, most: u32, exists: bool) {
+    fn trim(&mut self, key: &Key, most: u32, exists: bool) -> Displaced {
         let most = most as usize + usize::from(!exists && most > 0);
         let excess = count(&self.rows, row_key(key.as_bytes(), b"").as_bytes()).saturating_sub(most);
-        for revision in Vec::from_iter(self.of(key.as_bytes()).take(excess).map(|version| version.revision)) {
+        let stamped = |it: &Version| (it.clone(), self.stamps.get(&it.revision.to_be_bytes()).cloned());
+        let displaced = Vec::from_iter(self.of(key.as_bytes()).take(excess).map(stamped));
+        for &(Version { revision, .. }, _) in &displaced {
             self.rows.remove(version_key(key.as_bytes(), revision).as_bytes());
             self.by_revision.remove(&(revision, key.clone()));
             if self.between(revision, revision.saturating_add(1)).next().is_none() {
                 self.stamps.remove(&revision.to_be_bytes());
             }
         }
+        displaced
     }
 
     pub(super) fn load(&mut self, key: Key, version: Version) {
@@ -155,7 +169,7 @@ impl Versions {
 impl State {
     /// Makes the versions agree with a changed rule. The keys that follow it kept `before` versions until now. A key
     /// without versions gets its value as the first.
-    pub(super) fn adapt_versions(&mut self, prefix: &Key, before: u32, step: &Step<'_>) -> Result<()> {
+    pub(super) fn adapt_versions(&mut self, prefix: &Key, before: u32, step: &mut Step<'_>) -> Result<()> {
         let (rows, bytes) = (&self.kv.rows, prefix.as_bytes());
         let Tracking { rules, versions, .. } = Arc::make_mut(&mut self.kv.tracking);
         let most = rules.versions_of(bytes);
@@ -196,7 +210,7 @@ impl State {
                      would stall the servers. Lower the versions in steps, or first in rules on longer prefixes"
                 )));
             }
-            keys.iter().for_each(|key| versions.trim(key, most, rows.get(key.as_bytes()).is_some()));
+            keys.iter().for_each(|key| drop(versions.trim(key, most, rows.get(key.as_bytes()).is_some())));
         }
         Ok(())
     }

@@ -426,7 +426,7 @@ fn folders_keep_their_format() {
     let (prefix, name) = (|| Key::from("a"), || "d".to_owned());
     let edits = || vec![Edit { key: prefix(), value: Some(Value { bytes: "v".into(), flags: 7 }) }];
     let rule = Rule { versions: 2, format: Some(Format::Csv), schema: "{}".into(), secret: true, review: false };
-    let draft = Some(NewDraft { name: name(), canary: "c".into() });
+    let draft = Some(NewDraft { name: name(), canary: "c".into(), cas: Some(0) });
     let erasure = Erasure { versions: vec![(prefix(), 1)], drafts: vec![(prefix(), 2)], history: 1 };
     let report = Some(Report { revision: 3, draft: name(), error: "e".into() });
     let stamp = Stamp { time: 7, author: "w".into(), accessor: Some(id()), message: "m".into() };
@@ -456,7 +456,7 @@ fn folders_keep_their_format() {
         "04421cb1a900001f00016101020105027b7d010000 04af914d4e00002007017701100102030405060708090a0b0c0d0e0f1\
          0016d0107000f042609be990000000161017600000000 043d516d0a00001f02100102030405060708090a0b0c0d0e0f1000 \
          048c156a1d00001f01100102030405060708090a0b0c0d0e0f10000101610101760700 04223666a000001f050161016400 \
-         04b04be0ee00001f03016101030001016101017607010164016300 04f17ffae800001f04016101640100 047aeaa48f0000\
+         04b1555f3700001f030161010300010161010176070101640163010000 04f17ffae800001f04016101640100 047aeaa48f0000\
          1f0601610101016101010161020100 04c43825c500001f070161016801030164016500 6109b0856915020105027b7d0100\
          0200 610000000000000000000309c7a9b001030001760001 000000000000000309f5742641070177011001020304050607\
          08090a0b0c0d0e0f10016d 61094295acb8fb581b 6100006409f10335bd01610164040403010163000000000100 0000000\

@@ -113,7 +113,7 @@ fn commands(mark: &str) -> Vec<(u8, Command)> {
     };
     let edits = vec![Edit { key: ruled.as_str().into(), value: Some(Value { bytes: "v".into(), flags: 0 }) }];
     let draft = |name: &str| {
-        let draft = Some(NewDraft { name: name.into(), canary: String::new() });
+        let draft = Some(NewDraft { name: name.into(), canary: String::new(), cas: None });
         FolderChange::Commit(Commit { prefix: prefix.clone(), base: None, upload: None, edits: edits.clone(), draft })
             .into()
     };

@@ -20,8 +20,7 @@ pub struct Folders {
     rules: Table,
     /// The revision of the last change of a rule.
     ruled: u64,
-    /// Oldest first.
-    versions: BTreeMap<String, Vec<Arc<Version>>>,
+    versions: Versions,
     /// The revision of the last change of each key, also if it was a deletion.
     changed: BTreeMap<String, u64>,
     /// These two by prefix and name.
@@ -29,8 +28,11 @@ pub struct Folders {
     reports: Table,
 }
 
+/// By key, oldest first.
+pub type Versions = BTreeMap<String, Vec<Arc<Version>>>;
+
 #[derive(Debug, PartialEq, Eq)]
-struct Version {
+pub struct Version {
     revision: u64,
     /// Null for a deletion.
     row: Value,
@@ -159,8 +161,9 @@ impl Model {
     fn record_version(&mut self, key: &str) {
         let (revision, row) = (self.revision, content(self.tables.keys.get(key)));
         let versions = self.tables.folders.versions.entry(key.into()).or_default();
-        let replaced = versions.pop_if(|last| last.revision == revision);
-        let is_first = versions.is_empty() && replaced.is_none_or(|replaced| replaced.is_first);
+        // Only the last change of an entry counts.
+        *versions = self.earlier_versions.entry(key.into()).or_insert_with(|| versions.clone()).clone();
+        let is_first = versions.is_empty();
         versions.push(Version { revision, row, stamp: self.stamp.clone(), is_first }.into());
         self.trim_versions(key);
     }

@@ -254,6 +254,7 @@ fn push(model: &mut Model, request: &Request, write: &Write) -> Refusable<Expect
         edits(body).try_for_each(|(key, _)| model.refuse_reviewed(key))?;
         return Ok(model.write_edits(prefix, body));
     }
+    require(request.number("cas").is_none_or(|cas| cas == number(&model.draft(request)["Revision"])), 409)?;
     let mut draft = body.clone();
     draft["Authors"] =
         list(&model.draft(request)["Authors"]).iter().cloned().chain([client(model, request, write)]).collect();

@@ -61,7 +61,7 @@ pub static ROUTES: &[Route] = &[
         Method::PUT,
         ("/v1/folder/content/{*prefix}", WRITE),
         "Writes and deletes keys of a folder in one revision, or stores that change as a draft.",
-        (&[], Content::Json("The change.")),
+        (&[&[number("cas", "The revision of the draft to replace, or 0 for none.")]], Content::Json("The change.")),
         |call, body| boxed(write::push(call, body)),
     ),
     Route::summary(

@@ -50,10 +50,10 @@ pub async fn delete_rule(call: ServerCall) -> Outcome {
 
 /// `PUT /v1/folder/content/:prefix`
 pub async fn push(call: ServerCall, body: Body) -> Outcome {
-    let (prefix, max_value) = (prefix(&call)?, call.edge.config.max_value);
+    let (prefix, cas, max_value) = (prefix(&call)?, call.query.index("cas")?, call.edge.config.max_value);
     let body = call.read_body(body, &Limit::new("Push", limits::MAX_PUSH, "push it in parts")).await?;
     let is_small = body.len() <= limits::SMALL_REQUEST;
-    let read = move || read_push(prefix, &body, max_value);
+    let read = move || read_push(prefix, cas, &body, max_value);
     let (commit, message, is_dry) = if is_small { read()? } else { call.edge.offload.run(read).await?? };
     let mut options = call.write_options()?;
     if !message.is_empty() {
@@ -67,12 +67,15 @@ pub async fn push(call: ServerCall, body: Body) -> Outcome {
 }
 
 /// The change, its message, and whether it is only checked.
-fn read_push(prefix: Key, body: &[u8], max_value: usize) -> Result<(Commit, String, bool), Failure> {
+fn read_push(prefix: Key, cas: Option<u64>, body: &[u8], max_value: usize) -> Result<(Commit, String, bool), Failure> {
     let push = serde_json::from_slice(body);
     let api::Push { base, message, set, delete, draft, canary, dry_run } =
         push.map_err(|error| Failure::bad_request(format!("Request decode failed: {}", without_values(&error))))?;
     if draft.is_empty() && !canary.is_empty() {
         return Err(Failure::bad_request("Missing Draft: only a draft can go to canaries, so give it a name"));
+    }
+    if draft.is_empty() && cas.is_some() {
+        return Err(Failure::bad_request("Missing Draft: cas is the revision of a draft. For the folder, use Base"));
     }
     if message.len() > limits::MAX_MESSAGE {
         return Err(Failure::bad_request(format!("A message has at most {} bytes: shorten it", limits::MAX_MESSAGE)));
@@ -94,7 +97,7 @@ fn read_push(prefix: Key, body: &[u8], max_value: usize) -> Result<(Commit, Stri
         }
         edits.push(Edit { key, value });
     }
-    let draft = (!draft.is_empty()).then_some(NewDraft { name: draft, canary });
+    let draft = (!draft.is_empty()).then_some(NewDraft { name: draft, canary, cas });
     Ok((Commit { prefix, base, upload: None, edits, draft }, message, dry_run))
 }
 

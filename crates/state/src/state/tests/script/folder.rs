@@ -35,7 +35,7 @@ pub fn change(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
             prefix,
             base: args.lookup_parse("base")?,
             upload: args.lookup_parse("parts")?.map(|parts| (upload, parts)),
-            draft: args.lookup_parse("draft")?.map(|name| NewDraft { name, canary: String::new() }),
+            draft: args.lookup_parse("draft")?.map(|name| NewDraft { name, canary: String::new(), cas: None }),
             edits: edits(args),
         }),
         "upload" => FolderChange::Stage { upload, part: first.parse()?, edits: edits(args) },
