@@ -268,9 +268,15 @@ class Page {
     await this.sees(/Signed in:|已登录：/);
   }
 
+  /** Waits until the page has the new width, because a click would miss an element that moves afterwards. */
+  async resize({ width = 1280, height = 860, phone = false } = {}) {
+    await this.call('Emulation.setDeviceMetricsOverride', { width, height, deviceScaleFactor: phone ? 2 : 1, mobile: phone });
+    await until(`a width of ${width}`, () => this.run(`document.documentElement.clientWidth === ${width}`));
+  }
+
   /** Fails if something on the page is wider than a small phone. */
   async fitsAPhone(place) {
-    await this.call('Emulation.setDeviceMetricsOverride', { width: 360, height: 700, deviceScaleFactor: 2, mobile: true });
+    await this.resize({ width: 360, height: 700, phone: true });
     const wide = await this.run(`[...document.querySelectorAll('main *')]
       .filter((element) => element.getBoundingClientRect().right > 361 && !element.closest('code, pre, .editor, .difference'))
       .map((element) => element.outerHTML.slice(0, 80))`);

@@ -338,7 +338,7 @@ test('quick: intentions are listed by precedence, checked, made, changed and del
       await check(page, 'web', 'admin');
       await page.sees('web may not connect to admin.');
       await page.fitsAPhone('intentions');
-      await page.call('Emulation.clearDeviceMetricsOverride');
+      await page.resize();
 
       // A new description keeps the permissions, and an action replaces them.
       await page.click('Decided by web → admin');
@@ -375,7 +375,7 @@ test('quick: intentions are listed by precedence, checked, made, changed and del
       await own.put(exact('api', 'db'), { Action: 'deny', Description: 'orders leak' });
       await page.sees('Somebody else has changed this since', 'orders leak');
       await page.fitsAPhone('an intention');
-      await page.call('Emulation.clearDeviceMetricsOverride');
+      await page.resize();
       assert.equal(await page.run('document.querySelector("form .first").disabled'), true);
       await page.click('Drop mine');
       await page.click('Delete');
@@ -462,7 +462,7 @@ test('quick: another datacenter is chosen, changed, and lost', async () => {
     await page.click('Overview');
     await page.sees(/Servers passing west-1 leads/, /east 1 of 1 server round trip/, /<b>global\/ from east lag \d/);
     await page.fitsAPhone('two datacenters');
-    await page.call('Emulation.clearDeviceMetricsOverride');
+    await page.resize();
     await page.click('from east');
     await page.sees('Read-only: the keys under <b>global/ are copied from east.');
     await page.click('limit');
@@ -808,7 +808,7 @@ test('access control: changes of others, rights that only read, what is built in
         const waits = [...page.open.values()].filter((url) => url.includes('index='));
         assert.ok(waits.length <= 2, `${place}: ${waits}`);
       }
-      await page.call('Emulation.clearDeviceMetricsOverride');
+      await page.resize();
 
       await page.go(`${closed.url}/ui/dc1/acls/policies/00000000-0000-0000-0000-000000000001`);
       await page.sees('global-management', 'This policy is built in', 'Initial Management Token');
