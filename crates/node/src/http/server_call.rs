@@ -3,6 +3,7 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
+use futures_util::future::select_all;
 use http::HeaderMap;
 
 use super::server::rendered::{Question, Rendered};
@@ -11,6 +12,7 @@ use super::server::{held, offload};
 use super::{Call, Outcome, extract};
 use crate::acl::Authorizer;
 use crate::api::json;
+use crate::budget::Resource;
 use crate::limits;
 use crate::state::{Command, Reply, RequestId, State, Subject};
 use crate::store::{Answer, AuthorizedStore, Consistency, Found, ReadOptions, Scope, WriteOptions};
@@ -39,6 +41,20 @@ impl ServerCall {
         evaluate: impl Fn(&State, &Authorizer) -> Result<Found<T>, Failure> + Sync,
     ) -> impl Future<Output = Result<Answer<T>, Failure>> {
         self.store.read(&self.caller, options, scope, evaluate)
+    }
+
+    /// [`ServerCall::read`] for an answer that depends on one scope or more. Its index must cover all of them.
+    pub(super) async fn read_any<T: Send + 'static>(
+        &self,
+        options: &ReadOptions,
+        scopes: &[Scope],
+        evaluate: impl Fn(&State, &Authorizer) -> Result<Found<T>, Failure> + Sync,
+    ) -> Result<Answer<T>, Failure> {
+        let scopes = if options.index > 0 { scopes } else { &scopes[..1] };
+        // The request is charged for its first wait.
+        let _waits = self.account.acquire_now(Resource::Waits, scopes.len() - 1)?;
+        let reads = Vec::from_iter(scopes.iter().map(|scope| Box::pin(self.read(options, scope.clone(), &evaluate))));
+        select_all(reads).await.0
     }
 
     /// See [`AuthorizedStore::glance`].
@@ -211,15 +227,19 @@ impl ServerCall {
             let index = state.index_of(subject).max(if by_nodes { state.index_of(Subject::Node) } else { 0 });
             Ok(Found { value: Some(Arc::new(seen)), index })
         };
-        let answer = if by_nodes && options.index > 0 {
-            let scopes = [scope, Scope::Prefix(Subject::Node, "".into())];
-            futures_util::future::select_all(scopes.map(|scope| Box::pin(self.read(&options, scope, found)))).await.0?
+        let answer = if by_nodes {
+            self.read_any(&options, &[scope, whole(Subject::Node)], found).await?
         } else {
             self.read(&options, scope, found).await?
         };
         let headers = if discovery { reply::discovered(&answer) } else { reply::indexed(&answer) };
         Ok((answer.value.ok_or_else(|| Failure::internal("bug: a state is always there"))?, headers))
     }
+}
+
+/// All rows of a subject.
+pub(super) fn whole(subject: Subject) -> Scope {
+    Scope::Prefix(subject, "".into())
 }
 
 /// Writes the JSON of an answer.

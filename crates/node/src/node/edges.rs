@@ -54,9 +54,9 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     let spawn = |task: BoxFuture<'static, ()>| Stopping(world.spawn(task));
     let file = config.data_dir.as_ref().filter(|_| config.acl.persist).map(|dir| dir.join(TOKENS));
     let tokens = Tokens::open(world, config.acl.tokens.clone(), file).await?;
-    let access = Arc::new(access_control(config));
     // Without a replication token, a server would refuse everybody once its datacenter has a copy of digests.
     let wants_copy = config.other_primary.is_some() && !tokens.get(Purpose::Replication).is_empty();
+    let access = Arc::new(access_control(config).expecting_copy(wants_copy));
     let follow = |store| settings::follow(store, &access, server::founded(config, world), wants_copy);
     let _settings = store.map(|store| spawn(follow(store).boxed()));
     let replication = store

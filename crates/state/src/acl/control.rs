@@ -110,6 +110,8 @@ pub struct AccessControl {
     datacenter: String,
     /// The primary datacenter, if it is another one. Only there may the first token be created.
     pub primary: Option<String>,
+    /// Whether another server will copy the tokens of a primary datacenter, once the cluster has access control.
+    expects_copy: bool,
     compiled: Compiled,
     /// The index up to which the stored policies have been checked.
     checked: AtomicU64,
@@ -132,6 +134,7 @@ impl AccessControl {
             everything: Rights::everything(),
             datacenter: datacenter.into(),
             primary: None,
+            expects_copy: false,
             compiled: Compiled::default(),
             checked: AtomicU64::new(0),
             secondary: OnceLock::new(),
@@ -180,6 +183,16 @@ impl AccessControl {
     /// The same in a secondary datacenter, if there is a primary one.
     pub fn secondary_to(self, primary: Option<String>) -> AccessControl {
         AccessControl { primary, ..self }
+    }
+
+    /// The same for a server that is prepared for the tokens of a primary datacenter, also without `acl.enabled`.
+    pub fn expecting_copy(self, expects_copy: bool) -> AccessControl {
+        AccessControl { expects_copy, ..self }
+    }
+
+    /// Whether the tokens that count here come from another datacenter.
+    pub fn is_secondary(&self) -> bool {
+        self.primary.is_some() || (self.expects_copy && self.is_on())
     }
 
     pub fn is_on(&self) -> bool {

@@ -1,6 +1,6 @@
 //! Rights in a secondary datacenter, whose tokens and config entries are a copy (D4, D5).
 
-use futures_util::future::join;
+use futures_util::future::{join, join_all};
 use quorate_model::{JWT, PUBLIC_KEY, list, ok, status, text};
 use serde_json::{Value, json};
 
@@ -309,4 +309,25 @@ pub async fn logins_in_two_datacenters(t: &Testbed) -> Checked {
     first.refuses("PUT /v1/acl/auth-method", method("global", "local"), "delete it").await?;
     first.delete("/v1/acl/auth-method/global").await?;
     second.with(text(&global["SecretID"])).expect("GET /v1/acl/token/self", Value::Null, status(403)).await.map(drop)
+}
+
+/// Servers with the old file refuse no valid token, although the first copy comes after access control is on.
+pub async fn turning_access_control_on(t: &Testbed) -> Checked {
+    let (token, _) = primary(t).await?.create_token(KEYS).await?;
+    t.found(&["t1", "t2", "t3"], &[PRIMARY, REPLICATION]).await?;
+    let requests = async |server| {
+        let client = t.at(server).with(&token);
+        let wait = format!("{READ}?index={}&wait=60s", client.index("/v1/kv/none").await);
+        let reads = async {
+            for _ in 0..100 {
+                works(&client, &token, true).await?;
+                t.sleep(0.05).await;
+            }
+            works(&client, UNKNOWN, false).await.and(works(&client, "", false).await)
+        };
+        let (woken, read) = join(client.within(10.0, &wait, Value::Null, status(404)), reads).await;
+        woken.and(read)
+    };
+    let (answers, started) = join(join_all(["t1", "t2"].map(requests)), t.start("t3", &[DEFAULT_DENY])).await;
+    answers.into_iter().chain([started]).collect()
 }

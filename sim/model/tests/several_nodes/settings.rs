@@ -179,3 +179,35 @@ pub async fn least_rights(t: &Testbed) -> Checked {
     }
     admin.put(&publish, Value::Null).await.map(drop)
 }
+
+/// A summary wakes for each kind of data that it shows (R8).
+pub async fn waits_of_summaries(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[]).await?;
+    let server = t.at("s1");
+    let session = async || server.create("/v1/session/create", json!({})).await;
+    let (holder, waiter) = (session().await?, session().await?);
+    let (register, node) = ("/v1/catalog/register", |name| json!({"Node": name, "Address": "127.0.0.1"}));
+    let service = |name| json!({"Node": "a", "SkipNodeUpdate": true, "Service": {"Service": name}});
+    for (target, change, body) in [
+        ("/v1/summary/nodes", register, node("a")),
+        ("/v1/summary/nodes", register, service("web")),
+        ("/v1/operator/usage", register, node("b")),
+        ("/v1/summary/sessions", &format!("/v1/kv/lock?acquire={holder}"), Value::Null),
+        ("/v1/summary", register, node("c")),
+        ("/v1/summary", register, service("db")),
+        ("/v1/summary", "/v1/kv/a", Value::Null),
+        ("/v1/summary", "/v1/session/create", json!({})),
+        ("/v1/summary", &format!("/v1/lock/lock?session={waiter}&wait=5s"), Value::Null),
+    ] {
+        let before = server.send(&format!("GET {target}"), Value::Null).await;
+        let wait = format!("GET {target}?index={}&wait=10s", before.index.unwrap());
+        let write = async {
+            t.sleep(1.0).await;
+            server.send(&format!("PUT {change}"), body).await
+        };
+        let ((after, took), _) = join(server.timed(&wait, Value::Null), write).await;
+        let is_woken = (1.0..1.5).contains(&took) && after.index > before.index && after.body != before.body;
+        ensure!(is_woken, "with {change} after 1 s, {target} answers after {took} s: {after:?}")?;
+    }
+    Ok(())
+}

@@ -195,7 +195,7 @@ impl AuthorizedStore {
     /// Whether this server, in a secondary datacenter, must ask the primary one before it decides about a token.
     pub fn needs_primary(&self, secret: &str) -> bool {
         let access = &self.0.access;
-        access.primary.is_some()
+        access.is_secondary()
             && self.0.store.here(|state| access.needs_primary(state, secret))
             && (secret.is_empty() || !(self.0.is_recovery)(secret))
     }
@@ -213,10 +213,11 @@ impl AuthorizedStore {
     /// # Errors
     /// As [`AuthorizedStore::wait_for_acl`].
     pub async fn wait_for_token(&self, caller: &Caller) -> Result<(), Error> {
+        let waited = if self.lacks_acl_state(caller) { self.wait_for_acl().await } else { Ok(()) };
+        // Also a first copy counts only when the primary datacenter has confirmed it.
         if self.needs_primary(caller.token()) {
             self.catch_up_with_primary().await;
         }
-        let waited = if self.lacks_acl_state(caller) { self.wait_for_acl().await } else { Ok(()) };
         if self.resolve_in_primary(caller.token()).await? { Ok(()) } else { waited }
     }
 
@@ -234,7 +235,7 @@ impl AuthorizedStore {
     /// Whether this server can tell that a token does not exist. One entry creates the anonymous token and the
     /// configured management token. In a secondary datacenter, the first copy does.
     fn has_acl_state(&self) -> bool {
-        let awaits_copy = |state: &State| self.0.access.primary.is_some() && state.bootstrapped() == 0;
+        let awaits_copy = |state: &State| self.0.access.is_secondary() && state.bootstrapped() == 0;
         !self.0.access.is_on()
             || self.0.store.here(|state| state.acl().token(ANONYMOUS).is_some() && !awaits_copy(state))
     }
@@ -244,9 +245,9 @@ impl AuthorizedStore {
     /// # Errors
     /// [`Error::Retry`] if it does not.
     pub fn require_acl_state(&self) -> Result<(), Error> {
-        let why = match self.0.access.primary {
-            Some(_) => "The primary datacenter has not given this server the tokens yet: see GET /v1/acl/replication",
-            None => "No cluster leader has given this server the tokens yet; repeat the request",
+        let why = match self.0.access.is_secondary() {
+            true => "The primary datacenter has not given this server the tokens yet: see GET /v1/acl/replication",
+            false => "No cluster leader has given this server the tokens yet; repeat the request",
         };
         if self.has_acl_state() { Ok(()) } else { Err(Error::Retry(why.into())) }
     }

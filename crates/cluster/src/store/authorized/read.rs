@@ -61,6 +61,7 @@ impl AuthorizedStore {
         if options.index == 0 {
             return settled(store.read(options, scope.clone(), &authorized).await);
         }
+        let was_on = self.0.access.is_on();
         {
             // Before the decision, so that no change falls between it and the wait.
             let changes = self.0.acl_index.subscribe();
@@ -81,8 +82,8 @@ impl AuthorizedStore {
             }
         }
         // Access control is turned on a moment before the first tokens exist.
-        if self.lacks_acl_state(caller) {
-            Box::pin(self.wait_for_acl()).await.map_err(AccessError::from)?;
+        if !was_on || self.lacks_acl_state(caller) {
+            Box::pin(self.wait_for_token(caller)).await.map_err(AccessError::from)?;
         }
         settled(store.read(&ReadOptions { index: 0, ..options.clone() }, scope.clone(), &authorized).await)
     }
@@ -149,14 +150,14 @@ impl AuthorizedStore {
     /// Notes every change that can concern the rights of an existing token, until the server stops.
     pub(super) async fn follow_acl(self) {
         let (store, seen) = (&self.0.store, &self.0.acl_index);
-        // Only a copy can add a policy or a role that a token names already.
-        let subject = if self.0.access.primary.is_some() { Subject::Acl } else { Subject::Revoked };
-        let changes = |state: &State| Found { value: Some(()), index: state.index_of(subject) };
         let following = async {
             // Without access control, this would be a blocking query that no client has sent.
             while !self.0.access.is_on() {
                 store.world().sleep(limits::RECONCILE).await;
             }
+            // Only a copy can add a policy or a role that a token names already.
+            let subject = if self.0.access.is_secondary() { Subject::Acl } else { Subject::Revoked };
+            let changes = |state: &State| Found { value: Some(()), index: state.index_of(subject) };
             loop {
                 let index = (*seen.borrow()).max(1);
                 let options = ReadOptions { consistency: Consistency::Stale, index, ..ReadOptions::default() };

@@ -14,9 +14,10 @@ use crate::http::parameters::{FRESH, WAIT, flag, text};
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply;
 use crate::http::server::reply::Failure;
+use crate::http::server_call::whole;
 use crate::http::{Outcome, ServerCall};
 use crate::state::{State, Subject};
-use crate::store::{Found, Scope, Server};
+use crate::store::{Found, Server};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -143,10 +144,12 @@ pub async fn transfer_leader(call: ServerCall) -> Outcome {
 
 /// `GET /v1/operator/usage`
 pub async fn usage(call: ServerCall) -> Outcome {
+    let subjects = [Subject::Service, Subject::Node];
     let look = |state: &State, _: &Authorizer| {
-        Ok(Found { value: Some(counts(state)), index: state.index_of(Subject::Service) })
+        let index = subjects.iter().map(|subject| state.index_of(*subject)).fold(0, u64::max);
+        Ok(Found { value: Some(counts(state)), index })
     };
-    let answer = call.read(&call.query.read_options()?, Scope::Prefix(Subject::Service, "".into()), look).await?;
+    let answer = call.read_any(&call.query.read_options()?, &subjects.map(whole), look).await?;
     let (origin, headers) = (super::query::origin(&answer), reply::discovered(&answer));
     let usage = BTreeMap::from([(call.edge.identity.datacenter.clone(), answer.value.unwrap_or_default())]);
     Ok(reply::json(&call.head.headers, headers, json::to_vec(&Usage { usage, origin }, call.style())))

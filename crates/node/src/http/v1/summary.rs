@@ -22,6 +22,7 @@ use crate::http::extract::{self, Query};
 use crate::http::parameters::{BELOW, FAILING, FILTER, FRESH, PART, WAIT, number, text};
 use crate::http::routes::{Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
+use crate::http::server_call::whole;
 use crate::http::{Call, Outcome, ServerCall};
 use crate::limits;
 use crate::state::catalog::{CheckRow, ServiceRow, Status};
@@ -115,7 +116,8 @@ pub async fn overview(call: ServerCall) -> Outcome {
             failing: failing.into_iter().take(limit).map(|row| failing_check(row)).collect(),
         }
     };
-    let (headers, found) = look(&call, Scope::Prefix(Subject::Check, "".into()), overview).await?;
+    let scopes = [Subject::NodeServices, Subject::Check, Subject::Kv, Subject::Session, Subject::Lock].map(whole);
+    let (headers, found) = look(&call, &scopes, overview).await?;
     Ok(answer(&call, headers, &found))
 }
 
@@ -140,7 +142,7 @@ pub async fn services(call: ServerCall) -> Outcome {
             }
         })
     };
-    let (headers, list) = look(&call, Scope::Prefix(Subject::Service, "".into()), services).await?;
+    let (headers, list) = look(&call, &[whole(Subject::Service)], services).await?;
     Ok(answer(&call, headers, &list))
 }
 
@@ -164,7 +166,7 @@ pub async fn nodes(call: ServerCall) -> Outcome {
             api::Node { node: name.clone(), address: row.node.address.clone(), status, instances }
         })
     };
-    let (headers, list) = look(&call, Scope::Prefix(Subject::Check, "".into()), nodes).await?;
+    let (headers, list) = look(&call, &[Subject::NodeServices, Subject::Check].map(whole), nodes).await?;
     Ok(answer(&call, headers, &list))
 }
 
@@ -193,7 +195,7 @@ pub async fn keys(call: ServerCall) -> Outcome {
             }
         })
     };
-    let (headers, list) = Box::pin(look(&call, Scope::Prefix(Subject::Kv, prefix), keys)).await?;
+    let (headers, list) = Box::pin(look(&call, &[Scope::Prefix(Subject::Kv, prefix)], keys)).await?;
     Ok(answer(&call, headers, &list))
 }
 
@@ -223,7 +225,7 @@ pub async fn locks(call: ServerCall) -> Outcome {
             }
         })
     };
-    let (headers, mut list) = Box::pin(look(&call, Scope::Prefix(Subject::Lock, "".into()), locks)).await?;
+    let (headers, mut list) = Box::pin(look(&call, &[whole(Subject::Lock)], locks)).await?;
     let sessions = list.rows.iter_mut().flat_map(|lock| lock.holder.iter_mut().chain(&mut lock.queue));
     with_leases(&call, sessions.collect()).await;
     Ok(answer(&call, headers, &list))
@@ -239,7 +241,7 @@ pub async fn sessions(call: ServerCall) -> Outcome {
         let List { total, failing, rows } = part.list(wanted, |(id, _)| session(state, sight, &listing, id));
         List { total, failing, rows: rows.into_iter().flatten().collect() }
     };
-    let (headers, mut list) = look(&call, Scope::Prefix(Subject::Session, "".into()), sessions).await?;
+    let (headers, mut list) = look(&call, &[Subject::Session, Subject::Lock].map(whole), sessions).await?;
     with_leases(&call, list.rows.iter_mut().collect()).await;
     Ok(answer(&call, headers, &list))
 }
@@ -296,29 +298,30 @@ pub async fn versions(call: ServerCall) -> Outcome {
         found.extend(changes.map(|change| (change.revision, version(change.after.as_deref(), change.revision))));
         part.list(found.into_values().rev(), |version| dated(version, false))
     };
-    let (headers, list) = look(&call, scope, versions).await?;
+    let (headers, list) = look(&call, &[scope], versions).await?;
     Ok(answer(&call, headers, &list))
 }
 
 /// Reads a state, after a wait if the client asks for one, and evaluates it on another thread.
 async fn look<T: Send + 'static>(
     call: &ServerCall,
-    scope: Scope,
+    scopes: &[Scope],
     look: impl FnOnce(&State, &Authorizer) -> T + Send + 'static,
 ) -> Result<(HeaderMap, T), Failure> {
     let options = call.query.read_options()?;
-    let index = |state: &State| match &scope {
+    let index = |state: &State, scope: &Scope| match scope {
         Scope::Prefix(Subject::Kv, prefix) => state.kv().prefix_index(prefix.as_bytes()),
         Scope::Key(Subject::Kv, key) => state.kv().key_index(key.as_bytes()),
         other => state.index_of(other.subject()),
     };
     let found = |state: &State, sight: &Authorizer| {
-        if let Scope::Prefix(Subject::Kv, prefix) = &scope {
+        if let [Scope::Prefix(Subject::Kv, prefix)] = scopes {
             call.edge.access.authorize_listing(sight, prefix.as_bytes())?;
         }
-        Ok(Found { value: Some(Box::new((state.clone(), sight.clone()))), index: index(state) })
+        let index = scopes.iter().map(|scope| index(state, scope)).fold(0, u64::max);
+        Ok(Found { value: Some(Box::new((state.clone(), sight.clone()))), index })
     };
-    let answer = call.read(&options, scope.clone(), found).await?;
+    let answer = call.read_any(&options, scopes, found).await?;
     let headers = reply::indexed(&answer);
     let view = answer.value.ok_or_else(|| Failure::internal("bug: a state is always there"))?;
     Ok((headers, call.edge.offload.run(move || look(&view.0, &view.1)).await?))
