@@ -162,6 +162,8 @@ pub struct Local {
     orphans: BTreeMap<String, BTreeSet<String>>,
     /// The services that wait for the first comparison with the catalog, which may have other tags for them.
     deferred: Vec<String>,
+    /// The services whose new tags the catalog has not taken yet. Its old ones must not override them.
+    new_tags: BTreeSet<String>,
     /// The changed definitions that are not stored yet, each with the number of its change.
     unkept: BTreeMap<Item, u64>,
     /// The number of changes to store so far.
@@ -186,6 +188,7 @@ impl Local {
             removed: BTreeMap::new(),
             orphans: BTreeMap::new(),
             deferred: Vec::new(),
+            new_tags: BTreeSet::new(),
             unkept: BTreeMap::new(),
             writes: 0,
             changes: 0,
@@ -608,7 +611,7 @@ impl Local {
 
     /// Takes over the tags that others have changed in the catalog, if the service allows it.
     pub fn retag(&mut self, id: &str, tags: &[String]) {
-        if let Some(own) = self.services.get_mut(id) {
+        if let Some(own) = self.services.get_mut(id).filter(|_| !self.new_tags.contains(id)) {
             own.service.tags = tags.to_vec();
             self.changes += 1;
             for check in self.ids_under(id) {

@@ -400,6 +400,28 @@ mod tests {
         assert!(!other.is_due(&node(2), state.catalog(), 0, at(0)), "the name is another agent's");
     }
 
+    #[test]
+    fn the_catalog_overrides_new_tags_only_after_it_has_taken_them() {
+        let (node, now) = (Node { name: "n".into(), address: "::1".into(), ..Node::default() }, Instant(0));
+        let (mut local, mut state) = (Local::new("n".into(), Default::default()), State::default());
+        let define = |local: &mut Local, tag: &str| {
+            let service = serde_json::json!({"Name": "db", "Tags": [tag], "EnableTagOverride": true});
+            let source = crate::agent::local::Source::Configuration;
+            local.register(serde_json::from_value(service).unwrap(), source, true, now).unwrap();
+            local.unsent(now, 9)
+        };
+        let items = define(&mut local, "old");
+        for (_, command) in commands(&local, &node, items) {
+            state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
+        }
+        let sent = define(&mut local, "new");
+        for wanted in ["new", "old"] {
+            compare(&mut local, &node, false, state.catalog(), false, now);
+            assert_eq!(local.service("db").unwrap().service.tags, [wanted]);
+            sent.iter().for_each(|item| local.synced(item));
+        }
+    }
+
     /// Found by a recording: an agent removed the check that says whether its node is alive, and so ended its sessions.
     #[test]
     fn what_the_leader_has_registered_stays() {

@@ -79,6 +79,9 @@ impl Local {
         if self.services.get(&id).is_none_or(|old| old.service != service || old.definition.token != definition.token) {
             self.tell(Item::Service(id.clone()), now);
         }
+        if self.services.get(&id).is_some_and(|old| old.service.tags != service.tags) {
+            self.new_tags.insert(id.clone());
+        }
         // The checks that stay must have the service's new name and tags.
         for check in self.ids_under(&id) {
             let own = self.checks.get_mut(&check).expect("it was found a moment ago");

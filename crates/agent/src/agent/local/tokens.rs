@@ -65,6 +65,7 @@ impl Local {
             self.removed.remove(item);
             if let Item::Service(id) = item {
                 self.orphans.remove(id);
+                self.new_tags.remove(id);
             }
         }
     }
