@@ -232,7 +232,12 @@ impl Query {
 
     /// The index of a read.
     pub fn index(&self, name: &str) -> Result<Option<u64>, Failure> {
-        let Some(text) = self.filled(name) else { return Ok(None) };
+        self.filled(name).map_or(Ok(None), |_| self.precondition(name))
+    }
+
+    /// An index that a write depends on. An empty one is refused, because it may be an unset variable of a script.
+    pub(crate) fn precondition(&self, name: &str) -> Result<Option<u64>, Failure> {
+        let Some(text) = self.text(name) else { return Ok(None) };
         let wrong = || Failure::bad_request(format!("Invalid {name} {text:?}: expected an index"));
         number(&text).map(Some).ok_or_else(wrong)
     }

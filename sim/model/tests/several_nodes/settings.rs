@@ -196,6 +196,7 @@ pub async fn waits_of_summaries(t: &Testbed) -> Checked {
         ("/v1/summary", register, node("c")),
         ("/v1/summary", register, service("db")),
         ("/v1/summary", "/v1/kv/a", Value::Null),
+        ("/v1/versions/a", "/v1/folder/rule/", json!({"Versions": 1})),
         ("/v1/summary", "/v1/session/create", json!({})),
         ("/v1/summary", &format!("/v1/lock/lock?session={waiter}&wait=5s"), Value::Null),
     ] {

@@ -298,7 +298,7 @@ pub async fn versions(call: ServerCall) -> Outcome {
         found.extend(changes.map(|change| (change.revision, version(change.after.as_deref(), change.revision))));
         part.list(found.into_values().rev(), |version| dated(version, false))
     };
-    let (headers, list) = look(&call, &[scope], versions).await?;
+    let (headers, list) = look(&call, &[scope, whole(Subject::Folder)], versions).await?;
     Ok(answer(&call, headers, &list))
 }
 

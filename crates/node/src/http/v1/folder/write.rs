@@ -50,7 +50,7 @@ pub async fn delete_rule(call: ServerCall) -> Outcome {
 
 /// `PUT /v1/folder/content/:prefix`
 pub async fn push(call: ServerCall, body: Body) -> Outcome {
-    let (prefix, cas, max_value) = (prefix(&call)?, call.query.index("cas")?, call.edge.config.max_value);
+    let (prefix, cas, max_value) = (prefix(&call)?, call.query.precondition("cas")?, call.edge.config.max_value);
     let body = call.read_body(body, &Limit::new("Push", limits::MAX_PUSH, "push it in parts")).await?;
     let is_small = body.len() <= limits::SMALL_REQUEST;
     let read = move || read_push(prefix, cas, &body, max_value);
@@ -139,7 +139,7 @@ fn required(call: &ServerCall, name: &str) -> Result<String, Failure> {
 /// `PUT /v1/folder/draft/:prefix`
 pub async fn publish(call: ServerCall) -> Outcome {
     let (prefix, name) = (prefix(&call)?, required(&call, "name")?);
-    let revision = match call.query.index("revision")? {
+    let revision = match call.query.precondition("revision")? {
         Some(revision) => revision,
         None => {
             let newest = |state: &crate::state::State| state.draft(&prefix, &name).map_or(0, |draft| draft.revision);
