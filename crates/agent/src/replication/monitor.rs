@@ -96,6 +96,11 @@ impl Primary for Monitor {
         self.lag().is_none_or(|lag| lag > self.ttl)
     }
 
+    fn is_pending(&self) -> bool {
+        let health = self.health.borrow();
+        health.confirmed.is_none() && (health.asked.is_none() || health.response == Response::Accepted)
+    }
+
     fn refuses(&self) -> bool {
         self.health.borrow().response == Response::Refused
     }

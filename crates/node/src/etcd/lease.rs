@@ -58,7 +58,7 @@ async fn renew(mut call: Call, id: i64, turn: Arc<Semaphore>) -> Result<LeaseRes
     // A stream that is not read is not polled. Its renewals must still end, because they hold calls to the leader.
     let renewal = service.world.run(Box::pin(async move {
         let _permit = permit;
-        call.refresh_token().await;
+        call.refresh_token().await?;
         call.service.keys.renew(&call.caller, id).await
     }));
     let lease = renewal.await.map_err(|lost| Error::Retry(lost.to_string()))??;

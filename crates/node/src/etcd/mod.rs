@@ -201,13 +201,14 @@ impl Protocol for Server {
 
 impl Call {
     /// Lets a stream go on with the token that a new call of its client would have.
-    async fn refresh_token(&mut self) {
+    async fn refresh_token(&mut self) -> Result<()> {
         let Service { context, certificate_tokens, keys, .. } = &*self.service;
-        let Some(implicit) = &self.implicit_token else { return };
-        let Some(caller) = implicit.replacement(context, certificate_tokens, &self.caller) else { return };
-        // If this server cannot learn the token, its next use is refused.
-        let _ = Box::pin(keys.authorized().wait_for_token(&caller)).await;
+        let Some(implicit) = &self.implicit_token else { return Ok(()) };
+        let Some(caller) = implicit.replacement(context, certificate_tokens, &self.caller) else { return Ok(()) };
+        // A server that is behind would take a new token for an unknown one.
+        Box::pin(keys.authorized().knows_token(&caller)).await?;
         self.caller = caller;
+        Ok(())
     }
 
     /// Refuses a client that may not even read one key, in the words of any other refusal.

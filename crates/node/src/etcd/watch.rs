@@ -29,6 +29,7 @@ use crate::budget::{Permit, Resource};
 use crate::limits;
 use crate::state::State;
 use crate::state::etcd::{Event, KeyRange};
+use crate::store::AccessError;
 use crate::store::etcd::{Batch, Watch};
 use crate::world::Sleep;
 
@@ -114,7 +115,7 @@ impl Watches {
                 self.end.take().map_or(Ok(()), Err)?;
             }
             if self.queue.is_empty() && self.owes_progress {
-                self.prepare(Watches::report_progress).await;
+                self.prepare(Watches::report_progress).await?;
             }
             // A stream that is not read stops reading, and its requests pile up. That is not for strangers to cause.
             if !self.queue.is_empty() && std::mem::take(&mut self.is_unchecked) {
@@ -132,13 +133,13 @@ impl Watches {
             };
             tokio::select! {
                 biased;
-                () = &mut self.tick => self.prepare(Watches::notify_quiet).await,
+                () = &mut self.tick => self.prepare(Watches::notify_quiet).await?,
                 request = request => match request? {
                     Some(request) => Box::pin(self.handle(request)).await?,
                     None => self.requests = None,
                 },
                 Some(id) = self.wakes.next() => {
-                    if !self.prepare(|this, state| this.advance(id, state)).await {
+                    if !self.prepare(|this, state| this.advance(id, state)).await? {
                         yield_now().await;
                     }
                 }
@@ -154,12 +155,12 @@ impl Watches {
     }
 
     /// Fills the empty queue from the newest state, once the client has room for events.
-    async fn prepare<T>(&mut self, fill: impl FnOnce(&mut Watches, &State) -> T) -> T {
+    async fn prepare<T>(&mut self, fill: impl FnOnce(&mut Watches, &State) -> T) -> Result<T, Status> {
         self.call.account.room(Resource::Decoded).await;
-        self.call.refresh_token().await;
+        self.call.refresh_token().await?;
         let filled = self.call.service.clone().store().here(|state| fill(self, state));
         self.queued = self.call.account.charge(Resource::Decoded, self.queued_bytes(0));
-        filled
+        self.end.take_if(|_| self.queue.is_empty()).map_or(Ok(filled), Err)
     }
 
     /// The memory of the queue from a position on. Events share their values with the history.
@@ -181,7 +182,7 @@ impl Watches {
             self.queue.push_back(WatchResponse { header, watch_id: id, canceled: true, ..WatchResponse::default() });
         }
         let Some(request) = create_request else { return Ok(()) };
-        self.call.refresh_token().await;
+        self.call.refresh_token().await?;
         let created = match self.create(request).await {
             Ok(created) => created,
             // The client can try another server.
@@ -259,6 +260,11 @@ impl Watches {
             Ok(Batch::Compacted(oldest)) => {
                 let (header, compact_revision) = (service.header(revision), oldest.cast_signed());
                 WatchResponse { header, watch_id: id, canceled: true, compact_revision, ..WatchResponse::default() }
+            }
+            // Clients resume the watches of a stream that ends, but not one that is canceled.
+            Err(AccessError::Failed(error)) => {
+                self.end = Some(error.into());
+                return false;
             }
             Err(error) => canceled(service, id, &error.into()),
         };

@@ -11,7 +11,6 @@ use super::protection::Protection;
 use super::server::{self, Server};
 use super::service::Edges;
 use super::{Node, Stopping, access_control, defined, mesh, pool, settings, worker_threads};
-use crate::acl::Purpose;
 use crate::agent::watches::{self, Watches};
 use crate::agent::{self, Agent, Distant, Servers, SyncService, exec};
 use crate::config::Config;
@@ -54,10 +53,9 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     let spawn = |task: BoxFuture<'static, ()>| Stopping(world.spawn(task));
     let file = config.data_dir.as_ref().filter(|_| config.acl.persist).map(|dir| dir.join(TOKENS));
     let tokens = Tokens::open(world, config.acl.tokens.clone(), file).await?;
-    // Without a replication token, a server would refuse everybody once its datacenter has a copy of digests.
-    let wants_copy = config.other_primary.is_some() && !tokens.get(Purpose::Replication).is_empty();
-    let access = Arc::new(access_control(config).expecting_copy(wants_copy));
-    let follow = |store| settings::follow(store, &access, server::founded(config, world), wants_copy);
+    let access = Arc::new(access_control(config));
+    let secondary = config.other_primary.as_ref().map(|_| tokens.clone());
+    let follow = |store| settings::follow(store, access.clone(), server::founded(config, world), secondary);
     let _settings = store.map(|store| spawn(follow(store).boxed()));
     let replication = store
         .zip(wan.clone())

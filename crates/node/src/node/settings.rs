@@ -16,6 +16,7 @@ use crate::raft::SharedSettings;
 use crate::state::acl::{ANONYMOUS, Change};
 use crate::state::{AclMode, ClusterChange, Command, FACTS_VERSION, State};
 use crate::store::{ReadOptions, Store};
+use crate::tokens::Tokens;
 
 /// The settings with which a request can get another answer at another server, or from another leader.
 pub(super) fn shared(config: &Config) -> SharedSettings {
@@ -62,6 +63,7 @@ pub(super) fn shared(config: &Config) -> SharedSettings {
 struct Cluster {
     store: Store,
     has_caught_up: Arc<AtomicBool>,
+    secondary: Option<Arc<Tokens>>,
 }
 
 impl fmt::Debug for Cluster {
@@ -82,19 +84,24 @@ impl ClusterView for Cluster {
     fn time(&self) -> u64 {
         self.store.raft().time().0
     }
+
+    /// Without a replication token, a server would refuse everybody once its datacenter has a copy of digests.
+    fn expects_copy(&self) -> bool {
+        self.secondary.as_ref().is_some_and(|tokens| !tokens.get(Purpose::Replication).is_empty())
+    }
 }
 
 /// Lets access control follow the cluster. Returns the task that tells the cluster of this server's configuration, and
-/// reports differences. `founded` has the first tokens and policies. With `wants_copy`, they are to come from the primary
-/// datacenter as soon as access control is on.
+/// reports differences. `founded` has the first tokens and policies. `secondary` has the agent's tokens if another
+/// datacenter is the primary one.
 pub(super) fn follow(
     store: &Store,
-    access: &AccessControl,
+    access: Arc<AccessControl>,
     founded: Option<Change>,
-    wants_copy: bool,
+    secondary: Option<Arc<Tokens>>,
 ) -> impl Future<Output = ()> + use<> {
     let (store, configured, has_caught_up) = (store.clone(), access.configured_mode(), Arc::<AtomicBool>::default());
-    access.join(Box::new(Cluster { store: store.clone(), has_caught_up: has_caught_up.clone() }));
+    access.join(Box::new(Cluster { store: store.clone(), has_caught_up: has_caught_up.clone(), secondary }));
     async move {
         while store.glance(&ReadOptions::default(), |_| ()).await.is_err() {
             store.world().sleep(limits::SETTINGS_POLL).await;
@@ -107,7 +114,7 @@ pub(super) fn follow(
             }
             if configured == AclMode::Off
                 && store.world().clock.now() >= next_handover
-                && hand_over(&store, wants_copy).await
+                && hand_over(&store, &access).await
             {
                 next_handover = store.world().clock.now() + limits::SETTINGS_HANDOVER;
             }
@@ -126,9 +133,8 @@ pub(super) fn follow(
 
 /// A leader without the block `acl` has no replication token, so its datacenter would not hear of new or deleted tokens. Returns
 /// whether it has tried to find a successor.
-async fn hand_over(store: &Store, wants_copy: bool) -> bool {
-    let needs_copy =
-        |state: &State| state.replicas().acl().is_some() || (wants_copy && state.acl_mode() > AclMode::Off);
+async fn hand_over(store: &Store, access: &AccessControl) -> bool {
+    let needs_copy = |state: &State| state.replicas().acl().is_some() || access.is_secondary();
     if !store.here(needs_copy) || !store.figures().raft.leads {
         return false;
     }

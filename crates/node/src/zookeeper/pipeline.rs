@@ -170,7 +170,7 @@ impl<'a> Pipeline<'a> {
             {
                 self.queue.extend(piece);
             }
-            self.refresh_token();
+            self.refresh_token().await?;
             match self.queue.front().map(|queued| &queued.request.body) {
                 Some(Body::Write(_)) => self.write().await?,
                 Some(body) if self.confirmed == 0 && self.needs_round(body) => {
@@ -196,13 +196,16 @@ impl<'a> Pipeline<'a> {
         Ok(self.output.socket.shutdown().await?)
     }
 
-    fn refresh_token(&mut self) {
+    async fn refresh_token(&mut self) -> Result<(), Closed> {
         let Service { context, certificate_tokens, .. } = self.service;
         if let Some(implicit) = &self.implicit_token
             && let Some(caller) = implicit.replacement(context, certificate_tokens, &self.session.client.caller)
         {
+            // A server that is behind would take a new token for an unknown one, and drop its events.
+            self.session.knows_token(&caller).await?;
             self.set_caller(caller);
         }
+        Ok(())
     }
 
     fn set_caller(&mut self, caller: Caller) {

@@ -93,6 +93,11 @@ pub trait ClusterView: fmt::Debug + Send + Sync {
 
     /// The time that the clocks of the servers agree on, in milliseconds since 1970.
     fn time(&self) -> u64;
+
+    /// Whether this server is prepared for the tokens of a primary datacenter, also without `acl.enabled`.
+    fn expects_copy(&self) -> bool {
+        false
+    }
 }
 
 /// Finds the rights of tokens on a node. On a server, the stricter of its configuration and of the state counts.
@@ -110,8 +115,6 @@ pub struct AccessControl {
     datacenter: String,
     /// The primary datacenter, if it is another one. Only there may the first token be created.
     pub primary: Option<String>,
-    /// Whether another server will copy the tokens of a primary datacenter, once the cluster has access control.
-    expects_copy: bool,
     compiled: Compiled,
     /// The index up to which the stored policies have been checked.
     checked: AtomicU64,
@@ -134,7 +137,6 @@ impl AccessControl {
             everything: Rights::everything(),
             datacenter: datacenter.into(),
             primary: None,
-            expects_copy: false,
             compiled: Compiled::default(),
             checked: AtomicU64::new(0),
             secondary: OnceLock::new(),
@@ -185,14 +187,9 @@ impl AccessControl {
         AccessControl { primary, ..self }
     }
 
-    /// The same for a server that is prepared for the tokens of a primary datacenter, also without `acl.enabled`.
-    pub fn expecting_copy(self, expects_copy: bool) -> AccessControl {
-        AccessControl { expects_copy, ..self }
-    }
-
     /// Whether the tokens that count here come from another datacenter.
     pub fn is_secondary(&self) -> bool {
-        self.primary.is_some() || (self.expects_copy && self.is_on())
+        self.primary.is_some() || self.cluster.get().is_some_and(|cluster| cluster.expects_copy() && self.is_on())
     }
 
     pub fn is_on(&self) -> bool {

@@ -26,6 +26,11 @@ pub trait Primary: Debug + Send + Sync {
     /// Whether it has not confirmed this server's copy within `acl.token_ttl`.
     fn is_down(&self) -> bool;
 
+    /// Whether the first confirmation since this server's start is under way.
+    fn is_pending(&self) -> bool {
+        false
+    }
+
     /// Whether it answers, and an operator must act before its tokens can be copied.
     fn refuses(&self) -> bool;
 
@@ -114,6 +119,12 @@ impl AccessControl {
     /// The primary datacenter, if this server copies its tokens.
     pub fn followed(&self, state: &State) -> Option<Arc<dyn Primary>> {
         self.secondary.get().filter(|_| state.replicas().acl().is_some()).map(|secondary| secondary.primary.clone())
+    }
+
+    /// [`Primary::is_pending`], in a secondary datacenter.
+    #[doc(hidden)]
+    pub fn awaits_confirmation(&self) -> bool {
+        self.is_secondary() && self.secondary.get().is_some_and(|secondary| secondary.primary.is_pending())
     }
 
     /// [`Primary::refuses`].

@@ -112,5 +112,5 @@ cases! {
     settings: key_lists turning_access_control_off query_times ageing_root first_token least_rights waits_of_summaries;
     upgrade: features_wait_for_their_version backups_of_releases;
     zookeeper: znodes_at_a_server_that_lags sessions_of_zookeeper renewals_of_zookeeper renewals_in_a_sealed_restore
-        watches_without_the_primary rights_of_open_connections;
+        watches_without_the_primary rights_of_open_connections default_token_at_a_server_that_lags;
 }

@@ -1,5 +1,7 @@
 //! Rights in a secondary datacenter, whose tokens and config entries are a copy (D4, D5).
 
+use std::time::Duration;
+
 use futures_util::future::{join, join_all};
 use quorate_model::{JWT, PUBLIC_KEY, list, ok, status, text};
 use serde_json::{Value, json};
@@ -7,6 +9,7 @@ use serde_json::{Value, json};
 use crate::client::Client;
 use crate::replicas::{OVERWRITE, WAN, rebuild, reports};
 use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, MANAGEMENT, Testbed};
+use crate::world::Link;
 use crate::{Checked, ensure};
 
 const PRIMARY: &str = r#"primary_datacenter = "dc1""#;
@@ -313,20 +316,32 @@ pub async fn logins_in_two_datacenters(t: &Testbed) -> Checked {
 
 /// Servers with the old file refuse no valid token, although the first copy comes after access control is on.
 pub async fn turning_access_control_on(t: &Testbed) -> Checked {
-    let (token, _) = primary(t).await?.create_token(KEYS).await?;
-    t.found(&["t1", "t2", "t3"], &[PRIMARY, REPLICATION]).await?;
+    const SERVERS: [&str; 3] = ["t1", "t2", "t3"];
+    let (token, _) = primary(t).await?.create_token(&format!("{KEYS} etcd_{KEYS}")).await?;
+    t.found(&SERVERS, &[PRIMARY, "ports { etcd = 2379 }"]).await?;
+    for server in SERVERS {
+        t.reload(server, &[REPLICATION]).await?;
+    }
+    // So some requests are under way at that moment.
+    t.set_links(&SERVERS, &SERVERS, Link::Slow(Duration::from_millis(30)));
+    let end = t.now() + Duration::from_secs(8);
     let requests = async |server| {
         let client = t.at(server).with(&token);
         let wait = format!("{READ}?index={}&wait=60s", client.index("/v1/kv/none").await);
-        let reads = async {
-            for _ in 0..100 {
-                works(&client, &token, true).await?;
-                t.sleep(0.05).await;
+        let repeat = async |(line, body, wanted): (&str, Value, u16)| {
+            while t.now() < end {
+                client.expect(line, body.clone(), status(wanted)).await?;
             }
             works(&client, UNKNOWN, false).await.and(works(&client, "", false).await)
         };
-        let (woken, read) = join(client.within(10.0, &wait, Value::Null, status(404)), reads).await;
-        woken.and(read)
+        let reads = [
+            (READ, Value::Null, 404),
+            ("PUT /v1/txn", json!([{"KV": {"Verb": "get-tree", "Key": "a"}}]), 200),
+            ("POST /v3/kv/range", json!({"key": "YQ=="}), 200),
+        ];
+        let woken = client.within(10.0, &wait, Value::Null, status(404));
+        let (woken, read) = join(woken, join_all(reads.map(repeat))).await;
+        read.into_iter().chain([woken.map(drop)]).collect()
     };
     let (answers, started) = join(join_all(["t1", "t2"].map(requests)), t.start("t3", &[DEFAULT_DENY])).await;
     answers.into_iter().chain([started]).collect()

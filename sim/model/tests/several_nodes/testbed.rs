@@ -59,6 +59,16 @@ struct Host {
     node: RefCell<Option<Node>>,
 }
 
+impl Host {
+    async fn configure(&self, settings: &[&str]) -> error::Result<Config> {
+        self.settings.borrow_mut().extend(settings.iter().map(|text| text.to_string()));
+        let flags = Flags { hcl: self.settings.borrow().clone(), ..Flags::default() };
+        let mut config = Config::load(&self.world, &flags).await?;
+        config.supported_version = self.version.borrow().unwrap_or(config.supported_version);
+        Ok(config)
+    }
+}
+
 pub fn ip(name: &str) -> IpAddr {
     [10, 0, name.as_bytes()[0], name.as_bytes()[1] - b'0'].into()
 }
@@ -114,16 +124,22 @@ impl Testbed {
     pub async fn start(&self, name: &'static str, settings: &[&str]) -> Checked {
         self.stop(name).await;
         let host = self.host(name);
-        host.settings.borrow_mut().extend(settings.iter().map(|text| text.to_string()));
-        let flags = Flags { hcl: host.settings.borrow().clone(), ..Flags::default() };
         let failed = |error| format!("{name} does not start: {error}");
-        let mut config = Config::load(&host.world, &flags).await.map_err(failed)?;
-        config.supported_version = host.version.borrow().unwrap_or(config.supported_version);
+        let config = host.configure(settings).await.map_err(failed)?;
         let checkpoints = host.checkpoints.clone();
         let open: OpenCheckpoint = Box::new(move |world, _| Box::pin(open_checkpoint(world, checkpoints.clone())));
         let node = host.world.enter(node::start_with(host.world.clone(), config, open)).await.map_err(failed)?;
         host.node.replace(Some(node));
         Ok(())
+    }
+
+    /// Gives a running node more settings.
+    pub async fn reload(&self, name: &'static str, settings: &[&str]) -> Checked {
+        let host = self.host(name);
+        let node = host.node.take().expect("the node runs");
+        let outcome = host.world.enter(Box::pin(async { node.reload(&host.configure(settings).await?).await })).await;
+        host.node.replace(Some(node));
+        outcome.map_err(|error| format!("{name} does not reload: {error}"))
     }
 
     /// Restarts a node without the settings that contain this text.

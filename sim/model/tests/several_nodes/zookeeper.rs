@@ -8,6 +8,7 @@ use quorate_model::ok;
 use quorate_node::zookeeper::client::{Client, Reply};
 use quorate_node::zookeeper::wire::{EVENT, Hello, Writer, opcode};
 use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::restore::interrupt;
 use crate::secondary::{REPLICATION, primary, secondary};
@@ -262,4 +263,30 @@ pub async fn rights_of_open_connections(t: &Testbed) -> Checked {
     writer.expect(0, opcode::DELETE, |out| out.bytes("/a").int(-1)).await?;
     session.expect(0, opcode::SYNC, |out| out.bytes("/")).await?;
     ensure!(session.events == 1, "a watch gives {} events", session.events)
+}
+
+/// An event arrives before the new default token does. The watches of ZooKeeper and of etcd still get it.
+pub async fn default_token_at_a_server_that_lags(t: &Testbed) -> Checked {
+    let default = |token: &str| format!("acl {{ tokens {{ default = {token:?} }} }}");
+    t.found(&THREE, &[DEFAULT_DENY, PORT, "ports { etcd = 2379 }", &default(MANAGEMENT)]).await?;
+    let [leader, _, slow] = t.roles().await?;
+    let (mut session, mut writer) = (Session::open(t, slow, None).await?, Session::open(t, leader, None).await?);
+    session.expect(0, opcode::GET_DATA, |out| out.bytes("/").flag(true)).await?;
+    let (address, body) = (SocketAddr::new(ip(slow), 2379), r#"{"create_request": {"key": "YQ=="}}"#);
+    let (mut watch, mut messages) = (t.world.net.connect(address).await.unwrap(), Vec::new());
+    let request = format!("POST /v3/watch HTTP/1.1\r\nHost: {address}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+    watch.write_all(request.as_bytes()).await.unwrap();
+    t.sleep(0.5).await;
+
+    t.set_links(&[leader], &[slow], Link::Slow(Duration::from_millis(250)));
+    writer.expect(0, opcode::SET_DATA, |out| out.bytes("/").bytes("").int(-1)).await?;
+    t.at(leader).expect("POST /v3/kv/put", json!({"key": "YQ=="}), ok(json!({}))).await?;
+    t.sleep(0.15).await;
+    let (token, _) = t.at(leader).create_token(&format!(r#"{ZNODES} etcd_key "a" {{ policy = "read" }}"#)).await?;
+    t.reload(slow, &[&default(&token)]).await?;
+
+    t.world.timeout(TIMEOUT / 3, watch.read_to_end(&mut messages)).await;
+    session.expect(0, opcode::SYNC, |out| out.bytes("/")).await?;
+    let (events, messages) = (session.events, String::from_utf8_lossy(&messages));
+    ensure!(events == 1 && messages.contains("events"), "ZooKeeper's watch gets {events} events, and etcd's {messages}")
 }

@@ -11,6 +11,7 @@ mod anti_entropy;
 mod caller;
 mod folder;
 mod read;
+mod readiness;
 mod stream;
 #[cfg(test)]
 mod tests;
@@ -99,7 +100,7 @@ impl AuthorizedStore {
     /// What the caller may see according to this server's state, however old that is.
     ///
     /// # Errors
-    /// The token is unknown, or lacks a right that the caller needs.
+    /// The token is unknown or lacks a right that the caller needs, or this server has no tokens yet.
     pub fn authorizer_here(&self, caller: &Caller) -> Result<Authorizer, AccessError> {
         self.0.store.here(|state| self.authorizer(caller, state))
     }
@@ -144,7 +145,7 @@ impl AuthorizedStore {
         } else if is_on && self.has_recovery_token(caller) {
             Authorizer::new(Rights::recovery(caller.agent()), filtered.clone())
         } else {
-            access.authorizer(state, caller.token(), filtered)?
+            self.token_authorizer(caller, state)?
         };
         if is_on {
             authorizer.authorize_endpoint(caller.needs, &self.0.store.identity().name)?;
@@ -178,95 +179,8 @@ impl AuthorizedStore {
             Box::pin(self.catch_up()).await;
             return store.here(at);
         }
-        let newest = store.look(&ReadOptions::default()).await.map_err(AccessError::from)?;
+        let newest = self.look(caller, &ReadOptions::default()).await.map_err(AccessError::from)?;
         at(&newest.view.state)
-    }
-
-    /// Whether the caller has a token that this server cannot know yet.
-    pub fn lacks_acl_state(&self, caller: &Caller) -> bool {
-        !caller.token().is_empty()
-            && !self.has_acl_state()
-            && !self.has_recovery_token(caller)
-            && !self.0.store.here(|state| {
-                self.is_exempt(caller, state) || self.0.access.resolver_for(state, caller.token()).is_some()
-            })
-    }
-
-    /// Whether this server, in a secondary datacenter, must ask the primary one before it decides about a token.
-    pub fn needs_primary(&self, secret: &str) -> bool {
-        let access = &self.0.access;
-        access.is_secondary()
-            && self.0.store.here(|state| access.needs_primary(state, secret))
-            && (secret.is_empty() || !(self.0.is_recovery)(secret))
-    }
-
-    /// In a secondary datacenter: waits for the newest tokens of the primary one, if it answers soon.
-    pub async fn catch_up_with_primary(&self) {
-        if let Some(primary) = self.0.store.here(|state| self.0.access.followed(state)) {
-            primary.catch_up().await;
-        }
-    }
-
-    /// Waits while [`AuthorizedStore::lacks_acl_state`] or [`AuthorizedStore::needs_primary`], so that a valid token is
-    /// not called unknown.
-    ///
-    /// # Errors
-    /// As [`AuthorizedStore::wait_for_acl`].
-    pub async fn wait_for_token(&self, caller: &Caller) -> Result<(), Error> {
-        let waited = if self.lacks_acl_state(caller) { self.wait_for_acl().await } else { Ok(()) };
-        // Also a first copy counts only when the primary datacenter has confirmed it.
-        if self.needs_primary(caller.token()) {
-            self.catch_up_with_primary().await;
-        }
-        if self.resolve_in_primary(caller.token()).await? { Ok(()) } else { waited }
-    }
-
-    /// Asks the primary datacenter about a token, if this one gets no copy of the tokens. Returns whether it did.
-    ///
-    /// # Errors
-    /// The primary datacenter does not answer.
-    pub async fn resolve_in_primary(&self, secret: &str) -> Result<bool, Error> {
-        match self.0.store.here(|state| self.0.access.resolver_for(state, secret).cloned()) {
-            Some(resolver) if self.needs_primary(secret) => resolver.resolve(secret).await.map(|()| true),
-            _ => Ok(false),
-        }
-    }
-
-    /// Whether this server can tell that a token does not exist. One entry creates the anonymous token and the
-    /// configured management token. In a secondary datacenter, the first copy does.
-    fn has_acl_state(&self) -> bool {
-        let awaits_copy = |state: &State| self.0.access.is_secondary() && state.bootstrapped() == 0;
-        !self.0.access.is_on()
-            || self.0.store.here(|state| state.acl().token(ANONYMOUS).is_some() && !awaits_copy(state))
-    }
-
-    /// Checks that this server has the first tokens.
-    ///
-    /// # Errors
-    /// [`Error::Retry`] if it does not.
-    pub fn require_acl_state(&self) -> Result<(), Error> {
-        let why = match self.0.access.is_secondary() {
-            true => "The primary datacenter has not given this server the tokens yet: see GET /v1/acl/replication",
-            false => "No cluster leader has given this server the tokens yet; repeat the request",
-        };
-        if self.has_acl_state() { Ok(()) } else { Err(Error::Retry(why.into())) }
-    }
-
-    /// Waits for the first tokens, as long as a request waits for a leader.
-    ///
-    /// # Errors
-    /// As [`AuthorizedStore::require_acl_state`].
-    pub async fn wait_for_acl(&self) -> Result<(), Error> {
-        let world = self.0.store.world();
-        let begun = world.clock.now();
-        while !self.has_acl_state()
-            && !self.0.access.primary_refuses()
-            && world.clock.now().since(begun) < limits::LEADER_WAIT
-            && !*self.0.stopping.borrow()
-        {
-            world.sleep(limits::FORWARD_RETRY).await;
-        }
-        self.require_acl_state()
     }
 
     /// Whether this server hears a leader. `None` if it has heard none since its start.

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::watch;
 
@@ -48,9 +49,12 @@ impl AuthorizedStore {
         scope: &Scope,
         evaluate: Evaluate<'_, Found<Erased>, E>,
     ) -> Result<Answer<Erased>, E> {
+        // Access control is turned on a moment before the first tokens exist.
+        let is_early = AtomicBool::new(false);
         let authorized = |state: &State| {
             caller.filtered().set(false);
             let authorizer = self.authorizer(caller, state);
+            is_early.store(matches!(authorizer, Err(AccessError::Failed(_))), Ordering::Relaxed);
             match authorizer.map_err(E::from).and_then(|authorizer| evaluate(state, &authorizer)) {
                 Ok(Found { value, index }) => Found { value: value.map(Ok), index },
                 // A refusal is sent at once, also by a blocking query.
@@ -58,11 +62,7 @@ impl AuthorizedStore {
             }
         };
         let store = &self.0.store;
-        if options.index == 0 {
-            return settled(store.read(options, scope.clone(), &authorized).await);
-        }
-        let was_on = self.0.access.is_on();
-        {
+        if options.index > 0 {
             // Before the decision, so that no change falls between it and the wait.
             let changes = self.0.acl_index.subscribe();
             let allowed = |state: &State, authorizer: &Authorizer| {
@@ -77,15 +77,19 @@ impl AuthorizedStore {
             let reading = pin!(store.read(options, scope.clone(), &authorized));
             tokio::select! {
                 biased;
-                answer = until_stopped(self.0.stopping.clone(), reading) => return settled(answer),
+                answer = until_stopped(self.0.stopping.clone(), reading) => if !is_early.load(Ordering::Relaxed) {
+                    return settled(answer);
+                },
                 () = changed => {}
             }
         }
-        // Access control is turned on a moment before the first tokens exist.
-        if !was_on || self.lacks_acl_state(caller) {
-            Box::pin(self.wait_for_token(caller)).await.map_err(AccessError::from)?;
+        let at_once = ReadOptions { index: 0, ..options.clone() };
+        let answer = store.read(&at_once, scope.clone(), &authorized).await;
+        if !is_early.load(Ordering::Relaxed) {
+            return settled(answer);
         }
-        settled(store.read(&ReadOptions { index: 0, ..options.clone() }, scope.clone(), &authorized).await)
+        Box::pin(self.wait_for_token(caller)).await.map_err(AccessError::from)?;
+        settled(store.read(&at_once, scope.clone(), &authorized).await)
     }
 
     /// Waits until the rights of the caller's token differ from these.
@@ -109,7 +113,7 @@ impl AuthorizedStore {
         options: &ReadOptions,
         evaluate: impl FnOnce(&State, &Authorizer) -> Result<T, E>,
     ) -> Result<Answer<T>, E> {
-        let look = self.0.store.look(options).await.map_err(AccessError::from)?;
+        let look = self.look(caller, options).await.map_err(AccessError::from)?;
         let state = &look.view.state;
         let value = evaluate(state, &self.authorizer(caller, state)?)?;
         Ok(self.0.store.answer(Found { value: Some(value), index: state.revision() }, &look))
@@ -127,7 +131,7 @@ impl AuthorizedStore {
         at: u64,
     ) -> Result<Result<(Answer<KvTable>, Authorizer), Forgotten>, AccessError> {
         let then = self.0.store.past(options, prefix, at).await?;
-        let authorizer = self.authorizer(caller, &self.0.store.look(options).await?.view.state)?;
+        let authorizer = self.authorizer(caller, &self.look(caller, options).await?.view.state)?;
         Ok(then.map(|then| (then, authorizer)))
     }
 

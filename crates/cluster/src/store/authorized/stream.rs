@@ -31,7 +31,7 @@ impl AuthorizedStore {
     ) -> Result<Result<AuthorizedStream, Forgotten>, AccessError> {
         let begun = self.0.store.stream(options, prefix.clone(), since).await?;
         // An unknown token gets an error, and not an empty stream.
-        let view = self.0.store.look(options).await?.view;
+        let view = self.look(caller, options).await?.view;
         if self.0.access.rights(&view.state, caller.token()).is_ok_and(|rights| rights.is_unconfirmed()) {
             let cause =
                 "The primary datacenter does not confirm the token (see /v1/acl/replication); repeat the request";

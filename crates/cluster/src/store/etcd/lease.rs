@@ -58,7 +58,7 @@ impl EtcdStore {
     /// # Errors
     /// The caller may not read its keys, or there is no leader.
     pub async fn lease(&self, caller: &Caller, id: i64, with_keys: bool) -> Result<Option<LeaseStatus>, EtcdError> {
-        let view = self.store().look(&ReadOptions::default()).await?.view;
+        let view = self.authorized.look(caller, &ReadOptions::default()).await?.view;
         let space = view.state.etcd();
         self.permit(caller, &view.state, |rights| acl::etcd::permit_lease(space, rights, id, Access::Read))?;
         let Some(lease) = space.lease(id) else { return Ok(None) };
@@ -72,7 +72,7 @@ impl EtcdStore {
     /// # Errors
     /// The caller may read no key, or there is no leader.
     pub async fn leases(&self, caller: &Caller) -> Result<Vec<i64>, EtcdError> {
-        let view = self.store().look(&ReadOptions::default()).await?.view;
+        let view = self.authorized.look(caller, &ReadOptions::default()).await?.view;
         let (keys, authorizer) = (view.state.etcd(), self.authorized.authorizer(caller, &view.state)?);
         authorizer.rights().demand_any(Resource::EtcdKey, Access::Read)?;
         let is_visible = |id: &i64| acl::etcd::permit_lease(keys, authorizer.rights(), *id, Access::Read).is_ok();

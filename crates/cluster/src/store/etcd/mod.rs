@@ -196,7 +196,7 @@ impl EtcdStore {
     }
 
     async fn read(&self, caller: &Caller, txn: &Txn, consistency: Consistency) -> Result<Transacted, EtcdError> {
-        let view = self.store().look(&ReadOptions { consistency, ..ReadOptions::default() }).await?.view;
+        let view = self.authorized.look(caller, &ReadOptions { consistency, ..ReadOptions::default() }).await?.view;
         let keys = view.state.etcd();
         self.permit(caller, &view.state, |rights| acl::etcd::permit_txn(keys, rights, txn))?;
         let near = |revision| self.snapshots.get(keys, revision, limits::ETCD_NEAR_PAST);

@@ -15,7 +15,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::zookeeper::{self, Batch, Change, Code, Credentials, Event, Failure, Op, Outcome, Request, Written};
 use crate::state::{Command, State, Subject};
-use crate::store::{Caller, ReadOptions};
+use crate::store::{AccessError, Caller, ReadOptions};
 
 pub struct Session {
     store: Arc<ZooKeeperStore>,
@@ -36,15 +36,13 @@ impl Session {
 
     /// Whether the caller's token exists, or none is needed.
     pub async fn knows_token(&self, caller: &Caller) -> Result<bool> {
-        self.wait_for_token(caller).await?;
-        let is_known = || !self.store.store().here(|state| self.rights(caller, state).is_unknown());
-        Ok(is_known() || self.refresh().await.map(|()| is_known())?)
+        Box::pin(self.store.authorized.knows_token(caller)).await
     }
 
     /// Waits until this server has all writes that were acknowledged before the call. A write does the same.
     pub async fn refresh(&self) -> Result<()> {
         self.wait_for_token(&self.client.caller).await?;
-        self.store.store().look(&ReadOptions::default()).await.map(drop)
+        self.store.authorized.look(&self.client.caller, &ReadOptions::default()).await.map(drop)
     }
 
     /// Executes requests in one entry, and returns a result for each.
@@ -56,6 +54,10 @@ impl Session {
         let mut is_newest = false;
         for _ in 0..=limits::RIGHTS_TRIES {
             let (rights, index) = store.here(|state| (self.rights(caller, state), state.index_of(Subject::Revoked)));
+            let rights = match rights {
+                Err(_) if !is_newest => Rights::of(None),
+                rights => rights?,
+            };
             let mut permitted = requests.clone();
             let is_refused = ops(&mut permitted)
                 .filter_map(|op| rights.permit(op).err().map(|code| *op = Op::Refused(code)))
@@ -145,7 +147,7 @@ impl Session {
             return Ok(None);
         }
         let view = self.store.store().inner.raft.view();
-        let reader = self.reader_after_end(&view.state);
+        let reader = self.reader_after_end(&view.state)?;
         reader.rights.confirmed()?;
         events.retain(|event| reader.may_hear(event));
         Ok(Some(events))
@@ -164,18 +166,24 @@ impl Session {
     }
 
     fn reader<'a>(&'a self, state: &'a State) -> Result<Reader<'a>> {
-        state.zookeeper().session(self.row.timer()).map(|_| self.reader_after_end(state)).ok_or_else(ended)
+        state.zookeeper().session(self.row.timer()).ok_or_else(ended)?;
+        self.reader_after_end(state)
     }
 
-    fn reader_after_end<'a>(&'a self, state: &'a State) -> Reader<'a> {
+    fn reader_after_end<'a>(&'a self, state: &'a State) -> Result<Reader<'a>> {
         let Client { caller, credentials, .. } = &self.client;
-        Reader { namespace: state.zookeeper(), session: self.row.id, rights: self.rights(caller, state), credentials }
+        let rights = self.rights(caller, state)?;
+        Ok(Reader { namespace: state.zookeeper(), session: self.row.id, rights, credentials })
     }
 
-    fn rights(&self, caller: &Caller, state: &State) -> Rights {
-        match self.store.authorized.access().is_on_in(state) {
-            true => Rights::of(self.store.authorized.authorizer(caller, state).ok().as_ref()),
-            false => Rights::without_tokens(),
+    /// Fails before the first tokens exist. The client then connects again, and keeps its watches.
+    fn rights(&self, caller: &Caller, state: &State) -> Result<Rights> {
+        if !self.store.authorized.access().is_on_in(state) {
+            return Ok(Rights::without_tokens());
+        }
+        match self.store.authorized.authorizer(caller, state) {
+            Err(AccessError::Failed(error)) => Err(error),
+            found => Ok(Rights::of(found.ok().as_ref())),
         }
     }
 
