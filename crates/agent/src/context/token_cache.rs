@@ -87,8 +87,11 @@ impl TokenCache {
     {
         let now = self.world.clock.now();
         let cached = self.cached(secret).map(|(since, resolution)| (since, resolution.rights));
+        let fresh = cached.as_ref().filter(|(since, _)| now.since(*since) < self.ttl).and_then(|it| it.1.clone());
         let wait = match (self.down_policy, &cached) {
-            (_, Some((since, Some(rights)))) if now.since(*since) < self.ttl => return Ok(Some(rights.clone())),
+            // The primary datacenter can be back at any moment.
+            _ if fresh.as_ref().is_some_and(Rights::is_unconfirmed) => limits::TOKEN_REFRESH_WAIT,
+            _ if fresh.is_some() => return Ok(fresh),
             (DownPolicy::Extend, Some((_, Some(_)))) if self.async_cache => Duration::ZERO,
             (DownPolicy::Extend, Some((_, Some(_)))) => limits::TOKEN_REFRESH_WAIT,
             (DownPolicy::Extend, None) => limits::LEADER_WAIT,
@@ -100,6 +103,7 @@ impl TokenCache {
         let resolved = if left.is_zero() { None } else { self.world.timeout(left, done).await.flatten() };
         Ok(match (resolved.unwrap_or_else(|| Err(timed_out())), self.down_policy) {
             (Ok(resolution), _) => resolution.rights,
+            (Err(_), _) if fresh.is_some() => fresh,
             (Err(_), DownPolicy::Allow) => Some(Rights::everything()),
             (Err(_), DownPolicy::Deny) => Some(Rights::new(Bearer::Anonymous, Rules::default(), Access::Deny)),
             // Whatever became of the call, the client's request was not executed.

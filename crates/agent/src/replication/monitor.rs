@@ -32,6 +32,8 @@ pub struct Health {
     asked: Option<Instant>,
     /// When the last question began that confirmed the copy.
     confirmed: Option<Instant>,
+    /// Whether any question that the source has accepted has an outcome.
+    has_compared: bool,
     /// What the source has answered to the last question.
     pub(super) response: Response,
     pub last_success: Option<WallTime>,
@@ -98,7 +100,7 @@ impl Primary for Monitor {
 
     fn is_pending(&self) -> bool {
         let health = self.health.borrow();
-        health.confirmed.is_none() && (health.asked.is_none() || health.response == Response::Accepted)
+        health.asked.is_none() || (health.response == Response::Accepted && !health.has_compared)
     }
 
     fn refuses(&self) -> bool {
@@ -130,7 +132,10 @@ impl Replica {
                 }),
                 Err(error) => self.monitor.fail(self, &error),
             }
-            health.send_modify(|health| health.asked = Some(asked));
+            health.send_modify(|health| {
+                health.asked = Some(asked);
+                health.has_compared |= health.response == Response::Accepted;
+            });
             // Requests with wrong tokens share the questions, so they cannot flood the link.
             world.sleep(limits::REPLICA_POLL).await;
             world.timeout((asked + limits::REPLICA_CHECK).since(world.clock.now()), wanted.notified()).await;

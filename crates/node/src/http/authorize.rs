@@ -37,7 +37,12 @@ impl Call {
         &self,
         may: &(dyn Fn(&Authorizer) -> Result<(), Denied> + Sync),
     ) -> Result<Authorizer, Failure> {
-        Ok(self.edge.authorize(&self.caller, may).await?)
+        let authorizer = self.edge.authorize(&self.caller, may).await?;
+        // Else a list of a client agent would look empty.
+        if authorizer.rights().is_unconfirmed() {
+            authorizer.authorize_endpoint(self.route.needs, &self.edge.identity.name)?;
+        }
+        Ok(authorizer)
     }
 
     /// [`Call::demand`] for a secret. A client agent relies on its cache only if no server answers soon.

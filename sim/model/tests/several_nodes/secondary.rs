@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::client::Client;
 use crate::replicas::{OVERWRITE, WAN, rebuild, reports};
-use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, MANAGEMENT, Testbed};
+use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, MANAGEMENT, Testbed, ip};
 use crate::world::Link;
 use crate::{Checked, ensure};
 
@@ -345,4 +345,22 @@ pub async fn turning_access_control_on(t: &Testbed) -> Checked {
     };
     let (answers, started) = join(join_all(["t1", "t2"].map(requests)), t.start("t3", &[DEFAULT_DENY])).await;
     answers.into_iter().chain([started]).collect()
+}
+
+/// A client agent shows no empty list in place of a denial by the down policy, and that denial ends with the outage.
+pub async fn agent_without_the_primary(t: &Testbed) -> Checked {
+    let (reader, _) = primary(t).await?.create_token(r#"acl = "read""#).await?;
+    let (token, _) = t.at("s1").create_token(r#"service_prefix "" { policy = "read" }"#).await?;
+    let server = secondary(t, &[&REPLICATION.replace(MANAGEMENT, &reader)]).await?.with(&token);
+    let place = format!(r#"datacenter = "dc2" retry_join = ["{}"] acl {{ token_ttl = "10m" }}"#, ip("t1"));
+    t.join("a1", &[DEFAULT_DENY, PRIMARY, &place]).await?;
+    let (agent, list) = (t.at("a1").with(&token), "GET /v1/agent/services");
+    t.cut(&["s1"], &["t1"]);
+    t.sleep(5.0).await;
+    for _ in 0..2 {
+        agent.expect(list, Value::Null, status(403)).await?;
+    }
+    t.heal();
+    server.soon(15.0, list, status(200)).await?;
+    agent.soon(1.0, list, status(200)).await.map(drop)
 }
