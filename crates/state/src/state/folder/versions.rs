@@ -125,18 +125,13 @@ impl Versions {
     pub(super) fn record(&mut self, key: &Key, row: Option<&KvRow>, most: u32, step: &mut Step<'_>) {
         let revision = step.revision;
         let value = row.map(|row| Value { bytes: row.value.clone(), flags: row.flags });
-        // A transaction can change a key twice. Only its result is a version, and only if that is new.
+        // A transaction can change a key twice. Only the last change is a version, and may push out another.
         for (version, stamp) in step.displaced.remove(key).into_iter().flatten() {
             self.insert(key, version, stamp);
         }
-        self.remove(key, revision);
-        let content = value.map_or(Content::Deleted, Content::Value);
-        let newest = self.rows.newest(row_key(key.as_bytes(), b"").as_bytes());
-        let previous = newest.and_then(|newest| self.get(key.as_bytes(), newest));
-        if previous.map_or(&Content::Deleted, |it| &it.content) != &content {
-            let is_first = previous.is_none();
-            self.insert(key, Version { revision, content, is_first }, step.stamp.clone());
-        }
+        let is_first = self.of(key.as_bytes()).next().is_none_or(|it| it.revision == revision && it.is_first);
+        let version = Version { revision, content: value.map_or(Content::Deleted, Content::Value), is_first };
+        self.insert(key, version, step.stamp.clone());
         step.displaced.insert(key.clone(), self.trim(key, most, row.is_some()));
     }
 
@@ -154,18 +149,14 @@ impl Versions {
         let excess = count(&self.rows, row_key(key.as_bytes(), b"").as_bytes()).saturating_sub(most);
         let stamped = |it: &Version| (it.clone(), self.stamps.get(&it.revision.to_be_bytes()).cloned());
         let displaced = Vec::from_iter(self.of(key.as_bytes()).take(excess).map(stamped));
-        displaced.iter().for_each(|(version, _)| self.remove(key, version.revision));
+        for &(Version { revision, .. }, _) in &displaced {
+            self.rows.remove(version_key(key.as_bytes(), revision).as_bytes());
+            self.by_revision.remove(&(revision, key.clone()));
+            if self.between(revision, revision.saturating_add(1)).next().is_none() {
+                self.stamps.remove(&revision.to_be_bytes());
+            }
+        }
         displaced
-    }
-
-    fn remove(&mut self, key: &Key, revision: u64) {
-        if self.by_revision.remove(&(revision, key.clone())).is_none() {
-            return;
-        }
-        self.rows.remove(version_key(key.as_bytes(), revision).as_bytes());
-        if self.between(revision, revision.saturating_add(1)).next().is_none() {
-            self.stamps.remove(&revision.to_be_bytes());
-        }
     }
 
     pub(super) fn load(&mut self, key: Key, version: Version) {

@@ -164,9 +164,7 @@ impl Model {
         // Only the last change of an entry counts.
         *versions = self.earlier_versions.entry(key.into()).or_insert_with(|| versions.clone()).clone();
         let is_first = versions.is_empty();
-        if *versions.last().map_or(&Value::Null, |last| &last.row) != row {
-            versions.push(Version { revision, row, stamp: self.stamp.clone(), is_first }.into());
-        }
+        versions.push(Version { revision, row, stamp: self.stamp.clone(), is_first }.into());
         self.trim_versions(key);
     }
 
