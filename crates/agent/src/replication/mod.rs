@@ -264,6 +264,10 @@ impl Supervisor {
     async fn run(mut self) {
         loop {
             let (store, mut wanted) = (self.node.store.clone(), self.configured.clone());
+            // Only a leader can promote the tokens. Without confirmations until then, the down policy would apply.
+            if wanted.get(&Dataset::Acl) == Some(&None) && !store.figures().raft.leads {
+                wanted.remove(&Dataset::Acl);
+            }
             // A replica that this server's configuration does not name goes on. The others may have a newer one.
             store.here(|state| {
                 // Without access control, the copy of the tokens ends with the replication token.

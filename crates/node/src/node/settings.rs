@@ -88,6 +88,7 @@ impl ClusterView for Cluster {
     /// Without a replication token, a server would refuse everybody once its datacenter has a copy of digests.
     fn expects_copy(&self) -> bool {
         self.secondary.as_ref().is_some_and(|tokens| !tokens.get(Purpose::Replication).is_empty())
+            || self.store.here(|state| state.replicas().acl().is_some())
     }
 }
 

@@ -94,7 +94,7 @@ pub trait ClusterView: fmt::Debug + Send + Sync {
     /// The time that the clocks of the servers agree on, in milliseconds since 1970.
     fn time(&self) -> u64;
 
-    /// Whether this server is prepared for the tokens of a primary datacenter, also without `acl.enabled`.
+    /// Whether this server has the tokens of a primary datacenter or is prepared for them, also without `acl.enabled`.
     fn expects_copy(&self) -> bool {
         false
     }

@@ -108,7 +108,8 @@ cases! {
     restore: large_restore restore_into_another_cluster interrupted_restore delays_after_a_recovery;
     retention: short_history rows_that_end long_history_of_etcd indexes_over_a_restart;
     secondary: down_policies secondary_without_a_copy copies_of_rights secondary_with_own_tokens promotion
-        rebuilt_secondary logins_in_two_datacenters turning_access_control_on agent_without_the_primary;
+        rolling_promotion rebuilt_secondary logins_in_two_datacenters turning_access_control_on
+        agent_without_the_primary;
     settings: key_lists turning_access_control_off query_times ageing_root first_token least_rights waits_of_summaries;
     upgrade: features_wait_for_their_version backups_of_releases;
     zookeeper: znodes_at_a_server_that_lags sessions_of_zookeeper renewals_of_zookeeper renewals_in_a_sealed_restore

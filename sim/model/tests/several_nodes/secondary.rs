@@ -268,6 +268,38 @@ pub async fn promotion(t: &Testbed) -> Checked {
     t.is_at_rest("s1", 2.0).await
 }
 
+/// The tokens are a copy until a leader promotes them, also at a server whose file names no other primary datacenter.
+pub async fn rolling_promotion(t: &Testbed) -> Checked {
+    let (mut servers, promoted) = (["t1", "t2", "t3"], r#"primary_datacenter = "dc2""#);
+    let (token, _) = primary(t).await?.create_token(KEYS).await?;
+    t.found(&servers, &[DEFAULT_DENY, PRIMARY, REPLICATION, TTL]).await?;
+    let address = t.at("t1").get("/v1/status/leader").await?;
+    servers.sort_by_key(|server| !text(&address).starts_with(&format!("{}:", ip(server))));
+    let [leader, first, second] = servers;
+    t.set_links(&[leader], &["s1"], Link::Slow(Duration::from_millis(200)));
+    t.set_links(&["s1"], &[leader], Link::Slow(Duration::from_millis(200)));
+    let knows_tokens = async |server| {
+        works(&t.at(server), UNKNOWN, false).await?;
+        works(&t.at(server), &token, true).await?;
+        works(&t.at(server), &t.at("s1").create_token(KEYS).await?.0, true).await
+    };
+    t.join(first, &[promoted, r#"acl { down_policy = "allow" }"#]).await?;
+    knows_tokens(first).await?;
+    t.start_without(second, PRIMARY).await?;
+    t.sleep(3.0).await;
+    knows_tokens(second).await?;
+    t.join(second, &[promoted]).await?;
+    knows_tokens(second).await?;
+
+    let client = t.at(second).with(&token);
+    let (served, restarted) = join(client.stays(6.0, READ, status(404)), t.join(leader, &[promoted])).await;
+    served.and(restarted)?;
+    t.kill("s1").await;
+    t.sleep(5.0).await;
+    works(&t.at(first), UNKNOWN, false).await?;
+    works(&t.at(second), &t.at(leader).create_token(KEYS).await?.0, true).await
+}
+
 /// A secondary datacenter that is rebuilt from its backup has a copy, also before its primary answers.
 pub async fn rebuilt_secondary(t: &Testbed) -> Checked {
     let (source, deny) = (primary(t).await?, r#"acl { down_policy = "deny" }"#);
