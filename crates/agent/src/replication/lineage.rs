@@ -80,6 +80,13 @@ impl Offer {
             return Ok(());
         }
         let why = match (row, position, &self.description) {
+            (None, ..) if owner(state, dataset) == Some(here.0) => {
+                return Err(Error::Operator(format!(
+                    "this datacenter has its own since it was promoted. To keep them, {}. To lose them, save a backup, \
+                     and restart with replication.overwrite",
+                    dataset.how_to_end()
+                )));
+            }
             (None, ..) => return state.check_replica(dataset, false),
             (_, Some(own), _) => {
                 format!("{name} is now the cluster {}, and the copy is from {}", self.position.cluster, own.cluster)

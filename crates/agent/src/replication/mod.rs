@@ -220,7 +220,8 @@ impl Replica {
     /// Makes the data read-only, if nothing speaks against it. The monitor reports what does.
     async fn begin(&self) -> Result<()> {
         let overwrite = match (self.monitor.health().response, &self.dataset) {
-            (Response::Accepted, _) => true,
+            // A promotion or a restore may have changed the data since.
+            (Response::Accepted(offer), _) => self.accept(offer).map(|_| true)?,
             // A backup has brought back a copy. Whether the source may replace it is decided when that answers.
             _ if self
                 .node
@@ -284,6 +285,9 @@ impl Supervisor {
                     Some(source) => self.tend(dataset, source).await,
                     None => self.node.promote(&dataset).await,
                 }
+            }
+            if self.node.row(&Dataset::Acl).is_none() {
+                self.tokens.cancel_waits();
             }
             *hold(&self.shown) =
                 self.running.iter().map(|(dataset, own)| (dataset.clone(), own.replica.clone())).collect();

@@ -11,6 +11,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
 use super::Replica;
+use super::lineage::Offer;
 use crate::acl::Primary;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -23,6 +24,8 @@ pub(super) struct Monitor {
     ttl: Duration,
     /// Asks for a confirmation now.
     wanted: Notify,
+    /// Ends the waits for a confirmation.
+    cancelled: Notify,
     health: watch::Sender<Health>,
 }
 
@@ -44,20 +47,21 @@ pub struct Health {
     obstacle: Option<String>,
 }
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default)]
 pub(super) enum Response {
     #[default]
     None,
     /// The source or this datacenter does not allow the copy.
     Refused,
-    /// The copy may replace the data of this datacenter.
-    Accepted,
+    /// The copy may replace the data that this datacenter had at that moment.
+    Accepted(Offer),
 }
 
 impl Monitor {
     pub fn new(world: &World, ttl: Duration) -> Monitor {
         let ttl = ttl.max(limits::REPLICA_TTL_MIN);
-        Monitor { world: world.clone(), ttl, wanted: Notify::new(), health: watch::Sender::default() }
+        let (wanted, cancelled) = (Notify::new(), Notify::new());
+        Monitor { world: world.clone(), ttl, wanted, cancelled, health: watch::Sender::default() }
     }
 
     pub fn health(&self) -> Health {
@@ -72,6 +76,11 @@ impl Monitor {
     /// Names the reason to report while the copy is behind its source.
     pub fn set_obstacle(&self, obstacle: Option<String>) {
         self.health.send_modify(|health| health.obstacle = obstacle);
+    }
+
+    /// Lets the requests go on that wait for a confirmation.
+    pub fn cancel_waits(&self) {
+        self.cancelled.notify_waiters();
     }
 
     pub fn fail(&self, Replica { dataset, source, .. }: &Replica, error: &Error) {
@@ -100,18 +109,24 @@ impl Primary for Monitor {
 
     fn is_pending(&self) -> bool {
         let health = self.health.borrow();
-        health.asked.is_none() || (health.response == Response::Accepted && !health.has_compared)
+        health.asked.is_none() || (matches!(health.response, Response::Accepted(_)) && !health.has_compared)
     }
 
     fn refuses(&self) -> bool {
-        self.health.borrow().response == Response::Refused
+        matches!(self.health.borrow().response, Response::Refused)
     }
 
     fn catch_up(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(async {
             let (now, mut health) = (self.world.clock.now(), self.health.subscribe());
             self.wanted.notify_one();
-            let asked = async { health.wait_for(|health| health.asked >= Some(now)).await.is_ok() };
+            let asked = async {
+                tokio::select! {
+                    biased;
+                    _ = health.wait_for(|health| health.asked >= Some(now)) => {}
+                    () = self.cancelled.notified() => {}
+                }
+            };
             self.world.timeout(limits::REPLICA_CATCH_UP, asked).await;
         })
     }
@@ -134,7 +149,7 @@ impl Replica {
             }
             health.send_modify(|health| {
                 health.asked = Some(asked);
-                health.has_compared |= health.response == Response::Accepted;
+                health.has_compared |= matches!(health.response, Response::Accepted(_));
             });
             // Requests with wrong tokens share the questions, so they cannot flood the link.
             world.sleep(limits::REPLICA_POLL).await;
@@ -145,8 +160,8 @@ impl Replica {
     async fn confirm(&self) -> Result<()> {
         let store = &self.node.store;
         let offer = self.ask().await.map(|offer| self.accept(offer?));
-        let response = match offer {
-            Ok(Ok(_)) => Response::Accepted,
+        let response = match &offer {
+            Ok(Ok(offer)) => Response::Accepted(offer.clone()),
             Ok(Err(_)) => Response::Refused,
             Err(_) => Response::None,
         };

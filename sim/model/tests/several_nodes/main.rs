@@ -109,7 +109,7 @@ cases! {
     retention: short_history rows_that_end long_history_of_etcd indexes_over_a_restart;
     secondary: down_policies secondary_without_a_copy copies_of_rights secondary_with_own_tokens promotion
         rolling_promotion rebuilt_secondary logins_in_two_datacenters turning_access_control_on
-        agent_without_the_primary;
+        old_leader_after_a_promotion request_during_a_promotion agent_without_the_primary;
     settings: key_lists turning_access_control_off query_times ageing_root first_token least_rights waits_of_summaries;
     upgrade: features_wait_for_their_version backups_of_releases;
     zookeeper: znodes_at_a_server_that_lags sessions_of_zookeeper renewals_of_zookeeper renewals_in_a_sealed_restore

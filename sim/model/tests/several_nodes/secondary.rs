@@ -31,6 +31,12 @@ pub async fn secondary<'a>(t: &'a Testbed, settings: &[&str]) -> Checked<Client<
     Ok(t.at("t1"))
 }
 
+/// Returns the leader first.
+async fn secondary_of_three(t: &Testbed) -> Checked<[&'static str; 3]> {
+    t.found(&["t1", "t2", "t3"], &[DEFAULT_DENY, PRIMARY, REPLICATION, TTL]).await?;
+    t.roles_among(["t1", "t2", "t3"]).await
+}
+
 async fn works(client: &Client<'_>, token: &str, is_allowed: bool) -> Checked {
     let outcome = client.with(token).expect(READ, Value::Null, status(if is_allowed { 404 } else { 403 })).await;
     outcome.map(drop).map_err(|why| format!("with {token:?}, {why}"))
@@ -270,12 +276,9 @@ pub async fn promotion(t: &Testbed) -> Checked {
 
 /// The tokens are a copy until a leader promotes them, also at a server whose file names no other primary datacenter.
 pub async fn rolling_promotion(t: &Testbed) -> Checked {
-    let (mut servers, promoted) = (["t1", "t2", "t3"], r#"primary_datacenter = "dc2""#);
+    let promoted = r#"primary_datacenter = "dc2""#;
     let (token, _) = primary(t).await?.create_token(KEYS).await?;
-    t.found(&servers, &[DEFAULT_DENY, PRIMARY, REPLICATION, TTL]).await?;
-    let address = t.at("t1").get("/v1/status/leader").await?;
-    servers.sort_by_key(|server| !text(&address).starts_with(&format!("{}:", ip(server))));
-    let [leader, first, second] = servers;
+    let [leader, first, second] = secondary_of_three(t).await?;
     t.set_links(&[leader], &["s1"], Link::Slow(Duration::from_millis(200)));
     t.set_links(&["s1"], &[leader], Link::Slow(Duration::from_millis(200)));
     let knows_tokens = async |server| {
@@ -298,6 +301,39 @@ pub async fn rolling_promotion(t: &Testbed) -> Checked {
     t.sleep(5.0).await;
     works(&t.at(first), UNKNOWN, false).await?;
     works(&t.at(second), &t.at(leader).create_token(KEYS).await?.0, true).await
+}
+
+/// A leader with the old file does not undo a promotion, although it had accepted the source before.
+pub async fn old_leader_after_a_promotion(t: &Testbed) -> Checked {
+    primary(t).await?.create_token(KEYS).await?;
+    let [old, new, _] = secondary_of_three(t).await?;
+    t.join(new, &[r#"primary_datacenter = "dc2""#]).await?;
+    let servers = t.at(old).get("/v1/operator/raft/configuration").await?;
+    t.cut(&["s1"], &[old]);
+    for (from, to) in [(old, new), (new, old)] {
+        let server = list(&servers["Servers"]).iter().find(|server| server["Node"] == to).unwrap();
+        let transfer = format!("POST /v1/operator/raft/transfer-leader?id={}", text(&server["ID"]));
+        t.at(from).expect(&transfer, Value::Null, status(200)).await?;
+        t.sleep(0.5).await;
+    }
+    t.at(new).create_token(KEYS).await?;
+    t.heal();
+    reports(t, old, "policies", "was promoted").await
+}
+
+/// A request that waits for the primary datacenter goes on as soon as the tokens are this one's own.
+pub async fn request_during_a_promotion(t: &Testbed) -> Checked {
+    let (token, _) = primary(t).await?.create_token(KEYS).await?;
+    let [leader, first, second] = secondary_of_three(t).await?;
+    t.cut(&["s1"], &[first, second]);
+    for server in [first, second] {
+        t.start(server, &[r#"primary_datacenter = "dc2""#]).await?;
+        t.sleep(0.5).await;
+    }
+    let (waiting, old) = (t.at(second).with(&token), t.at(leader));
+    let transfer = old.expect("POST /v1/operator/raft/transfer-leader", Value::Null, status(200));
+    let (read, transferred) = join(waiting.within(1.5, READ, Value::Null, status(404)), transfer).await;
+    transferred.and(read).map(drop)
 }
 
 /// A secondary datacenter that is rebuilt from its backup has a copy, also before its primary answers.

@@ -250,7 +250,11 @@ impl Testbed {
 
     /// The leader of three servers, and then the others.
     pub async fn roles(&self) -> Checked<[&'static str; 3]> {
-        let (address, mut servers) = (self.at("s1").get("/v1/status/leader").await?, THREE);
+        self.roles_among(THREE).await
+    }
+
+    pub async fn roles_among(&self, mut servers: [&'static str; 3]) -> Checked<[&'static str; 3]> {
+        let address = self.at(servers[0]).get("/v1/status/leader").await?;
         servers.sort_by_key(|server| !text(&address).starts_with(&format!("{}:", ip(server))));
         Ok(servers)
     }
