@@ -131,6 +131,7 @@ fn all_vote(view: &NodeView, shared: &Shared, servers: &[Arc<Node>]) {
 async fn audit(client: &Client, workloads: &[Arc<dyn Workload>], services: &BTreeSet<String>) -> Result<(), String> {
     let enlisted = client.shared.hosts.iter().filter(|node| node.enlisted());
     let calm = Calm::new(client, enlisted.map(|node| node.http_addr()).collect());
+    let reconnected = client.world.clock.now() + quorate::limits::RPC_SILENCE;
     let first = workloads.iter().position(|workload| DISTURBING.contains(&workload.about().name));
     for (place, workload) in workloads.iter().enumerate() {
         if Some(place) == first {
@@ -139,6 +140,8 @@ async fn audit(client: &Client, workloads: &[Arc<dyn Workload>], services: &BTre
         workload.audit(&calm).await?;
     }
     rest::audit(&calm, services).await?;
+    // It repeats no write. The engines do not resend a lost segment, so its connection hangs until a node gives it up.
+    client.world.sleep(reconnected.since(client.world.clock.now())).await;
     tamper::run(&calm, services).await
 }
 

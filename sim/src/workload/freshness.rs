@@ -6,7 +6,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -50,6 +50,8 @@ pub struct Freshness {
     writes: Mutex<Vec<(Duration, Option<Duration>)>>,
     /// How many clients still wait for changes.
     waiting: AtomicU32,
+    /// The audit fails and deregisters the instance, which a slow read from the storm can see.
+    may_be_missing: AtomicBool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -116,6 +118,7 @@ impl Workload for Freshness {
         let have_ended = || self.waiting.load(Ordering::Relaxed) == 0;
         calm.until(RECOVERED, || have_ended().then_some(()).ok_or(format!("R8: a query for {PATH} still waits")))
             .await?;
+        self.may_be_missing.store(true, Ordering::Relaxed);
         let check = |status| json!({"Name": NAME, "ServiceID": NAME, "Status": status});
         for (verb, change) in [
             ("register", json!({"Node": NAME, "SkipNodeUpdate": true, "Check": check("critical")})),
@@ -256,6 +259,9 @@ impl Freshness {
     /// Judges the port in an answer that must have all writes which were acknowledged before `as_of`. 0 is none.
     fn judge(&self, shared: &Shared, as_of: Duration, shown: usize, by: &str) {
         event!("freshness", "{shown} by {by}");
+        if shown == 0 && self.may_be_missing.load(Ordering::Relaxed) {
+            return;
+        }
         let writes = hold(&self.writes);
         // A write without an answer can be applied at any later time, also after higher ports.
         if shown.checked_sub(1).and_then(|place| writes.get(place)).is_some_and(|(_, done)| done.is_none()) {
