@@ -26,9 +26,11 @@ use openraft::raft::{
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
+mod acks;
 #[cfg(test)]
 mod tests;
 
+use self::acks::InFlight;
 use super::campaign;
 use super::contact::Contact;
 use super::integrity::recall::Recall;
@@ -176,13 +178,14 @@ impl RaftNetworkV2<TypeConfig> for Connection {
 
     fn stream_append<'s, S>(
         &'s mut self,
-        mut input: S,
+        input: S,
         _option: RPCOption,
     ) -> futures_util::future::BoxFuture<'s, Result<Answers<'s>, Fault>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
-        let connection = &*self;
+        let (connection, in_flight) = (&*self, InFlight::default());
+        let mut input = in_flight.clone().record(input);
         async move {
             let (send, answers) = mpsc::channel(1);
             let appending = async move {
@@ -193,7 +196,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                 let input = futures_util::stream::once(std::future::ready(first)).chain(input);
                 pipeline(&connection.links.world, &connection.links.contact, sender, receiver, input, send).await
             };
-            let answers = driven(appending.boxed(), answers);
+            let answers = in_flight.filter(driven(appending.boxed(), answers));
             Ok(answers.map(|answer| connection.believe(answer?)).boxed())
         }
         .boxed()
@@ -304,14 +307,7 @@ async fn first_calls<F: Future<Output = Result<StreamAppendResult<TypeConfig>, F
 
 /// Sends requests on a stream and returns their answers, in order, until one side ends the stream.
 ///
-/// An answer names an entry, and openraft applies it to all requests up to this entry. It also takes the answer as a
-/// proof that the follower was in contact when the last of these requests was made. Reads and leases depend on this
-/// proof. A request without entries only says what is committed, so it names no new entry. An old answer that was
-/// delayed could then prove contact for a new request. The simulator found that: an old leader whose connections had
-/// been held up believed that it still led.
-///
-/// So this function makes no new request while an answer is waiting. It also skips an answer if the next request has no
-/// entries, because the answer to that one says the same.
+/// It makes no new request while an answer is waiting, because [`InFlight`] might then withhold that answer.
 async fn pipeline(
     world: &World,
     contact: &Contact,
@@ -341,25 +337,14 @@ async fn pipeline(
         sender.end().await.map_err(fault)
     };
     let receiving = async move {
-        let mut following = None;
         loop {
-            let asked = match following.take() {
-                Some(asked) => Some(asked),
-                None => unanswered.recv().await,
-            };
-            let Some((prev, last)) = asked else { return Ok(()) };
+            let Some((prev, last)) = unanswered.recv().await else { return Ok(()) };
             let answer = world.timeout(limits::APPEND_WAIT, receiver.receive()).await;
             let answer = answer.ok_or_else(|| fault("the server does not answer"))?.map_err(fault)?;
             let answer = answer.ok_or_else(|| fault("the server ended the stream"))?;
             let answer: Answered = message::open(&answer).map_err(fault)?;
             answered.store(answer.clock, Ordering::Relaxed);
             let answer = answer.appended.check(prev, last).map_err(fault)?;
-            following = unanswered.try_recv().ok();
-            if let (Ok(matching), Some((_, next))) = (&answer, &following)
-                && next <= matching
-            {
-                continue;
-            }
             let over = answer.is_err();
             if answers.send(answer).await.is_err() || over {
                 return Ok(());

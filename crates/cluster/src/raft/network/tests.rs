@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::stream;
 use tokio::sync::Mutex;
 
 use super::*;
@@ -48,29 +49,32 @@ impl Service for Follower {
     }
 }
 
+/// The entries after `prev` up to `last`. If both are equal, the request has no entries.
+fn request(prev: u64, last: u64) -> Request {
+    let entry = |index| {
+        let payload = openraft::EntryPayload::Normal(Proposal(Bytes::from_static(b"sealed")));
+        RaftEntry { log_id: log_id((1, index)), payload }
+    };
+    Request {
+        vote: Vote::new_committed(1, LEADER),
+        prev_log_id: Some(log_id((1, prev))),
+        leader_commit: None,
+        entries: (prev + 1..=last).map(entry).collect(),
+    }
+}
+
 /// The test's side of a running pipeline.
 struct Ends {
     world: World,
-    requests: Option<mpsc::Sender<Request>>,
+    requests: mpsc::Sender<Request>,
     heard: mpsc::UnboundedReceiver<()>,
     tell: mpsc::UnboundedSender<u64>,
     answers: mpsc::Receiver<StreamAppendResult<TypeConfig>>,
 }
 
 impl Ends {
-    /// Requests the entries after `prev` up to `last`. If both are equal, the request has no entries.
     async fn ask(&self, prev: u64, last: u64) {
-        let entry = |index| {
-            let payload = openraft::EntryPayload::Normal(Proposal(Bytes::from_static(b"sealed")));
-            RaftEntry { log_id: log_id((1, index)), payload }
-        };
-        let request = Request {
-            vote: Vote::new_committed(1, LEADER),
-            prev_log_id: Some(log_id((1, prev))),
-            leader_commit: None,
-            entries: (prev + 1..=last).map(entry).collect(),
-        };
-        self.requests.as_ref().unwrap().send(request).await.unwrap();
+        self.requests.send(request(prev, last)).await.unwrap();
     }
 
     async fn answered(&mut self) -> Option<u64> {
@@ -89,7 +93,7 @@ fn run(test: impl AsyncFnOnce(Ends)) {
         let (requests, mut asked) = mpsc::channel(8);
         let (answer, answers) = mpsc::channel(1);
         let input = futures_util::stream::poll_fn(move |cx| asked.poll_recv(cx));
-        let ends = Ends { world: world.clone(), requests: Some(requests), heard: hears, tell, answers };
+        let ends = Ends { world: world.clone(), requests, heard: hears, tell, answers };
         let pipe = async {
             let published = Arc::new(Published::new(View::default(), Vec::new()));
             pipeline(&world, &Contact::new(&world, LEADER, published), sender, receiver, input, answer).await.unwrap();
@@ -109,20 +113,25 @@ fn run(test: impl AsyncFnOnce(Ends)) {
     real::block_on(guarded).unwrap();
 }
 
-/// openraft would take the first answer as an answer to the later request, which names no entry, and so as a proof of
-/// current contact.
+/// In every order of eight requests and answers, openraft gets exactly the answers that cover no later request.
 #[test]
 fn an_answer_does_not_speak_for_a_later_request_without_entries() {
-    run(async |mut ends: Ends| {
-        ends.ask(1, 2).await;
-        ends.heard.recv().await;
-        ends.ask(2, 2).await;
-        ends.heard.recv().await;
-        ends.tell.send(2).unwrap();
-        ends.tell.send(2).unwrap();
-        ends.requests = None;
-        assert_eq!((ends.answered().await, ends.answered().await), (Some(2), None), "one answer speaks for both");
-    });
+    for order in 0..3_u64.pow(8) {
+        let (in_flight, mut made, mut answered) = (InFlight::default(), vec![1], 0);
+        for step in (0..8).map(|place| order / 3_u64.pow(place) % 3) {
+            let last = made[made.len() - 1];
+            if step < 2 {
+                let mut requests = in_flight.clone().record(stream::iter([request(last, last + step)]));
+                assert!(requests.next().now_or_never().flatten().is_some());
+                made.push(last + step);
+            } else if let Some(&matching) = made.get(answered + 1) {
+                answered += 1;
+                let answers = in_flight.clone().filter(stream::iter([Ok(Ok(Some(log_id((1, matching)))))]));
+                let is_exact = made.iter().rposition(|last| *last <= matching) == Some(answered);
+                assert_eq!(answers.count().now_or_never(), Some(is_exact.into()), "answer {answered} to {made:?}");
+            }
+        }
+    }
 }
 
 #[test]
