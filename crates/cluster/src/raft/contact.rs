@@ -90,10 +90,15 @@ impl Contact {
         let _ = self.own.set(metrics);
     }
 
+    /// A leader's message has arrived. Its answer can wait for a sync, and the leader is not silent meanwhile.
+    pub(super) fn receive(&self) {
+        self.heard.fetch_max(self.world.clock.now().0.max(1), Ordering::Relaxed);
+    }
+
     /// Must be called after each message from the leader of a term.
     pub(super) fn hear(&self, term: u64, news: News) {
         let (now, silence) = (self.world.clock.now(), Duration::from_millis(news.silence));
-        self.heard.store(now.0.max(1), Ordering::Relaxed);
+        self.receive();
         self.followed.store((now - silence).0.max(1), Ordering::Relaxed);
         // Before a new leader has applied an entry of its own term, it does not know everything that was acknowledged.
         // And a time before a restart of this machine can be later than now.
@@ -154,6 +159,13 @@ impl Contact {
         let silent = self.world.clock.now().since(acked.into_inner().0);
         let handed_over = self.handed_over.load(Ordering::SeqCst) >= metrics.current_term;
         Some(if handed_over || silent >= limits::LEADER_FRESHNESS { silent } else { Duration::ZERO })
+    }
+
+    /// How old the state of a server can be that was a ready leader in this term. If it leads in a later one, it may not
+    /// have applied what another leader acknowledged in between.
+    pub(super) fn as_leader_in(&self, term: u64) -> Option<Duration> {
+        let silence = self.as_leader();
+        if self.own.get()?.borrow_watched().current_term <= term { silence } else { self.age() }
     }
 
     /// On a leader that has not handed over: its term, and when it sent the last messages that a majority has answered.

@@ -51,6 +51,7 @@ impl Follow {
             if !leads {
                 self.ready.send_replace(None);
             } else if self.ready.borrow().is_none_or(|clock| clock.term != term) {
+                self.ready.send_if_modified(|earlier| earlier.take().is_some());
                 self.ready.send_replace(self.started(term).await);
             }
             let retry = leads && self.ready.borrow().is_none();

@@ -104,14 +104,17 @@ impl Drop for Suspended<'_> {
 }
 
 impl Inner {
-    /// Must be called before openraft gets a message that requests a lease. An error refuses the message.
-    pub(super) fn grant_lease(&self, leader: &Vote) -> Result<()> {
+    /// Must be called before openraft gets a message of a leader, which then counts on this server. An error refuses it.
+    pub(super) fn admit_message(&self, leader: &Vote, requests_lease: bool) -> Result<()> {
         // openraft refuses such a leader, so it must not delay an election.
-        let is_deposed = *leader < self.raft.server_metrics().borrow_watched().vote;
-        if is_deposed || self.grants.grant(self.world.clock.now()) {
+        if *leader < self.raft.server_metrics().borrow_watched().vote {
             return Ok(());
         }
-        Err(Error::Retry("this server is about to begin an election".into()))
+        if requests_lease && !self.grants.grant(self.world.clock.now()) {
+            return Err(Error::Retry("this server is about to begin an election".into()));
+        }
+        self.links.contact.receive();
+        Ok(())
     }
 
     /// The term in which this server leads with a lease now.

@@ -329,7 +329,7 @@ impl Raft {
     /// acknowledged longer ago than this. Zero on a leader with a majority. `None` if this server never heard from a leader.
     pub fn last_contact(&self) -> Option<Duration> {
         let contact = &self.inner.links.contact;
-        if self.is_leader() { contact.as_leader() } else { contact.age() }
+        self.leads_in().map_or_else(|| contact.age(), |term| contact.as_leader_in(term))
     }
 
     /// Whether this server can hear a leader that has a majority.

@@ -184,7 +184,7 @@ impl Inner {
 
 impl Raft {
     /// Receives entries that a leader has sent as a call.
-    async fn answer_append(&self, peer: Uuid, body: &[u8]) -> Result<Bytes> {
+    pub(super) async fn answer_append(&self, peer: Uuid, body: &[u8]) -> Result<Bytes> {
         let message = call::Append::decode_request(body)?;
         let news = message.news();
         let request = message.check(peer)?;
@@ -192,9 +192,7 @@ impl Raft {
         if !request.entries.is_empty() {
             self.accepts_entries(&request.vote)?;
         }
-        if news.1.lease {
-            self.inner.grant_lease(&request.vote)?;
-        }
+        self.inner.admit_message(&request.vote, news.1.lease)?;
         let answer = self.append(request).await?;
         call::Append::encode_response(&self.answered(Appended::of(&answer), news))
     }
@@ -269,7 +267,8 @@ fn requests(
         match request {
             Ok((request, lease)) => {
                 raft.accepts_entries(&request.vote).ok()?;
-                (!lease || raft.inner.grant_lease(&request.vote).is_ok()).then_some((request, (incoming, raft, news)))
+                raft.inner.admit_message(&request.vote, lease).ok()?;
+                Some((request, (incoming, raft, news)))
             }
             Err(error) => {
                 tracing::error!(%peer, %error, "refused a leader's entries");

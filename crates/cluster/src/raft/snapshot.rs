@@ -161,7 +161,7 @@ pub(super) async fn receive(server: &Inner, peer: Uuid, mut incoming: Receiver, 
     let state = world.blocking(move || loader.finish()).await.map_err(|e| Error::Retry(e.to_string()))??;
     let (turn, raft) = (installing.clone().lock_owned().await, raft.clone());
     // The leader counts the answer like that to any message, and a snapshot does not say whether it wants a lease.
-    server.grant_lease(&vote)?;
+    server.admit_message(&vote, true)?;
     // A snapshot has its own queue, and must not overtake a vote that was admitted before.
     raft.with_raft_state(|_| ()).await.map_err(|e| Error::Retry(e.to_string()))?;
     // A task keeps the turn also when the leader has given up.

@@ -1,6 +1,9 @@
 //! A leader that ends, a follower that only believes so, and the lease of a leader.
 
+use futures_util::FutureExt;
+
 use super::*;
+use crate::rpc::Call;
 
 async fn replicate(servers: &[Server]) {
     servers[0].raft.propose(None, set("k", "v")).await.unwrap();
@@ -75,5 +78,30 @@ fn a_leader_stops_using_its_lease_before_it_hands_over() {
         assert!(one.leased().await.is_none());
         one.hand_over(None).await.unwrap();
         until(&world, || servers[1].raft.is_leader()).await;
+    });
+}
+
+#[test]
+fn a_leader_is_heard_before_its_message_is_answered() {
+    run(1, |_, servers| async move {
+        let (raft, leader) = (&servers[0].raft, Uuid::from_u128(2));
+        replicate(&servers).await;
+        let term = raft.leads_in().unwrap();
+        for (term, is_heard) in [(term - 1, false), (term + 1, true)] {
+            let vote = Vote::new_committed(term, leader);
+            let request = AppendEntriesRequest { vote, prev_log_id: None, leader_commit: None, entries: Vec::new() };
+            let body = message::call::Append::encode_request(&Append::of(request, News::default()).unwrap()).unwrap();
+            let _ = raft.answer_append(leader, &body).now_or_never();
+            assert_eq!(raft.inner.links.contact.heard().is_some(), is_heard, "term {term}");
+        }
+    });
+}
+
+#[test]
+fn readiness_in_an_earlier_term_does_not_make_a_leader_fresh() {
+    run(1, |_, servers| async move {
+        replicate(&servers).await;
+        let (contact, term) = (&servers[0].raft.inner.links.contact, servers[0].raft.leads_in().unwrap());
+        assert_eq!([term - 1, term].map(|term| contact.as_leader_in(term)), [None, Some(Duration::ZERO)]);
     });
 }
