@@ -4,6 +4,7 @@
 
 mod failover;
 mod stuck;
+mod window;
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
