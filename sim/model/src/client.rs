@@ -13,6 +13,8 @@ use crate::request::Request;
 
 /// How long it waits for an answer, beside the `wait` of the request.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// Servers forget a request id after twice this time, and then execute its repeat as a new write (R3).
+const REPEAT_WINDOW: Duration = Duration::from_secs(5 * 60);
 
 pub struct Client {
     world: World,
@@ -22,6 +24,7 @@ pub struct Client {
     watches: bool,
     /// A write to repeat, or a read to wait for.
     next: Option<Request>,
+    drawn_at: Duration,
     /// The last request, if it has asked a cache.
     cached: Option<String>,
     connection: Connection,
@@ -36,6 +39,7 @@ impl Client {
             history,
             watches,
             next: None,
+            drawn_at: Duration::ZERO,
             cached: None,
         }
     }
@@ -48,8 +52,12 @@ impl Client {
         undisturbed_since: &(dyn Fn(Duration) -> bool + Sync),
     ) -> Option<Request> {
         let entropy = self.world.entropy.clone();
-        let request = self.next.take().unwrap_or_else(|| self.generator.draw(&*entropy, self.watches));
         let sent = self.history.now();
+        let next = self.next.take().filter(|next| next.request_id.is_none() || sent < self.drawn_at + REPEAT_WINDOW);
+        let request = next.unwrap_or_else(|| {
+            self.drawn_at = sent;
+            self.generator.draw(&*entropy, self.watches)
+        });
         // Now and then it gives up early.
         let timeout = match entropy.below(40) {
             0 => Duration::from_millis(entropy.below(60)),

@@ -11,8 +11,9 @@ use quorate::world::{Instant, World};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::Shared;
 use super::http::{Http, Reply, Sending};
+use super::{Shared, Switch};
+use crate::node::Node;
 use crate::record::player::Player;
 use crate::rng::Rng;
 use crate::world::Machine;
@@ -168,6 +169,15 @@ impl Calm {
         let mut client = Client { nodes: self.nodes.clone(), ..client };
         client.turn();
         client
+    }
+
+    /// Switches a node off and on, and waits until its old process can answer no request.
+    pub(super) async fn power_cycle(&self, node: &Node) {
+        let boots = node.machine.boots();
+        [Switch::Off, Switch::On].into_iter().for_each(|switch| self.shared.machines.switch(node.ip, switch));
+        while node.machine.boots() == boots {
+            self.world.sleep(Duration::from_millis(10)).await;
+        }
     }
 
     /// One more client, of this node.

@@ -13,7 +13,7 @@ use quorate::state::FACTS_VERSION;
 use serde_json::{Value, json};
 
 use super::http::Reply;
-use super::{About, Calm, Client, Switch, Workload};
+use super::{About, Calm, Client, Workload};
 use crate::node::{Node, Setup};
 use crate::reached::{self, Situation};
 
@@ -98,7 +98,7 @@ impl Workload for Misconfigured {
         }
         while retry.again(hide_secret(&mut client).await).await? {}
         server.edit(&[("acl", Value::Null)]);
-        restart(calm, server).await;
+        calm.power_cycle(server).await;
         let retry = calm.retry(SOON);
         while retry.again(intrude(&client, server, "").await).await? {}
         if let Some(other) = calm.nodes.iter().find(|node| !shared.is_agent(**node) && node.ip() != server.ip) {
@@ -106,7 +106,7 @@ impl Workload for Misconfigured {
             while retry.again(is_reported(&mut client).await).await? {}
         }
         server.undo_edits();
-        restart(calm, server).await;
+        calm.power_cycle(server).await;
         let retry = calm.retry(SOON);
         for node in &calm.nodes {
             client.http.turn_to(*node);
@@ -125,14 +125,6 @@ async fn hide_secret(client: &mut Client) -> Result<(), String> {
         return Err(format!("A6: the cluster does not know its default policy: {cluster}"));
     }
     client.put(SECRET, json!("hidden")).await.map(drop)
-}
-
-async fn restart(calm: &Calm, server: &Node) {
-    let boots = server.machine.boots();
-    [Switch::Off, Switch::On].into_iter().for_each(|switch| calm.shared.machines.switch(server.ip, switch));
-    while server.machine.boots() == boots {
-        calm.world.sleep(Duration::from_millis(10)).await;
-    }
 }
 
 /// Sends all requests at once.

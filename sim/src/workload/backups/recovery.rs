@@ -48,7 +48,7 @@ pub async fn recover(calm: &Calm) -> Result<bool, String> {
     // It is safe to do it again after a crash.
     if client.rng.chance(400) {
         client.pause(1, 2_500).await;
-        [Switch::Off, Switch::On].into_iter().for_each(|switch| shared.machines.switch(survivors[0].ip, switch));
+        calm.power_cycle(&survivors[0]).await;
     }
     let (mut client, retry) = (calm.client_of(survivors[0].http_addr()), calm.retry(TIME));
     while retry.again(client.put("/v1/kv/recovery", Value::Null).await).await? {}
