@@ -389,6 +389,8 @@ test('quick: intentions are listed by precedence, checked, made, changed and del
       const { ID } = await own.request('POST', '/v1/connect/intentions', old);
       await page.go(`${own.url}/ui/dc1/intentions`);
       await page.click('api → mail');
+      // Until the form is there, "Deny" also names rows of the list.
+      await page.sees('Delete');
       await page.click('Deny');
       await page.click('Save');
       await page.sees('Deny api → mail');
