@@ -31,7 +31,7 @@ const FAULTS: &[Fault] = &[
     ("/v1/acl/token", "SecretID", || "x".repeat(129).into()),
     ("/v1/acl/token", "ExpirationTTL", || "1ms".into()),
     ("/v1/acl/token", "TemplatedPolicies", || json!([{"TemplateName": "builtin/service"}])),
-    ("/v1/acl/token/", "Local", || true.into()),
+    ("/v1/acl/token/", "SecretID", || "0dd00000-0000-4000-8000-000000000000".into()),
     ("/v1/acl/role", "Name", || "gen role".into()),
     ("/v1/acl/role", "ServiceIdentities", || json!([{"ServiceName": "gen-\""}])),
     ("/v1/acl/role", "NodeIdentities", || json!([{"NodeName": "gen-a"}])),
