@@ -118,7 +118,17 @@ impl Observer for History {
             let event = inner.reader.event(entry, response, state);
             let (etcd_revision, compacted) = (state.etcd().revision(), state.etcd().compacted());
             let (at, cluster_version) = (self.now(), state.cluster_version());
-            inner.log.push(Entry { at, term, time, revision, etcd_revision, compacted, cluster_version, event });
+            inner.log.push(Entry {
+                at,
+                term,
+                time,
+                revision,
+                etcd_revision,
+                compacted,
+                history_floor: state.kv().history().floor(),
+                cluster_version,
+                event,
+            });
         }
     }
 }

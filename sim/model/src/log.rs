@@ -26,6 +26,8 @@ pub struct Entry {
     pub etcd_revision: u64,
     /// The oldest revision that etcd's clients can read.
     pub compacted: u64,
+    /// Where the history of keys begins after this entry.
+    pub history_floor: u64,
     pub cluster_version: u8,
     pub event: Event,
 }
@@ -73,6 +75,8 @@ pub struct Write {
     /// Whether it is a push that came in parts, and whether the state has refused it as out of date.
     pub is_staged: bool,
     pub is_conflict: bool,
+    /// See [`Entry::history_floor`].
+    pub history_floor: u64,
 }
 
 /// Reads the entries of one log, in their order.
@@ -92,6 +96,7 @@ impl Reader {
                 (annotated.command().expect("a server made it"), annotated.stamp().author.clone());
         }
         let is_conflict = matches!(response.reply, Reply::Folder(Outcome::Conflict(_)));
+        let history_floor = state.kv().history().floor();
         match (&entry.command, &response.reply) {
             (Command::Restore { id, stage: Stage::Part { rows, .. } }, Reply::Done(true)) => {
                 self.parts.push((id.to_string(), rows.clone()));
@@ -109,8 +114,9 @@ impl Reader {
             (Command::Etcd(change), Reply::Etcd(Ok(_))) if let etcd::Change::Expire { timer, .. } = **change => {
                 Event::LeaseExpired(timer.as_u64_pair().1)
             }
-            _ => tag(&entry)
-                .map_or(Event::Other, |tag| Event::Write(Write { author, is_conflict, ..write(tag, &entry) })),
+            _ => tag(&entry).map_or(Event::Other, |tag| {
+                Event::Write(Write { author, is_conflict, history_floor, ..write(tag, &entry) })
+            }),
         }
     }
 

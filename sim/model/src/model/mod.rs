@@ -169,7 +169,12 @@ impl Model {
     }
 
     fn is_beyond_history(&self, revision: u64, past: Past<'_>) -> bool {
-        revision < self.tables.epoch || revision + self.setup.history < past.last().revision
+        revision < self.tables.epoch || self.may_be_trimmed(revision, past.last().revision, past.last().history_floor)
+    }
+
+    /// The model does not see the values of other clients, which can fill `history.bytes`. Beside them, it trusts the floor.
+    fn may_be_trimmed(&self, revision: u64, newest: u64, floor: u64) -> bool {
+        revision + self.setup.history < newest || (!self.setup.alone && revision < floor)
     }
 
     /// The log time at which the next key expires, or the next wait for a lock ends.

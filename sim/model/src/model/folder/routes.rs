@@ -243,7 +243,8 @@ fn client(model: &Model, request: &Request, write: &Write) -> Value {
 fn push(model: &mut Model, request: &Request, write: &Write) -> Refusable<Expected> {
     let (prefix, body, base) = (&*request.name, &request.body, request.body["Base"].as_u64());
     // A server may also refuse if it has forgotten what happened since the base, or has dropped the parts.
-    let may_conflict = write.is_staged || base.is_some_and(|base| base + model.setup.history < model.revision);
+    let may_conflict =
+        write.is_staged || base.is_some_and(|base| model.may_be_trimmed(base, model.revision, write.history_floor));
     require(!(write.is_conflict && may_conflict), 409)?;
     validate(model, body)?;
     require(base.is_none_or(|base| (model.last_change(prefix)..model.revision).contains(&base)), 409)?;
