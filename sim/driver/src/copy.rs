@@ -15,8 +15,8 @@ const PARTS: [&str; 11] =
 ///
 /// # Errors
 /// If a file cannot be read or written, or the copy does not build.
-pub fn build(sources: &Sources, wanted: &[&Engine]) -> io::Result<PathBuf> {
-    build_in(sources, &engines::target()?.join("planted"), Aim::Fast, wanted)
+pub fn build(sources: &Sources, aim: Aim<'_>, wanted: &[&Engine]) -> io::Result<PathBuf> {
+    build_in(sources, &engines::target()?.join("planted"), aim, wanted)
 }
 
 /// The same for a copy in another directory.

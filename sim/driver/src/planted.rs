@@ -88,14 +88,16 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
         let seconds = crate::take_number(&mut arguments, "--seconds", sweep::SECONDS)?;
         let from = crate::take_number(&mut arguments, "--from", 1)?;
         let chosen = choose(&bugs, &arguments)?;
-        let programs = copy::build_in(&sources, &engines::target()?.join("planted"), Aim::Optimized, &ENGINES[..1])?;
+        let programs = copy::build(&sources, Aim::Optimized, &ENGINES[..1])?;
         return sweep::main(&programs, &chosen, from, seconds);
     }
     let seconds = crate::take_number(&mut arguments, "--seconds", SECONDS)?;
     let starts = crate::take_number(&mut arguments, "--starts", 1)?.max(1);
     let Some(wanted) = crate::take_engine(&mut arguments, ENGINES) else { return Ok(false) };
     let chosen = choose(&bugs, &arguments)?;
-    let programs = copy::build(&sources, &wanted)?;
+    // A hunt of all bugs takes hours, which repays the longer build.
+    let aim = if arguments.is_empty() { Aim::Optimized } else { Aim::Fast };
+    let programs = copy::build(&sources, aim, &wanted)?;
 
     println!("{:<30} {:<8} {:<15} {:>6} {:>8} {:>7}  after", "bug", "engine", "found by", "seeds", "seconds", "seed");
     // A hunt of all bugs also tests the product itself, in every kind of run that the bugs ask for.
@@ -127,7 +129,7 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
 /// # Errors
 /// As [`main`].
 pub fn build(name: &str, wanted: &[&Engine]) -> io::Result<PathBuf> {
-    copy::build(&with(name)?, wanted)
+    copy::build(&with(name)?, Aim::Fast, wanted)
 }
 
 /// Builds the product's own program that can have this bug; returns where it is.
