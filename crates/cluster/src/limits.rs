@@ -57,6 +57,8 @@ pub const EXPIRIES_IN_FLIGHT: usize = 256;
 
 /// After this time without contact to a server, its `serfHealth` becomes critical. Consul takes as long on a LAN.
 pub const SILENCE: Duration = Duration::from_secs(5);
+/// The same while gossip lists the server as alive. Its connection may be all that is broken, and is replaced first.
+pub(crate) const LIVE_SERVER_SILENCE: Duration = RPC_SILENCE.saturating_add(SILENCE);
 /// A leader's time counts against nobody while its majority is this much later than two heartbeats. Well below
 /// [`SILENCE`] and [`SUSPICION`], after which a leader that is cut off takes all others for dead.
 pub(crate) const MAJORITY_SILENCE: Duration = Duration::from_secs(1);

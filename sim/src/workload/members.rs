@@ -175,12 +175,14 @@ impl Workload for Members {
         } else {
             hold(&self.counts).deaths += 1;
             judge.kill().await?;
-            // Whoever knows that a host does not come back says so.
-            if agents.contains(&judge.odd) && judge.client.rng.chance(500) {
+            if servers.contains(&judge.odd) {
+                judge.transfer_leadership().await?;
+            } else if judge.client.rng.chance(500) {
+                // Whoever knows that a host does not come back says so.
                 let (query, fate) = *judge.client.rng.pick(&[("", Fate::Left), ("?prune", Fate::Forgotten)]);
                 judge.put(judge.other(), &format!("/v1/agent/force-leave/{odd}{query}"), String::new()).await?;
                 judge.wait(fate, true, HEARD).await?;
-            } else if let Some(timeouts) = setup.timeouts.filter(|_| agents.contains(&judge.odd)) {
+            } else if let Some(timeouts) = setup.timeouts {
                 judge.wait(Fate::Forgotten, true, timeouts.reconnect + HEARD).await?;
             }
         }
@@ -266,6 +268,20 @@ impl Judge {
             answer.map_err(|why| format!("G1: the host of a session with a TTL has died, and {why}"))?;
         }
         Ok(())
+    }
+
+    /// The odd node is dead, and a new leader must not bring its service back (N2).
+    async fn transfer_leadership(&mut self) -> Result<(), String> {
+        self.client.http.turn_to(self.nodes[self.other()].1);
+        // The same holds if the transfer fails.
+        self.client.send(Method::POST, "/v1/operator/raft/transfer-leader", String::new(), PATIENCE).await;
+        self.client.world.sleep(Duration::from_secs(1)).await;
+        match self.client.get::<Vec<ServiceEntry>>(&format!("/v1/health/service/{SERVICE}?passing")).await {
+            Ok(found) if !found.is_empty() => {
+                Err(format!("N2: {} is dead, and healthy under a new leader", self.nodes[self.odd].0))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// The odd node comes back while another node stands still. So the witness renews its list while it suspects the

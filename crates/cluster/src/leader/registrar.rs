@@ -14,7 +14,7 @@ use uuid::Uuid;
 use super::contact::Contact;
 use super::hosts::{Hosts, has_new_failure, leavers};
 use super::versions::Versions;
-use crate::gossip::{Dismissals, Life, Members};
+use crate::gossip::{self, Dismissals, Life, Members};
 use crate::identity::Identity;
 use crate::limits;
 use crate::raft::{Raft, Server};
@@ -47,13 +47,22 @@ impl Registrar {
         Registrar { hosts, gossip, ..Registrar::default() }
     }
 
-    /// The commands that make the catalog equal to the list of servers and their health. A silent server counts as
-    /// alive for [`limits::SILENCE`], because a critical check ends sessions.
+    /// Whether a server that does not answer still counts as alive. A critical check ends sessions, so it needs a long
+    /// silence. Only an answer ends a failure, also one that an earlier leader has found.
+    fn tolerates_silence(&mut self, id: Uuid, members: &[gossip::Member], catalog: &Catalog, now: Instant) -> bool {
+        let gossips = members.iter().any(|member| member.id == id && member.life == Life::Alive);
+        let timeout = if gossips { limits::LIVE_SERVER_SILENCE } else { limits::SILENCE };
+        let check = catalog.node_by_id(id).and_then(|row| catalog.check(&row.node.name, SERF_HEALTH));
+        now.since(*self.silent.entry(id).or_insert(now)) < timeout
+            && check.is_none_or(|row| row.check.status != Status::Critical)
+    }
+
+    /// The commands that make the catalog equal to the list of servers and their health.
     fn reconcile(
         &mut self,
         own: &Identity,
         servers: &[Server],
-        alive: &BTreeSet<Uuid>,
+        (alive, members): (&BTreeSet<Uuid>, &[gossip::Member]),
         (catalog, index): (&Catalog, u64),
         now: Instant,
     ) -> Vec<Command> {
@@ -61,8 +70,7 @@ impl Registrar {
         self.silent.retain(|id, _| servers.iter().any(|server| server.id == *id) && !alive.contains(id));
         let mut commands = Vec::new();
         for server in servers {
-            let lives =
-                alive.contains(&server.id) || now.since(*self.silent.entry(server.id).or_insert(now)) < limits::SILENCE;
+            let lives = alive.contains(&server.id) || self.tolerates_silence(server.id, members, catalog, now);
             let version = match server.id == own.id {
                 true => Some(own.version.to_string()),
                 false => self.versions.of(server, catalog),
@@ -207,7 +215,8 @@ impl Registrar {
         let (view, gaps) = (raft.view(), contact.gaps());
         let now = gaps.clock(now);
         let catalog = (view.state.catalog(), index(&view.state));
-        let mut commands = self.reconcile(own, &servers, &alive, catalog, now);
+        let listed = members.as_deref().map(Vec::as_slice).unwrap_or_default();
+        let mut commands = self.reconcile(own, &servers, (&alive, listed), catalog, now);
         if let Some(members) = members {
             commands.retain(|command| !registers_host(command, own, &members));
             commands.iter_mut().for_each(|command| spare_host(command, &members));
@@ -262,7 +271,7 @@ mod tests {
         let alive = alive.iter().map(|id| Uuid::from_u128(*id)).collect();
         let before = index(state);
         let now = Instant(now * 1_000_000_000);
-        let commands = registrar.reconcile(&identity(), servers, &alive, (state.catalog(), before), now);
+        let commands = registrar.reconcile(&identity(), servers, (&alive, &[]), (state.catalog(), before), now);
         for command in &commands {
             let entry = Entry { time: LogTime(0), request: None, command: command.clone(), rights: None };
             if let Reply::Refused(_) = state.apply(1, &entry, &mut Vec::new()).reply {

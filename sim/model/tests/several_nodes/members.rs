@@ -121,6 +121,28 @@ pub async fn servers_in_the_catalog(t: &Testbed) -> Checked {
     t.at(leader).soon(2.0, &health(dead), ok(json!([]))).await.map(drop)
 }
 
+/// A connection that drops all packets is replaced only after 7 s. That must not end the sessions of a server.
+pub async fn server_behind_a_broken_link(t: &Testbed) -> Checked {
+    t.found(&THREE, &[]).await?;
+    let [leader, follower, _] = t.roles().await?;
+    t.cut(&[leader], &[follower]);
+    t.at(leader).stays(11.0, &health(follower), is("passing")).await?;
+    t.at(leader).soon(3.0, &health(follower), is("critical")).await?;
+    t.heal();
+    t.at(leader).soon(8.0, &health(follower), is("passing")).await.map(drop)
+}
+
+pub async fn failed_server_and_a_new_leader(t: &Testbed) -> Checked {
+    t.found(&THREE, &[]).await?;
+    let [leader, follower, dead] = t.roles().await?;
+    t.kill(dead).await;
+    t.at(leader).soon(10.0, &health(dead), is("critical")).await?;
+    t.at(leader).expect("POST /v1/operator/raft/transfer-leader", Value::Null, status(200)).await?;
+    t.at(follower).stays(7.0, &health(dead), is("critical")).await?;
+    t.start(dead, &[]).await?;
+    t.at(follower).soon(3.0, &health(dead), is("passing")).await.map(drop)
+}
+
 pub async fn coordinates(t: &Testbed) -> Checked {
     let (on, server) = ("disable_coordinates = false", t.at("s1"));
     t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, on]).await?;
