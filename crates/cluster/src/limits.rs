@@ -397,6 +397,8 @@ pub(crate) const GOSSIP_TRANSMISSIONS: u8 = 15;
 pub(crate) const TCP_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Probes over TCP that a node makes at once. A rack that loses its power takes one round.
 pub(crate) const TCP_PROBES: usize = 128;
+/// A node detects a failure within this many timeouts of a suspicion (N1).
+pub(crate) const DETECTION_SUSPICIONS: u32 = 4;
 /// How long a member has to answer when its id appears at another address. Below [`EXCHANGE_WAIT`], which includes it.
 pub(crate) const ID_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause between log lines about two hosts with one id.

@@ -168,6 +168,19 @@ impl Dismissals {
         inner.probe_leaver(id).await
     }
 
+    /// Whether a member that is listed as alive answers this node.
+    pub(crate) async fn confirm_alive(&self, id: Uuid) -> bool {
+        let Some(inner) = self.0.upgrade() else { return false };
+        inner.probe_member(id).await.is_some()
+    }
+
+    /// Whether this node may not yet have detected a failure from before `since`.
+    pub(crate) fn may_lag(&self, since: Instant) -> bool {
+        let Some(inner) = self.0.upgrade() else { return false };
+        let detection = inner.core().suspicion_timeout().saturating_mul(limits::DETECTION_SUSPICIONS);
+        inner.world.clock.now().since(since) < detection
+    }
+
     /// Adds the pruned members that the leader has not removed yet, as having left. Unknown ones would get a grace.
     pub(crate) fn with_pruned(&self, members: Members, remains: impl Fn(Uuid) -> bool) -> Members {
         let Some(inner) = self.0.upgrade() else { return members };

@@ -97,11 +97,18 @@ impl Inner {
 
     /// Whether a member is silent, or says itself that it leaves. Otherwise an exchange lets it refute the news.
     pub(super) async fn probe_leaver(&self, id: Uuid) -> bool {
+        let Some(card) = self.probe_member(id).await else { return true };
+        self.core().call_back(card);
+        self.suspected.notify_one();
+        false
+    }
+
+    /// The card of a member, if it answers and does not leave.
+    pub(super) async fn probe_member(&self, id: Uuid) -> Option<Card> {
         let (card, sender) = {
             let core = self.core();
-            (core.held(id).map(|held| held.id().clone()), core.claim())
+            (core.held(id)?.id().clone(), core.claim())
         };
-        let Some(card) = card else { return true };
         let stays = match self.probe(&card, &ProbeRequest { sender, challenger: None }, limits::TCP_PROBE_TIMEOUT).await
         {
             Outcome::Answered(Some(claim)) => claim.card.gone == Gone::No && claim.standing != Standing::Withdrawn,
@@ -109,11 +116,7 @@ impl Inner {
             Outcome::Answered(None) => true,
             Outcome::Foreign(_) | Outcome::Silent => false,
         };
-        if stays {
-            self.core().call_back(card);
-            self.suspected.notify_one();
-        }
-        !stays
+        stays.then_some(card)
     }
 
     pub(super) async fn probe(&self, card: &Card, request: &ProbeRequest, timeout: Duration) -> Outcome {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use super::registrar::{health, is_server};
+use super::registrar::{has_failed, health, is_server};
 use crate::gossip::{Life, Member, Members};
 use crate::identity::Identity;
 use crate::limits;
@@ -42,12 +42,12 @@ impl Hosts {
         self.seen = None;
     }
 
-    /// The commands that make the catalog equal to the members. `registrar.rs` registers the servers. A failure or a
-    /// leave ends sessions, so it only counts once it is `confirmed`.
+    /// The commands that make the catalog equal to the members. `registrar.rs` registers the servers. The list can be
+    /// wrong, so what it says of a host only counts once it is `confirmed`.
     pub(super) fn reconcile(
         &mut self,
         own: &Identity,
-        (members, confirmed): (&Members, impl Fn(Uuid) -> bool),
+        (members, confirmed): (&Members, impl Fn(&Member) -> bool),
         (catalog, index): (&Catalog, u64),
         now: Instant,
     ) -> Vec<Command> {
@@ -60,7 +60,7 @@ impl Hosts {
         for host in members.iter().filter(|one| one.server_port.is_none()) {
             let (command, failed) = (follow(own, host, catalog), host.life == Life::Failed);
             self.failed.remove(&host.id);
-            if host.life != Life::Alive && command.is_some() && !confirmed(host.id) {
+            if command.is_some() && !confirmed(host) {
                 self.seen = None;
                 continue;
             }
@@ -95,6 +95,12 @@ impl Hosts {
 pub(super) fn leavers<'a>(members: &'a [Member], catalog: &'a Catalog) -> impl Iterator<Item = Uuid> + 'a {
     let left = members.iter().filter(|one| one.life == Life::Left && one.server_port.is_none());
     left.map(|host| host.id).filter(|id| catalog.node_by_id(*id).is_some())
+}
+
+/// The hosts that are listed as alive, and have failed according to the catalog.
+pub(super) fn recoveries<'a>(members: &'a [Member], catalog: &'a Catalog) -> impl Iterator<Item = Uuid> + 'a {
+    let alive = members.iter().filter(|one| one.life == Life::Alive && one.server_port.is_none());
+    alive.map(|host| host.id).filter(|id| has_failed(catalog, *id))
 }
 
 /// Whether a host is listed as failed, and its check still passes.
@@ -184,7 +190,7 @@ mod tests {
             state.catalog().check("c", SERF_HEALTH).map(|row| row.check.status)
         };
         let [alive, failed] = [Life::Alive, Life::Failed].map(|life| Arc::new(vec![member(2, "c", life)]));
-        assert_eq!(look(&alive, false), Some(Status::Passing));
+        assert_eq!(look(&alive, true), Some(Status::Passing));
         assert_eq!(look(&failed, false), Some(Status::Passing));
         assert_eq!(look(&Members::default(), false), Some(Status::Passing), "reaped while this server was cut off");
         assert_eq!(look(&failed, false), Some(Status::Passing));

@@ -12,7 +12,7 @@ use futures_util::future::join_all;
 use uuid::Uuid;
 
 use super::contact::Contact;
-use super::hosts::{Hosts, has_new_failure, leavers};
+use super::hosts::{Hosts, has_new_failure, leavers, recoveries};
 use super::versions::Versions;
 use crate::gossip::{self, Dismissals, Life, Members};
 use crate::identity::Identity;
@@ -52,9 +52,7 @@ impl Registrar {
     fn tolerates_silence(&mut self, id: Uuid, members: &[gossip::Member], catalog: &Catalog, now: Instant) -> bool {
         let gossips = members.iter().any(|member| member.id == id && member.life == Life::Alive);
         let timeout = if gossips { limits::LIVE_SERVER_SILENCE } else { limits::SILENCE };
-        let check = catalog.node_by_id(id).and_then(|row| catalog.check(&row.node.name, SERF_HEALTH));
-        now.since(*self.silent.entry(id).or_insert(now)) < timeout
-            && check.is_none_or(|row| row.check.status != Status::Critical)
+        now.since(*self.silent.entry(id).or_insert(now)) < timeout && !has_failed(catalog, id)
     }
 
     /// The commands that make the catalog equal to the list of servers and their health.
@@ -112,6 +110,12 @@ impl Registrar {
 pub(super) fn is_server(catalog: &Catalog, node: &str) -> bool {
     catalog.check(node, SERF_HEALTH).is_some()
         && catalog.service(node, SERVICE).is_some_and(|row| row.service.meta.contains_key(RAFT_VERSION))
+}
+
+/// Whether the catalog has this node as failed.
+pub(super) fn has_failed(catalog: &Catalog, id: Uuid) -> bool {
+    let check = catalog.node_by_id(id).and_then(|row| catalog.check(&row.node.name, SERF_HEALTH));
+    check.is_some_and(|row| row.check.status == Status::Critical)
 }
 
 /// A client agent that looks like a former server loses only the service of the servers, and keeps its sessions.
@@ -192,6 +196,16 @@ impl Registrar {
         ids.into_iter().zip(left).filter_map(|(id, left)| left.then_some(id)).collect()
     }
 
+    /// Probes the failed hosts that are listed as alive, and returns those without an answer. The list can lack a failure
+    /// that an earlier leader found before `since`. Later it suffices, because the others may relay for a host.
+    async fn unconfirmed_recoveries(&self, members: &[gossip::Member], raft: &Raft, since: Instant) -> BTreeSet<Uuid> {
+        let Some(gossip) = self.gossip.as_ref().filter(|gossip| gossip.may_lag(since)) else { return BTreeSet::new() };
+        let ids: Vec<Uuid> = recoveries(members, raft.view().state.catalog()).collect();
+        let mut alive = join_all(ids.iter().take(limits::TCP_PROBES).map(|id| gossip.confirm_alive(*id))).await;
+        alive.resize(ids.len(), false);
+        ids.into_iter().zip(alive).filter_map(|(id, alive)| (!alive).then_some(id)).collect()
+    }
+
     /// Compares the servers and the other hosts with the catalog, and proposes what is missing.
     pub(super) async fn look(
         &mut self,
@@ -205,6 +219,8 @@ impl Registrar {
             Some(gossip) => gossip.with_pruned(members, |id| raft.view().state.catalog().node_by_id(id).is_some()),
             None => members,
         });
+        let listed = members.as_deref().map(Vec::as_slice).unwrap_or_default();
+        let unconfirmed = self.unconfirmed_recoveries(listed, raft, contact.gaps().last).await;
         let failure = members.as_ref().is_some_and(|members| has_new_failure(members, raft.view().state.catalog()));
         // Fast gossip can fail all hosts before this server has missed its majority.
         let connected = !failure || raft.confirmed().await.is_ok();
@@ -215,15 +231,15 @@ impl Registrar {
         let (view, gaps) = (raft.view(), contact.gaps());
         let now = gaps.clock(now);
         let catalog = (view.state.catalog(), index(&view.state));
-        let listed = members.as_deref().map(Vec::as_slice).unwrap_or_default();
         let mut commands = self.reconcile(own, &servers, (&alive, listed), catalog, now);
         if let Some(members) = members {
             commands.retain(|command| !registers_host(command, own, &members));
             commands.iter_mut().for_each(|command| spare_host(command, &members));
-            let confirmed = |id| match members.iter().any(|one| one.id == id && one.life == Life::Left) {
-                true => left.contains(&id),
+            let confirmed = |&gossip::Member { id, life, .. }: &gossip::Member| match life {
+                Life::Alive => !unconfirmed.contains(&id),
+                Life::Left => left.contains(&id),
                 // While this server was cut off, also before its election, all hosts seemed to fail.
-                false => connected && self.gossip.as_ref().is_none_or(|gossip| gossip.confirm_failure(id, gaps.last)),
+                _ => connected && self.gossip.as_ref().is_none_or(|gossip| gossip.confirm_failure(id, gaps.last)),
             };
             let hosts = self.hosts.reconcile(own, (&members, confirmed), catalog, now);
             commands.extend(hosts.into_iter().filter(|command| !self.was_refused(command)));

@@ -102,7 +102,8 @@ cases! {
     lag: server_that_lags server_without_a_leader leases_at_a_server_that_lags;
     locks: queue_of_a_lock many_leases leases_and_leaders remote_sessions;
     members: hosts_in_the_catalog nodes_without_a_member servers_in_the_catalog coordinates pruned_members
-        corrected_key server_behind_a_broken_link failed_server_and_a_new_leader;
+        corrected_key server_behind_a_broken_link failed_server_and_a_new_leader failed_host_and_a_new_leader
+        recovered_host_behind_a_broken_link;
     replicas: copies_follow_their_source beginning_and_end_of_a_copy copy_above_the_quota failback_of_keys
         lost_source;
     restore: large_restore restore_into_another_cluster interrupted_restore delays_after_a_recovery;

@@ -143,6 +143,37 @@ pub async fn failed_server_and_a_new_leader(t: &Testbed) -> Checked {
     t.at(follower).soon(3.0, &health(dead), is("passing")).await.map(drop)
 }
 
+/// The new leader has missed the failure, and still lists the host as alive.
+pub async fn failed_host_and_a_new_leader(t: &Testbed) -> Checked {
+    t.found(&THREE, &["autopilot { cleanup_dead_servers = false }"]).await?;
+    t.join("a1", &[]).await?;
+    let [leader, follower, _] = t.roles().await?;
+    let id = t.read_file(follower, "node-id").await;
+    t.pause(follower, 15);
+    t.kill("a1").await;
+    t.sleep(15.5).await;
+    t.at(leader).expect(&health("a1"), Value::Null, is("critical")).await?;
+    let transfer = format!("POST /v1/operator/raft/transfer-leader?id={}", id.trim());
+    t.at(leader).expect(&transfer, Value::Null, status(200)).await?;
+    t.at(follower).stays(5.0, &health("a1"), is("critical")).await?;
+    t.start("a1", &[]).await?;
+    t.at(follower).soon(3.0, &health("a1"), is("passing")).await.map(drop)
+}
+
+/// A new leader cannot probe this host, for which the others relay.
+pub async fn recovered_host_behind_a_broken_link(t: &Testbed) -> Checked {
+    t.found(&THREE, &[]).await?;
+    t.join("a1", &[]).await?;
+    t.kill("a1").await;
+    t.at("s1").soon(15.0, &health("a1"), is("critical")).await?;
+    t.at("s1").expect("POST /v1/operator/raft/transfer-leader", Value::Null, status(200)).await?;
+    t.sleep(1.0).await;
+    let [leader, ..] = t.roles().await?;
+    t.cut(&[leader], &["a1"]);
+    t.start("a1", &[]).await?;
+    t.at(leader).soon(18.0, &health("a1"), is("passing")).await.map(drop)
+}
+
 pub async fn coordinates(t: &Testbed) -> Checked {
     let (on, server) = ("disable_coordinates = false", t.at("s1"));
     t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, on]).await?;
