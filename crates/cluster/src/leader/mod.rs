@@ -213,7 +213,7 @@ async fn upkeep(inner: Arc<Inner>) {
 /// The same for one term.
 async fn reconcile(inner: &Inner, term: u64, contact: &Contact) {
     let Inner { world, identity, raft, .. } = inner;
-    let mut registrar = Registrar::new(inner.dismissals.clone());
+    let mut registrar = Registrar::new(inner.dismissals.clone(), world.clock.now());
     let mut members = inner.members.clone();
     while raft.leads_in() == Some(term) {
         // This comes first, because clients may send the first token as soon as there is a leader.

@@ -39,12 +39,14 @@ pub(super) struct Registrar {
     versions: Versions,
     hosts: Hosts,
     gossip: Option<Dismissals>,
+    /// When the term began.
+    elected: Instant,
 }
 
 impl Registrar {
-    pub(super) fn new(gossip: Option<Dismissals>) -> Registrar {
+    pub(super) fn new(gossip: Option<Dismissals>, elected: Instant) -> Registrar {
         let hosts = Hosts::new(gossip.as_ref().and_then(Dismissals::reconnect_timeout));
-        Registrar { hosts, gossip, ..Registrar::default() }
+        Registrar { hosts, gossip, elected, ..Registrar::default() }
     }
 
     /// Whether a server that does not answer still counts as alive. A critical check ends sessions, so it needs a long
@@ -196,10 +198,12 @@ impl Registrar {
         ids.into_iter().zip(left).filter_map(|(id, left)| left.then_some(id)).collect()
     }
 
-    /// Probes the failed hosts that are listed as alive, and returns those without an answer. The list can lack a failure
-    /// that an earlier leader found before `since`. Later it suffices, because the others may relay for a host.
-    async fn unconfirmed_recoveries(&self, members: &[gossip::Member], raft: &Raft, since: Instant) -> BTreeSet<Uuid> {
-        let Some(gossip) = self.gossip.as_ref().filter(|gossip| gossip.may_lag(since)) else { return BTreeSet::new() };
+    /// Probes the failed hosts that are listed as alive, and returns those without an answer. A new leader's list can
+    /// lack a failure that the last leader has found. Later it suffices, because the others may relay for a host.
+    async fn unconfirmed_recoveries(&self, members: &[gossip::Member], raft: &Raft) -> BTreeSet<Uuid> {
+        let Some(gossip) = self.gossip.as_ref().filter(|gossip| gossip.may_lag(self.elected)) else {
+            return BTreeSet::new();
+        };
         let ids: Vec<Uuid> = recoveries(members, raft.view().state.catalog()).collect();
         let mut alive = join_all(ids.iter().take(limits::TCP_PROBES).map(|id| gossip.confirm_alive(*id))).await;
         alive.resize(ids.len(), false);
@@ -220,7 +224,7 @@ impl Registrar {
             None => members,
         });
         let listed = members.as_deref().map(Vec::as_slice).unwrap_or_default();
-        let unconfirmed = self.unconfirmed_recoveries(listed, raft, contact.gaps().last).await;
+        let unconfirmed = self.unconfirmed_recoveries(listed, raft).await;
         let failure = members.as_ref().is_some_and(|members| has_new_failure(members, raft.view().state.catalog()));
         // Fast gossip can fail all hosts before this server has missed its majority.
         let connected = !failure || raft.confirmed().await.is_ok();

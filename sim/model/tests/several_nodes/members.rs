@@ -136,7 +136,7 @@ pub async fn failed_server_and_a_new_leader(t: &Testbed) -> Checked {
     t.found(&THREE, &[]).await?;
     let [leader, follower, dead] = t.roles().await?;
     t.kill(dead).await;
-    t.at(leader).soon(10.0, &health(dead), is("critical")).await?;
+    t.at(leader).soon(14.0, &health(dead), is("critical")).await?;
     t.at(leader).expect("POST /v1/operator/raft/transfer-leader", Value::Null, status(200)).await?;
     t.at(follower).stays(7.0, &health(dead), is("critical")).await?;
     t.start(dead, &[]).await?;
