@@ -78,7 +78,10 @@ impl Operator {
                 }
                 self.remove(&server).await;
                 self.shared.errands.done(fault);
-                self.joined(place, Some(server.id)).await;
+                // It still ran after its removal, and may have joined again.
+                if self.joined(place, Some(server.id)).await {
+                    self.remove(&server).await;
+                }
             }
             Kind::Destroy => {
                 let Some(server) = self.expendable(place).await else { return };
@@ -179,13 +182,14 @@ impl Operator {
         }
     }
 
-    /// Waits until a server other than the lost one votes on this machine.
-    async fn joined(&mut self, node: usize, lost: Option<Uuid>) {
+    /// Waits until a server other than the lost one votes on this machine. Returns whether the lost one is a member.
+    async fn joined(&mut self, node: usize, lost: Option<Uuid>) -> bool {
         loop {
             let mut servers = self.agreed().await.unwrap_or_default();
+            let remains = servers.iter().any(|server| Some(server.id) == lost);
             servers.retain(|server| Some(server.id) != lost && self.has_its_role(server));
             if self.at(node, &servers).is_some() {
-                return;
+                return remains;
             }
             self.pause().await;
         }
