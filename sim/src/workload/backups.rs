@@ -21,10 +21,7 @@ use self::tables::{TABLES, Table};
 use super::http::{Http, Reply};
 use super::semaphores::Semaphore;
 use super::{About, Calm, Client, Workload, rows};
-use crate::record::restores::Attempt;
 use crate::rng::Rng;
-use crate::trace;
-use crate::world::hold;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 /// How soon a row shows a change. The leader collects coordinates for some seconds.
@@ -140,19 +137,6 @@ pub(super) async fn restore_into(client: &mut Client, backup: Bytes) -> Result<(
     }
 }
 
-/// Tells the other clients that all content is about to be replaced; returns the number of the attempt.
-fn announce(calm: &Calm, backup: Option<State>) -> usize {
-    let (content, writes) = Default::default();
-    hold(&calm.shared.restores).begin(Attempt {
-        sent: trace::now(),
-        ended: None,
-        revision: None,
-        backup,
-        content,
-        writes,
-    })
-}
-
 /// Restores a backup while a blocking query waits for each table, at any node. All must wake up (R8).
 async fn restore(
     calm: &Calm,
@@ -177,12 +161,12 @@ async fn restore(
         waits.push((path, calm.world.spawn(wait)));
     }
     client.pause(50, 500).await;
-    let attempt = announce(calm, Some(state));
+    let attempt = calm.shared.begin_restore(client.player, Some(state));
     let reply = client.send(Method::PUT, "/v1/snapshot", backup, PATIENCE).await;
     let Reply::Answer { status: 200, index, .. } = reply else {
         return Err(format!("a restore is answered {reply:?}"));
     };
-    hold(&calm.shared.restores).end(attempt, trace::now(), Some(index));
+    calm.shared.end_restore(attempt, Some(index));
     for (path, wait) in waits {
         let woken = calm.world.timeout(SOON, wait).await;
         woken

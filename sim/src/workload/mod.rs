@@ -32,6 +32,7 @@ pub mod outsiders;
 pub mod quota;
 pub mod readers;
 pub mod registers;
+mod restores;
 pub mod rights;
 pub mod rows;
 pub mod semaphores;

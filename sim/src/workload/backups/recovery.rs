@@ -10,13 +10,11 @@ use quorate::api::operator::RaftConfiguration;
 use quorate::state::FACTS_VERSION;
 use serde_json::{Value, json};
 
-use super::{PATIENCE, announce, restore_into};
+use super::{PATIENCE, restore_into};
 use crate::reached::{self, Situation};
-use crate::trace;
 use crate::workload::http::Reply;
 use crate::workload::semaphores::Semaphore;
 use crate::workload::{Calm, Client, Switch};
-use crate::world::hold;
 
 /// How soon the cluster works again.
 pub const TIME: Duration = Duration::from_secs(60);
@@ -37,7 +35,7 @@ pub async fn recover(calm: &Calm) -> Result<bool, String> {
     let peers: Value = peers.map(|server| json!({"id": server.id, "address": server.address})).collect();
     let before = lock(&mut client).await?.ok_or("a free lock is not granted")?;
 
-    let attempt = announce(calm, None);
+    let attempt = shared.begin_restore(client.player, None);
     let servers = || shared.hosts.iter().filter(|host| host.is_server() && host.enlisted());
     servers().for_each(|host| shared.machines.switch(host.ip, Switch::Off));
     for host in survivors {
@@ -52,7 +50,7 @@ pub async fn recover(calm: &Calm) -> Result<bool, String> {
     }
     let (mut client, retry) = (calm.client_of(survivors[0].http_addr()), calm.retry(TIME));
     while retry.again(client.put("/v1/kv/recovery", Value::Null).await).await? {}
-    hold(&shared.restores).end(attempt, trace::now(), None);
+    shared.end_restore(attempt, None);
 
     if let Some(fence) = lock(&mut client).await? {
         return Err(format!("G1: a lock is granted with the fence {fence} just after a recovery"));

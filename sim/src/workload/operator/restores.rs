@@ -1,5 +1,5 @@
 //! Backups and restores, by the operator (R4, G1.8, L17): a backup is a read of every register, and a restore a write of all of
-//! them, so the checkers of registers judge both. What they must know of it is in [`Restores`].
+//! them, so the checkers of registers judge both.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,15 +7,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::Method;
 use quorate::archive::{self, Archive, Origin};
-use quorate::state::{State, Subject};
+use quorate::state::Subject;
 use uuid::Uuid;
 
 use super::{Operator, PATIENCE};
 use crate::event;
 use crate::record::history::{Call, OperationId, Outcome};
 use crate::record::register::Kind;
-use crate::record::restores::{Attempt, Content, Restores};
-use crate::trace;
 use crate::workload::Phase;
 use crate::workload::http::Reply;
 use crate::world::hold;
@@ -27,7 +25,6 @@ const LATE: Duration = Duration::from_secs(15);
 struct Backup {
     bytes: Bytes,
     archive: Archive,
-    content: Content,
 }
 
 impl Operator {
@@ -64,12 +61,9 @@ impl Operator {
                 return None;
             }
         };
-        let mut content = Content::new();
+        let content = self.shared.registers_in(&archive.state);
         for (name, read) in self.shared.registers.iter().zip(reads) {
-            let found = Kind::of(name).in_backup(name, &archive.state).unwrap_or_else(|sentence| {
-                self.shared.contradict("R1", sentence);
-                None
-            });
+            let found = content[name];
             let index = match Kind::of(name) {
                 Kind::Machine => Some(archive.state.index_of(Subject::NodeServices)),
                 // Of a key that is missing a backup tells no index.
@@ -77,18 +71,17 @@ impl Operator {
             };
             let outcome = index.map_or(Outcome::Failed, |index| Outcome::Read { found, index });
             hold(&self.shared.history).end(read, outcome);
-            content.insert(name.clone(), found);
         }
         event!("backup", "revision {}, {} bytes", archive.state.revision(), bytes.len());
         hold(&self.shared.restores).backups += 1;
-        Some(Backup { bytes, archive, content })
+        Some(Backup { bytes, archive })
     }
 
     /// Restores it; the revision, if it comes true. `before` is the epoch until then.
     async fn bring_in(&mut self, backup: Backup, before: u64) -> Option<u64> {
         let foreign = self.rng.chance(250);
         let bytes = if foreign { foreign_copy(&backup.archive)? } else { backup.bytes };
-        let number = self.begin(backup.archive.state.clone(), backup.content);
+        let number = self.shared.begin_restore(self.player, Some(backup.archive.state.clone()));
         event!("restore", "of revision {}{}", backup.archive.state.revision(), if foreign { ", foreign" } else { "" });
         let reply = self.http.send(Method::PUT, "/v1/snapshot", None, bytes, PATIENCE).await;
         let revision = match reply {
@@ -99,33 +92,9 @@ impl Operator {
                 self.look_for(before).await
             }
         };
-        self.end(number, revision);
-        revision
-    }
-
-    /// Each register is written, all in one moment.
-    fn begin(&mut self, backup: State, content: Content) -> usize {
-        let mut restores = hold(&self.shared.restores);
-        let (sent, backup) = (trace::now(), Some(backup));
-        let attempt = Attempt { sent, ended: None, revision: None, backup, content, writes: Vec::new() };
-        let number = restores.begin(attempt);
-        let attempt = restores.attempt(number);
-        for (name, found) in &attempt.content {
-            let call = match found {
-                Some(found) => Call::Put { value: Restores::name(number, found.value), cas: None },
-                None => Call::Delete { cas: None },
-            };
-            attempt.writes.push(hold(&self.shared.history).begin(self.player, name, call));
-        }
-        number
-    }
-
-    fn end(&mut self, number: usize, revision: Option<u64>) {
         event!("restore", "{revision:?}");
-        let outcome = revision.map_or(Outcome::Failed, |_| Outcome::Written { applied: true });
-        let mut restores = hold(&self.shared.restores);
-        let attempt = restores.end(number, trace::now(), revision);
-        attempt.writes.iter().for_each(|write| hold(&self.shared.history).end(*write, outcome));
+        self.shared.end_restore(number, revision);
+        revision
     }
 
     /// Its answer was lost: the epoch tells whether it came true. What has not in calm does not any more.
