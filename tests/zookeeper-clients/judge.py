@@ -66,6 +66,8 @@ def judge(suite, tests, command, report, reruns=0, **options):
     results = attempt(command, report, names, failing, options)
     for _ in range(reruns):
         if failed := [name for name in names if results.get(name) == "failed"]:
+            # `run` then keeps the logs: only they tell a race in the test from a fault of the servers.
+            (WORK / "repeated").touch()
             again = attempt(command, report, failed, failing, options)
             results |= {name: "passed at a later attempt" for name in again if again[name] == "passed"}
 
