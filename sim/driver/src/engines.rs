@@ -163,7 +163,10 @@ pub fn build(workspace: &Path, target: &Path, aim: Aim<'_>, engines: &[&Engine])
     // The copies of the sources build programs of the same names. So each workspace keeps its own, one build at a time.
     fs::create_dir_all(target)?;
     let lock = fs::File::create(target.join("engines.lock"))?;
-    lock.lock()?;
+    if lock.try_lock().is_err() {
+        eprintln!("waiting for another build of the simulator in {}", target.display());
+        lock.lock()?;
+    }
     finish(build)?;
     let name = BuildHasherDefault::<DefaultHasher>::default().hash_one((workspace, std::mem::discriminant(&aim)));
     let (built, own) = (programs.join("release"), programs.join(format!("engines/{name:016x}")));
