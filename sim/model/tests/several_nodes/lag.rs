@@ -92,6 +92,30 @@ pub async fn server_that_lags(t: &Testbed) -> Checked {
     Ok(())
 }
 
+/// A right comes through a token, a role and a policy. A change or a deletion of each ends it at once.
+pub async fn revocations_at_a_server_that_lags(t: &Testbed) -> Checked {
+    t.found(&THREE, &[DEFAULT_DENY, AGENT_TOKEN]).await?;
+    let [leader, _, slow] = t.roles().await?;
+    t.set_links(&[leader], &[slow], Link::Slow(Duration::from_millis(250)));
+    let ahead = t.at(leader);
+    for (method, kind) in ["token", "role", "policy"].into_iter().flat_map(|kind| [("PUT", kind), ("DELETE", kind)]) {
+        let name = format!("{method}-{kind}");
+        let policy = ahead.create("/v1/acl/policy", json!({"Name": name, "Rules": KEYS})).await?;
+        let role = ahead.create("/v1/acl/role", json!({"Name": name, "Policies": [{"ID": policy}]})).await?;
+        let token = ahead.put("/v1/acl/token", json!({"Roles": [{"ID": role}]})).await?;
+        let (user, write) = (t.at(slow).with(text(&token["SecretID"])), format!("PUT /v1/kv/{name}"));
+        let (id, emptied) = match kind {
+            "token" => (text(&token["AccessorID"]), json!({})),
+            "role" => (&*role, json!({"Name": name})),
+            _ => (&*policy, json!({"Name": name})),
+        };
+        user.expect(&write, Value::Null, ok(true)).await?;
+        ahead.expect(&format!("{method} /v1/acl/{kind}/{id}"), emptied, status(200)).await?;
+        user.expect(&write, Value::Null, status(403)).await?;
+    }
+    Ok(())
+}
+
 pub async fn server_without_a_leader(t: &Testbed) -> Checked {
     t.found(&THREE, &[DEFAULT_DENY, AGENT_TOKEN, r#"acl { tokens { agent_recovery = "recovery" } }"#]).await?;
     let (server, unknown) = (t.at("s1"), "20000000-0000-4000-8000-000000000002");

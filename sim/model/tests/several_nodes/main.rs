@@ -22,6 +22,7 @@ mod testbed;
 mod upgrade;
 #[path = "../world/mod.rs"]
 mod world;
+mod writes;
 mod zookeeper;
 
 use std::cell::Cell;
@@ -99,20 +100,22 @@ cases! {
     forward: requests_leave_a_bad_server lost_responses rolling_restart relayed_requests relayed_waits
         streamed_bodies;
     health: alias_of_a_dead_host maintenance_in_a_new_catalog registrations_over_an_outage;
-    lag: server_that_lags server_without_a_leader leases_at_a_server_that_lags;
+    lag: server_that_lags revocations_at_a_server_that_lags server_without_a_leader leases_at_a_server_that_lags;
     locks: queue_of_a_lock many_leases leases_and_leaders remote_sessions;
     members: hosts_in_the_catalog nodes_without_a_member servers_in_the_catalog coordinates pruned_members
         corrected_key server_behind_a_broken_link failed_server_and_a_new_leader failed_host_and_a_new_leader
         recovered_host_behind_a_broken_link;
     replicas: copies_follow_their_source beginning_and_end_of_a_copy copy_above_the_quota failback_of_keys
         lost_source;
-    restore: large_restore restore_into_another_cluster interrupted_restore delays_after_a_recovery;
+    restore: large_restore restore_into_another_cluster interrupted_restore delays_after_a_recovery
+        restore_and_other_features;
     retention: short_history rows_that_end long_history_of_etcd indexes_over_a_restart;
     secondary: down_policies secondary_without_a_copy copies_of_rights secondary_with_own_tokens promotion
         rolling_promotion rebuilt_secondary logins_in_two_datacenters turning_access_control_on
         old_leader_after_a_promotion request_during_a_promotion agent_without_the_primary;
     settings: key_lists turning_access_control_off query_times ageing_root first_token least_rights waits_of_summaries;
     upgrade: features_wait_for_their_version backups_of_releases;
+    writes: transactions_of_one_verb writes_without_a_change;
     zookeeper: znodes_at_a_server_that_lags sessions_of_zookeeper renewals_of_zookeeper renewals_in_a_sealed_restore
         watches_without_the_primary rights_of_open_connections default_token_at_a_server_that_lags;
 }

@@ -93,6 +93,20 @@ pub async fn restore_into_another_cluster(t: &Testbed) -> Checked {
     client.soon(2.0, &line, ok(true)).await.map(drop)
 }
 
+/// Versions record the keys that a restore leaves out, and a cluster without a first token can still get one.
+pub async fn restore_and_other_features(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[]).await?;
+    let client = t.at("s1");
+    client.put("/v1/folder/rule/f/", json!({"Versions": 3})).await?;
+    let ephemeral = session(&client, json!({"Behavior": "delete"})).await?;
+    client.put(&format!("/v1/kv/f/a?acquire={ephemeral}"), Value::Null).await?;
+    client.restore(&client.backup().await?).await?;
+    let log = [true, false].map(|deleted| json!({"Keys": [{"Key": "f/a", "Deleted": deleted}]}));
+    client.shows("/v1/folder/log/f/", log.into()).await?;
+    t.join("s1", &["acl { enabled = true }"]).await?;
+    client.with("").put("/v1/acl/bootstrap", Value::Null).await.map(drop)
+}
+
 /// The third of [`Testbed::roles`] restores, and dies after some entries. With a slow link, each takes a tenth of a second.
 pub async fn interrupt(t: &Testbed, backup: &Bytes, entries: u64) -> Checked<Answer> {
     let [leader, _, restorer] = t.roles().await?;

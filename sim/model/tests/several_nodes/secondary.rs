@@ -369,6 +369,11 @@ pub async fn logins_in_two_datacenters(t: &Testbed) -> Checked {
     }
     second.refuses("POST /v1/acl/login", login("local"), "until this datacenter has a copy").await?;
     let global = first.expect("POST /v1/acl/login", login("global"), status(200)).await?;
+    // It still ends with its auth method after an update.
+    let update = format!("PUT /v1/acl/token/{}", text(&global["AccessorID"]));
+    for body in [global.clone(), json!({"Description": "changed"})] {
+        first.expect(&update, body, ok(json!({"AuthMethod": "global"}))).await?;
+    }
     t.join("t1", &[REPLICATION]).await?;
     t.sleep(3.0).await;
     second.expect("POST /v1/acl/login", login("local"), status(200)).await?;

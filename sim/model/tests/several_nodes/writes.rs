@@ -1,0 +1,58 @@
+//! A write has its effect by itself, and rules also judge one that changes no value.
+
+use quorate_model::{ok, status};
+use serde_json::{Value, json};
+
+use crate::testbed::Testbed;
+use crate::{Checked, ensure};
+
+/// Every generated transaction that writes also sets or deletes a key. That hides a verb which is taken for a read.
+pub async fn transactions_of_one_verb(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[]).await?;
+    let client = t.at("s1");
+    client.put("/v1/catalog/register", json!({"Node": "n", "SkipNodeUpdate": true})).await?;
+    let session = client.create("/v1/session/create", json!({"Node": "n", "NodeChecks": []})).await?;
+    for (kind, fields) in [
+        ("KV", json!({"Key": "a", "Session": session})),
+        ("Node", json!({"Node": {"Node": "m", "Address": "a"}})),
+        ("Service", json!({"Node": "n", "Service": {"ID": "s", "Service": "s"}})),
+        ("Check", json!({"Check": {"Node": "n", "CheckID": "c", "Name": "c"}})),
+    ] {
+        let transaction = |verb: &str, index: &Value| {
+            let mut fields = fields.clone();
+            fields["Verb"] = verb.into();
+            *if kind == "KV" { &mut fields["Index"] } else { &mut fields[kind]["ModifyIndex"] } = index.clone();
+            json!([{kind: fields}])
+        };
+        let of_keys = ["lock", "unlock", "delete-tree"].into_iter().filter(|_| kind == "KV");
+        let mut index = json!(0);
+        for verb in ["set", "delete", "cas", "delete-cas"].into_iter().chain(of_keys) {
+            client.put("/v1/txn", transaction(verb, &index)).await?;
+            let written = t.stat("s1", "entries").await?;
+            let expected = status(if verb.starts_with("delete") { 409 } else { 200 });
+            let read = client.expect("PUT /v1/txn", transaction("get", &index), expected).await?;
+            let next = read["Results"][0][kind].get("ModifyIndex").cloned().unwrap_or(json!(0));
+            ensure!(next != index, "{kind} {verb} leaves the index at {index}")?;
+            ensure!(t.stat("s1", "entries").await? == written, "{kind} get is written to the log")?;
+            index = next;
+        }
+    }
+    client.put("/v1/txn", json!([{"Session": {"Verb": "delete", "Session": {"ID": session}}}])).await?;
+    client.shows("/v1/session/list", json!([])).await.map(drop)
+}
+
+pub async fn writes_without_a_change(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[]).await?;
+    let client = t.at("s1");
+    client.put("/v1/kv/f/stays", "1".into()).await?;
+    client.put("/v1/kv/f/expires?expire=5s", "1".into()).await?;
+
+    // The same value needs no review, unless it ends an expiry.
+    client.put("/v1/folder/rule/f/", json!({"Review": true})).await?;
+    client.expect("PUT /v1/kv/f/stays", "1".into(), ok(true)).await?;
+    client.refuses("PUT /v1/kv/f/expires", "1".into(), "Review required").await?;
+    client.soon(6.0, "GET /v1/kv/f/?keys", ok(json!(["f/stays"]))).await?;
+
+    // A draft writes no key yet, but it takes none that could not be published.
+    client.refuses("PUT /v1/folder/content/", json!({"Draft": "d", "Set": [{"Key": ""}]}), "key").await
+}
