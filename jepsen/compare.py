@@ -252,6 +252,7 @@ def start(program, kind, directory):
             arguments = ["agent", "-server", "-bootstrap-expect=3", f"-node=n{address[-1]}", f"-bind={address}"]
             arguments += [f"-client={address}", f"-data-dir={directory}/{address}"]
             arguments += [f"-retry-join={other}" for other in ADDRESSES if other != address]
+            arguments += ["-hcl", "disable_update_check = true"]
         yield harness.spawn(f"{directory}/{address}.log", program, *arguments)
 
 
