@@ -1,11 +1,11 @@
-//! Scheduled backups of real servers: through an election, a lost majority, a missing directory and a restart.
+//! Scheduled backups of real servers: through an election, a lost majority, a missing directory, a restart and a recovery.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use crate::support::cluster::{Cluster, get, put};
-use crate::support::{Agent, stderr, wait_until};
+use crate::support::{Agent, quorate, stderr, wait_until};
 
 const AGE: &str = "quorate_backup_age_seconds";
 const FAILURES: &str = "quorate_backup_failures_total";
@@ -86,4 +86,36 @@ fn a_missing_directory_is_reported_and_a_restart_knows_the_last_backup() {
     let agent = start();
     wait_until("the age of that backup", || metric(&agent, AGE).is_some());
     assert_eq!((backups(&dir, 0), metric(&agent, "quorate_backup_bytes")), (written, None));
+}
+
+#[test]
+fn a_recovered_cluster_saves_a_backup_at_once_and_keeps_those_of_the_old_one() {
+    let (backups_dir, data_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (dir, data) = (backups_dir.path(), format!("-data-dir={}", data_dir.path().display()));
+    let start = |interval| {
+        Agent::start(&["-server", "-bootstrap", "-bind=127.0.0.1", "-node=s0", &data, &setting(dir, interval)])
+    };
+    let mut agent = start("1h");
+    wait_until("a backup", || metric(&agent, AGE).is_some());
+    agent.kill();
+    let (_, before) = backups(dir, 0).remove(0);
+
+    let recovered = quorate(&["operator", "raft", "recover", &data, "-keep=s0"]);
+    assert!(recovered.status.success(), "{}", stderr(&recovered));
+    let mut agent = start("1h");
+    wait_until("a backup of the recovered cluster", || backups(dir, 0).len() == 2);
+    agent.kill();
+    let (_, after) = backups(dir, 0).remove(1);
+
+    let _agent = start("1s");
+    wait_until("the removal of that backup", || !after.exists());
+    assert!(before.exists());
+}
+
+#[test]
+fn the_first_bytes_of_a_backup_of_the_last_release_name_its_cluster() {
+    let bytes = include_bytes!("../upgrade/58f2a5b.snap");
+    let meta = quorate::archive::read(&mut &bytes[..]).unwrap().meta;
+    assert!(!meta.own.cluster.is_nil());
+    assert_eq!(quorate::archive::read_meta(&bytes[..1000]), Some(meta));
 }

@@ -58,6 +58,8 @@ pub const MIN_SEGMENT_BYTES: usize = 8 * MIB;
 
 /// Bytes of a backup's file that are read at once.
 pub(crate) const BACKUP_READ: usize = 256 * KIB;
+/// The bytes at the beginning of a backup that are searched for its description.
+pub(crate) const BACKUP_HEAD: usize = 16 * KIB;
 /// The default of `backup.interval`, as in Consul's snapshot agent, and its least value.
 pub(crate) const BACKUP_INTERVAL: Duration = Duration::from_secs(3600);
 pub(crate) const MIN_BACKUP_INTERVAL: Duration = Duration::from_secs(1);

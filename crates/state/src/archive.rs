@@ -32,8 +32,8 @@ use crate::state::{State, StoredRow};
 
 pub use capacity::Capacity;
 pub use encoder::{Encoder, Sizer};
-pub use unpacking::read;
 pub(crate) use unpacking::{Unpacked, Unpacker, pump};
+pub use unpacking::{read, read_meta};
 
 const META: &str = "meta.json";
 const STATE: &str = "state.bin";

@@ -1,8 +1,8 @@
 //! The backups of one server in a directory: their names, and how they are written and removed.
 //!
 //! A name is `DATACENTER-NODE-CLUSTER-TIME-REVISION.snap`. Only files with exactly such a name, of this node and this
-//! cluster, are ever removed. So servers can share a directory, and a cluster that was founded anew after a loss keeps
-//! the backups of the old one.
+//! cluster, are ever removed. So servers can share a directory, and a cluster that was rebuilt or recovered keeps the
+//! backups of the old one.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,8 +13,9 @@ use time::format_description::well_known::Iso8601;
 use uuid::Uuid;
 
 use super::{Decoder, Encoder, Reader};
-use crate::archive::Purpose;
+use crate::archive::{self, Purpose};
 use crate::error::{Error, Result};
+use crate::limits;
 use crate::store::Backup;
 use crate::telemetry::log;
 use crate::world::{OpenMode, WallTime, World};
@@ -30,6 +31,7 @@ pub(super) struct Directory {
     dir: PathBuf,
     /// `DATACENTER-NODE-CLUSTER`
     owner: String,
+    cluster: Uuid,
 }
 
 /// One backup. The revision orders them, because the clock can go back.
@@ -45,12 +47,14 @@ pub(super) struct Listing {
     pub entries: Vec<Entry>,
     /// Whether a backup was begun and not finished.
     pub interrupted: bool,
+    /// Why a file could not be read. Its cluster is unknown, so it is not among the entries.
+    pub unreadable: Option<Error>,
 }
 
 impl Directory {
     pub fn new(world: &World, dir: &Path, datacenter: &str, node: &str, cluster: Uuid) -> Directory {
         let owner = format!("{datacenter}-{}-{:08x}", utf8_percent_encode(node, ESCAPED), cluster.as_fields().0);
-        Directory { world: world.clone(), dir: dir.into(), owner }
+        Directory { world: world.clone(), dir: dir.into(), owner, cluster }
     }
 
     pub fn path(&self, entry: Entry) -> PathBuf {
@@ -76,9 +80,23 @@ impl Directory {
 
     pub async fn list(&self) -> Result<Listing> {
         let names = self.world.disk.list(&self.dir).await.map_err(|error| self.failed("list", &self.dir, &error))?;
-        let mut entries: Vec<Entry> = names.iter().filter_map(|name| self.parse(name)).collect();
+        let (mut entries, mut unreadable) = (Vec::new(), None);
+        for entry in names.iter().filter_map(|name| self.parse(name)) {
+            let path = self.path(entry);
+            match self.is_of_this_cluster(&path).await {
+                Ok(own) => entries.extend(own.then_some(entry)),
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) => unreadable = Some(self.failed("read", &path, &error)),
+            }
+        }
         entries.sort();
-        Ok(Listing { entries, interrupted: names.contains(&self.unverified()) })
+        Ok(Listing { entries, interrupted: names.contains(&self.unverified()), unreadable })
+    }
+
+    /// A recovery keeps the part of the id that is in the name, so the content decides. A damaged file goes by its name.
+    async fn is_of_this_cluster(&self, path: &Path) -> io::Result<bool> {
+        let head = self.world.disk.open(path, OpenMode::Read).await?.read_at(0, limits::BACKUP_HEAD).await?;
+        Ok(archive::read_meta(&head).is_none_or(|meta| meta.own.cluster == self.cluster))
     }
 
     /// Writes a backup under another name, reads it back, checks it, and then renames it. Returns it with its size.
@@ -132,10 +150,10 @@ impl Directory {
     }
 
     /// Removes the oldest backups until `retain` are left, but never `newest`. It goes on after a file that it cannot
-    /// remove.
+    /// read or remove.
     pub async fn prune(&self, retain: usize, newest: Option<Entry>) -> Result<()> {
-        let entries = self.list().await?.entries;
-        let mut outcome = Ok(());
+        let Listing { entries, unreadable, .. } = self.list().await?;
+        let mut outcome = unreadable.map_or(Ok(()), Err);
         for entry in entries.iter().filter(|entry| Some(**entry) != newest).take(entries.len().saturating_sub(retain)) {
             outcome = outcome.and(self.remove(&self.path(*entry)).await);
         }
@@ -154,7 +172,7 @@ impl Directory {
         let cure = match error.kind() {
             io::ErrorKind::NotFound => format!("create or mount {dir} (backup.dir)"),
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "make room, or lower backup.retain".into(),
-            _ => format!("the agent's user must be able to write in {dir} (backup.dir)"),
+            _ => format!("the agent's user must be able to read and write in {dir} (backup.dir)"),
         };
         Error::Operator(format!("cannot {verb} {}: {error}; {cure}", path.display()))
     }

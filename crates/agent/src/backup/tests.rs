@@ -181,11 +181,38 @@ fn retention_removes_only_the_oldest_backups_of_this_server_and_cluster() {
 }
 
 #[test]
+fn retention_keeps_the_backups_from_before_a_recovery_and_those_that_it_cannot_read() {
+    let run = real::block_on(async |world| {
+        let dir = tempfile::tempdir().unwrap();
+        let of = |cluster| Directory::new(&world, dir.path(), "dc1", "s1", cluster);
+        let recovered = Uuid::from_u128(CLUSTER.as_u128() + 1);
+        let (before, _) = of(CLUSTER).write(backup(1), WallTime(MORNING), &|| {}).await.unwrap();
+        let directory = of(recovered);
+        assert_eq!(directory.list().await.unwrap().entries, []);
+
+        let [damaged, unreadable] =
+            [1000, 2000].map(|time| directory.path(Entry { revision: 0, time: WallTime(time) }));
+        world.disk.open(&damaged, OpenMode::Create).await.unwrap();
+        world.disk.create_dir_all(&unreadable).await.unwrap();
+        for writes in 2..5 {
+            let mut backup = backup(writes);
+            backup.origin.cluster = recovered;
+            let (entry, _) = directory.write(backup, WallTime(MORNING), &|| {}).await.unwrap();
+            let error = directory.prune(1, Some(entry)).await.unwrap_err().to_string();
+            assert!(error.contains(&format!("cannot read {}", unreadable.display())), "{error}");
+            assert_eq!(directory.list().await.unwrap().entries, [entry]);
+        }
+        assert_eq!(of(CLUSTER).list().await.unwrap().entries, [before]);
+    });
+    run.unwrap();
+}
+
+#[test]
 fn a_restart_continues_the_schedule() {
     let minutes = |count: u64| Duration::from_secs(60 * count);
     let after = |last: Option<u64>, interrupted| {
         let entries = Vec::from_iter(last.map(|time| Entry { revision: 1, time: WallTime(time) }));
-        first_pause(&Listing { entries, interrupted }, WallTime(MORNING), minutes(60))
+        first_pause(&Listing { entries, interrupted, unreadable: None }, WallTime(MORNING), minutes(60))
     };
     assert_eq!(after(None, false), (None, minutes(0)));
     assert_eq!(after(Some(MORNING - 20 * 60_000), false), (Some(minutes(20)), minutes(40)));

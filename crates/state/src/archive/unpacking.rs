@@ -38,6 +38,19 @@ pub fn read(input: &mut dyn Read) -> Result<Archive> {
     }
 }
 
+/// The description of a backup, from the first bytes of its file. `None` if they have none. No checksum is verified.
+pub fn read_meta(head: &[u8]) -> Option<Meta> {
+    let mut unpacker = Unpacker::new(Purpose::Verify);
+    // In small pieces, because gzip passes on the output of a write only at the next one.
+    for mut piece in head.chunks(32) {
+        let fed = pump(&mut piece, &mut |bytes| unpacker.feed(bytes, &mut |_| Ok(())));
+        if fed.is_err() || unpacker.tar.meta.is_some() {
+            break;
+        }
+    }
+    unpacker.tar.meta
+}
+
 /// Passes all bytes of a reader to `feed`, which returns how many it has taken.
 pub(crate) fn pump(input: &mut dyn Read, feed: &mut dyn FnMut(&[u8]) -> Result<usize>) -> Result<()> {
     let mut buffer = vec![0; 32 * limits::KIB];
