@@ -507,3 +507,17 @@ fn a_request_whose_client_goes_away_is_audited() {
     });
     site.audited("s1", json!({"path": path, "status": 499}));
 }
+
+#[test]
+fn the_audit_log_hides_a_secret_in_place_of_an_accessor_id() {
+    let site = Site::start();
+    let client = site.client("c1", json!({"acl": acl(json!({}))}));
+    let accessor = site.accessor(ROOT);
+    for (id, logged) in [(ROOT, "<hidden>"), (&accessor, &accessor)] {
+        get(&client, ROOT, &format!("/v1/acl/token/{id}?expanded=true"));
+        put(&client, ROOT, &format!("/v1/acl/token/{id}/clone"), &json!({}));
+        for rest in ["?expanded=true", "/clone"] {
+            site.audited("s1", json!({"path": format!("/v1/acl/token/{logged}{rest}")}));
+        }
+    }
+}

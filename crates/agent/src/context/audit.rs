@@ -29,7 +29,7 @@ struct Pending {
 }
 
 impl Context {
-    /// Begins the record of a request, if the audit log is on. `path` must contain no secret.
+    /// Begins the record of a request, if the audit log is on. `path` must not contain the request's token.
     pub fn audit(self: &Arc<Self>, caller: &Caller, method: &str, path: impl FnOnce() -> String) -> Option<Audited> {
         let audit = self.audit.clone()?;
         // The request can delete its own token.
@@ -41,11 +41,20 @@ impl Context {
             client: caller.address().map(|address| address.to_string()),
             agent: caller.agent().into(),
             method: method.into(),
-            path: path(),
+            path: self.redact(path()),
             status: 0,
             took_ms: 0,
         };
         Some(Audited(Some(Pending { context: self.clone(), audit, record, begun: self.world.clock.now(), unresolved })))
+    }
+
+    /// Hides a known secret in the path of a request about tokens, where people mistake it for an accessor id.
+    fn redact(&self, path: String) -> String {
+        let id = path.strip_prefix("/v1/acl/token/").and_then(|rest| rest.split(['/', '?']).next());
+        match id.filter(|id| self.accessor(id).is_some_and(|accessor| accessor != "anonymous")) {
+            Some(secret) => path.replace(secret, "<hidden>"),
+            None => path,
+        }
     }
 
     /// The accessor id of a token, as far as this node knows it.
