@@ -11,6 +11,8 @@ use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 use crate::cli::table;
 
+const DEFAULT_VERSIONS: u32 = 50;
+
 #[derive(Subcommand)]
 #[command(after_help = "Examples:\n  \
     quorate kv rule set -versions=50 -format=auto app/\n  \
@@ -53,9 +55,8 @@ pub struct List {
     quorate kv rule set -format=json -schema=@limits.schema.json app/limits/\n  \
     quorate kv rule set -secret -review app/passwords/")]
 pub struct Set {
-    /// The versions to keep of each key
-    #[arg(long, default_value_t = 50, value_name = "NUMBER")]
-    versions: u32,
+    #[arg(long, value_name = "NUMBER", help = format!("The versions to keep of each key [default: {DEFAULT_VERSIONS}]"))]
+    versions: Option<u32>,
     /// Refuse values that do not have this format; auto goes by the ending of the key
     #[arg(long, value_parser = FORMATS)]
     format: Option<String>,
@@ -116,7 +117,8 @@ async fn set(cx: &mut Context, set: Set) -> anyhow::Result<()> {
     if set.schema.is_some() && schema.trim().is_empty() {
         bail!("-schema is empty: give a JSON Schema, or leave the flag out");
     }
-    let Set { versions, format, secret, review, .. } = set;
+    let Set { format, secret, review, .. } = set;
+    let versions = set.versions.unwrap_or(DEFAULT_VERSIONS);
     let prefix = super::key(&set.prefix).to_owned();
     let rule = Rule { prefix, versions, format: format.unwrap_or_default(), schema, secret, review };
     let client = set.http.client(cx).await?;
@@ -124,9 +126,14 @@ async fn set(cx: &mut Context, set: Set) -> anyhow::Result<()> {
     client.folder_set_rule(&rule).await?;
     let before = rules.iter().filter(|old| rule.prefix.starts_with(&old.prefix)).max_by_key(|old| old.prefix.len());
     if let Some(old) = before {
-        for (flag, _) in
-            [("-secret", old.secret && !secret), ("-review", old.review && !review)].iter().filter(|it| it.1)
-        {
+        let dropped = [
+            ("-versions", old.versions != versions && set.versions.is_none()),
+            ("-format", !old.format.is_empty() && rule.format.is_empty()),
+            ("-schema", !old.schema.is_empty() && rule.schema.is_empty()),
+            ("-secret", old.secret && !secret),
+            ("-review", old.review && !review),
+        ];
+        for (flag, _) in dropped.iter().filter(|it| it.1) {
             writeln!(
                 cx.err,
                 "Warning: these keys had {flag} from the rule of {:?}: repeat the flag to keep it",

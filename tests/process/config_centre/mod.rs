@@ -195,6 +195,19 @@ fn secrets_are_masked_until_asked_for_and_can_be_erased() {
 }
 
 #[test]
+fn a_rule_that_replaces_another_warns_of_each_flag_that_it_drops() {
+    let desk = Desk::new();
+    desk.kv("rule set -format=json -schema={} -secret -review app/");
+    let warned = |command| {
+        let text = desk.kv(command);
+        Vec::from_iter(text.split("these keys had ").skip(1).filter_map(|rest| rest.split(' ').next())).join(" ")
+    };
+    assert_eq!(warned("rule set -versions=2 -secret app/"), "-format -schema -review");
+    assert_eq!(warned("rule set app/"), "-versions -secret");
+    assert_eq!(warned("rule set app/"), "");
+}
+
+#[test]
 fn a_file_from_windows_has_a_diff_and_its_leak_is_erased() {
     let desk = Desk::new();
     desk.kv("rule set -format=auto app/");
