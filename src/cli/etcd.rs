@@ -76,7 +76,10 @@ pub async fn run(cx: &mut Context, Etcd::Import(import): Etcd) -> anyhow::Result
     let bar = if cx.watched { ProgressBar::new(count) } else { ProgressBar::hidden() };
     let mut copier =
         Copier { source, target, revision, batch: api::Import::default(), bytes: 0, leases: BTreeMap::new() };
-    let copied = copier.copy(&bar).await.with_context(|| format!("the copy is not complete: {START_AGAIN}"))?;
+    let copied = copier
+        .copy(&bar)
+        .await
+        .with_context(|| format!("the copy is not complete. If a part has arrived, {START_AGAIN}"))?;
     bar.finish_and_clear();
     // Clients may have seen later revisions of the source.
     copier.revision = status(&mut copier.source).await?.0;

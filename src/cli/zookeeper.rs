@@ -102,8 +102,9 @@ pub async fn run(cx: &mut Context, ZooKeeper::Import(import): ZooKeeper) -> anyh
         )?;
     }
     let count = nodes.len() - 1;
-    let now =
-        upload(&target, zxid, nodes, &bar).await.with_context(|| format!("the copy is not complete: {START_AGAIN}"))?;
+    let now = upload(&target, zxid, nodes, &bar)
+        .await
+        .with_context(|| format!("the copy is not complete. If a part has arrived, {START_AGAIN}"))?;
     bar.finish_and_clear();
     writeln!(cx.out, "Imported {count} nodes of zxid {zxid:#x}. The zxid is now {now:#x}")?;
     if !ephemeral.is_empty() {
