@@ -513,11 +513,15 @@ fn the_audit_log_hides_a_secret_in_place_of_an_accessor_id() {
     let site = Site::start();
     let client = site.client("c1", json!({"acl": acl(json!({}))}));
     let accessor = site.accessor(ROOT);
+    let spellings = [ROOT.into(), format!("{ROOT}%0D"), format!("%22{ROOT}%22"), format!("/{ROOT}"), UNKNOWN.into()];
+    let hidden = spellings.iter().map(|id| (id.as_str(), "<hidden>"));
+    for (number, (id, logged)) in hidden.chain([&*accessor, "self", "anonymous"].map(|id| (id, id))).enumerate() {
+        get(&client, ROOT, &format!("/v1/acl/token/{id}?wait={number}s"));
+        site.audited("s1", json!({"path": format!("/v1/acl/token/{logged}?wait={number}s")}));
+    }
+    // The command line escapes the hyphens.
     for (id, logged) in [(ROOT, "<hidden>"), (&accessor, &accessor)] {
-        get(&client, ROOT, &format!("/v1/acl/token/{id}?expanded=true"));
-        put(&client, ROOT, &format!("/v1/acl/token/{id}/clone"), &json!({}));
-        for rest in ["?expanded=true", "/clone"] {
-            site.audited("s1", json!({"path": format!("/v1/acl/token/{logged}{rest}")}));
-        }
+        client.run(&["acl", "token", "clone", "-token", ROOT, "-accessor-id", id]);
+        site.audited("s1", json!({"path": format!("/v1/acl/token/{logged}/clone")}));
     }
 }

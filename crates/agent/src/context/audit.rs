@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use percent_encoding::percent_decode_str;
+use uuid::Uuid;
+
 use super::{Backend, Context};
 use crate::acl::Bearer;
 use crate::secret::Secret;
@@ -15,6 +18,9 @@ const FORBIDDEN: u16 = 403;
 
 /// The status of a request that ends without an answer, as nginx logs it. A write may have been done.
 const CANCELLED: u16 = 499;
+
+/// The routes that name a token in their path.
+const TOKEN_ROUTE: &str = "/v1/acl/token/";
 
 /// A request that is written to the audit log after it is answered or cancelled.
 pub struct Audited(Option<Pending>);
@@ -48,13 +54,18 @@ impl Context {
         Some(Audited(Some(Pending { context: self.clone(), audit, record, begun: self.world.clock.now(), unresolved })))
     }
 
-    /// Hides a known secret in the path of a request about tokens, where people mistake it for an accessor id.
+    /// Hides the id in the path of a request about a token, unless it is a known accessor id. People give a secret in
+    /// its place, and no lookup could recognize every spelling of one.
     fn redact(&self, path: String) -> String {
-        let id = path.strip_prefix("/v1/acl/token/").and_then(|rest| rest.split(['/', '?']).next());
-        match id.filter(|id| self.accessor(id).is_some_and(|accessor| accessor != "anonymous")) {
-            Some(secret) => path.replace(secret, "<hidden>"),
-            None => path,
-        }
+        let Some(rest) = path.strip_prefix(TOKEN_ROUTE) else { return path };
+        let (name, query) = rest.split_at(rest.find('?').unwrap_or(rest.len()));
+        let name = percent_decode_str(name).decode_utf8_lossy();
+        let (id, action) = name.split_at(name.strip_suffix("/clone").unwrap_or(&name).len());
+        let is_public = match (Uuid::try_parse(id), &self.backend) {
+            (Ok(id), Backend::Server(store)) => store.unchecked().here(|state| state.acl().token(id).is_some()),
+            _ => matches!(id, "" | "self" | "anonymous"),
+        };
+        format!("{TOKEN_ROUTE}{}{action}{query}", if is_public { id } else { "<hidden>" })
     }
 
     /// The accessor id of a token, as far as this node knows it.
