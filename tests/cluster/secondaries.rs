@@ -79,6 +79,23 @@ fn a_secondary_that_is_restored_or_rebuilt_in_a_cut_decides_as_before_and_follow
     assert_eq!(client.value("global/a"), "changed");
 }
 
+#[test]
+fn the_command_line_changes_and_deletes_a_local_token_of_a_secondary() {
+    let (_one, two, _) = federation();
+    let client = two.client();
+    let run = |command: &str| {
+        serde_json::from_str::<serde_json::Value>(&client.run(&format!("acl token {command} -format=json")).unwrap())
+            .unwrap()
+    };
+    let token = run("create -local -policy-name=global-management");
+    let [accessor, secret] = ["AccessorID", "SecretID"].map(|field| token[field].as_str().unwrap());
+    assert_eq!(run(&format!("update -accessor-id={accessor} -description=changed"))["Description"], "changed");
+    assert_eq!(run(&format!("clone -accessor-id={accessor}"))["Local"], true);
+    assert_eq!(client.write_status(secret), 200);
+    client.run(&format!("acl token delete -accessor-id={accessor}")).unwrap();
+    assert_eq!(client.write_status(secret), 403);
+}
+
 /// Creates the auth method `ci` with global tokens, and returns the secret of a login.
 fn log_in(client: &Client) -> String {
     // The key whose Ed25519 seed consists of ones.

@@ -5,6 +5,7 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use super::TOKEN;
+use crate::http::extract;
 use crate::http::middleware::datacenter::InSecondary;
 use crate::http::routes::Owner;
 use crate::http::server::reply::Failure;
@@ -16,8 +17,8 @@ pub(in crate::http) fn always(request: &InSecondary<'_>) -> Result<Owner, Failur
 }
 
 pub(in crate::http) fn token_change(request: &InSecondary<'_>) -> Result<Owner, Failure> {
-    decide(request, |state, is_hashed| match is_local(request, state) {
-        true if is_hashed && named(request).is_empty() => Err(Failure::internal(
+    decide(request, |state, is_hashed| match is_local(request, state)? {
+        true if is_hashed && named(request)?.is_empty() => Err(Failure::internal(
             "Local tokens are disabled: set acl.enable_token_replication on the servers of this datacenter",
         )),
         is_local => Ok(!is_local),
@@ -26,7 +27,7 @@ pub(in crate::http) fn token_change(request: &InSecondary<'_>) -> Result<Owner, 
 
 /// A copy with digests has no secrets to show.
 pub(in crate::http) fn token_read(request: &InSecondary<'_>) -> Result<Owner, Failure> {
-    decide(request, |state, is_hashed| Ok(is_hashed && !is_local(request, state)))
+    decide(request, |state, is_hashed| Ok(is_hashed && !is_local(request, state)?))
 }
 
 /// The primary datacenter shows a token that it resolves for this one.
@@ -59,15 +60,16 @@ fn decide(
     Ok(if leaves { Owner::Primary { awaits_copy: writes } } else { Owner::Here })
 }
 
-/// What the path has after [`TOKEN`].
-fn named<'a>(request: &InSecondary<'a>) -> &'a str {
-    request.incoming.head.uri.path().strip_prefix(TOKEN).unwrap_or_default()
+/// What the path has after [`TOKEN`], as the handlers read it.
+fn named(request: &InSecondary<'_>) -> Result<String, Failure> {
+    extract::rest(&request.incoming.head.uri, TOKEN)
 }
 
 /// Whether the token that a request names or creates belongs to this datacenter.
-fn is_local(request: &InSecondary<'_>, state: &State) -> bool {
-    match Uuid::try_parse(named(request).trim_end_matches("/clone")) {
+fn is_local(request: &InSecondary<'_>, state: &State) -> Result<bool, Failure> {
+    let name = named(request)?;
+    Ok(match Uuid::try_parse(name.trim_end_matches("/clone")) {
         Ok(accessor) => state.acl().token(accessor).is_some_and(|row| row.token.local),
-        Err(_) => named(request).is_empty() && request.field("Local") == Some(Value::Bool(true)),
-    }
+        Err(_) => name.is_empty() && request.field("Local") == Some(Value::Bool(true)),
+    })
 }
