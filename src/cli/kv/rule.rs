@@ -19,14 +19,14 @@ const DEFAULT_VERSIONS: u32 = 50;
     quorate kv rule list\n  \
     quorate kv rule delete app/")]
 pub enum Rules {
-    /// Deletes the rule of a prefix
+    /// Deletes the rule of a prefix, and the versions that only this rule keeps
     Delete(Delete),
     /// Lists the rules
     List(List),
     /// Creates or replaces the rule of a prefix
     ///
     /// A key follows only the rule with the longest prefix. A rule is replaced as a whole, so repeat the flags that
-    /// should stay.
+    /// should stay. Only -versions stays by itself, because a lower number deletes versions.
     Set(Set),
 }
 
@@ -55,7 +55,9 @@ pub struct List {
     quorate kv rule set -format=json -schema=@limits.schema.json app/limits/\n  \
     quorate kv rule set -secret -review app/passwords/")]
 pub struct Set {
-    #[arg(long, value_name = "NUMBER", help = format!("The versions to keep of each key [default: {DEFAULT_VERSIONS}]"))]
+    #[arg(long, value_name = "NUMBER", help = format!(
+        "The versions to keep of each key [default: as in the rule that applies now, or else {DEFAULT_VERSIONS}]"
+    ))]
     versions: Option<u32>,
     /// Refuse values that do not have this format; auto goes by the ending of the key
     #[arg(long, value_parser = FORMATS)]
@@ -118,16 +120,15 @@ async fn set(cx: &mut Context, set: Set) -> anyhow::Result<()> {
         bail!("-schema is empty: give a JSON Schema, or leave the flag out");
     }
     let Set { format, secret, review, .. } = set;
-    let versions = set.versions.unwrap_or(DEFAULT_VERSIONS);
     let prefix = super::key(&set.prefix).to_owned();
-    let rule = Rule { prefix, versions, format: format.unwrap_or_default(), schema, secret, review };
     let client = set.http.client(cx).await?;
     let rules = client.folder_rules(&set.http.read_options()).await?.data;
+    let before = rules.iter().filter(|old| prefix.starts_with(&old.prefix)).max_by_key(|old| old.prefix.len());
+    let versions = set.versions.or(before.map(|old| old.versions)).unwrap_or(DEFAULT_VERSIONS);
+    let rule = Rule { prefix, versions, format: format.unwrap_or_default(), schema, secret, review };
     client.folder_set_rule(&rule).await?;
-    let before = rules.iter().filter(|old| rule.prefix.starts_with(&old.prefix)).max_by_key(|old| old.prefix.len());
     if let Some(old) = before {
         let dropped = [
-            ("-versions", old.versions != versions && set.versions.is_none()),
             ("-format", !old.format.is_empty() && rule.format.is_empty()),
             ("-schema", !old.schema.is_empty() && rule.schema.is_empty()),
             ("-secret", old.secret && !secret),

@@ -203,8 +203,21 @@ fn a_rule_that_replaces_another_warns_of_each_flag_that_it_drops() {
         Vec::from_iter(text.split("these keys had ").skip(1).filter_map(|rest| rest.split(' ').next())).join(" ")
     };
     assert_eq!(warned("rule set -versions=2 -secret app/"), "-format -schema -review");
-    assert_eq!(warned("rule set app/"), "-versions -secret");
+    assert_eq!(warned("rule set app/"), "-secret");
     assert_eq!(warned("rule set app/"), "");
+}
+
+#[test]
+fn a_rule_without_a_number_of_versions_deletes_none() {
+    let desk = Desk::new();
+    desk.kv("rule set -versions=100 app/");
+    for value in 0..60 {
+        desk.agent.put("/v1/kv/app/db/pool", value.to_string());
+    }
+    for (rule, kept) in [("-format=auto app/", 60), ("-secret app/db/", 60), ("-versions=3 app/db/", 3)] {
+        desk.kv(&format!("rule set {rule}"));
+        assert_eq!(desk.agent.get("/v1/folder/log/app/?limit=100").json().as_array().unwrap().len(), kept, "{rule}");
+    }
 }
 
 #[test]
