@@ -76,14 +76,13 @@ pub async fn run(cx: &mut Context, Etcd::Import(import): Etcd) -> anyhow::Result
     let bar = if cx.watched { ProgressBar::new(count) } else { ProgressBar::hidden() };
     let mut copier =
         Copier { source, target, revision, batch: api::Import::default(), bytes: 0, leases: BTreeMap::new() };
-    let copied = copier
-        .copy(&bar)
-        .await
-        .with_context(|| format!("the copy is not complete. If a part has arrived, {START_AGAIN}"))?;
+    let incomplete = || format!("the copy is not complete. If a part has arrived, {START_AGAIN}");
+    let copied = copier.copy(&bar).await.with_context(incomplete)?;
     bar.finish_and_clear();
     // Clients may have seen later revisions of the source.
-    copier.revision = status(&mut copier.source).await?.0;
-    let (now, leases) = (copier.flush().await?, copier.leases.values().flatten().count());
+    copier.revision = status(&mut copier.source).await.with_context(incomplete)?.0;
+    let now = copier.flush().await.with_context(incomplete)?;
+    let leases = copier.leases.values().flatten().count();
     writeln!(cx.out, "Imported {copied} keys and {leases} leases of revision {revision}. The revision is now {now}")?;
     if copied < count {
         writeln!(cx.err, "{} keys are left out, because their leases have ended meanwhile", count - copied)?;

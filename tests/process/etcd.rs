@@ -300,6 +300,17 @@ fn an_import_keeps_revisions_and_leases_and_goes_on_above_the_source() {
 }
 
 #[test]
+fn an_import_that_fails_in_its_last_batch_says_how_to_start_again() {
+    let (source, target) = (Etcd::start(&[]), Etcd::start(&[]));
+    for key in ["a", "b", "c"] {
+        source.call("kv/put", json!({"key": STANDARD.encode(key), "value": STANDARD.encode(vec![0; 600_000])}));
+    }
+    assert!(target.agent.run(&["operator", "cluster", "set", "-quota-bytes=1100000"]).status.success());
+    let error = stderr(&target.agent.run(&["etcd", "import", &format!("http://{}", source.port)]));
+    assert!(error.contains("Storage quota exceeded") && error.contains("delete the copy"), "{error}");
+}
+
+#[test]
 fn the_limit_of_operations_can_be_raised() {
     for (settings, most) in [(&[][..], 128), (&["-hcl=etcd { max_txn_ops = 512 }"], 512)] {
         let etcd = Etcd::start(settings);
