@@ -171,6 +171,11 @@ fn commands_refuse_other_targets_that_they_cannot_honour() {
         let error = stderr(&agent.run(command));
         assert!(error.starts_with(&format!("Error! {}", command[1])), "{command:?}: {error}");
     }
+    // The agent itself answers these, so a datacenter that it could reach is refused too.
+    for command in ["watch -type=event", "acl templated-policy preview -name=builtin/dns"] {
+        let error = stderr(&agent.run(&Vec::from_iter(command.split(' ').chain(["-datacenter=dc2"]))));
+        assert!(error.contains("this agent is in dc1"), "{command}: {error}");
+    }
     for name in ["CONSUL_NAMESPACE", "CONSUL_PARTITION"] {
         for (tenant, works) in [("team", false), ("default", true)] {
             let arguments = ["kv", "put", &format!("-http-addr={}", agent.http), "a"];

@@ -57,6 +57,7 @@ pub async fn run(cx: &mut Context, command: Templates) -> anyhow::Result<()> {
             output.print(cx, &all, |_| all.keys().map(|name| format!("{name}\n")).collect())
         }
         Templates::Preview { name, var, output, http } => {
+            http.agent_client(cx).await?;
             let policy = http.acl(cx).await?.preview(&name, &var.unwrap_or_default()).await?;
             output.print(cx, &policy, |_| page(&policy.name, &policy.description, &policy.rules))
         }

@@ -71,7 +71,11 @@ pub async fn run(cx: &mut Context, watch: Watch) -> anyhow::Result<ExitCode> {
         bail!("-stale has no effect with -type=events: every server sends the whole stream");
     }
     let handler = watch.handler(cx)?;
-    let http = watch.http.client(cx).await?;
+    let http = match watch.kind {
+        // An agent lists only the user events that it has received.
+        Kind::Event => watch.http.agent_client(cx).await?,
+        _ => watch.http.client(cx).await?,
+    };
     // Later, a watch waits for an agent that does not answer. At the start it fails, because the address may be wrong.
     http.leader().await?;
     let ended = (cx.ended)();
