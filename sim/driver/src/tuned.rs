@@ -1,8 +1,8 @@
 //! `--tuned`: engines that are built twice, the second time by a compiler that knows how they run.
 //!
 //! No function of a run takes much of its time, but there are many, and most of what is in them is for cases that seldom come.
-//! A profile tells the compiler which those are. What a run does stays the same, byte for byte; how much sooner it is done is in
-//! `sim/README.md`. Building takes more than twice as long, so this is for sweeps of thousands of seeds.
+//! A profile tells the compiler which those are. What a run does stays the same, byte for byte.
+//! Building takes more than twice as long, so this is for sweeps of thousands of seeds.
 
 use std::fs;
 use std::io;

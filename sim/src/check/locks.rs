@@ -1,4 +1,4 @@
-//! Locks and fences (sim/README.md L1, L2, L4, L10, L11): what clients believed, in true time, never contradicts itself.
+//! Locks and fences (sim/reference.md L1, L2, L4, L10, L11): what clients believed, in true time, never contradicts itself.
 //!
 //! | invariant | what is looked at |
 //! |---|---|

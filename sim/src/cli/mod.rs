@@ -297,7 +297,7 @@ fn list() -> String {
     let mut text = String::new();
     let mut section = |title: &str, rows: Vec<(String, String)>| {
         text += &format!("{title}\n");
-        rows.iter().for_each(|(name, about)| text += &format!("  {name:<22}{about}\n"));
+        rows.iter().for_each(|(name, about)| text += &format!("  {name:<25} {about}\n"));
         text += "\n";
     };
     let feature = |feature: &Feature| (feature.name.to_owned(), format!("{} %: {}", feature.percent, feature.about));
