@@ -10,6 +10,7 @@ use super::context::Context;
 use crate::client::address::Address;
 use crate::client::http::Http;
 use crate::client::kv::{Consistency, ReadOptions};
+use crate::client::path::Path;
 use crate::tls::{self, Certificates, Files, Trust};
 
 #[derive(Args, Debug, Clone, Default)]
@@ -166,11 +167,9 @@ impl HttpFlags {
     pub async fn agent_client(&self, cx: &Context) -> anyhow::Result<Http> {
         let http = self.client(cx).await?;
         let Some(named) = self.datacenter.as_ref().filter(|named| !named.is_empty()) else { return Ok(http) };
-        match http.facts().await.map(|facts| facts.datacenter) {
-            Ok(own) if own.eq_ignore_ascii_case(named) => {}
-            Ok(own) => bail!("-datacenter: this agent is in {own}; set -http-addr to an agent of {named}"),
-            // The token may lack agent:read. This request needs no right, but a server.
-            Err(_) => drop(http.leader().await.context("-datacenter")?),
+        let own = agent_datacenter(&http).await.context("-datacenter: cannot find out the agent's datacenter")?;
+        if !own.eq_ignore_ascii_case(named) {
+            bail!("-datacenter: this agent is in {own}; set -http-addr to an agent of {named}");
         }
         Ok(http)
     }
@@ -180,6 +179,17 @@ impl HttpFlags {
         let consistency = if self.stale { Consistency::Stale } else { Consistency::Default };
         ReadOptions { consistency, datacenter: self.datacenter.clone(), ..ReadOptions::default() }
     }
+}
+
+/// Asks an agent for the name of its datacenter.
+async fn agent_datacenter(http: &Http) -> anyhow::Result<String> {
+    if let Ok(facts) = http.facts().await {
+        return Ok(facts.datacenter);
+    }
+    // The token may lack agent:read. This list needs a server, but no right, and begins with the server's datacenter.
+    let (local, path) = (http.another().in_datacenter(None), Path::new("/v1/catalog/datacenters".into()));
+    let names: Vec<String> = local.read(path, &ReadOptions::default()).await?.data;
+    names.into_iter().next().context("the list of datacenters is empty")
 }
 
 /// Reads a Boolean variable.

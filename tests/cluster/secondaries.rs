@@ -96,6 +96,21 @@ fn the_command_line_changes_and_deletes_a_local_token_of_a_secondary() {
     assert_eq!(client.write_status(secret), 403);
 }
 
+#[test]
+fn commands_for_the_agent_refuse_a_reachable_datacenter_without_agent_read() {
+    let (_one, two, _) = federation();
+    let client = two.client();
+    let token = client.run("acl token create -service-identity=web -format=json").unwrap();
+    let token: serde_json::Value = serde_json::from_str(&token).unwrap();
+    let run = |command: &str| client.run(&format!("{command} -token={}", token["SecretID"].as_str().unwrap()));
+    run("services register -name=web -datacenter=dc2").unwrap();
+    for command in ["services deregister -id=web", "maint -enable -service=web", "members", "watch -type=event"] {
+        let error = run(&format!("{command} -datacenter=dc1")).expect_err(command);
+        assert!(error.contains("this agent is in dc2"), "{command}: {error}");
+    }
+    run("services deregister -id=web -datacenter=dc2").unwrap();
+}
+
 /// Creates the auth method `ci` with global tokens, and returns the secret of a login.
 fn log_in(client: &Client) -> String {
     // The key whose Ed25519 seed consists of ones.
