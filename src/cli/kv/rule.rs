@@ -128,6 +128,9 @@ async fn set(cx: &mut Context, set: Set) -> anyhow::Result<()> {
     let rule = Rule { prefix, versions, format: format.unwrap_or_default(), schema, secret, review };
     client.folder_set_rule(&rule).await?;
     if let Some(old) = before {
+        if versions == 0 && set.versions.is_none() {
+            writeln!(cx.err, "Warning: no versions are kept, as in the rule of {:?}: set -versions", old.prefix)?;
+        }
         let dropped = [
             ("-format", !old.format.is_empty() && rule.format.is_empty()),
             ("-schema", !old.schema.is_empty() && rule.schema.is_empty()),

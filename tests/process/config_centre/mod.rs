@@ -205,6 +205,8 @@ fn a_rule_that_replaces_another_warns_of_each_flag_that_it_drops() {
     assert_eq!(warned("rule set -versions=2 -secret app/"), "-format -schema -review");
     assert_eq!(warned("rule set app/"), "-secret");
     assert_eq!(warned("rule set app/"), "");
+    assert!(!desk.kv("rule set -versions=0 app/").contains("Warning"));
+    assert!(desk.kv("rule set app/db/").contains("no versions are kept"));
 }
 
 #[test]
