@@ -10,7 +10,6 @@ use super::context::Context;
 use crate::client::address::Address;
 use crate::client::http::Http;
 use crate::client::kv::{Consistency, ReadOptions};
-use crate::client::path::Path;
 use crate::tls::{self, Certificates, Files, Trust};
 
 #[derive(Args, Debug, Clone, Default)]
@@ -187,8 +186,7 @@ async fn agent_datacenter(http: &Http) -> anyhow::Result<String> {
         return Ok(facts.datacenter);
     }
     // The token may lack agent:read. This list needs a server, but no right, and begins with the server's datacenter.
-    let (local, path) = (http.another().in_datacenter(None), Path::new("/v1/catalog/datacenters".into()));
-    let names: Vec<String> = local.read(path, &ReadOptions::default()).await?.data;
+    let names = http.another().in_datacenter(None).catalog_datacenters(&ReadOptions::default()).await?;
     names.into_iter().next().context("the list of datacenters is empty")
 }
 

@@ -34,6 +34,10 @@ pub async fn run(cx: &mut Context, rtt: Rtt) -> anyhow::Result<ExitCode> {
     let http = rtt.http.client(cx).await?;
     let (one, other) = match &rtt.nodes[..] {
         [one] => {
+            // The other end is the agent's node, which has no LAN coordinate in another datacenter.
+            if !rtt.wan {
+                rtt.http.agent_client(cx).await?;
+            }
             let own = http.facts().await?;
             (one.clone(), if rtt.wan { format!("{}.{}", own.node, own.datacenter) } else { own.node })
         }

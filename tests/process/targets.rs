@@ -172,8 +172,13 @@ fn commands_refuse_other_targets_that_they_cannot_honour() {
         assert!(error.starts_with(&format!("Error! {}", command[1])), "{command:?}: {error}");
     }
     // The agent itself answers these, so a datacenter that it could reach is refused too.
-    for command in ["watch -type=event", "acl templated-policy preview -name=builtin/dns"] {
-        let error = stderr(&agent.run(&Vec::from_iter(command.split(' ').chain(["-datacenter=dc2"]))));
+    for command in [
+        "watch -type=event -datacenter=dc2",
+        "acl templated-policy preview -name=builtin/dns -datacenter=dc2",
+        "acl set-agent-token -datacenter=dc2 dns secret",
+        "rtt -datacenter=dc2 a",
+    ] {
+        let error = stderr(&agent.run(&Vec::from_iter(command.split(' '))));
         assert!(error.contains("this agent is in dc1"), "{command}: {error}");
     }
     for name in ["CONSUL_NAMESPACE", "CONSUL_PARTITION"] {

@@ -137,6 +137,7 @@ pub async fn run(cx: &mut Context, acl: Acl) -> anyhow::Result<ExitCode> {
         Acl::Role(command) => role::run(cx, command).await?,
         Acl::SetAgentToken(set) => {
             let (secret, (name, path)) = (cx.text(&set.secret).await?, set.purpose.names());
+            set.http.agent_client(cx).await?;
             set.http.acl(cx).await?.set_agent_token(&path, secret.trim()).await?;
             writeln!(cx.out, "ACL token {name:?} set successfully")?;
         }
