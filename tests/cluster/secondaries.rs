@@ -111,6 +111,25 @@ fn commands_for_the_agent_refuse_a_reachable_datacenter_without_agent_read() {
     run("services deregister -id=web -datacenter=dc2").unwrap();
 }
 
+#[test]
+fn the_usage_of_all_datacenters_counts_each_or_fails() {
+    let (mut one, two, _) = federation();
+    let client = two.client();
+    let service =
+        json!({"Node": "n", "Address": "127.0.0.1", "Service": {"Service": "web", "Connect": {"Native": true}}});
+    for datacenter in ["dc1", "dc2"] {
+        client.put(&format!("/v1/catalog/register?dc={datacenter}"), &service.to_string());
+    }
+    for (flags, count) in [("-connect", "1"), ("-all-datacenters", "2"), ("-all-datacenters -datacenter=dc1", "2")] {
+        let page = client.run(&format!("operator usage instances {flags}")).unwrap();
+        let counts = page.lines().filter_map(|line| line.strip_prefix("connect-native")).map(str::trim);
+        assert_eq!(Vec::from_iter(counts), [count], "{flags}: {page}");
+    }
+    one.lose_servers();
+    let error = client.run("operator usage instances -all-datacenters").unwrap_err();
+    assert!(error.contains("cannot count dc1"), "{error}");
+}
+
 /// Creates the auth method `ci` with global tokens, and returns the secret of a login.
 fn log_in(client: &Client) -> String {
     // The key whose Ed25519 seed consists of ones.

@@ -1,7 +1,9 @@
 //! `quorate operator usage instances`: the number of services, instances and nodes.
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
+use anyhow::Context as _;
 use clap::{Args, Subcommand};
 
 use crate::api::operator::{Counts, Usage as Found};
@@ -28,8 +30,8 @@ pub struct Instances {
     /// Only instances in a service mesh
     #[arg(long)]
     connect: bool,
-    /// Count all datacenters; there is only one
-    #[arg(long, hide = true)]
+    /// Count all datacenters
+    #[arg(long)]
     all_datacenters: bool,
     #[command(flatten)]
     http: HttpFlags,
@@ -37,7 +39,17 @@ pub struct Instances {
 
 pub async fn run(cx: &mut Context, usage: Usage) -> anyhow::Result<ExitCode> {
     let Usage::Instances(asked) = usage;
-    let found = asked.http.client(cx).await?.usage().await?;
+    let http = asked.http.client(cx).await?;
+    let mut found = http.usage().await?;
+    if asked.all_datacenters {
+        for name in http.catalog_datacenters(&asked.http.read_options()).await? {
+            if !found.usage.contains_key(&name) {
+                let remote = http.another().in_datacenter(Some(name.clone())).usage().await;
+                let cause = || format!("cannot count {name}; use -datacenter to count each of the others");
+                found.usage.extend(remote.with_context(cause)?.usage);
+            }
+        }
+    }
     if !asked.connect {
         write!(cx.out, "{}", billable(&found))?;
     }
@@ -68,10 +80,12 @@ fn billable(found: &Found) -> String {
 }
 
 fn connect(found: &Found) -> String {
-    let mut rows = vec![("Type".to_string(), "Service instances".to_string())];
-    for counts in found.usage.values() {
-        rows.extend(counts.connect_service_instances.iter().map(|(kind, count)| (kind.clone(), count.to_string())));
+    let mut totals = BTreeMap::<&str, usize>::new();
+    for (kind, count) in found.usage.values().flat_map(|counts| &counts.connect_service_instances) {
+        *totals.entry(kind).or_default() += count;
     }
+    let mut rows = vec![("Type".to_string(), "Service instances".to_string())];
+    rows.extend(totals.iter().map(|(kind, count)| (kind.to_string(), count.to_string())));
     format!("Connect Services\n{}", table(&rows))
 }
 
