@@ -193,8 +193,6 @@ pub(crate) const FAILOVER_PROBES: usize = 4;
 pub(crate) const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long the answer to a vote may take, at `raft_multiplier` 1. It includes a sync of the voter.
 pub(crate) const VOTE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Above every time that `raft/network.rs` allows for a heartbeat or a vote, with the first contact before it.
-pub(crate) const RAFT_CALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// A leader stops its heartbeats after this time without a majority, at `raft_multiplier` 1. Above the longest gap
 /// between two answers that arrive in time.
 pub(crate) const QUORUM_LOSS: Duration = Duration::from_millis(1_500);

@@ -85,9 +85,20 @@ impl Inner {
     }
 
     /// Whether the disk has stood still for so long that this server takes no part in raft. openraft waits for some
-    /// writes, and never continues if its queues fill up meanwhile.
+    /// writes, and messages would pile up in its queues meanwhile.
     pub(super) fn is_halted(&self) -> bool {
         self.wal.stall() >= limits::DISK_HALT
+    }
+
+    /// Switches openraft's timers for heartbeats and elections. Each switch wakes openraft, so only changes are passed on.
+    fn set_timers(&self, may_campaign: bool) {
+        let timers = self.raft.runtime_config();
+        let heartbeats = !self.is_halted();
+        let elections = heartbeats && may_campaign;
+        if timers.is_tick_enabled() != heartbeats || timers.is_elect_enabled() != elections {
+            timers.tick(heartbeats);
+            timers.elect(elections);
+        }
     }
 
     /// What is wrong with the disk of this server.
@@ -283,8 +294,7 @@ pub(super) async fn run(raft: Raft) {
         let (disk, now) = (inner.disk_fault(), inner.world.clock.now());
         let leaderless = inner.links.contact.heard().unwrap_or_else(|| now.since(inner.started));
         // If all servers have a full disk, one of them must still lead, for the reads.
-        inner.raft.runtime_config().elect(disk.is_none() || leaderless >= limits::LOST);
-        inner.raft.runtime_config().tick(!inner.is_halted());
+        inner.set_timers(disk.is_none() || leaderless >= limits::LOST);
 
         let term = raft.elected_in().filter(|term| resigned_in != Some(*term));
         let fault = match term {

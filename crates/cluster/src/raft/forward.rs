@@ -148,7 +148,7 @@ impl Raft {
 
     /// Waits until there is another leader.
     async fn moved(&self, from: &Leader) {
-        let mut metrics = self.inner.raft.server_metrics();
+        let mut metrics = self.inner.changes.clone();
         loop {
             let _ = metrics.borrow_and_update();
             let now = self.whereabouts();

@@ -49,7 +49,8 @@ impl Follow {
                 (now.state == ServerState::Leader, now.vote.leader_id.term)
             };
             if !leads {
-                self.ready.send_replace(None);
+                // A follower comes here for each message of its leader, which must not wake the duties.
+                self.ready.send_if_modified(|earlier| earlier.take().is_some());
             } else if self.ready.borrow().is_none_or(|clock| clock.term != term) {
                 self.ready.send_if_modified(|earlier| earlier.take().is_some());
                 self.ready.send_replace(self.started(term).await);

@@ -4,7 +4,7 @@
 //! [`limits::READ_LEASE`] it votes for nobody, whatever its own settings are. So no other server can lead for that long after
 //! the leader sent the last message that a majority has answered. The leader counts less, because clocks drift.
 //!
-//! openraft has a longer lease of its own, but forgets it in a restart, and `failover.rs` ends it early. Only a transfer
+//! openraft has a longer lease of its own, but `failover.rs` ends it early. Only a transfer
 //! ends this one, because the leader stops using it first.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -93,10 +93,6 @@ impl RaftLogReader<TypeConfig> for LogStore {
     /// Returns as many entries as fit into a message, and at least one.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<RaftEntry>> {
         let mut entries = self.read(start, end)?;
-        // A former leader can purge while its streams still read. Later entries must not pass for these.
-        if entries.first().is_some_and(|first| first.at.index != start) {
-            return Ok(Vec::new());
-        }
         let mut bytes = 0;
         let fits = |entry: &LogEntry| {
             bytes += entry.bytes.len();

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest, VoteRequest,
+    VoteResponse,
 };
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -275,23 +275,24 @@ pub(super) enum Appended {
 }
 
 impl Appended {
-    pub fn of(result: &StreamAppendResult<TypeConfig>) -> Self {
+    pub fn of(result: &AppendResult<TypeConfig>) -> Self {
         match result {
             Ok(last) => Appended::Through(last.as_ref().map(at)),
-            Err(StreamAppendError::Conflict(log_id)) => Appended::Conflict(at(log_id)),
-            Err(StreamAppendError::HigherVote(vote)) => Appended::HigherVote(Ticket::of(vote)),
+            Err(AppendError::Conflict { log_id, .. }) => Appended::Conflict(at(log_id)),
+            Err(AppendError::HigherVote(vote)) => Appended::HigherVote(Ticket::of(vote)),
         }
     }
 
     /// Converts the answer, if it fits a request with the entries after `prev` and up to `last`. The leader commits
     /// entries because of it.
-    pub fn check(self, prev: Option<LogId>, last: Option<LogId>) -> Result<StreamAppendResult<TypeConfig>> {
+    pub fn check(self, prev: Option<LogId>, last: Option<LogId>) -> Result<AppendResult<TypeConfig>> {
         match self {
             Appended::Through(end) if prev <= end.map(log_id) && end.map(log_id) <= last => Ok(Ok(end.map(log_id))),
             Appended::Conflict(conflict) if prev == Some(log_id(conflict)) => {
-                Ok(Err(StreamAppendError::Conflict(log_id(conflict))))
+                // Without a hint, the leader finds the end of the common log by bisection.
+                Ok(Err(AppendError::Conflict { log_id: log_id(conflict), hint: None }))
             }
-            Appended::HigherVote(vote) => Ok(Err(StreamAppendError::HigherVote(vote.vote()))),
+            Appended::HigherVote(vote) => Ok(Err(AppendError::HigherVote(vote.vote()))),
             other => Err(refused(format!("{other:?} to entries after {prev:?}"))),
         }
     }
@@ -310,12 +311,15 @@ impl Ballot {
         Ballot {
             vote: Ticket::of(&request.vote),
             last: request.last_log_id.as_ref().map(at),
-            transfer: request.leadership_transfer,
+            transfer: request.leadership_transfer_from.is_some(),
         }
     }
 
     /// Converts the message, if `peer` may send it.
-    pub fn check(self, peer: Uuid) -> Result<VoteRequest<TypeConfig>> {
+    ///
+    /// openraft ends a leader's lease early only for a transfer from that leader, which the message does not name. But a
+    /// successor campaigns in the next term, and a term has only one leader. So `own_vote`, the receiver's, identifies it.
+    pub fn check(self, peer: Uuid, own_vote: Option<Vote>) -> Result<VoteRequest<TypeConfig>> {
         if self.vote.committed
             || self.vote.candidate != peer
             || self.last.is_some_and(|(term, _)| term > self.vote.term)
@@ -323,7 +327,8 @@ impl Ballot {
             return Err(refused("a vote for another server, or with a log of a later term"));
         }
         let mut request = VoteRequest::new(self.vote.vote(), self.last.map(log_id));
-        request.leadership_transfer = self.transfer;
+        request.leadership_transfer_from =
+            own_vote.filter(|own| self.transfer && own.leader_id.term.checked_add(1) == Some(self.vote.term));
         Ok(request)
     }
 }
@@ -681,9 +686,21 @@ mod tests {
     #[test]
     fn a_candidate_asks_for_itself_only() {
         let ballot = Ballot::of(&VoteRequest::new(Vote::new(5, LEADER), Some(log_id((4, 2)))));
-        assert!(ballot.clone().check(LEADER).is_ok());
-        assert!(ballot.clone().check(Uuid::from_u128(8)).is_err());
-        assert!(Ballot { last: Some((6, 2)), ..ballot }.check(LEADER).is_err());
+        assert!(ballot.clone().check(LEADER, None).is_ok());
+        assert!(ballot.clone().check(Uuid::from_u128(8), None).is_err());
+        assert!(Ballot { last: Some((6, 2)), ..ballot }.check(LEADER, None).is_err());
+    }
+
+    #[test]
+    fn a_transfer_ends_only_the_lease_of_the_preceding_term() {
+        let leader_of = |term| Some(Vote::new_committed(term, Uuid::from_u128(8)));
+        let election = VoteRequest::new(Vote::new(5, LEADER), None);
+        let transfer = VoteRequest { leadership_transfer_from: leader_of(4), ..election.clone() };
+        let received = |request, term| Ballot::of(request).check(LEADER, leader_of(term)).unwrap();
+        assert_eq!(received(&transfer, 4), transfer);
+        assert_eq!(received(&transfer, 3), election);
+        assert_eq!(received(&transfer, 5), election);
+        assert_eq!(received(&election, 4), election);
     }
 
     fn head(last: At, membership: Option<At>) -> SnapshotHead {

@@ -21,6 +21,7 @@
 
 mod backlog;
 mod campaign;
+mod changes;
 mod checkpointer;
 mod contact;
 mod duties;
@@ -130,6 +131,7 @@ struct Inner {
     world: World,
     started: Instant,
     raft: OpenRaft,
+    changes: changes::Changes,
     wal: Wal,
     unreadable: Unreadable,
     published: Arc<Published>,
@@ -148,7 +150,7 @@ struct Inner {
     profiles: profiles::Profiles,
     /// Held while a snapshot is installed.
     installing: Arc<tokio::sync::Mutex<()>>,
-    /// Prevents two changes of the membership at the same time, because each takes two steps.
+    /// Prevents two changes of the membership at the same time, because a change can take two steps.
     membership: tokio::sync::Mutex<()>,
     /// A weak reference, because the layer above holds a handle of this server.
     duties: OnceLock<Weak<dyn Duties>>,
@@ -208,7 +210,10 @@ impl Raft {
         let network = network::Network { links: links.clone(), recall: recall.clone(), multiplier: options.multiplier };
         // Boxed, because the future contains the state machine several times.
         let raft = Box::pin(OpenRaft::new(id, config, network, log, state_machine)).await;
-        let raft = raft.map_err(|fatal| unreadable.why().unwrap_or_else(|| stopped(&wal, &fatal)))?;
+        let raft = raft.map_err(|error| match error {
+            RaftError::Fatal(fatal) => unreadable.why().unwrap_or_else(|| stopped(&wal, &fatal)),
+            RaftError::APIError(error) => Error::Bug(format!("raft settings: {error}")),
+        })?;
         links.contact.watch(raft.metrics());
         first_leader(&raft, &options, &wal).await?;
 
@@ -220,6 +225,7 @@ impl Raft {
             world: world.clone(),
             started: world.clock.now(),
             grants: lease::Grants::new(world.clock.now(), has_run),
+            changes: changes::watch(world, &raft),
             raft,
             wal,
             unreadable,
@@ -434,7 +440,7 @@ impl Raft {
 
     /// Waits until this server has to stop, and returns the reason.
     pub async fn failed(&self) -> Error {
-        let (all, mut server) = (self.inner.raft.metrics(), self.inner.raft.server_metrics());
+        let (all, mut server) = (self.inner.raft.metrics(), self.inner.changes.clone());
         let mut gave_up = self.inner.joining.gave_up.subscribe();
         loop {
             // Watches only channels that rarely change. All of them are closed when openraft ends.
@@ -537,8 +543,7 @@ fn config(multiplier: u32) -> Result<Config> {
         election_timeout_max: millis(limits::ELECTION) * 2,
         max_payload_entries: limits::APPEND_ENTRIES as u64,
         enable_pre_vote: Some(true),
-        // A restarted leader must ask for votes again. If it continued in its old term, it would answer reads from a
-        // state that may lack acknowledged writes.
+        // Otherwise a restarted leader campaigns at once and without a pre-vote, which can depose its successor.
         enable_leader_restore: Some(false),
         // `checkpointer::run` writes checkpoints by size and time, and purges the log by size.
         snapshot_policy: SnapshotPolicy::Never,

@@ -5,13 +5,12 @@
 //! requests of the leader in order, until openraft ends it. A snapshot has its own stream. If a follower does not
 //! answer within [`limits::APPEND_WAIT`], the stream ends, and openraft opens another one.
 //!
-//! All timeouts are set here. openraft's own are shorter than a round trip between distant servers.
+//! All timeouts are set here. openraft waits until a call ends, even after its own deadline.
 
-use std::future::{Future, poll_fn};
+use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::{FutureExt, Stream, StreamExt};
@@ -20,17 +19,15 @@ use openraft::alias::{SnapshotOf, VoteOf};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, v2::RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
-mod acks;
 #[cfg(test)]
 mod tests;
 
-use self::acks::InFlight;
 use super::campaign;
 use super::contact::Contact;
 use super::integrity::recall::Recall;
@@ -64,7 +61,7 @@ pub(super) struct Connection {
 }
 
 type Fault = RPCError<TypeConfig>;
-type Answers<'a> = futures_util::stream::BoxStream<'a, Result<StreamAppendResult<TypeConfig>, Fault>>;
+type Answers<'a> = futures_util::stream::BoxStream<'a, Result<AppendResult<TypeConfig>, Fault>>;
 
 impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Connection;
@@ -104,7 +101,7 @@ impl Connection {
     }
 
     /// Sends one request as a call.
-    async fn append(&self, request: AppendEntriesRequest<TypeConfig>) -> Result<StreamAppendResult<TypeConfig>, Fault> {
+    async fn append(&self, request: AppendEntriesRequest<TypeConfig>) -> Result<AppendResult<TypeConfig>, Fault> {
         let deadline = match self.heartbeats {
             // Followers that hear this leader would elect no other, although their answers come too late.
             Some(began) if campaign::is_paused(self.alone(began), self.multiplier) => {
@@ -131,9 +128,9 @@ impl Connection {
     }
 
     /// Refuses an answer with an impossible term, and ends a stream that holds up a purge of the log.
-    fn believe(&self, answer: StreamAppendResult<TypeConfig>) -> Result<StreamAppendResult<TypeConfig>, Fault> {
+    fn believe(&self, answer: AppendResult<TypeConfig>) -> Result<AppendResult<TypeConfig>, Fault> {
         match &answer {
-            Err(StreamAppendError::HigherVote(vote)) => self.links.terms.believe(vote).map_err(fault)?,
+            Err(AppendError::HigherVote(vote)) => self.links.terms.believe(vote).map_err(fault)?,
             Ok(matched) if self.heartbeats.is_none() && self.links.retention.has_passed(*matched) => {
                 return Err(fault("the server is too far behind for the log"));
             }
@@ -161,7 +158,7 @@ impl Connection {
 
 /// The entries that the answer to a request can name.
 fn range(request: &AppendEntriesRequest<TypeConfig>) -> (Option<LogId>, Option<LogId>) {
-    (request.prev_log_id, request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id))
+    (request.prev_log_id, request.last_log_id())
 }
 
 impl RaftNetworkV2<TypeConfig> for Connection {
@@ -171,21 +168,20 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, Fault> {
+    ) -> Result<AppendResult<TypeConfig>, Fault> {
         let answer = self.append(rpc).await?;
-        Ok(self.believe(answer)?.into())
+        self.believe(answer)
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
-        input: S,
+        mut input: S,
         _option: RPCOption,
     ) -> futures_util::future::BoxFuture<'s, Result<Answers<'s>, Fault>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
-        let (connection, in_flight) = (&*self, InFlight::default());
-        let mut input = in_flight.clone().record(input);
+        let connection = &*self;
         async move {
             let (send, answers) = mpsc::channel(1);
             let appending = async move {
@@ -196,7 +192,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                 let input = futures_util::stream::once(std::future::ready(first)).chain(input);
                 pipeline(&connection.links.world, &connection.links.contact, sender, receiver, input, send).await
             };
-            let answers = in_flight.filter(driven(appending.boxed(), answers));
+            let answers = driven(appending.boxed(), answers);
             Ok(answers.map(|answer| connection.believe(answer?)).boxed())
         }
         .boxed()
@@ -258,11 +254,10 @@ impl RaftNetworkV2<TypeConfig> for Connection {
 }
 
 /// Returns the answers, and sends the requests at the same time. So nothing continues after the stream is dropped.
-/// openraft needs the lock of its request stream before it can open the next stream.
 fn driven<'a>(
     appending: Pin<Box<dyn Future<Output = Result<(), Fault>> + Send + 'a>>,
-    answers: mpsc::Receiver<StreamAppendResult<TypeConfig>>,
-) -> impl Stream<Item = Result<StreamAppendResult<TypeConfig>, Fault>> + Send + 'a {
+    answers: mpsc::Receiver<AppendResult<TypeConfig>>,
+) -> impl Stream<Item = Result<AppendResult<TypeConfig>, Fault>> + Send + 'a {
     futures_util::stream::unfold((Some(appending), answers), |(mut appending, mut answers)| async move {
         let ended = match &mut appending {
             Some(running) => tokio::select! {
@@ -282,23 +277,19 @@ fn driven<'a>(
 }
 
 /// Sends the first requests one by one, as long as they need no stream. Returns the first one that does.
-async fn first_calls<F: Future<Output = Result<StreamAppendResult<TypeConfig>, Fault>>>(
+async fn first_calls<F: Future<Output = Result<AppendResult<TypeConfig>, Fault>>>(
     input: &mut (impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin),
-    answers: &mpsc::Sender<StreamAppendResult<TypeConfig>>,
+    answers: &mpsc::Sender<AppendResult<TypeConfig>>,
     call: impl Fn(AppendEntriesRequest<TypeConfig>) -> F,
 ) -> Result<Option<AppendEntriesRequest<TypeConfig>>, Fault> {
     let mut has_entries = false;
-    // No request is made while an answer is waiting. [`pipeline`] says why.
-    while let Ok(slot) = answers.reserve().await
-        && let Some(request) = input.next().await
-    {
+    while let Some(request) = input.next().await {
         if !request.entries.is_empty() && (std::mem::replace(&mut has_entries, true) || !is_small(&request)) {
             return Ok(Some(request));
         }
         let answer = call(request).await?;
         let is_last = answer.is_err();
-        slot.send(answer);
-        if is_last {
+        if answers.send(answer).await.is_err() || is_last {
             break;
         }
     }
@@ -306,24 +297,18 @@ async fn first_calls<F: Future<Output = Result<StreamAppendResult<TypeConfig>, F
 }
 
 /// Sends requests on a stream and returns their answers, in order, until one side ends the stream.
-///
-/// It makes no new request while an answer is waiting, because [`InFlight`] might then withhold that answer.
 async fn pipeline(
     world: &World,
     contact: &Contact,
     sender: Sender,
     mut receiver: Receiver,
     mut input: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin,
-    answers: mpsc::Sender<StreamAppendResult<TypeConfig>>,
+    answers: mpsc::Sender<AppendResult<TypeConfig>>,
 ) -> Result<(), Fault> {
     let (sent, mut unanswered) = mpsc::channel(world.entropy.portion(limits::APPENDS_IN_FLIGHT));
-    let untaken = answers.clone();
     let answered = &AtomicU64::default();
     let sending = async move {
-        // Nobody has to be woken here, because reading the answers also drives the sending.
-        while let Some(request) =
-            poll_fn(|cx| if untaken.capacity() == 0 { Poll::Pending } else { input.poll_next_unpin(cx) }).await
-        {
+        while let Some(request) = input.next().await {
             let between = range(&request);
             let news = contact.news(answered.load(Ordering::Relaxed), request.leader_commit);
             let body = message::seal(&Append::of(request, news).map_err(fault)?).map_err(fault)?;

@@ -16,7 +16,6 @@ use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot, TokioWatch};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use crate::limits;
 use crate::world::{self, Sleep, Task, TaskLost, World};
 
 #[derive(Debug)]
@@ -29,6 +28,14 @@ pub struct Instant(pub(super) world::Instant);
 impl openraft_rt::Instant for Instant {
     fn now() -> Self {
         Instant(World::current(|world| world.clock.now()))
+    }
+
+    fn checked_add(&self, duration: Duration) -> Option<Self> {
+        Some(*self + duration).filter(|later| *later - *self == duration)
+    }
+
+    fn checked_sub(&self, duration: Duration) -> Option<Self> {
+        Some(*self - duration).filter(|earlier| *self - *earlier == duration)
     }
 }
 
@@ -116,9 +123,7 @@ impl AsyncRuntime for WorldRuntime {
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Timeout<F> {
-        // openraft limits its calls to other servers with this, and gives a heartbeat no more than the time until the
-        // next one. `network.rs` has the real timeouts.
-        Timeout { future, sleep: Self::sleep(duration.max(limits::RAFT_CALL_TIMEOUT)) }
+        Timeout { future, sleep: Self::sleep(duration) }
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: Instant, future: F) -> Timeout<F> {

@@ -9,14 +9,14 @@ use std::sync::{Arc, OnceLock};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::AppendEntriesRequest;
 use uuid::Uuid;
 
 use super::contact::News;
 use super::message::{self, Answered, Append, Appended, Joined, Nothing, Question, ReadIndex, Servers, Target};
 use super::message::{ClusterVersionResponse, Transferred, Version, Voted, Write, call};
 use super::recovery::RecoveryResponse;
-use super::types::{Member, TypeConfig, Vote, to_position, to_vote};
+use super::types::{Member, TypeConfig, Vote, to_vote};
 use super::{Inner, Raft, snapshot, upgrade};
 use crate::error::{Error, Result};
 use crate::identity::VERSION;
@@ -81,18 +81,18 @@ impl rpc::Service for Service {
             Some(CallKind::Append) => self.in_agreement(&peer).await?.answer_append(peer.node, &body).await,
             Some(CallKind::Vote) => {
                 let inner = &self.in_agreement(&peer).await?.inner;
-                let request = call::Vote::decode_request(&body)?.check(peer.node)?;
+                let request = call::Vote::decode_request(&body)?.check(peer.node, inner.wal.vote().map(to_vote))?;
                 inner.links.terms.believe(&request.vote)?;
                 let _voting = inner.failover.voting.read().await;
                 // Raft has one thread, so openraft gets votes and messages with leases in the order of these checks.
-                if !request.leadership_transfer && inner.protects_leader() {
+                if request.leadership_transfer_from.is_none() && inner.protects_leader() {
                     return Err(stopped("it still counts on its leader"));
                 }
                 call::Vote::encode_response(&Voted::of(&inner.raft.vote(request).await.map_err(stopped)?))
             }
             Some(CallKind::PreVote) => {
                 let inner = &self.in_agreement(&peer).await?.inner;
-                let request = call::PreVote::decode_request(&body)?.check(peer.node)?;
+                let request = call::PreVote::decode_request(&body)?.check(peer.node, None)?;
                 inner.links.terms.believe(&request.vote)?;
                 let is_outranked = inner.links.campaign.outranks(&request, inner.world.clock.now());
                 let mut response = inner.raft.pre_vote(request).await.map_err(stopped)?;
@@ -193,28 +193,8 @@ impl Raft {
             self.accepts_entries(&request.vote)?;
         }
         self.inner.admit_message(&request.vote, news.1.lease)?;
-        let answer = self.append(request).await?;
+        let answer = self.inner.raft.append_entries(request).await.map_err(stopped)?;
         call::Append::encode_response(&self.answered(Appended::of(&answer), news))
-    }
-
-    /// openraft answers when all earlier entries are on disk. But a heartbeat names only what is there already. If it
-    /// waited, reads, renewals and the leader's lease would depend on the time of a sync.
-    async fn append(&self, request: AppendEntriesRequest<TypeConfig>) -> Result<StreamAppendResult<TypeConfig>> {
-        let (raft, wal) = (&self.inner.raft, &self.inner.wal);
-        let (vote, prev, last) = (request.vote, request.prev_log_id, request.entries.last().map(|entry| entry.log_id));
-        let durable = wal.durable();
-        let skips_sync = last.is_none()
-            && durable.last < wal.last().map(|last| last.index)
-            && durable.vote.map(to_vote) == Some(vote)
-            && prev.is_none_or(|prev| wal.has_durable(to_position(&prev)));
-        tokio::select! {
-            biased;
-            response = raft.append_entries(request) => {
-                Ok(response.map_err(stopped)?.into_stream_result(prev, last.or(prev)))
-            }
-            // openraft takes both from one queue, so it has accepted the heartbeat if it still has this vote.
-            Ok(true) = raft.with_raft_state(move |state| *state.vote_ref() == vote), if skips_sync => Ok(Ok(prev)),
-        }
     }
 
     /// Receives a leader's entries until the stream ends, and answers each message in order.

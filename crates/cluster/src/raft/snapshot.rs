@@ -171,8 +171,6 @@ pub(super) async fn receive(server: &Inner, peer: Uuid, mut incoming: Receiver, 
     });
     let response = installed.await.map_err(|e| Error::Retry(e.to_string()))?;
     let response = response.map_err(|e| Error::Retry(e.to_string()))?;
-    // If the log has these entries already, openraft answers at once. The leader counts them as being on disk.
-    wal.flush().await?;
     outgoing.send(message::seal(&SnapshotTaken { vote: Ticket::of(&response.vote) })?).await?;
     Ok(outgoing.end().await?)
 }

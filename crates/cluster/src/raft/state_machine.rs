@@ -13,7 +13,7 @@ use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use super::checkpointer::Checkpointer;
 use super::integrity::digests::Digests;
 use super::integrity::unreadable::Unreadable;
-use super::types::{LogId, Proposal, SnapshotMeta, StoredMembership, TypeConfig};
+use super::types::{LogId, Membership, Proposal, SnapshotMeta, StoredMembership, TypeConfig};
 use super::view::{Published, View};
 use crate::codec;
 use crate::state::{Entry, Reply, Response, State, Touched};
@@ -42,17 +42,15 @@ impl StateMachine {
 
     fn apply_entry(
         &mut self,
-        payload: EntryPayload<Proposal, uuid::Uuid, super::Member>,
+        payload: EntryPayload<Proposal, Membership>,
         log_id: LogId,
         touched: &mut Vec<Touched>,
     ) -> io::Result<Response> {
         let before = self.view.applied.replace(log_id);
-        // openraft can send entries before the snapshot that they follow. After a restart they come in order.
-        if before.is_some_and(|before| before >= log_id || before.index + 1 != log_id.index) {
-            return Err(io::Error::other(format!(
-                "entry {log_id} is applied after {before:?}; nothing is lost: start the server again"
-            )));
-        }
+        debug_assert!(
+            before.is_none_or(|before| before < log_id && before.index + 1 == log_id.index),
+            "entry {log_id} is applied after {before:?}"
+        );
         let response = match payload {
             EntryPayload::Normal(proposal) => {
                 let entry: Entry = codec::open(&proposal.0).map_err(|e| self.unreadable.note(&log_id, e))?;

@@ -82,6 +82,10 @@ impl MembershipRecord {
     }
 
     fn restore(self) -> Result<Membership, CodecError> {
+        // openraft accepts such a membership, which can never have a quorum.
+        if self.configs.iter().any(BTreeSet::is_empty) {
+            return Err(CodecError::Decode(Self::NAME, "it has an empty set of voters".into()));
+        }
         Membership::new(self.configs, self.members).map_err(|e| CodecError::Decode(Self::NAME, e.to_string()))
     }
 }
@@ -253,6 +257,13 @@ mod tests {
             let entry = RaftEntry { log_id: LogId::new_term_index(2, 5), payload };
             assert_eq!(to_raft_entry(to_log_entry(entry.clone()).unwrap()).unwrap(), entry);
         }
+    }
+
+    #[test]
+    fn a_membership_with_an_empty_set_of_voters_is_refused() {
+        let mut record = MembershipRecord::of(&membership());
+        record.configs.push(BTreeSet::new());
+        assert!(record.restore().is_err());
     }
 
     #[test]

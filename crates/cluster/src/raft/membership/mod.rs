@@ -27,6 +27,9 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::Call;
 
+/// Leaves only the new voters of a joint membership. It changes no other membership.
+const SECOND_STEP: ChangeMembers<Uuid, Member> = ChangeMembers::AddVoterIds(BTreeSet::new());
+
 /// A server, as the leader knows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Server {
@@ -324,9 +327,9 @@ impl Raft {
         )))
     }
 
-    /// Changes the membership, after all earlier changes. A change of voters has two steps, and a failed leader may
-    /// have made only the first one. Then this change also makes the second one. Removed voters always leave the
-    /// cluster. If a removed leader stayed as a learner, it would continue to lead.
+    /// Changes the membership, after all earlier changes. A change of voters has two steps, unless every old quorum
+    /// overlaps every new one. A failed leader may have made only the first step. Then this change also makes the second.
+    /// Removed voters always leave the cluster. If a removed leader stayed as a learner, it would continue to lead.
     async fn change(&self, change: ChangeMembers<Uuid, Member>) -> Result<()> {
         let keep_removed_voters = false;
         let changing = async {
@@ -339,11 +342,16 @@ impl Raft {
                 if let ChangeMembers::RemoveVoters(removed) = &change {
                     self.check_majority_without(removed).await?;
                 }
-                let changed = self.inner.raft.change_membership(change.clone(), keep_removed_voters).await;
-                match changed {
-                    // An earlier change is not finished. It was made by the last leader, or has timed out.
+                // The second step must not remove a further voter. A leader of an earlier release can make another second
+                // step before it has committed an entry, and the quorums of the two steps might not overlap.
+                let is_deferred = self.is_joint() && matches!(change, ChangeMembers::RemoveVoters(_));
+                let mut steps = vec![SECOND_STEP];
+                steps.extend((!is_deferred).then(|| change.clone()));
+                match self.inner.raft.change_membership(ChangeMembers::Batch(steps), keep_removed_voters).await {
+                    Ok(_) if is_deferred => {}
+                    // An earlier change, or the first entry of this leader, is not committed yet.
                     Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
-                        ChangeMembershipError::InProgress(_),
+                        ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_),
                     ))) => self.inner.world.sleep(limits::MEMBERSHIP_RETRY).await,
                     changed => return changed.map(drop).map_err(refusal),
                 }
@@ -355,19 +363,19 @@ impl Raft {
         }
     }
 
+    /// Whether the newest membership is between the two steps of a change.
+    fn is_joint(&self) -> bool {
+        self.inner.raft.server_metrics().borrow_watched().membership_config.get_joint_config().len() > 1
+    }
+
     /// Makes the second step of a change of voters if the leader has failed after the first. Until then, every decision
     /// needs a majority of both the old and the new voters, which includes removed servers.
     async fn finish_change(&self) -> Result<()> {
-        let half = {
-            let metrics = self.inner.raft.server_metrics();
-            let metrics = metrics.borrow_watched();
-            metrics.membership_config.membership().get_joint_config().len() > 1
-        };
-        if !half || self.inner.membership.try_lock().is_err() {
+        if !self.is_joint() || self.inner.membership.try_lock().is_err() {
             return Ok(());
         }
         tracing::info!("finishing a change of the voters that another leader began");
-        self.change(ChangeMembers::AddVoterIds(BTreeSet::new())).await
+        self.change(SECOND_STEP).await
     }
 }
 
@@ -396,7 +404,7 @@ pub(super) async fn finish_changes(raft: Raft) {
 
 /// Tells [`super::links::Links`] the addresses of the newest membership. Runs until the node stops.
 pub(super) async fn addresses(raft: Raft) {
-    let mut metrics = raft.inner.raft.server_metrics();
+    let mut metrics = raft.inner.changes.clone();
     loop {
         raft.inner.links.learn(metrics.borrow_and_update().membership_config.membership());
         if metrics.changed().await.is_err() {

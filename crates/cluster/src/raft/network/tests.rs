@@ -4,7 +4,6 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures_util::stream;
 use tokio::sync::Mutex;
 
 use super::*;
@@ -65,11 +64,10 @@ fn request(prev: u64, last: u64) -> Request {
 
 /// The test's side of a running pipeline.
 struct Ends {
-    world: World,
     requests: mpsc::Sender<Request>,
     heard: mpsc::UnboundedReceiver<()>,
     tell: mpsc::UnboundedSender<u64>,
-    answers: mpsc::Receiver<StreamAppendResult<TypeConfig>>,
+    answers: mpsc::Receiver<AppendResult<TypeConfig>>,
 }
 
 impl Ends {
@@ -93,7 +91,7 @@ fn run(test: impl AsyncFnOnce(Ends)) {
         let (requests, mut asked) = mpsc::channel(8);
         let (answer, answers) = mpsc::channel(1);
         let input = futures_util::stream::poll_fn(move |cx| asked.poll_recv(cx));
-        let ends = Ends { world: world.clone(), requests, heard: hears, tell, answers };
+        let ends = Ends { requests, heard: hears, tell, answers };
         let pipe = async {
             let published = Arc::new(Published::new(View::default(), Vec::new()));
             pipeline(&world, &Contact::new(&world, LEADER, published), sender, receiver, input, answer).await.unwrap();
@@ -113,27 +111,6 @@ fn run(test: impl AsyncFnOnce(Ends)) {
     real::block_on(guarded).unwrap();
 }
 
-/// In every order of eight requests and answers, openraft gets exactly the answers that cover no later request.
-#[test]
-fn an_answer_does_not_speak_for_a_later_request_without_entries() {
-    for order in 0..3_u64.pow(8) {
-        let (in_flight, mut made, mut answered) = (InFlight::default(), vec![1], 0);
-        for step in (0..8).map(|place| order / 3_u64.pow(place) % 3) {
-            let last = made[made.len() - 1];
-            if step < 2 {
-                let mut requests = in_flight.clone().record(stream::iter([request(last, last + step)]));
-                assert!(requests.next().now_or_never().flatten().is_some());
-                made.push(last + step);
-            } else if let Some(&matching) = made.get(answered + 1) {
-                answered += 1;
-                let answers = in_flight.clone().filter(stream::iter([Ok(Ok(Some(log_id((1, matching)))))]));
-                let is_exact = made.iter().rposition(|last| *last <= matching) == Some(answered);
-                assert_eq!(answers.count().now_or_never(), Some(is_exact.into()), "answer {answered} to {made:?}");
-            }
-        }
-    }
-}
-
 #[test]
 fn an_answer_speaks_for_its_own_request_where_the_next_asks_for_more() {
     run(async |mut ends: Ends| {
@@ -146,41 +123,4 @@ fn an_answer_speaks_for_its_own_request_where_the_next_asks_for_more() {
         ends.tell.send(4).unwrap();
         assert_eq!(ends.answered().await, Some(4));
     });
-}
-
-#[test]
-fn nothing_is_asked_while_an_answer_waits_to_be_taken() {
-    run(async |mut ends: Ends| {
-        ends.ask(1, 2).await;
-        ends.heard.recv().await;
-        ends.tell.send(2).unwrap();
-        while ends.answers.is_empty() {
-            ends.world.sleep(Duration::from_millis(1)).await;
-        }
-        ends.ask(2, 2).await;
-        // Long enough for a request to arrive. If it takes longer, the test still does not fail.
-        ends.world.sleep(Duration::from_millis(50)).await;
-        assert!(ends.heard.is_empty(), "it was made before the answer was taken");
-        assert_eq!(ends.answered().await, Some(2));
-        // Reading the answers also drives the sending, so the test must poll.
-        while ends.heard.is_empty() {
-            ends.world.sleep(Duration::from_millis(1)).await;
-        }
-    });
-}
-
-#[test]
-fn no_call_is_made_while_an_answer_waits_to_be_taken() {
-    let made = std::cell::Cell::new(0);
-    let mut input = futures_util::stream::repeat_with(|| {
-        made.set(made.get() + 1);
-        Request { vote: Vote::new_committed(1, LEADER), prev_log_id: None, leader_commit: None, entries: Vec::new() }
-    });
-    let (answer, mut answers) = mpsc::channel(1);
-    let mut calling = std::pin::pin!(first_calls(&mut input, &answer, |_| std::future::ready(Ok(Ok(None)))));
-    for taken in 0..3 {
-        assert!(calling.as_mut().now_or_never().is_none());
-        assert_eq!(made.get(), taken + 1);
-        answers.try_recv().unwrap().unwrap();
-    }
 }

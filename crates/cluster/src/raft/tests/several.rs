@@ -4,7 +4,6 @@
 
 mod failover;
 mod stuck;
-mod window;
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -19,6 +18,7 @@ use crate::raft::contact::News;
 use crate::raft::message::{self, Append, Ballot, Greeting, SnapshotHead, Transfer, log_id};
 use crate::raft::types::{SnapshotMeta, StoredMembership, Vote};
 use crate::rpc::{self, CallKind, StreamKind};
+use crate::storage::wal::EntryKind;
 
 /// A server with its port.
 struct Server {
@@ -120,6 +120,39 @@ fn a_leader_whose_removal_was_left_halfway_is_gone_after_the_next_change() {
     });
 }
 
+#[test]
+fn a_removal_does_not_share_an_entry_with_the_second_step_of_another_change() {
+    run(3, |world, servers| async move {
+        let [one, two, three] = &servers[..] else { unreachable!() };
+        stuck::settle(&world, &servers).await;
+        let members = BTreeMap::from_iter(servers.iter().map(|server| (server.id, server.member.clone())));
+        let voters = vec![BTreeSet::from([one.id, three.id]), members.keys().copied().collect()];
+        let joint = Membership::new(voters, members).unwrap();
+        let turn = one.raft.inner.membership.lock().await;
+        let first = one.raft.inner.raft.append_membership(joint, EntryPayload::Blank, []).await.unwrap().log_id.index;
+        let (removed, ()) = futures_util::join!(one.raft.remove(three.id), async { drop(turn) });
+        removed.unwrap();
+        assert_eq!(known(one), [(one.id, true), (two.id, true)]);
+        let later = one.raft.inner.wal.entries(first + 1, u64::MAX);
+        assert_eq!(later.iter().filter(|entry| entry.kind == EntryKind::Membership).count(), 2);
+    });
+}
+
+#[test]
+fn entries_do_not_wake_the_tasks_that_wait_for_another_leader() {
+    run(2, |world, servers| async move {
+        let follower = &servers[1].raft;
+        stuck::settle(&world, &servers).await;
+        let mut changes = follower.inner.changes.clone();
+        changes.wait_for(|now| now.committed_membership_config.voter_ids().count() == 2).await.unwrap();
+        let mut leadership = follower.inner.leadership.clone();
+        leadership.mark_unchanged();
+        follower.propose(None, set("k", "v")).await.unwrap();
+        assert!(!changes.has_changed().unwrap());
+        assert!(!leadership.has_changed().unwrap());
+    });
+}
+
 /// Older versions could leave a cluster in this state.
 #[test]
 fn a_leader_that_does_not_vote_becomes_a_voter_again() {
@@ -200,8 +233,10 @@ async fn stranger(world: &World, to: &Server) -> rpc::Client {
 /// Sends every kind of message that contains a term.
 async fn lie(client: &rpc::Client, term: u64) {
     let (candidate, leader) = (Vote::new(term, STRANGER), Vote::new_committed(term, STRANGER));
-    let ballot =
-        VoteRequest { leadership_transfer: true, ..VoteRequest::new(candidate, Some(log_id((term, 1 << 40)))) };
+    let ballot = VoteRequest {
+        leadership_transfer_from: Some(leader),
+        ..VoteRequest::new(candidate, Some(log_id((term, 1 << 40))))
+    };
     let append = AppendEntriesRequest { vote: leader, prev_log_id: None, leader_commit: None, entries: Vec::new() };
     let transfer = TransferLeaderRequest::new(leader, STRANGER, None);
     let said: [(u8, Bytes); 4] = [

@@ -330,22 +330,6 @@ impl Wal {
         self.handle.latency.recent()
     }
 
-    /// Whether this entry is on disk, or is purged.
-    pub(crate) fn has_durable(&self, at: Position) -> bool {
-        let state = self.shared().lock();
-        let held =
-            || state.tail.range(at.index, at.index.saturating_add(1)).first().is_some_and(|entry| entry.at == at);
-        state.durable.last >= Some(at.index)
-            && (state.tail.purged.is_some_and(|purged| purged.index >= at.index) || held())
-    }
-
-    /// Waits until all changes so far are on disk.
-    pub(crate) async fn flush(&self) -> Result<()> {
-        let (send, flushed) = tokio::sync::oneshot::channel();
-        self.shared().change([], Box::new(move |result| drop(send.send(result))));
-        flushed.await.unwrap_or_else(|_| Err(Error::Bug("the log dropped an operation".into())))
-    }
-
     /// Where to purge so that at most `bytes` bytes stay. `None` if all entries together are not larger.
     pub fn index_keeping(&self, bytes: u64) -> Option<u64> {
         self.shared().lock().tail.index_keeping(bytes)

@@ -64,7 +64,7 @@ impl File for StickingFile {
 }
 
 /// Waits until the first server leads, and all have its entries on disk.
-async fn settle(world: &World, servers: &[Server]) {
+pub(super) async fn settle(world: &World, servers: &[Server]) {
     let leader = &servers[0].raft;
     let is_settled = |server: &Server| server.raft.inner.wal.durable().last == leader.view().applied_index();
     until(world, || leader.is_leader() && leader.roster().is_some() && servers.iter().all(is_settled)).await;
@@ -130,5 +130,65 @@ fn a_follower_tells_its_leader_how_many_fit_peers_it_reaches() {
         one.raft.propose(None, set("a", "1")).await.unwrap();
         until(&world, || three.raft.inner.disk_fault().is_some()).await;
         assert_eq!(peers().await, 0);
+    });
+}
+
+/// Reads and renewals rely on the time at which a follower last confirmed its leader (R1, G1).
+#[test]
+fn a_late_response_does_not_confirm_a_later_request_without_entries() {
+    run(1, |world, mut servers| async move {
+        servers.push(start(&world, REPLICA, servers.first()).await);
+        let [leader, follower] = &servers[..] else { unreachable!() };
+        // The first entries travel in calls, and the later ones in a stream.
+        for value in ["1", "2", "3"] {
+            leader.raft.propose(None, set("a", value)).await.unwrap();
+            settle(&world, &servers).await;
+        }
+        until(&world, || leader.raft.view().state.cluster_version() >= crate::state::FACTS_VERSION).await;
+        settle(&world, &servers).await;
+        let before = follower.raft.inner.wal.last();
+        servers.iter().for_each(|server| _ = server.disk.stuck.send_replace(true));
+        let writer = leader.raft.clone();
+        let write = world.spawn(async move { writer.propose(None, set("a", "4")).await });
+        until(&world, || follower.raft.inner.wal.last() != before).await;
+
+        // The follower refuses all further requests, among them the one that announces the commit.
+        let _refusing = follower.raft.inner.grants.suspend(world.clock.now()).unwrap();
+        leader.raft.enable_lease_reads();
+        let refused_since = world.clock.now();
+        leader.disk.stuck.send_replace(false);
+        write.await.unwrap().unwrap();
+        follower.disk.stuck.send_replace(false);
+
+        let metrics = || leader.raft.inner.raft.data_metrics().borrow_watched().clone();
+        until(&world, || metrics().replication.unwrap()[&follower.id] == leader.raft.view().applied).await;
+        let confirmed = metrics().heartbeat.unwrap()[&follower.id].unwrap().into_inner().0;
+        assert!(confirmed <= refused_since, "a request that the follower refused counts as confirmed");
+    });
+}
+
+/// The leader counts the entries of an acknowledged snapshot as being on the follower's disk.
+#[test]
+fn a_snapshot_of_entries_that_are_in_the_log_is_acknowledged_only_after_their_sync() {
+    run(3, |world, servers| async move {
+        let [leader, follower, _] = &servers[..] else { unreachable!() };
+        for value in ["1", "2"] {
+            leader.raft.propose(None, set("a", value)).await.unwrap();
+            settle(&world, &servers).await;
+        }
+        follower.disk.stuck.send_replace(true);
+        leader.raft.propose(None, set("a", "3")).await.unwrap();
+        let view = leader.raft.view();
+        until(&world, || follower.raft.view().applied >= view.applied).await;
+
+        let meta = SnapshotMeta { last_log_id: view.applied, last_membership: view.membership.clone() };
+        let state = openraft::Snapshot { meta, snapshot: Arc::new(view.state.clone()) };
+        let vote = follower.raft.inner.followed().unwrap();
+        let client = leader.raft.inner.links.client(follower.id, &follower.member).unwrap();
+        let (sender, receiver) = client.stream(StreamKind::Snapshot.number()).await.unwrap();
+        let mut sending = Box::pin(crate::raft::snapshot::send(&world, vote, state, sender, receiver));
+        assert_eq!(world.timeout(Duration::from_millis(300), &mut sending).await, None);
+        follower.disk.stuck.send_replace(false);
+        assert_eq!(sending.await, Ok(vote));
     });
 }
