@@ -5,7 +5,7 @@
 //! Every server runs these tasks. They wait until the server is the leader. Every decision is a proposal in the
 //! leader's own term, so a replaced leader cannot change anything.
 //!
-//! Start with [`Leader`]. `questions.rs` has the questions of other servers.
+//! Start with [`Leader`]. `questions.rs` has the questions of other servers, and `requests.rs` sends them.
 
 pub mod authority;
 mod autopilot;
@@ -17,6 +17,7 @@ mod places;
 mod questions;
 mod queues;
 mod registrar;
+pub(crate) mod requests;
 mod told;
 pub mod versions;
 

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::Inner;
+use super::requests::{self, Request};
 use crate::codec::{self, Stored};
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
@@ -84,25 +85,36 @@ impl Duties for Inner {
     async fn answer(&self, question: Bytes) -> Result<Bytes> {
         let unknown = |error| Error::Request(format!("this server does not know the question: {error}"));
         match codec::open(&question).map_err(unknown)? {
-            Question::Alive => seal(&Alive(self.raft.alive())),
-            Question::Renew(session) => seal(&self.lessors.sessions.renew(&self.raft, session).await?),
-            Question::Leases(sessions) => seal(&Left(self.lessors.sessions.left(&sessions)?)),
-            Question::RenewEtcd(timer) => seal(&self.lessors.etcd.renew(&self.raft, timer).await?),
-            Question::EtcdLease(timer) => seal(&Left(self.lessors.etcd.left(&[timer])?)),
-            Question::RenewZooKeeper(timers) => {
-                seal(&Granted(self.lessors.zookeeper.renew_all(&self.raft, &timers).await?))
+            Question::Alive => respond::<requests::LiveServers>(&Alive(self.raft.alive())),
+            Question::Renew(session) => {
+                respond::<requests::RenewSession>(&self.lessors.sessions.renew(&self.raft, session).await?)
             }
-            Question::Health => seal(&self.reported.get()?),
+            Question::Leases(sessions) => {
+                respond::<requests::SessionLeases>(&Left(self.lessors.sessions.left(&sessions)?))
+            }
+            Question::RenewEtcd(timer) => {
+                respond::<requests::RenewEtcd>(&self.lessors.etcd.renew(&self.raft, timer).await?)
+            }
+            Question::EtcdLease(timer) => respond::<requests::EtcdLease>(&Left(self.lessors.etcd.left(&[timer])?)),
+            Question::RenewZooKeeper(timers) => respond::<requests::RenewZooKeeper>(&Granted(
+                self.lessors.zookeeper.renew_all(&self.raft, &timers).await?,
+            )),
+            Question::Health => respond::<requests::ServerHealth>(&self.reported.get()?),
             Question::Place(node, at) => {
                 at.check().map_err(Error::Request)?;
                 self.places.hear(node, at);
-                seal(&Noted)
+                respond::<requests::UpdateCoordinate>(&Noted)
             }
         }
     }
 }
 
-/// Asks the leader, from any server.
+fn respond<R: Request>(response: &R::Response) -> Result<Bytes> {
+    seal(response)
+}
+
+/// Asks the leader, from any server. `A` must be the type that the question names. Inside this crate, use
+/// `requests::send`, which knows that type.
 ///
 /// # Errors
 /// Those of [`Raft::ask`].

@@ -8,7 +8,7 @@ use uuid::Uuid;
 use super::{Server, Store};
 use crate::error::Result;
 use crate::gossip::{Life, Member};
-use crate::leader::{self, Alive, Condition, Question, Report, versions};
+use crate::leader::{Alive, Condition, Report, requests, versions};
 use crate::limits;
 use crate::state::catalog::Node;
 
@@ -30,9 +30,9 @@ impl Store {
     /// The health of the servers as the leader sees it, ordered by name.
     ///
     /// # Errors
-    /// As [`leader::ask`].
+    /// As [`crate::leader::ask`].
     pub async fn health(&self) -> Result<Vec<Condition>> {
-        let Report(mut servers) = leader::ask(&self.inner.raft, &Question::Health).await?;
+        let Report(mut servers) = requests::send(&self.inner.raft, requests::ServerHealth).await?;
         servers.sort_by(|a, b| (&a.server.member.name, a.server.id).cmp(&(&b.server.member.name, b.server.id)));
         Ok(servers)
     }
@@ -52,7 +52,7 @@ impl Store {
     /// The members, ordered by name. Without a leader, their status is unknown.
     pub async fn members(&self) -> Vec<Member> {
         let raft = &self.inner.raft;
-        let asking = self.inner.world.timeout(limits::MEMBERS_WAIT, leader::ask(raft, &Question::Alive));
+        let asking = self.inner.world.timeout(limits::MEMBERS_WAIT, requests::send(raft, requests::LiveServers));
         let alive = if raft.knows_leader() { asking.await.and_then(std::result::Result::ok) } else { None };
         let life = |id: &Uuid| match &alive {
             None => Life::Unknown,

@@ -28,7 +28,7 @@ use uuid::Uuid;
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
 use crate::identity::Identity;
-use crate::leader::{self, Leader, Noted, Question};
+use crate::leader::{Leader, Noted, requests};
 use crate::limits;
 use crate::raft::{self, Raft};
 use crate::state::catalog::Counts;
@@ -123,7 +123,7 @@ impl Store {
     /// # Errors
     /// [`Error::Request`] if the coordinate is invalid, [`Error::Retry`] if there is no leader.
     pub async fn place(&self, node: String, at: Coordinate) -> Result<()> {
-        leader::ask(&self.inner.raft, &Question::Place(node, at)).await.map(|Noted| ())
+        requests::send(&self.inner.raft, requests::UpdateCoordinate(node, at)).await.map(|Noted| ())
     }
 
     /// The address and the server port of the leader.

@@ -8,7 +8,7 @@ use super::{Store, rights_changed};
 use crate::api::phrase::INVALID_SESSION_TTL;
 use crate::api::session::NewSession;
 use crate::error::{Error, Result};
-use crate::leader::{self, Left, Question, Renewed, leases};
+use crate::leader::{Left, Renewed, leases, requests};
 use crate::limits;
 use crate::state::session::Behavior;
 use crate::state::{Command, Origin, Quota, Reply, Session, SessionRow};
@@ -85,7 +85,7 @@ impl Store {
     /// # Errors
     /// [`Error::Retry`] if no leader answers in time.
     pub async fn renew_session(&self, id: Uuid) -> Result<Option<Alive>> {
-        match leader::ask::<Renewed>(&self.inner.raft, &Question::Renew(id)).await? {
+        match requests::send(&self.inner.raft, requests::RenewSession(id)).await? {
             Renewed::Alive(row) => {
                 let lease = (!row.session.ttl.is_zero()).then(|| leases::promised(row.session.life()));
                 Ok(Some(Alive { id, row, lease }))
@@ -101,8 +101,8 @@ impl Store {
         if sessions.is_empty() || !raft.knows_leader() {
             return unknown;
         }
-        let question = Question::Leases(sessions);
-        let asking = self.inner.world.timeout(limits::MEMBERS_WAIT, leader::ask(raft, &question));
+        let request = requests::SessionLeases(sessions);
+        let asking = self.inner.world.timeout(limits::MEMBERS_WAIT, requests::send(raft, request));
         asking.await.and_then(Result::ok).map_or(unknown, |Left(left)| left)
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{EtcdError, EtcdStore};
 use crate::acl::{self, Access, Resource};
-use crate::leader::{self, Left, Question, Renewed};
+use crate::leader::{Left, Renewed, requests};
 use crate::limits;
 use crate::state::Key;
 use crate::state::etcd::{Change, Lease};
@@ -45,7 +45,7 @@ impl EtcdStore {
                 permitted => permitted?,
             }
             if let Some(lease) = keys.lease(id)
-                && let Renewed::Alive(lease) = leader::ask(raft, &Question::RenewEtcd(lease.timer())).await?
+                && let Renewed::Alive(lease) = requests::send(raft, requests::RenewEtcd(lease.timer())).await?
             {
                 return Ok(Some(lease));
             }
@@ -63,7 +63,7 @@ impl EtcdStore {
         self.permit(caller, &view.state, |rights| acl::etcd::permit_lease(space, rights, id, Access::Read))?;
         let Some(lease) = space.lease(id) else { return Ok(None) };
         let keys = space.keys_of(id).take_while(|_| with_keys).cloned().collect();
-        let Left(left) = leader::ask(&self.store().inner.raft, &Question::EtcdLease(lease.timer())).await?;
+        let Left(left) = requests::send(&self.store().inner.raft, requests::EtcdLease(lease.timer())).await?;
         Ok(Some(LeaseStatus { lease, left: left.first().copied().flatten().unwrap_or(lease.life()), keys }))
     }
 

@@ -15,7 +15,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use uuid::Uuid;
 
 use super::ZooKeeperStore;
-use crate::leader::{self, Granted, Question};
+use crate::leader::{Granted, requests};
 use crate::limits;
 use crate::state::zookeeper::Session;
 use crate::store::Store;
@@ -193,8 +193,8 @@ async fn forward(store: Store, mut queue: mpsc::Receiver<Renewal>) {
 }
 
 async fn ask(store: &Store, batch: Vec<Renewal>) {
-    let question = Question::RenewZooKeeper(batch.iter().map(|(timer, _)| *timer).collect());
-    if let Ok(Granted(granted)) = leader::ask(&store.inner.raft, &question).await {
+    let request = requests::RenewZooKeeper(batch.iter().map(|(timer, _)| *timer).collect());
+    if let Ok(Granted(granted)) = requests::send(&store.inner.raft, request).await {
         // The connection may have stopped waiting.
         batch.into_iter().zip(granted).for_each(|((_, answer), is_granted)| _ = answer.send(is_granted));
     }
