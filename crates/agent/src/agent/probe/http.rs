@@ -17,8 +17,6 @@ use hyper::header::{
 };
 use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
-use iri_string::format::ToDedicatedString;
-use iri_string::types::{UriAbsoluteStr, UriReferenceStr};
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 
 use super::proxy::Proxy;
@@ -90,9 +88,12 @@ pub async fn fetch(world: &World, question: &Question<'_>, timeout: Duration, mo
 
 /// A URL without its password, because everybody who can read the catalog can read the output.
 fn shown(url: &str) -> String {
-    match UriReferenceStr::new(url) {
-        Ok(url) => url.mask_password().to_dedicated_string().to_string(),
-        Err(_) => url.rsplit('@').next().unwrap_or_default().to_owned(),
+    let Ok(parsed) = fluent_uri::UriRef::parse(url) else {
+        return url.rsplit('@').next().unwrap_or_default().to_owned();
+    };
+    match parsed.authority().and_then(|authority| authority.userinfo()?.split_once(':')) {
+        Some((_, password)) => url.replacen(&format!(":{password}@"), ":@", 1),
+        None => url.to_owned(),
     }
 }
 
@@ -331,6 +332,7 @@ fn resolve(from: &Uri, location: &str) -> Option<Uri> {
         format!("{}{}", &url[..path], url[path..].replace('[', "%5B").replace(']', "%5D"))
     };
     let (from, location) = (strict(&from.to_string()), strict(location));
-    let next = UriReferenceStr::new(&location).ok()?.resolve_against(UriAbsoluteStr::new(&from).ok()?);
-    next.to_dedicated_string().as_str().parse().ok()
+    let base = fluent_uri::Uri::parse(from.as_str()).ok()?;
+    let next = fluent_uri::UriRef::parse(location.as_str()).ok()?.resolve_against(&base).ok()?;
+    next.as_str().parse().ok()
 }
