@@ -16,7 +16,7 @@
 mod downgrade;
 mod grown;
 
-use bincode::enc::write::SizeWriter;
+use bincode::enc::write::Writer;
 use bincode::error::EncodeError;
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -84,6 +84,8 @@ fn config() -> impl bincode::config::Config {
 ///
 /// # Errors
 /// [`CodecError::TooLarge`]. [`CodecError::Decode`] if the type cannot be encoded, which is a bug.
+// Not inlined, so that an optimized build shares each instance with the crates above.
+#[inline(never)]
 pub fn seal<T: Stored>(value: &T) -> Result<Vec<u8>, CodecError> {
     // A constant, so that no code is generated for types that have not changed.
     if const { T::OLDEST < T::VERSION } {
@@ -109,21 +111,49 @@ pub fn version(encoded: &[u8]) -> u8 {
 
 /// Whether a value is `None`, zero or empty in all its parts.
 fn is_empty<T: Serialize + ?Sized>(value: &T) -> bool {
-    bincode::serde::encode_to_vec(value, config()).is_ok_and(|bytes| bytes.iter().all(|byte| *byte == 0))
+    let mut bytes = Vec::new();
+    value.write_to(Output::Append(&mut bytes)).is_ok() && bytes.iter().all(|byte| *byte == 0)
 }
 
-fn encode(name: &'static str, version: u8, value: &impl Serialize) -> Result<Vec<u8>, CodecError> {
+/// Where an encoder writes. It is one type, so that the serializer of each value is compiled once.
+enum Output<'a> {
+    Count(&'a mut usize),
+    Append(&'a mut Vec<u8>),
+}
+
+impl Writer for Output<'_> {
+    #[inline]
+    fn write(&mut self, bytes: &[u8]) -> Result<(), EncodeError> {
+        match self {
+            Output::Count(size) => **size += bytes.len(),
+            Output::Append(buffer) => buffer.extend_from_slice(bytes),
+        }
+        Ok(())
+    }
+}
+
+/// `Serialize` as a trait object.
+trait Encode {
+    fn write_to(&self, output: Output<'_>) -> Result<(), EncodeError>;
+}
+
+impl<T: Serialize + ?Sized> Encode for T {
+    fn write_to(&self, output: Output<'_>) -> Result<(), EncodeError> {
+        bincode::serde::encode_into_writer(self, output, config())
+    }
+}
+
+fn encode(name: &'static str, version: u8, value: &dyn Encode) -> Result<Vec<u8>, CodecError> {
     let failed = |error: EncodeError| CodecError::Decode(name, error.to_string());
     // A vector that grows would take up to twice the memory, and the log keeps its newest entries in memory.
-    let mut counted = SizeWriter::default();
-    bincode::serde::encode_into_writer(value, &mut counted, config()).map_err(failed)?;
-    let size = HEAD + counted.bytes_written;
+    let mut size = HEAD;
+    value.write_to(Output::Count(&mut size)).map_err(failed)?;
     if size > MAX_SEALED {
         return Err(CodecError::TooLarge(name, size));
     }
     let mut bytes = Vec::with_capacity(size);
     bytes.extend_from_slice(&[version, 0, 0, 0, 0]);
-    bincode::serde::encode_into_std_write(value, &mut bytes, config()).map_err(failed)?;
+    value.write_to(Output::Append(&mut bytes)).map_err(failed)?;
     let sum = checksum(version, &bytes[HEAD..]);
     bytes[1..HEAD].copy_from_slice(&sum.to_le_bytes());
     Ok(bytes)
@@ -133,26 +163,32 @@ fn encode(name: &'static str, version: u8, value: &impl Serialize) -> Result<Vec
 ///
 /// # Errors
 /// [`CodecError`] if the bytes are not exactly one value of this type.
+#[inline(never)]
 pub fn open<T: Stored>(bytes: &[u8]) -> Result<T, CodecError> {
+    let (version, body) = verify(T::NAME, T::VERSION, bytes)?;
+    if const { T::VERSION > 1 } && version < T::VERSION {
+        return T::upgrade(version, body);
+    }
+    // The decoder of older versions, with nothing to leave out. Another one would double the code of each type.
+    decode_body(T::NAME, body)
+}
+
+/// Checks the size, the checksum and the version. Returns the version and the body.
+fn verify<'a>(name: &'static str, known: u8, bytes: &'a [u8]) -> Result<(u8, &'a [u8]), CodecError> {
     if bytes.len() > MAX_SEALED {
-        return Err(CodecError::TooLarge(T::NAME, bytes.len()));
+        return Err(CodecError::TooLarge(name, bytes.len()));
     }
     let Some((head, body)) = bytes.split_first_chunk::<HEAD>() else {
-        return Err(CodecError::Decode(T::NAME, format!("{} bytes are too few", bytes.len())));
+        return Err(CodecError::Decode(name, format!("{} bytes are too few", bytes.len())));
     };
     let [version, s0, s1, s2, s3] = *head;
     if checksum(version, body) != u32::from_le_bytes([s0, s1, s2, s3]) {
-        return Err(CodecError::Checksum(T::NAME));
+        return Err(CodecError::Checksum(name));
     }
     match version {
-        0 => Err(CodecError::Decode(T::NAME, "it has no version".into())),
-        _ if version > T::VERSION => Err(CodecError::Version { name: T::NAME, found: version, known: T::VERSION }),
-        _ if version < T::VERSION => T::upgrade(version, body),
-        _ => {
-            let decoded = bincode::serde::decode_from_slice(body, config());
-            let (value, used) = decoded.map_err(|e| CodecError::Unknown(T::NAME, e.to_string()))?;
-            whole(T::NAME, body.len() - used).map(|()| value)
-        }
+        0 => Err(CodecError::Decode(name, "it has no version".into())),
+        _ if version > known => Err(CodecError::Version { name, found: version, known }),
+        _ => Ok((version, body)),
     }
 }
 
@@ -170,13 +206,11 @@ pub fn decode_grown<T: Stored>(version: u8, body: &[u8]) -> Result<T, CodecError
 }
 
 fn decode<T: DeserializeOwned>(name: &'static str, body: &[u8], older: Older) -> Result<T, CodecError> {
-    let decoded = bincode::serde::seed_decode_from_slice(older.of::<T>(), body, config());
-    let (value, used) = decoded.map_err(|e| CodecError::Unknown(name, e.to_string()))?;
-    whole(name, body.len() - used).map(|()| value)
-}
-
-fn whole(name: &'static str, left: usize) -> Result<(), CodecError> {
-    if left == 0 { Ok(()) } else { Err(CodecError::Unknown(name, format!("{left} bytes too many"))) }
+    match bincode::serde::seed_decode_from_slice(older.of::<T>(), body, config()) {
+        Ok((value, used)) if used == body.len() => Ok(value),
+        Ok((_, used)) => Err(CodecError::Unknown(name, format!("{} bytes too many", body.len() - used))),
+        Err(error) => Err(CodecError::Unknown(name, error.to_string())),
+    }
 }
 
 fn checksum(version: u8, body: &[u8]) -> u32 {
