@@ -6,6 +6,8 @@
 //! where their rows differ. A change copies the branches on one path, but only those that a clone shares.
 //!
 //! Keys can create paths with two branches for each of their bytes. So no function here is recursive.
+//!
+//! This file is compiled once for each table, so it prefers loops to chains of iterators, which generate more code.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -169,12 +171,18 @@ impl<V: Dated> Node<V> {
 
 impl<V: Dated> Branch<V> {
     /// A branch with two children, given with their steps.
-    fn of(place: u32, mut pair: [(u32, Node<V>); 2]) -> Branch<V> {
-        pair.sort_by_key(|(step, _)| *step);
-        let steps = pair.iter().fold(0, |steps, (step, _)| steps | 1 << step);
-        let newest = pair.iter().map(|(_, node)| node.newest()).max().unwrap_or_default();
-        let len = pair.iter().map(|(_, node)| node.len()).sum();
-        Branch { newest, len, children: pair.into_iter().map(|(_, node)| node).collect(), steps, place }
+    fn of(place: u32, [(a_step, a), (b_step, b)]: [(u32, Node<V>); 2]) -> Branch<V> {
+        Branch::new(place, 1 << a_step | 1 << b_step, Arc::new(if a_step < b_step { [a, b] } else { [b, a] }))
+    }
+
+    fn new(place: u32, steps: u32, children: Arc<[Node<V>]>) -> Branch<V> {
+        let mut newest = 0;
+        let mut len = 0;
+        for child in &*children {
+            newest = child.newest().max(newest);
+            len += child.len();
+        }
+        Branch { newest, len, children, steps, place }
     }
 
     fn has(&self, step: u32) -> bool {
@@ -195,9 +203,13 @@ impl<V: Dated> Branch<V> {
         let (before, after) = self.children.split_at(self.rank(step));
         let after = &after[usize::from(self.has(step))..];
         let steps = if child.is_some() { self.steps | 1 << step } else { self.steps & !(1 << step) };
-        let children: Arc<[_]> = before.iter().cloned().chain(child).chain(after.iter().cloned()).collect();
-        let newest = children.iter().map(Node::newest).max().unwrap_or_default();
-        Branch { newest, len: children.iter().map(Node::len).sum(), children, steps, place: self.place }
+        let mut children = Vec::with_capacity(steps.count_ones() as usize);
+        children.extend_from_slice(before);
+        if let Some(child) = child {
+            children.push(child);
+        }
+        children.extend_from_slice(after);
+        Branch::new(self.place, steps, children.into())
     }
 }
 
@@ -315,8 +327,13 @@ impl<V: Dated> Tree<V> {
 
     /// The number of values from a key on. The cost does not depend on that number.
     pub fn count_from(&self, key: &[u8]) -> usize {
-        let above = self.range(b"", Some(key)).rest.into_iter().flat_map(|(_, nodes)| nodes).map(Node::len);
-        above.sum::<usize>() + usize::from(self.get(key).is_some())
+        let mut count = usize::from(self.get(key).is_some());
+        for (_, nodes) in &self.range(b"", Some(key)).rest {
+            for node in nodes.as_slice() {
+                count += node.len();
+            }
+        }
+        count
     }
 
     /// The node with all keys that have a prefix, and no others.
