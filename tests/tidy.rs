@@ -14,7 +14,20 @@ use std::process::Command;
 const LAYERS: &[(&str, &[&str])] = &[
     (
         "crates/base",
-        &["limits", "error", "sync", "secret", "identity", "meter", "seats", "codec", "coordinate", "backoff", "lru"],
+        &[
+            "limits",
+            "error",
+            "sync",
+            "secret",
+            "identity",
+            "meter",
+            "seats",
+            "codec",
+            "coordinate",
+            "backoff",
+            "lru",
+            "opaque",
+        ],
     ),
     ("crates/world", &["limits", "world", "tls"]),
     ("crates/api", &["limits", "text", "pattern", "hcl", "api", "filter", "validate"]),

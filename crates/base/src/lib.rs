@@ -12,6 +12,8 @@ pub mod limits;
 #[doc(hidden)]
 pub mod lru;
 pub mod meter;
+#[doc(hidden)]
+pub mod opaque;
 pub mod seats;
 pub mod secret;
 pub mod sync;

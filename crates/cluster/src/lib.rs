@@ -14,6 +14,6 @@ pub mod store;
 pub mod validation;
 
 use quorate_api::api;
-use quorate_base::{backoff, codec, coordinate, error, identity, lru, meter, seats, secret, sync};
+use quorate_base::{backoff, codec, coordinate, error, identity, lru, meter, opaque, seats, secret, sync};
 use quorate_state::{acl, archive, state};
 use quorate_world::{tls, world};

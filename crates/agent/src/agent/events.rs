@@ -10,6 +10,7 @@ use super::Inner;
 use super::local::Local;
 use crate::gossip::{Event, Recent};
 use crate::limits;
+use crate::opaque::Opaque;
 
 /// The events for this node, oldest first.
 pub type Events = Arc<VecDeque<Arc<Event>>>;
@@ -23,7 +24,7 @@ pub fn pattern(text: &str) -> Result<Regex, regex::Error> {
 }
 
 /// Selects the events as they arrive. An event from before a service was registered is not for this service.
-pub(super) async fn hear(agent: Arc<Inner>, mut recent: watch::Receiver<Recent>) {
+pub(super) async fn hear(agent: Opaque<Inner>, mut recent: watch::Receiver<Recent>) {
     let mut count = 0;
     loop {
         let new: Vec<Arc<Event>> = {

@@ -45,6 +45,7 @@ use crate::config::CheckRules;
 use crate::error::{Error, Result};
 use crate::gossip::Gossip;
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::state::catalog::{Node, Status};
 use crate::sync::{Mutex, MutexGuard, Notify, PoisonError};
 use crate::tls::Certificates;
@@ -119,7 +120,7 @@ fn is_left_out(server: bool, service: &ServiceDefinition) -> bool {
 /// The agent of this node. Cloning it returns another handle.
 #[derive(Clone)]
 pub struct Agent {
-    inner: Arc<Inner>,
+    inner: Opaque<Inner>,
     tasks: Arc<Vec<Task<()>>>,
     guard: Option<Arc<Guard>>,
 }
@@ -188,7 +189,7 @@ impl Agent {
         local.load(stored, services, checks, now).map_err(|refused| Error::Operator(refused.text().into()))?;
         local.remember(states, now);
         local.defer_overridden();
-        let inner = Arc::new(Inner {
+        let inner = Opaque::new(Inner {
             world: world.clone(),
             servers,
             tokens,
@@ -449,7 +450,7 @@ impl Inner {
 }
 
 /// Stores the status of the checks shortly after each change.
-async fn files_follow(agent: Arc<Inner>) {
+async fn files_follow(agent: Opaque<Inner>) {
     let mut changes = agent.changes.subscribe();
     let mut kept = files::States::new();
     while changes.changed().await.is_ok() {

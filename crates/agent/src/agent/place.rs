@@ -1,6 +1,5 @@
 //! Sends the coordinate of this node to the cluster when it has changed.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::Inner;
@@ -9,10 +8,11 @@ use super::servers::SyncError;
 use crate::coordinate::Coordinate;
 use crate::gossip::Gossip;
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::world::Instant;
 
 /// Runs until the agent stops.
-pub(super) async fn tell(agent: Arc<Inner>, gossip: Gossip) {
+pub(super) async fn tell(agent: Opaque<Inner>, gossip: Gossip) {
     let mut told: Option<(Coordinate, Instant)> = None;
     let mut warned: Option<Instant> = None;
     loop {

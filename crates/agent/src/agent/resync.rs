@@ -1,13 +1,12 @@
 //! Starts anti-entropy anew when a client agent follows another cluster. The indexes of the old one mean nothing
 //! there, so a blocking query would miss all changes until its timeout.
 
-use std::sync::Arc;
-
 use tokio::sync::watch;
 
 use super::{Inner, tell};
+use crate::opaque::Opaque;
 
-pub(super) async fn run(agent: Arc<Inner>, cluster_changes: Option<watch::Receiver<()>>) {
+pub(super) async fn run(agent: Opaque<Inner>, cluster_changes: Option<watch::Receiver<()>>) {
     let Some(mut changes) = cluster_changes else { return tell::look(agent).await };
     loop {
         tokio::select! {

@@ -7,11 +7,12 @@ use tokio::sync::Semaphore;
 use super::local::{Due, Item, Local, What};
 use super::{Inner, judge, probe};
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::state::catalog::Status;
 
 /// Runs each check when it is due, in its own task, so that a slow check does not delay others. The number of commands
 /// at the same time has its own limit, because each needs a process.
-pub(super) async fn run(agent: Arc<Inner>) {
+pub(super) async fn run(agent: Opaque<Inner>) {
     // Each running check needs an open file. The listeners may use all files that they are allowed, and the log must
     // still be able to open its next one.
     let ports = limits::HTTP_CONNECTIONS + limits::DNS_CONNECTIONS + 2 * limits::RPC_CONNECTIONS;
@@ -72,7 +73,7 @@ async fn follow(agent: &Inner, id: &str, node: &str, service: Option<&str>) -> p
 }
 
 /// Removes services that have been critical for longer than their checks allow.
-pub(super) async fn reap(agent: Arc<Inner>) {
+pub(super) async fn reap(agent: Opaque<Inner>) {
     loop {
         agent.world.sleep(limits::REAP_INTERVAL).await;
         for id in agent.change(|local, now| local.reap(now)) {

@@ -15,6 +15,7 @@ use crate::backoff::Backoff;
 use crate::convert::to_api;
 use crate::error::Error;
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::secret::Secret;
 use crate::state::catalog::{Check, Node};
 use crate::state::session::SERF_HEALTH;
@@ -185,7 +186,7 @@ impl Batch {
 }
 
 /// Sends all changes to the cluster at once, and repeats what fails.
-pub(super) async fn tell(agent: std::sync::Arc<Inner>) {
+pub(super) async fn tell(agent: Opaque<Inner>) {
     let (mut changes, mut tokens) = (agent.changes.subscribe(), agent.tokens.subscribe());
     // Items that the cluster did not get. Until it has them, callers that wait for their changes keep waiting.
     let mut owed = BTreeSet::new();
@@ -322,7 +323,7 @@ async fn next_restore(agent: &Inner, token: &Secret, mut index: u64, epoch: u64)
 }
 
 /// Compares the catalog with the agent after each change of this node there, and once a minute.
-pub(super) async fn look(agent: std::sync::Arc<Inner>) {
+pub(super) async fn look(agent: Opaque<Inner>) {
     let mut index = 0;
     let mut cleaning = Cleaning::default();
     let mut backoff = Backoff::new(limits::LOOK_PAUSE, limits::LOOK_INTERVAL);

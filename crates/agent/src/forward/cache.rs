@@ -22,6 +22,7 @@ use super::question::{Question, question, with};
 use super::{Content, Forwarder};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::opaque::{Opaque, WeakOpaque};
 use crate::sync::{Mutex, MutexGuard, PoisonError};
 use crate::world::{Instant, Task};
 
@@ -49,7 +50,7 @@ struct Entry {
     /// When a client last asked for it.
     asked: Instant,
     /// A datacenter that was built anew has another one.
-    forwarder: Weak<super::Inner>,
+    forwarder: WeakOpaque<super::Inner>,
     /// See [`Forwarder::generation`].
     generation: u64,
     keeper: Task<()>,
@@ -57,7 +58,7 @@ struct Entry {
 
 impl Entry {
     fn is_from(&self, forwarder: &Forwarder, generation: u64) -> bool {
-        self.forwarder.as_ptr() == Arc::as_ptr(&forwarder.inner) && self.generation == generation
+        self.forwarder.points_to(&forwarder.inner) && self.generation == generation
     }
 }
 
@@ -216,7 +217,7 @@ impl Inner {
     fn follow(self: &Arc<Self>, forwarder: &Forwarder, head: &Parts) -> watch::Receiver<Known> {
         let question = question(head, &ASIDE);
         let mut entries = self.entries();
-        let (own, generation) = (Arc::downgrade(&forwarder.inner), forwarder.generation());
+        let (own, generation) = (Opaque::downgrade(&forwarder.inner), forwarder.generation());
         if let Some(entry) = entries.get_mut(&question).filter(|entry| entry.is_from(forwarder, generation)) {
             entry.asked = forwarder.now();
             return entry.known.clone();

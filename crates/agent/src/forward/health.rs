@@ -18,6 +18,7 @@ use tokio::sync::watch;
 
 use super::{AGENT, ITSELF, Inner, Server};
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::store::Store;
 use crate::sync::{Mutex, PoisonError};
 use crate::world::Instant;
@@ -141,7 +142,7 @@ impl Health {
 }
 
 /// Probes servers until it is dropped. Each server has at most one open probe.
-pub(super) async fn monitor(inner: Arc<Inner>) {
+pub(super) async fn monitor(inner: Opaque<Inner>) {
     let (inner, mut members) = (&*inner, inner.members.clone());
     let (mut probes, mut probed) = (FuturesUnordered::new(), BTreeSet::new());
     inner.health.observe_need(members.are_needed());

@@ -47,6 +47,7 @@ use uuid::Uuid;
 use crate::error::{Error, Result};
 use crate::gossip::{Gossip, Members};
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::rpc::{self, Pool, StreamKind};
 use crate::store::Store;
 use crate::sync::{Mutex, PoisonError};
@@ -91,7 +92,7 @@ pub struct OtherDatacenter;
 /// The way to the servers. Cloning it returns another handle.
 #[derive(Clone)]
 pub struct Forwarder {
-    inner: Arc<Inner>,
+    inner: Opaque<Inner>,
     _monitor: Arc<Monitor>,
 }
 
@@ -227,7 +228,7 @@ impl Forwarder {
         members: Servers,
         remote: Option<Remote>,
     ) -> Forwarder {
-        let inner = Arc::new(Inner {
+        let inner = Opaque::new(Inner {
             world: world.clone(),
             identity: identity.clone(),
             node: name.into(),

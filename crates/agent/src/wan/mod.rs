@@ -11,7 +11,7 @@ pub mod keyring;
 pub mod query;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -22,6 +22,7 @@ use crate::error::{Error, Result};
 use crate::forward::Forwarder;
 use crate::gossip::{self, Datacenter, Gossip, GossipLan, Keyring, Life};
 use crate::limits;
+use crate::opaque::{Opaque, WeakOpaque};
 use crate::rpc;
 use crate::store::Store;
 use crate::sync::{Mutex, MutexGuard, PoisonError};
@@ -43,11 +44,11 @@ pub struct Setup {
 
 /// Cloning it returns another handle.
 #[derive(Clone)]
-pub struct Wan(Arc<Inner>);
+pub struct Wan(Opaque<Inner>);
 
 /// A handle that does not keep the pool running.
 #[derive(Clone, Default)]
-pub struct WeakWan(Weak<Inner>);
+pub struct WeakWan(WeakOpaque<Inner>);
 
 struct Inner {
     store: Store,
@@ -83,11 +84,11 @@ impl WeakWan {
 
 impl Wan {
     pub fn new(store: Store, workers: World, setup: Option<Setup>) -> Wan {
-        Wan(Arc::new(Inner { store, workers, setup: setup.into(), open: Mutex::default() }))
+        Wan(Opaque::new(Inner { store, workers, setup: setup.into(), open: Mutex::default() }))
     }
 
     pub fn downgrade(&self) -> WeakWan {
-        WeakWan(Arc::downgrade(&self.0))
+        WeakWan(Opaque::downgrade(&self.0))
     }
 
     fn state(&self) -> MutexGuard<'_, Option<Open>> {

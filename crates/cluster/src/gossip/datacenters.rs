@@ -19,6 +19,7 @@ use super::exchange::{DESCRIBE, read};
 use super::{Gossip, Inner, Life, Member, Members};
 use crate::coordinate::Coordinate;
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::rpc::{self, Admission, Pool};
 use crate::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -128,7 +129,7 @@ fn choose(current: Option<Uuid>, live: &BTreeSet<Uuid>) -> Option<Uuid> {
 }
 
 /// Asks all servers of the WAN pool for their [`Description`], at once when they are new, and then from time to time.
-pub(super) async fn survey(inner: Arc<Inner>) {
+pub(super) async fn survey(inner: Opaque<Inner>) {
     let Area::Wan { directory, .. } = &inner.area else { return };
     let (pool, mut members) = (Pool::new(&inner.world, &inner.identity), inner.members.subscribe());
     loop {

@@ -4,7 +4,6 @@
 //! never zero. A question is as long as its answer, so an attacker cannot use nodes to amplify traffic.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -14,6 +13,7 @@ use super::vivaldi::Vivaldi;
 use super::{Inner, Life, swim};
 use crate::coordinate::Coordinate;
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::world::Instant;
 
 /// The first byte of these datagrams.
@@ -54,7 +54,7 @@ impl Place {
 }
 
 /// Measures the distance to a random node, again and again.
-pub(super) async fn measure(inner: Arc<Inner>) {
+pub(super) async fn measure(inner: Opaque<Inner>) {
     loop {
         let settled = inner.place().learned >= limits::MEASURED_OFTEN;
         let pause = if settled { limits::MEASURE_PERIOD } else { limits::PROBE_PERIOD };

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -22,6 +22,7 @@ use super::swim::{self, Known};
 use super::{Inner, Member, events};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::opaque::{Opaque, WeakOpaque};
 use crate::rpc::{self, Client, Peer, Receiver, RpcError, Sender};
 use crate::world::World;
 
@@ -229,7 +230,7 @@ fn withdrawn() -> Error {
 }
 
 /// Answers the calls of other nodes.
-pub(super) struct Service(pub(super) Arc<std::sync::OnceLock<Weak<Inner>>>);
+pub(super) struct Service(pub(super) Arc<std::sync::OnceLock<WeakOpaque<Inner>>>);
 
 #[async_trait]
 impl rpc::Service for Service {
@@ -244,7 +245,7 @@ impl rpc::Service for Service {
     }
 
     fn superseded(&self, peer: &Peer) {
-        if let Some(inner) = self.0.get().and_then(Weak::upgrade).filter(|inner| inner.hears(peer.address.ip())) {
+        if let Some(inner) = self.0.get().and_then(WeakOpaque::upgrade).filter(|inner| inner.hears(peer.address.ip())) {
             inner.call_survivor(peer);
         }
     }
@@ -291,8 +292,8 @@ impl rpc::Service for Service {
 }
 
 impl Service {
-    fn admit(&self, peer: &Peer) -> Result<Arc<Inner>> {
-        let inner = self.0.get().and_then(Weak::upgrade);
+    fn admit(&self, peer: &Peer) -> Result<Opaque<Inner>> {
+        let inner = self.0.get().and_then(WeakOpaque::upgrade);
         let inner = inner.ok_or_else(|| Error::Retry("this node is starting or stopping".into()))?;
         if !inner.hears(peer.address.ip()) {
             let area = inner.area.name();

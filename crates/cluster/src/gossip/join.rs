@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -14,6 +13,7 @@ use super::exchange::{read, write};
 use super::{Inner, Life, Member, discover, known};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::rpc::{self, Client, Refusal, RpcError};
 
 /// The call that asks for the gossip port of a node. Both of its ports answer it. It comes before the first exchange
@@ -34,7 +34,7 @@ pub fn locate_wan_response(address: Option<SocketAddr>) -> Result<Bytes> {
     Ok(write(&address))
 }
 
-pub(super) async fn run(inner: Arc<Inner>) {
+pub(super) async fn run(inner: Opaque<Inner>) {
     let known: Vec<SocketAddr> = known::load(&inner).await.iter().filter_map(|line| line.parse().ok()).collect();
     let configured = async {
         match first_join(&inner, &known).await {

@@ -2,12 +2,12 @@
 //! also stores the id of its cluster.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use uuid::Uuid;
 
 use super::{Inner, Life, Member, Settings, swim};
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::storage::small;
 use crate::world::World;
 
@@ -46,7 +46,7 @@ pub(super) async fn load(inner: &Inner) -> Vec<String> {
 }
 
 /// Stores the addresses whenever members change.
-pub(super) async fn keep(inner: Arc<Inner>) {
+pub(super) async fn keep(inner: Opaque<Inner>) {
     let Some(file) = &inner.settings.known else { return };
     let (mut members, mut kept) = (inner.members.subscribe(), String::new());
     let mut cluster = inner.last_cluster;

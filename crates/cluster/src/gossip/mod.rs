@@ -43,7 +43,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use foca::{Identity as _, Timer};
@@ -56,6 +56,7 @@ use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
 use crate::identity::Identity;
 use crate::limits;
+use crate::opaque::{Opaque, WeakOpaque};
 use crate::rpc;
 use crate::sync::{Mutex, MutexGuard, Notify, PoisonError};
 use crate::world::{Instant, Socket, Task, World};
@@ -144,14 +145,14 @@ pub struct Settings {
 /// This node as a member. Cloning it returns another handle.
 #[derive(Clone)]
 pub struct Gossip {
-    inner: Arc<Inner>,
+    inner: Opaque<Inner>,
     tasks: Arc<Vec<Task<()>>>,
     server: Arc<rpc::Server>,
 }
 
 /// Lets the leader mark failed nodes as left. It does not keep gossip running.
 #[derive(Clone)]
-pub struct Dismissals(Weak<Inner>);
+pub struct Dismissals(WeakOpaque<Inner>);
 
 impl Dismissals {
     /// Whether this node has found a failed member silent at or after `since`. If not, it probes the member again.
@@ -338,7 +339,7 @@ impl Gossip {
         let heard = Heard::default();
         let swim = swim::new(card, &timing, world.entropy.u64(), heard.clone());
         let members = watch::Sender::new(Arc::new(swim::members(&swim)));
-        let inner = Arc::new(Inner {
+        let inner = Opaque::new(Inner {
             world: world.clone(),
             area,
             identity,
@@ -359,7 +360,7 @@ impl Gossip {
             gave_up: watch::Sender::new(None),
             joining: AtomicBool::new(true),
         });
-        let _ = handle.set(Arc::downgrade(&inner));
+        let _ = handle.set(Opaque::downgrade(&inner));
         let mut tasks = vec![
             world.spawn(run::receive(inner.clone())),
             world.spawn(run::keep_time(inner.clone())),
@@ -457,7 +458,7 @@ impl Gossip {
 
     /// Lets the leader mark failed nodes as left.
     pub fn dismissals(&self) -> Dismissals {
-        Dismissals(Arc::downgrade(&self.inner))
+        Dismissals(Opaque::downgrade(&self.inner))
     }
 
     /// Tells the others that this node leaves.
@@ -508,7 +509,7 @@ async fn listen(
     addr: SocketAddr,
     area: &Area,
     identity: &rpc::Identity,
-    handle: &Arc<OnceLock<std::sync::Weak<Inner>>>,
+    handle: &Arc<OnceLock<WeakOpaque<Inner>>>,
 ) -> Result<(rpc::Server, Arc<dyn Socket>)> {
     let mut tries = if addr.port() == 0 { limits::DNS_PORT_TRIES } else { 1 };
     loop {

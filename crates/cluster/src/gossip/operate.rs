@@ -1,8 +1,6 @@
 //! Changes of the keys by an operator. This node makes the change and sends it to all live members. A member that is
 //! away learns it when it returns.
 
-use std::sync::Arc;
-
 use futures_util::StreamExt;
 use futures_util::stream;
 
@@ -10,6 +8,7 @@ use super::ring::Ring;
 use super::{Gossip, Inner, Life, Member};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::opaque::Opaque;
 
 /// A change of the keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,7 +64,7 @@ impl Gossip {
     }
 }
 
-async fn ask(inner: Arc<Inner>, member: Member) -> (Member, Held) {
+async fn ask(inner: Opaque<Inner>, member: Member) -> (Member, Held) {
     let ring = match member.id == inner.id() {
         true => Ok(Ring::clone(&inner.keyring.ring())),
         false => inner.tell_keys(&member).await,

@@ -1,6 +1,5 @@
 //! Probes over TCP. They reach a member when datagrams do not, and they show which process has an address.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use foca::State;
@@ -16,6 +15,7 @@ use super::detector::Probe;
 use super::exchange::{PROBE, read, write};
 use super::swim::Known;
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::rpc::{Client, Refusal, RpcError};
 
 /// The response is the [`Claim`] of the receiver.
@@ -35,7 +35,7 @@ pub(super) enum Outcome {
 }
 
 /// Makes the probes that the detector asks for.
-pub(super) async fn run(inner: Arc<Inner>) {
+pub(super) async fn run(inner: Opaque<Inner>) {
     let mut running = FuturesUnordered::new();
     loop {
         let (probes, wait) = inner.update(|core, now, wishes| core.due(now, wishes)).await;

@@ -1,7 +1,6 @@
 //! The background tasks of gossip: datagrams, timers, and regular exchanges.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use uuid::Uuid;
@@ -9,9 +8,10 @@ use uuid::Uuid;
 use super::{Inner, Life, Member, distance};
 use crate::backoff::Backoff;
 use crate::limits;
+use crate::opaque::Opaque;
 
 /// Receives datagrams and passes them to the protocol.
-pub(super) async fn receive(inner: Arc<Inner>) {
+pub(super) async fn receive(inner: Opaque<Inner>) {
     // The buffer has one more byte than a datagram may have, to notice longer ones.
     let mut buffer = vec![0; limits::GOSSIP_DATAGRAM + 1];
     loop {
@@ -43,7 +43,7 @@ pub(super) async fn receive(inner: Arc<Inner>) {
 }
 
 /// Calls the protocol when its timers are due.
-pub(super) async fn keep_time(inner: Arc<Inner>) {
+pub(super) async fn keep_time(inner: Opaque<Inner>) {
     loop {
         let now = inner.world.clock.now();
         let (due, next) = {
@@ -71,7 +71,7 @@ pub(super) async fn keep_time(inner: Arc<Inner>) {
 /// Exchanges everything with a random member from time to time, alive or failed. So nodes learn what lost datagrams
 /// contained, and two halves of a cluster find each other again after a partition.
 /// This begins soon after the start, because datagrams take long to name all nodes when many start together.
-pub(super) async fn mend(inner: Arc<Inner>) {
+pub(super) async fn mend(inner: Opaque<Inner>) {
     let mut backoff = Backoff::new(limits::FIRST_EXCHANGE, limits::EXCHANGE_PERIOD);
     loop {
         let period = backoff.advance();

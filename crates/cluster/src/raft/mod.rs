@@ -68,6 +68,7 @@ use uuid::Uuid;
 use crate::codec;
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::state::folder::Stamp;
 use crate::state::{BASE_VERSION, Command, Entry, Origin, Response};
 use crate::storage::{CURE, CheckpointStore, Wal};
@@ -124,7 +125,7 @@ pub struct Options {
 /// A server of a cluster. Cloning it returns another handle.
 #[derive(Clone)]
 pub struct Raft {
-    inner: Arc<Inner>,
+    inner: Opaque<Inner>,
 }
 
 struct Inner {
@@ -251,7 +252,7 @@ impl Raft {
             backlog: Default::default(),
             tasks: OnceLock::new(),
         };
-        let raft = Raft { inner: Arc::new(inner) };
+        let raft = Raft { inner: Opaque::new(inner) };
         raft.run(options.checkpoints, waiting);
         Ok(raft)
     }

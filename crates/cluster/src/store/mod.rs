@@ -30,6 +30,7 @@ use crate::error::{Error, Result};
 use crate::identity::Identity;
 use crate::leader::{Leader, Noted, requests};
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::raft::{self, Raft};
 use crate::state::catalog::Counts;
 use crate::state::{Command, Origin, Response, State};
@@ -85,7 +86,7 @@ pub struct Figures {
 /// The data of one cluster, through one of its servers. Cloning it returns another handle.
 #[derive(Clone)]
 pub struct Store {
-    inner: Arc<Inner>,
+    inner: Opaque<Inner>,
 }
 
 struct Inner {
@@ -107,7 +108,7 @@ impl Store {
         watch: Arc<WatchIndex>,
     ) -> Store {
         watch.starting_at(&raft.view());
-        Store { inner: Arc::new(Inner { world: world.clone(), identity, settings, raft, leader, watch }) }
+        Store { inner: Opaque::new(Inner { world: world.clone(), identity, settings, raft, leader, watch }) }
     }
 
     /// Writes a command to the log, and returns its result.

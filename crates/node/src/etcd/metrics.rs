@@ -8,6 +8,7 @@ use super::Service;
 use super::maintenance::{CLUSTER_VERSION, VERSION, db_size};
 use super::router::ROUTES;
 use crate::api::metrics::Labels;
+use crate::opaque::Opaque;
 use crate::state::State;
 use crate::telemetry::metrics::Value::{Counter, Gauge};
 use crate::telemetry::metrics::{Metric, Registry, process};
@@ -77,7 +78,7 @@ pub(super) fn collect(service: &Service) -> Vec<Metric> {
 }
 
 /// In the text format of Prometheus.
-pub(super) fn page(service: Arc<Service>) -> String {
+pub(super) fn page(service: Opaque<Service>) -> String {
     let registry = Registry::default();
     registry.register(move || with_names_of_etcd(&service));
     registry.prometheus()

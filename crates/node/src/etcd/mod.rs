@@ -43,6 +43,7 @@ use crate::config::{Config, Etcd};
 use crate::context::{Backend, Context};
 use crate::error::Result;
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::secret::Secret;
 use crate::serve::backups::Permits;
 use crate::serve::{
@@ -59,7 +60,7 @@ const NAME: &str = "etcd's API";
 /// The port of one server. If it is off, this has no addresses.
 struct Server {
     addrs: Vec<SocketAddr>,
-    service: Arc<Service>,
+    service: Opaque<Service>,
     acceptor: Option<tls::Acceptor>,
     port: Port,
 }
@@ -90,7 +91,7 @@ enum Health {
 /// One call of a client.
 #[derive(Clone)]
 struct Call {
-    service: Arc<Service>,
+    service: Opaque<Service>,
     caller: Caller,
     /// `None` if the client has sent a token.
     implicit_token: Option<ImplicitToken>,
@@ -114,7 +115,7 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<B
         listeners.push(serve::listen(world, addr, NAME).await?);
     }
     let max_operations = config.etcd.as_ref().map_or(limits::MAX_ETCD_OPERATIONS, |etcd| etcd.max_txn_ops);
-    let service = Arc::new(Service {
+    let service = Opaque::new(Service {
         world: world.clone(),
         keys: EtcdStore::new(store.clone()).with_max_operations(max_operations),
         context: context.clone(),
@@ -138,7 +139,7 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<B
     world.spawn(upkeep::run(service.clone(), settings, port.stopping()));
     if !addrs.is_empty() {
         // Weak, because the service holds the registry.
-        let service = Arc::downgrade(&service);
+        let service = Opaque::downgrade(&service);
         context.metrics.register(move || service.upgrade().map(|it| metrics::collect(&it)).unwrap_or_default());
     }
     let router = Arc::new(Router::new(service.clone()));

@@ -17,6 +17,7 @@ use crate::acl::{Access, Right};
 use crate::api::metrics::PROMETHEUS;
 use crate::budget::Resource;
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::secret::Secret;
 use crate::serve::body::holding;
 use crate::serve::{Answers, Client, ImplicitToken, browser};
@@ -160,7 +161,7 @@ fn find(format: Format, path: &str) -> Option<usize> {
 
 /// Answers the calls of a connection.
 pub(super) struct Router {
-    service: Arc<Service>,
+    service: Opaque<Service>,
     implicit_token: ImplicitToken,
 }
 
@@ -220,7 +221,7 @@ impl Answers for Router {
 }
 
 impl Router {
-    pub fn new(service: Arc<Service>) -> Router {
+    pub fn new(service: Opaque<Service>) -> Router {
         Router { service, implicit_token: ImplicitToken::default() }
     }
 

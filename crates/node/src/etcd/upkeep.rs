@@ -1,11 +1,10 @@
 //! What a server does for etcd's API between calls: it notices a lost leader, and keeps its settings in the state.
 
-use std::sync::Arc;
-
 use tokio::sync::watch;
 
 use super::{Health, Service};
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::state::etcd::Change;
 use crate::state::{Command, SETTINGS_VERSION, State};
 
@@ -16,7 +15,7 @@ pub(super) struct Settings {
 }
 
 /// `settings` is `None` if the port is off. Runs until the server stops.
-pub(super) async fn run(service: Arc<Service>, settings: Option<Settings>, mut stopping: watch::Receiver<bool>) {
+pub(super) async fn run(service: Opaque<Service>, settings: Option<Settings>, mut stopping: watch::Receiver<bool>) {
     tokio::select! {
         biased;
         _ = stopping.wait_for(|stopping| *stopping) => {}

@@ -47,6 +47,7 @@ use crate::error::Error;
 use crate::forward::{AnswerCache, SharedQueries};
 use crate::gossip::Gossip;
 use crate::meter::Meter;
+use crate::opaque::Opaque;
 use crate::replication::Replication;
 use crate::state::AclMode;
 use crate::store::Caller;
@@ -156,7 +157,7 @@ impl Incoming {
 
 /// A request on its way to its handler. The body is separate, because it cannot be shared between threads.
 pub(crate) struct Call {
-    edge: Arc<Edge>,
+    edge: Opaque<Edge>,
     route: &'static Route,
     head: Parts,
     /// The address of the client, unless a client agent sent the request here.
@@ -185,7 +186,7 @@ fn may_wait(uri: &http::Uri) -> bool {
 pub(crate) type Outcome = Result<Response, Failure>;
 
 impl Call {
-    fn new(edge: Arc<Edge>, incoming: Incoming, caller: Caller) -> Self {
+    fn new(edge: Opaque<Edge>, incoming: Incoming, caller: Caller) -> Self {
         let Incoming { route, head, query, source: Source { peer, connection, is_charged } } = incoming;
         let waits = may_wait(&head.uri);
         let (head, account) = (if waits { on_its_own(head) } else { head }, connection.account(edge.client(&caller)));

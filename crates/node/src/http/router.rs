@@ -32,11 +32,12 @@ use super::{Call, Edge, Incoming, Source, extract, on_its_own};
 use crate::api::intention;
 use crate::api::phrase::INVALID_PATH;
 use crate::forward::{AGENT, ITSELF, ORIGIN, RELAYED};
+use crate::opaque::Opaque;
 use crate::serve::{Answers, Client, browser};
 
 /// Answers the requests to one node.
 pub(crate) struct Router {
-    pub(super) edge: Arc<Edge>,
+    pub(super) edge: Opaque<Edge>,
     paths: axum::Router,
     /// The `Date` header of the current second.
     date: ArcSwap<(u64, HeaderValue)>,
@@ -44,7 +45,7 @@ pub(crate) struct Router {
 
 impl Router {
     /// Creates the router of a node.
-    pub fn new(edge: &Arc<Edge>) -> Self {
+    pub fn new(edge: &Opaque<Edge>) -> Self {
         let mut endpoints = axum::Router::new();
         let mut patterns: Vec<&'static str> = routes::all().map(|route| route.path).collect();
         patterns.dedup();
@@ -135,7 +136,7 @@ fn dispatch(router: &axum::Router, request: Request) -> impl Future<Output = Res
 /// Answers the paths outside of the table.
 #[derive(Clone)]
 struct Fallback {
-    edge: Arc<Edge>,
+    edge: Opaque<Edge>,
     /// The paths of the table alone.
     endpoints: axum::Router,
 }
@@ -212,7 +213,7 @@ fn prefix(path: &'static str) -> Option<&'static str> {
 
 /// All methods of one path.
 struct Endpoint {
-    edge: Arc<Edge>,
+    edge: Opaque<Edge>,
     /// The routes, with their places in the table.
     routes: Vec<(usize, &'static Route)>,
     /// `OPTIONS,GET,…`
@@ -220,7 +221,7 @@ struct Endpoint {
 }
 
 impl Endpoint {
-    fn new(path: &str, edge: Arc<Edge>) -> Self {
+    fn new(path: &str, edge: Opaque<Edge>) -> Self {
         let routes: Vec<(usize, &Route)> = routes::all().enumerate().filter(|(_, route)| route.path == path).collect();
         let allow = routes.iter().fold("OPTIONS".to_string(), |allow, (_, route)| allow + "," + route.method.as_str());
         let allow = HeaderValue::try_from(allow).expect("method names are header text");
@@ -277,7 +278,7 @@ impl Endpoint {
 
 /// Answers a request in this datacenter. `place` is that of the route in the table.
 pub(super) fn serve_here(
-    edge: &Arc<Edge>,
+    edge: &Opaque<Edge>,
     place: usize,
     incoming: Incoming,
     body: Body,
@@ -289,7 +290,7 @@ pub(super) fn serve_here(
 }
 
 /// Answers a blocking query here, until this server lags and another one must do it.
-fn wait_or_relay(edge: Arc<Edge>, place: usize, incoming: Incoming, wait: Duration) -> BoxFuture<'static, Response> {
+fn wait_or_relay(edge: Opaque<Edge>, place: usize, incoming: Incoming, wait: Duration) -> BoxFuture<'static, Response> {
     let (route, source, until) = (incoming.route, incoming.source.clone(), edge.world.clock.now() + wait);
     let head = on_its_own(incoming.head.clone());
     let here = start(&edge, place, incoming, Body::empty());
@@ -309,7 +310,7 @@ fn wait_or_relay(edge: Arc<Edge>, place: usize, incoming: Incoming, wait: Durati
     .boxed()
 }
 
-fn start(edge: &Arc<Edge>, place: usize, incoming: Incoming, body: Body) -> BoxFuture<'static, Response> {
+fn start(edge: &Opaque<Edge>, place: usize, incoming: Incoming, body: Body) -> BoxFuture<'static, Response> {
     match gate::admit(edge, incoming) {
         Ok(Admitted::Here(call, handler)) => {
             let count = counter(edge, place, call.waits);
@@ -323,12 +324,12 @@ fn start(edge: &Arc<Edge>, place: usize, incoming: Incoming, body: Body) -> BoxF
     }
 }
 
-fn refuse(edge: &Arc<Edge>, place: usize, refused: reply::Failure) -> BoxFuture<'static, Response> {
+fn refuse(edge: &Opaque<Edge>, place: usize, refused: reply::Failure) -> BoxFuture<'static, Response> {
     ready(refused.into_response()).inspect(counter(edge, place, false)).boxed()
 }
 
 /// Counts the answer to a request that begins now, and its time unless it `waits`.
-fn counter(edge: &Arc<Edge>, place: usize, waits: bool) -> impl FnOnce(&Response) + use<> {
+fn counter(edge: &Opaque<Edge>, place: usize, waits: bool) -> impl FnOnce(&Response) + use<> {
     let (edge, begun) = (edge.clone(), edge.world.clock.now());
     move |answer| edge.traffic.of(place).add(answer.status(), (!waits).then(|| edge.world.clock.now().since(begun)))
 }

@@ -2,7 +2,6 @@
 //! them (`pipeline.rs`), and one keeps the lease. The first that ends closes the connection.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,6 +17,7 @@ use super::{Service, words};
 use crate::budget::{self, Account, Permit, Resource};
 use crate::error::Error;
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::serve::{Accepted, ImplicitToken};
 use crate::state::Quota;
 use crate::state::zookeeper::{Credentials, Handshake, Identity};
@@ -28,7 +28,7 @@ use crate::world::{BoxStream, Instant};
 /// The length of a session's password.
 const PASSWORD: usize = 16;
 
-pub(super) async fn serve(service: Arc<Service>, accepted: Accepted) {
+pub(super) async fn serve(service: Opaque<Service>, accepted: Accepted) {
     let Accepted { stream, client, mut stopping, seat: _seat } = accepted;
     let (_open, address) = (service.counters.open_connection(), client.to_canonical());
     let running = run(&service, stream, address, stopping.clone());

@@ -25,6 +25,7 @@ use crate::config::{Config, ZooKeeper};
 use crate::context::{Backend, Context};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::serve::{self, Capacity, Port, Ports, Protocol, Reload, Tls, certificates};
 use crate::store::Store;
 use crate::store::zookeeper::{self, ZooKeeperStore};
@@ -42,7 +43,7 @@ struct Server {
 
 struct Listening {
     addrs: Vec<SocketAddr>,
-    service: Arc<Service>,
+    service: Opaque<Service>,
     port: Port,
 }
 
@@ -89,7 +90,7 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config, workers: usize) ->
     let addrs = Vec::from_iter(listeners.iter().map(|(addr, _)| *addr));
     let acceptor = certificates::acceptor(&context, settings.tls.as_ref()).await?;
     let (nodes, serving) = ZooKeeperStore::new(store.clone(), workers);
-    let service = Arc::new(Service {
+    let service = Opaque::new(Service {
         world: world.clone(),
         context: context.clone(),
         nodes,
@@ -102,7 +103,7 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config, workers: usize) ->
         settings,
     });
     // Weak, because the service holds the registry.
-    let weak = Arc::downgrade(&service);
+    let weak = Opaque::downgrade(&service);
     context.metrics.register(move || weak.upgrade().map(|service| metrics::collect(&service)).unwrap_or_default());
     let (per_client, files) = (limits::ZOOKEEPER_CONNECTIONS_PER_CLIENT, limits::ZOOKEEPER_FILES);
     let port = ports.open(NAME, Capacity { connections: limits::HTTP_CONNECTIONS, per_client, files });

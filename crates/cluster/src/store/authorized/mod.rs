@@ -29,6 +29,7 @@ use crate::acl::{AccessControl, Authorizer, Denied, Rights, UnknownToken};
 use crate::budget::{Client, Host};
 use crate::error::Error;
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::state::State;
 use crate::state::acl::ANONYMOUS;
 
@@ -56,7 +57,7 @@ type Evaluate<'a, T, E> = &'a (dyn Fn(&State, &Authorizer) -> Result<T, E> + Syn
 
 /// A [`Store`] that checks rights. Cloning it returns another handle.
 #[derive(Clone)]
-pub struct AuthorizedStore(Arc<Inner>);
+pub struct AuthorizedStore(Opaque<Inner>);
 
 struct Inner {
     store: Store,
@@ -83,7 +84,7 @@ impl AuthorizedStore {
         let (acl_index, warnings) = (watch::Sender::new(0), Default::default());
         let parsers = turns::Turns::new();
         let this =
-            AuthorizedStore(Arc::new(Inner { store, access, is_recovery, acl_index, warnings, parsers, stopping }));
+            AuthorizedStore(Opaque::new(Inner { store, access, is_recovery, acl_index, warnings, parsers, stopping }));
         this.0.store.world().spawn(this.clone().follow_acl());
         this
     }

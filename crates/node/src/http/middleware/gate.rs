@@ -31,6 +31,7 @@ use crate::http::transit::Transit;
 use crate::http::v1::near::FORWARDED_FOR;
 use crate::http::{Call, ENDLESS, Edge, Incoming, ServerCall, extract, may_wait, on_its_own};
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::secret::Secret;
 use crate::store::{AuthorizedStore, Caller, Confirm};
 
@@ -66,7 +67,7 @@ impl Bound {
 ///
 /// # Errors
 /// What is wrong with it, as its client sees it.
-pub(in crate::http) fn admit(edge: &Arc<Edge>, mut incoming: Incoming) -> Result<Admitted<'_>, Failure> {
+pub(in crate::http) fn admit(edge: &Opaque<Edge>, mut incoming: Incoming) -> Result<Admitted<'_>, Failure> {
     if let Some(forwarder) = relay(edge, &incoming) {
         incoming.head.headers.insert(forward::RELAYED, HeaderValue::from_static("true"));
         return Ok(Admitted::Elsewhere(forwarder, incoming));

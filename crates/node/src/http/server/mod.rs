@@ -25,6 +25,7 @@ use crate::context::{self, Context};
 use crate::error::{Error, Result};
 use crate::forward::{AnswerCache, Relay, SharedQueries};
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::serve::{self, Acceptor, Capacity, Port, Ports, Protocol, Reload, Tls};
 use crate::telemetry::log;
 use crate::world::{BoxListener, World};
@@ -51,7 +52,7 @@ pub(crate) async fn start(ports: &mut Ports, node: NodeParts, config: Settings) 
         files: usize::MAX,
     };
     let port = ports.open("HTTP", capacity);
-    let edge = Arc::new(Edge::new(context, node, config, &port));
+    let edge = Opaque::new(Edge::new(context, node, config, &port));
     metrics::register(&edge);
     if let Some(store) = edge.backend.store() {
         edge.world.spawn(activity::note(edge.clone(), store.clone()));

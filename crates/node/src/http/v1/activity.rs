@@ -1,6 +1,6 @@
 //! `/v1/agent/activity`: the number of reads and writes in the past, and the time of each index.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 
 use http::{HeaderMap, Method};
 
@@ -11,6 +11,7 @@ use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply;
 use crate::http::{Edge, Outcome, ServerCall};
 use crate::limits::{ACTIVITY_INTERVAL, ACTIVITY_MOMENTS};
+use crate::opaque::Opaque;
 use crate::store::Store;
 
 pub static ROUTES: &[Route] = &[Route {
@@ -58,7 +59,7 @@ impl Activity {
 }
 
 /// Notes the activity of the node, until the server stops.
-pub async fn note(edge: Arc<Edge>, store: Store) {
+pub async fn note(edge: Opaque<Edge>, store: Store) {
     let world = edge.world.clone();
     loop {
         let figures = store.figures();

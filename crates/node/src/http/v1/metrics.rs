@@ -21,6 +21,7 @@ use crate::http::server::reply;
 use crate::http::{Call, Edge, Outcome, extract};
 use crate::limits;
 use crate::meter::Meter;
+use crate::opaque::Opaque;
 use crate::state::catalog::Status;
 use crate::telemetry::log;
 use crate::telemetry::metrics::Value::{Counter, Gauge};
@@ -85,7 +86,7 @@ async fn renamed(edge: &Edge) -> Vec<Renamed> {
 }
 
 /// Sends the metrics until the server stops.
-async fn push(edge: Arc<Edge>, mut sinks: Vec<Sink>) {
+async fn push(edge: Opaque<Edge>, mut sinks: Vec<Sink>) {
     while edge.world.timeout(limits::STATSD_PERIOD, edge.stopped()).await.is_none() {
         let renamed = renamed(&edge).await;
         for sink in &mut sinks {
@@ -104,7 +105,7 @@ fn is_prometheus(headers: &HeaderMap) -> bool {
 }
 
 /// Registers the parts of the node that the API knows from its start.
-pub fn register(edge: &Arc<Edge>) {
+pub fn register(edge: &Opaque<Edge>) {
     let sinks = Sink::all(&edge.config.telemetry, &edge.world.net.host_name());
     if !sinks.is_empty() {
         edge.world.spawn(push(edge.clone(), sinks));
@@ -114,7 +115,7 @@ pub fn register(edge: &Arc<Edge>) {
         [of_data, of_autopilot, of_gossip, of_dns, of_agent, of_http, super::datacenters::metrics, of_process]
     {
         // Weak, because the edge holds the registry.
-        let weak = Arc::downgrade(edge);
+        let weak = Opaque::downgrade(edge);
         edge.metrics.register(move || weak.upgrade().map(|edge| collect(&edge)).unwrap_or_default());
     }
 }

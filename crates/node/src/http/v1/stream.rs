@@ -19,6 +19,7 @@ use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Edge, Outcome, ServerCall};
 use crate::limits;
+use crate::opaque::Opaque;
 use crate::state::{Change, Key, KvRow};
 use crate::store::{AuthorizedStream, Event};
 
@@ -117,7 +118,7 @@ struct Text {
     record: Option<std::vec::IntoIter<Arc<Change>>>,
     writer: Writer,
     stopped: Pin<Box<dyn Future<Output = ()> + Send>>,
-    edge: Arc<Edge>,
+    edge: Opaque<Edge>,
     account: Account,
 }
 
