@@ -232,6 +232,44 @@ struct Reader {
     mode: Mode,
 }
 
+// These functions are not generic, so that all types share them.
+impl Reader {
+    fn known_fields(self, known: &'static [&'static str]) -> Result<Fields<&'static str>> {
+        let mut entries: Vec<(&'static str, Value)> = Vec::new();
+        for (name, value) in object(self.value)? {
+            match known.iter().find(|field| same_name(field, &name)) {
+                _ if value.is_null() => {}
+                Some(field) => {
+                    entries.retain(|(earlier, _)| earlier != field);
+                    entries.push((field, value));
+                }
+                None if TENANCY.iter().any(|field| same_name(field, &name)) => {
+                    if !says_nothing(&value) {
+                        return Err(DecodeError::custom("belongs to Consul Enterprise").within(&name));
+                    }
+                }
+                None if self.mode.unknown == Unknown::Ignored => {}
+                None => {
+                    let meant = nearest_of(&name, known.iter().copied());
+                    return Err(Wrong::Field(name, meant).into());
+                }
+            }
+        }
+        Ok(Fields::new(entries, self.mode))
+    }
+
+    fn entries(self) -> Result<Fields<String>> {
+        // HCL that was converted to JSON has each block in a list.
+        let entries = match self.mode.convert(self.value, weak::map) {
+            Value::Array(blocks) if !blocks.is_empty() && blocks.iter().all(Value::is_object) => {
+                blocks.into_iter().filter_map(|block| object(block).ok()).flatten().collect()
+            }
+            value => object(value)?.into_iter().collect(),
+        };
+        Ok(Fields::new(entries, self.mode))
+    }
+}
+
 /// Each type of integers, with its name in errors.
 macro_rules! whole_numbers {
     ($($method:ident $type:ty, $visit:ident, $as:ident, $kind:literal;)*) => {
@@ -322,14 +360,7 @@ impl<'de> Deserializer<'de> for Reader {
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        // HCL that was converted to JSON has each block in a list.
-        let entries = match self.mode.convert(self.value, weak::map) {
-            Value::Array(blocks) if !blocks.is_empty() && blocks.iter().all(Value::is_object) => {
-                blocks.into_iter().filter_map(|block| object(block).ok()).flatten().collect()
-            }
-            value => object(value)?.into_iter().collect(),
-        };
-        visitor.visit_map(Fields::new(entries, self.mode))
+        visitor.visit_map(self.entries()?)
     }
 
     fn deserialize_struct<V: Visitor<'de>>(
@@ -338,27 +369,7 @@ impl<'de> Deserializer<'de> for Reader {
         known: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value> {
-        let mut entries: Vec<(&'static str, Value)> = Vec::new();
-        for (name, value) in object(self.value)? {
-            match known.iter().find(|field| same_name(field, &name)) {
-                _ if value.is_null() => {}
-                Some(field) => {
-                    entries.retain(|(earlier, _)| earlier != field);
-                    entries.push((field, value));
-                }
-                None if TENANCY.iter().any(|field| same_name(field, &name)) => {
-                    if !says_nothing(&value) {
-                        return Err(DecodeError::custom("belongs to Consul Enterprise").within(&name));
-                    }
-                }
-                None if self.mode.unknown == Unknown::Ignored => {}
-                None => {
-                    let meant = nearest_of(&name, known.iter().copied());
-                    return Err(Wrong::Field(name, meant).into());
-                }
-            }
-        }
-        visitor.visit_map(Fields::new(entries, self.mode))
+        visitor.visit_map(self.known_fields(known)?)
     }
 
     forward_to_deserialize_any! {

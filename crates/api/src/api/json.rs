@@ -21,19 +21,43 @@ pub enum Style {
 
 /// Writes a small value.
 pub fn to_vec(value: &impl Serialize, style: Style) -> Vec<u8> {
-    let mut out = Vec::new();
-    let written = match style {
-        Style::Compact => value.serialize(&mut serde_json::Serializer::new(&mut out)),
-        Style::Indented | Style::Pretty => {
-            let formatter = serde_json::ser::PrettyFormatter::with_indent(INDENT);
-            value.serialize(&mut serde_json::Serializer::with_formatter(&mut out, formatter))
+    let compact = serde_json::to_vec(value).expect("a struct with string keys serializes");
+    if style == Style::Compact { compact } else { indent(&compact, style) }
+}
+
+/// Indents compact JSON. serde's own formatter would compile the serializer of each type a second time.
+fn indent(compact: &[u8], style: Style) -> Vec<u8> {
+    let mut writer = Writer::new(Style::Indented);
+    let mut rest = compact;
+    while let [first, after @ ..] = rest {
+        let length = if *first == b'"' { string_length(rest) } else { 1 };
+        match first {
+            b'{' | b'[' => {
+                writer.begin(*first);
+                if !matches!(after, [b'}' | b']', ..]) {
+                    writer.element();
+                }
+            }
+            b'}' | b']' => writer.end(*first),
+            b',' => writer.element(),
+            b':' => writer.out.extend_from_slice(b": "),
+            _ => writer.out.extend_from_slice(&rest[..length]),
         }
-    };
-    written.expect("a struct with string keys serializes, and a Vec takes every byte");
-    if style == Style::Pretty {
-        out.push(b'\n');
+        rest = &rest[length..];
     }
-    out
+    if style == Style::Pretty {
+        writer.out.push(b'\n');
+    }
+    writer.out
+}
+
+/// The length of the string at the start of valid JSON, with its quotes.
+fn string_length(json: &[u8]) -> usize {
+    let mut at = 1;
+    while json[at] != b'"' {
+        at += if json[at] == b'\\' { 2 } else { 1 };
+    }
+    at + 1
 }
 
 /// Writes one JSON document, piece by piece. The caller must close what it opens.
@@ -206,6 +230,7 @@ pub mod or_null {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use serde_json::Value;
 
     use super::*;
 
@@ -215,7 +240,30 @@ mod tests {
         writer.take()
     }
 
+    fn any_document() -> impl Strategy<Value = Value> {
+        let text = r#"[\[\]{}:,"\\\n aä]{0,4}"#;
+        let leaf = prop_oneof![Just(Value::Null), any::<f64>().prop_map(Value::from), text.prop_map(Value::from)];
+        leaf.prop_recursive(3, 12, 3, move |inner| {
+            prop_oneof![
+                proptest::collection::vec(inner.clone(), 0..3).prop_map(Value::from),
+                proptest::collection::vec((text, inner), 0..3).prop_map(Value::from_iter),
+            ]
+        })
+    }
+
     proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..Default::default() })]
+
+        #[test]
+        fn any_document_is_indented_as_serde_does_it(document in any_document()) {
+            let mut expected = Vec::new();
+            let formatter = serde_json::ser::PrettyFormatter::with_indent(INDENT);
+            document.serialize(&mut serde_json::Serializer::with_formatter(&mut expected, formatter)).unwrap();
+            prop_assert_eq!(&to_vec(&document, Style::Indented), &expected);
+            expected.push(b'\n');
+            prop_assert_eq!(to_vec(&document, Style::Pretty), expected);
+        }
+
         #[test]
         fn any_bytes_read_back_as_their_lossy_text(bytes: Vec<u8>) {
             let read: String = serde_json::from_slice(&written(|w| w.string(&bytes))).unwrap();

@@ -575,48 +575,57 @@ impl Inner {
         let (done, datagrams) = {
             let (mut wishes, now, mut core) = (Wishes::default(), self.world.clock.now(), self.core());
             let done = update(&mut core, now, &mut wishes);
-            wishes.missed.into_iter().for_each(|member| core.missed_ping(member, now));
-            let next = core.timers.first_key_value().map(|((at, _), _)| *at);
-            for (after, timer) in wishes.timers {
-                core.count += 1;
-                let place = (now + after, core.count);
-                core.timers.insert(place, timer);
-            }
-            if core.timers.first_key_value().map(|((at, _), _)| *at) != next {
-                self.planned.notify_one();
-            }
-            if wishes.news {
-                let members = swim::members(&core.swim);
-                core.note_changes(now);
-                core.servers.note(&members, self.identity.node);
-                let config = swim::config(&core.timing, core.swim.num_members() + 1);
-                if let Err(error) = core.swim.set_config(config) {
-                    tracing::debug!(%error, "cannot adapt gossip to the size of the cluster");
-                }
-                self.members.send_if_modified(|known| {
-                    let news = **known != members;
-                    if news {
-                        if let Area::Wan { directory, .. } = &self.area {
-                            directory.regroup(&members, &core.swim.identity().datacenter, &self.identity);
-                        }
-                        run::tell(known, &members);
-                        *known = Arc::new(members);
-                    }
-                    news
-                });
-            }
-            if std::mem::take(&mut core.detector.changed) {
-                self.suspected.notify_one();
-            }
-            (done, wishes.datagrams)
+            (done, self.apply(&mut core, now, wishes))
         };
+        self.send_all(datagrams).await;
+        done
+    }
+
+    /// Sets the timers and publishes the members after an update. Returns the datagrams to send.
+    fn apply(&self, core: &mut Core, now: Instant, wishes: Wishes) -> Vec<swim::Datagram> {
+        wishes.missed.into_iter().for_each(|member| core.missed_ping(member, now));
+        let next = core.timers.first_key_value().map(|((at, _), _)| *at);
+        for (after, timer) in wishes.timers {
+            core.count += 1;
+            let place = (now + after, core.count);
+            core.timers.insert(place, timer);
+        }
+        if core.timers.first_key_value().map(|((at, _), _)| *at) != next {
+            self.planned.notify_one();
+        }
+        if wishes.news {
+            let members = swim::members(&core.swim);
+            core.note_changes(now);
+            core.servers.note(&members, self.identity.node);
+            let config = swim::config(&core.timing, core.swim.num_members() + 1);
+            if let Err(error) = core.swim.set_config(config) {
+                tracing::debug!(%error, "cannot adapt gossip to the size of the cluster");
+            }
+            self.members.send_if_modified(|known| {
+                let news = **known != members;
+                if news {
+                    if let Area::Wan { directory, .. } = &self.area {
+                        directory.regroup(&members, &core.swim.identity().datacenter, &self.identity);
+                    }
+                    run::tell(known, &members);
+                    *known = Arc::new(members);
+                }
+                news
+            });
+        }
+        if std::mem::take(&mut core.detector.changed) {
+            self.suspected.notify_one();
+        }
+        wishes.datagrams
+    }
+
+    async fn send_all(&self, datagrams: Vec<swim::Datagram>) {
         for (to, run_id, datagram) in datagrams {
             let datagram = self.seal().close(&self.keyring.keys(), run_id, &datagram);
             if let Err(error) = self.socket.send_to(&datagram, to).await {
                 tracing::trace!(%error, %to, "cannot send gossip");
             }
         }
-        done
     }
 
     /// Marks nodes as left. Returns false if there is no such node.

@@ -52,11 +52,14 @@ pub fn config(timing: &GossipLan, members: usize) -> Config {
     }
 }
 
+/// The address and the `run_id` of a receiver, and the bytes for it.
+pub type Datagram = (SocketAddr, u64, Vec<u8>);
+
 /// What the protocol asks its caller to do.
 #[derive(Default)]
 pub struct Wishes {
-    /// The datagrams to send, each with the address and the `run_id` of the receiver.
-    pub datagrams: Vec<(SocketAddr, u64, Vec<u8>)>,
+    /// The datagrams to send.
+    pub datagrams: Vec<Datagram>,
     /// The timers to set.
     pub timers: Vec<(Duration, Timer<Card>)>,
     /// The members that have missed a ping.

@@ -31,6 +31,13 @@ pub async fn replace(
     path: &Path,
     content: impl FnOnce(Option<WallTime>) -> Vec<u8> + Send,
 ) -> io::Result<()> {
+    replace_with(world, path, Box::new(content)).await
+}
+
+/// A trait object, so that all callers share one copy of [`replace_with`].
+type Content<'a> = Box<dyn FnOnce(Option<WallTime>) -> Vec<u8> + Send + 'a>;
+
+async fn replace_with(world: &World, path: &Path, content: Content<'_>) -> io::Result<()> {
     let beside = path.with_added_extension("tmp");
     match world.disk.remove(&beside).await {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),

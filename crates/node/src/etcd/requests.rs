@@ -5,7 +5,7 @@ use std::io::Read;
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
-use bytes::{Buf, BufMut, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use flate2::bufread::GzDecoder;
 use http::HeaderMap;
 use http_body_util::BodyExt;
@@ -75,12 +75,20 @@ impl Requests {
     pub async fn next<M: Message>(&mut self, call: &Call) -> Result<Option<M>, Status> {
         self.decoded = Permit::default();
         match self.format {
-            Format::Grpc => self.next_frame(call).await,
-            Format::Json => self.next_document(call).await,
+            Format::Grpc => self.next_frame(call).await?.map(M::decode).transpose().map_err(malformed),
+            Format::Json => {
+                let Some(document) = self.next_document(call).await? else { return Ok(None) };
+                let message = M::from_json(&document, &[]).map_err(malformed)?;
+                if message.encoded_len() > limits::MAX_ETCD_REQUEST {
+                    Err(status::TOO_LARGE)
+                } else {
+                    Ok(Some(message))
+                }
+            }
         }
     }
 
-    async fn next_frame<M: Message>(&mut self, call: &Call) -> Result<Option<M>, Status> {
+    async fn next_frame(&mut self, call: &Call) -> Result<Option<Bytes>, Status> {
         let length = loop {
             if let Some(&[is_compressed, a, b, c, d]) = self.buffer.first_chunk() {
                 let length = u32::from_be_bytes([a, b, c, d]) as usize;
@@ -109,7 +117,7 @@ impl Requests {
         if self.arriving.take().is_some() || self.buffer.is_empty() {
             self.buffer = BytesMut::from(&self.buffer[..]);
         }
-        M::decode(message).map(Some).map_err(malformed)
+        Ok(Some(message))
     }
 
     /// Replaces the first message of the buffer by what it unpacks to, and returns that length.
@@ -128,7 +136,7 @@ impl Requests {
     }
 
     /// The gateway reads the whole body first.
-    async fn next_document<M: Message>(&mut self, call: &Call) -> Result<Option<M>, Status> {
+    async fn next_document(&mut self, call: &Call) -> Result<Option<Value>, Status> {
         if let Err(status) = self.receive_all(call).await {
             let Some(body) = self.body.take() else { return Err(status) };
             return Err(refuse_body(&call.service.world, &HeaderMap::new(), body, status).await);
@@ -144,10 +152,7 @@ impl Requests {
         if self.buffer.trim_ascii_start().is_empty() {
             (self.buffer, self.arriving) = Default::default();
         }
-        match document.map(|document| M::from_json(&document, &[])).transpose().map_err(malformed)? {
-            Some(message) if message.encoded_len() > limits::MAX_ETCD_REQUEST => Err(status::TOO_LARGE),
-            message => Ok(message),
-        }
+        Ok(document)
     }
 
     async fn receive_all(&mut self, call: &Call) -> Result<(), Status> {

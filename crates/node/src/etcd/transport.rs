@@ -74,10 +74,14 @@ impl Format {
             None => call.account.acquire_queued(Resource::Answers, length).await?,
         };
         let bytes = self.encode(&call.service, (message, length), BARE, permit).await?;
-        Ok(self.respond(match self {
+        Ok(self.respond_once(bytes))
+    }
+
+    fn respond_once(self, bytes: Bytes) -> Response<Body> {
+        self.respond(match self {
             Format::Json => Body::from(bytes),
             Format::Grpc => body(stream::iter([Frame::data(bytes), Frame::trailers(trailers(None))])),
-        }))
+        })
     }
 
     /// The answer of a call with many messages. It ends with the first error, at the deadline, or if it is
@@ -96,6 +100,10 @@ impl Format {
                 Some((bytes.await, (service, account, messages)))
             },
         );
+        self.stream_encoded(call, encoded.boxed())
+    }
+
+    fn stream_encoded(self, call: &Call, encoded: BoxStream<'static, Result<Bytes, Status>>) -> Response<Body> {
         let (interrupted, expired) = (call.interrupted(), call.expired());
         let end = async move {
             tokio::select! {
@@ -104,7 +112,7 @@ impl Format {
                 status = expired => status,
             }
         };
-        let open = Some(encoded.boxed().take_until(Box::pin(end)));
+        let open = Some(encoded.take_until(Box::pin(end)));
         let frames = stream::unfold(open, move |open| async move {
             let mut encoded = open?;
             let end = match encoded.next().await {

@@ -348,7 +348,10 @@ async fn answered(call: Box<Call>, handler: Bound, body: Body) -> Response {
             body::discard(&call.edge.world, &call.head.headers, body);
             refused.into_response()
         }
-        Ok(wait) => held::metered(handler.run(call, body).await, account, wait, is_read),
+        Ok(wait) => {
+            let response = handler.run(call, body).await.unwrap_or_else(reply::Failure::into_response);
+            held::metered(response, account, wait, is_read)
+        }
     };
     if left_out() {
         answer.headers_mut().insert(reply::FILTERED, HeaderValue::from_static("true"));

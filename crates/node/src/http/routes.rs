@@ -9,9 +9,6 @@ mod tests;
 
 use std::future::Future;
 
-use futures_util::TryFutureExt;
-
-use super::server::reply;
 use super::{Outcome, v1};
 
 pub use row::{Access, By, Content, Right, Route};
@@ -64,6 +61,5 @@ pub fn all() -> impl DoubleEndedIterator<Item = &'static Route> {
 
 /// Turns the future of a handler into the one type that all rows return.
 pub(super) fn boxed(handling: impl Future<Output = Outcome> + Send + 'static) -> Answering {
-    // An `async` block would hold the future twice.
-    Box::pin(handling.unwrap_or_else(reply::Failure::into_response))
+    Box::pin(handling)
 }

@@ -13,7 +13,7 @@ use crate::http::middleware::datacenter::InSecondary;
 use crate::http::server::reply::{Failure, Response};
 
 /// The future of a handler's answer.
-pub(in crate::http) type Answering = Pin<Box<dyn Future<Output = Response> + Send>>;
+pub(in crate::http) type Answering = Pin<Box<dyn Future<Output = Result<Response, Failure>> + Send>>;
 
 /// Starts the work of an endpoint.
 #[derive(Clone, Copy)]
