@@ -16,6 +16,7 @@ mod patch;
 mod planted;
 mod real;
 mod regressions;
+mod seeds;
 mod sweep;
 mod tuned;
 

@@ -13,6 +13,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Output;
+use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use crate::copy;
@@ -20,6 +21,7 @@ use crate::engines::{self, Aim, ENGINES, Engine};
 use crate::fixes;
 use crate::parallel::check_all;
 use crate::patch::Sources;
+use crate::seeds::Seeds;
 use crate::sweep;
 
 /// Seconds that each bug gets, on one core.
@@ -48,8 +50,6 @@ pub struct Bug {
     after: String,
     /// For the engine: `--nodes 1`. Or for `cargo test`: `--lib path::of::test`.
     pub arguments: Vec<String>,
-    /// Where the hunt begins: a seed that has shown the bug. A slow machine might not get there from the first one.
-    seed: u64,
     /// Whether a test must find it, and not the simulator.
     tested: bool,
     patch: String,
@@ -66,14 +66,17 @@ pub struct Outcome {
 }
 
 /// Hunts the bugs that are named, or all; returns whether each was found. With `--tests`, runs the tests that must find
-/// the others. With `--sweep`, hunts them together and without their arguments. With `--check`, only finds out whether all of them can be planted.
+/// the others. With `--sweep`, hunts them together and without their arguments. With `--check`, only finds out whether
+/// all of them can be planted, and have their seeds.
 ///
 /// # Errors
 /// If a name is unknown, a bug cannot be planted, a file cannot be read or written, or the copy does not build.
 pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     let bugs = all()?;
     let sources = plant(&bugs)?;
+    let seeds = Seeds::read(engines::workspace().join("planted/seeds.txt"))?;
     if arguments == ["--check"] {
+        seeds.check(&Vec::from_iter(bugs.iter().filter(|bug| !bug.tested).map(|bug| bug.name.as_str())))?;
         println!("{} known bugs can be planted together", bugs.len());
         return Ok(true);
     }
@@ -112,14 +115,23 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     if !is_sound {
         return Ok(false);
     }
-    check_all(chosen.iter().flat_map(|bug| wanted.iter().map(move |engine| (bug, engine))), |(bug, engine)| {
+    let chosen = Vec::from_iter(chosen.into_iter().map(|bug| (bug, seeds.first(&bug.name))));
+    let seeds = Mutex::new(seeds);
+    let runs = chosen.iter().flat_map(|&(bug, first)| wanted.iter().map(move |engine| (bug, first, engine)));
+    check_all(runs, |(bug, first, engine)| {
         let hunts = (0..starts).map(|start| {
-            prove(&bug.name, bug.seed + start * 100_000, seconds, |planted, from, seconds| {
+            prove(&bug.name, first + start * 100_000, seconds, |planted, from, seconds| {
                 hunt(planted, engine, &programs, &bug.arguments, from, seconds)
             })
         });
         let outcomes = hunts.collect::<io::Result<Vec<_>>>()?;
         row(&bug.name, engine, &outcomes, &format!("{}: {}", bug.after, bug.what));
+        // A seed is another run on each engine. The file has those of the default engine.
+        if *engine == ENGINES[0]
+            && let Some((seed, _)) = outcomes.iter().find_map(|outcome| outcome.found.as_ref())
+        {
+            seeds.lock().unwrap_or_else(PoisonError::into_inner).record(&bug.name, *seed)?;
+        }
         Ok(outcomes.iter().all(|outcome| outcome.found.is_some()))
     })
 }
@@ -288,9 +300,7 @@ impl Bug {
         let tested = head("Test:").is_some();
         let arguments = head(if tested { "Test:" } else { "Arguments:" }).unwrap_or_default();
         let arguments = arguments.split_whitespace().map(str::to_owned).collect();
-        let seed = head("Seed:").map_or(Ok(1), |seed| seed.parse());
-        let seed = seed.map_err(|_| io::Error::other(format!("the line \"Seed:\" of {name}.patch needs a number")))?;
-        Ok(Bug { what: must("What:")?, after: must("After:")?, arguments, seed, tested, name, patch })
+        Ok(Bug { what: must("What:")?, after: must("After:")?, arguments, tested, name, patch })
     }
 
     fn plant(&self, sources: &mut Sources) -> Result<(), String> {
@@ -322,13 +332,6 @@ mod tests {
             };
             assert_eq!(prove("mine", 1, SECONDS, hunt).unwrap().found.is_some(), proven);
         }
-    }
-
-    #[test]
-    fn the_seed_of_a_patch_is_a_number_and_1_by_default() {
-        let seed = |line: &str| Bug::new("mine".into(), format!("What: -\nAfter: -\n{line}\n")).map(|bug| bug.seed);
-        assert_eq!((seed("").unwrap(), seed("Seed: 21").unwrap()), (1, 21));
-        assert!(seed("Seed: none").unwrap_err().to_string().contains("mine.patch needs a number"));
     }
 
     #[test]
