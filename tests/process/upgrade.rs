@@ -1,17 +1,21 @@
 //! This version reads the data of earlier versions: the data directory of a killed server, and a backup.
 //! `tests/upgrade/make` has created them.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use quorate::state::STATE_FORMAT;
+use quorate::state::{STATE_FORMAT, State, StoredRow};
+use quorate::storage::checkpoint::{CheckpointRow, CheckpointStore, FjallCheckpoint};
+use quorate::world::real;
 use serde_json::Value;
+use tempfile::TempDir;
 
 use crate::support::{Agent, free_port, request, stderr, stdout, wait_until};
 
 /// The releases, each with the format of its state.
-const VERSIONS: &[(&str, u8)] = &[("d675fcd", 6), ("6d5a829", 7), ("58f2a5b", 8)];
+const VERSIONS: &[(&str, u8)] = &[("d675fcd", 6), ("6d5a829", 7), ("58f2a5b", 8), ("1e0523f", 9)];
 
 /// Access control as in `tests/upgrade/make`.
 const ACL: &str = r#"-hcl=acl { enabled = true, tokens {
@@ -48,6 +52,26 @@ fn kept(version: &str, ending: &str) -> PathBuf {
     Path::new("tests/upgrade").join(format!("{version}.{ending}"))
 }
 
+fn data_directory(version: &str) -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    let unpacked = flate2::read::GzDecoder::new(File::open(kept(version, "tar.gz")).unwrap());
+    tar::Archive::new(unpacked).unpack(dir.path()).unwrap();
+    dir
+}
+
+/// Repeats the writes that had request ids, and expects their first responses. The state forgets an id by log time, which
+/// has stood still since the data was made.
+fn repeat_writes(agent: &Agent, version: &str) {
+    for line in fs::read_to_string(kept(version, "writes")).unwrap().lines() {
+        let write: Value = serde_json::from_str(line).unwrap();
+        let path = format!("/v1/{}", write["path"].as_str().unwrap());
+        let headers = [("X-Quorate-Request-Id", write["id"].as_str().unwrap())];
+        let response = request(agent.http, "PUT", &path, &headers, write["body"].to_string().as_bytes()).unwrap();
+        assert_eq!(write["response"], response.text(), "{version} {path}");
+        assert_eq!(write["status"], response.status, "{version} {path}");
+    }
+}
+
 /// The answers of the old version about its data, by path.
 fn answers(version: &str) -> serde_json::Map<String, Value> {
     serde_json::from_str(&fs::read_to_string(kept(version, "json")).unwrap()).unwrap()
@@ -79,9 +103,7 @@ fn still_says(now: &Value, then: &Value) -> bool {
 #[test]
 fn a_data_directory_of_an_earlier_version_is_read_whole() {
     for &(version, format) in VERSIONS {
-        let dir = tempfile::tempdir().unwrap();
-        let unpacked = flate2::read::GzDecoder::new(File::open(kept(version, "tar.gz")).unwrap());
-        tar::Archive::new(unpacked).unpack(dir.path()).unwrap();
+        let dir = data_directory(version);
         // An upgrade keeps the directory in place. With this mark the server would notice the copy, and raise all indexes.
         let mark = quorate::storage::original::file(&dir.path().join("raft/wal"));
         if mark.exists() {
@@ -114,7 +136,29 @@ fn a_data_directory_of_an_earlier_version_is_read_whole() {
             assert_eq!(agent.get("/v1/operator/cluster").json()["QuotaBytes"], 3_000_000_000u64);
             assert_eq!(agent.put("/v1/kv/replica/log", "x").status, 400, "it is still a replica");
         }
+        if format >= 9 {
+            repeat_writes(&agent, version);
+        }
     }
+}
+
+/// No route shows some of these tables, such as the expiries of keys and the parts of a push.
+#[test]
+fn a_checkpoint_of_format_9_is_loaded_with_all_tables_that_the_format_added() {
+    let dir = data_directory("1e0523f");
+    let (sender, rows) = std::sync::mpsc::channel();
+    real::block_on(async |world| {
+        let checkpoint = FjallCheckpoint::open(&world, &dir.path().join("raft/checkpoint")).await.unwrap();
+        checkpoint.load(Box::new(move |row| sender.send(row).unwrap())).await.unwrap();
+    })
+    .unwrap();
+    let mut loader = State::loader();
+    for CheckpointRow { table, key, row } in rows.try_iter() {
+        loader.row(StoredRow { table, key, row }).unwrap();
+    }
+    let state = loader.finish().unwrap();
+    let tables = BTreeSet::from_iter(state.rows_after(None).map(|row| row.table));
+    assert!((34..=46).all(|table| tables.contains(&table)), "{tables:?}");
 }
 
 #[test]
@@ -142,6 +186,16 @@ fn a_backup_of_an_earlier_version_is_restored() {
             assert_eq!(backup.state.authority().row().retired.len(), 1, "only the leader removes it");
             let changed = call(&agent, etcd, r#"/v3/kv/range {"key": "Y2hlY2twb2ludC9jaGFuZ2Vk"}"#);
             assert_eq!(changed["kvs"][0]["value"], "c2Vjb25k", "checkpoint/changed is second");
+        }
+        if format >= 9 {
+            let folder = agent.get("/v1/folder/content/checkpoint-folder/?host=canary").json();
+            assert_eq!(folder["Draft"], "next");
+            assert_eq!(folder["Rule"]["Versions"], 5);
+            let log = agent.get("/v1/folder/log/checkpoint-folder/").json();
+            assert!(log.as_array().unwrap().iter().any(|revision| revision["Message"] == "first"), "{log:#}");
+            let znode = agent.get("/v1/zookeeper/nodes?path=/checkpoint").json();
+            let persistent = ["container", "private", "sequential-0000000002", "ttl"];
+            assert_eq!(znode["Children"], serde_json::json!(persistent));
         }
     }
 }
