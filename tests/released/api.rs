@@ -1,12 +1,14 @@
-//! The released names of the crate `quorate-api`.
+//! The released names of the crate `quorate-api`. `run --release` writes this file.
 
 released! {
     items [quorate_api] { api filter hcl limits pattern text }
-    items [quorate_api::api, quorate_client::api, quorate::api, quorate::client::api] { NO_LEADER acl agent authority
-        autopilot ca catalog cluster config_entry coordinate datacenter decode definition duration etcd event exec host
-        intention json kv lock login metrics operator query register session sidecar summary time txn }
-    items [quorate_api::api::acl, quorate_client::api::acl, quorate::api::acl, quorate::client::api::acl] { AgentToken
-        Bootstrap Copied Expanded Link NodeIdentity Policy PolicyHead Replication Role ServiceIdentity Token }
+    items [quorate_api::api, quorate::api, quorate_client::api, quorate_node::api, quorate::client::api,
+        quorate_node::client::api] { NO_LEADER acl agent authority autopilot ca catalog cluster config_entry coordinate
+        datacenter decode definition duration etcd event exec folder host intention json kv lock login metrics operator
+        phrase query register session sidecar summary time txn weak zookeeper }
+    items [quorate_api::api::acl, quorate::api::acl, quorate_client::api::acl, quorate_node::api::acl,
+        quorate::client::api::acl, quorate_node::client::api::acl] { AgentToken Bootstrap Copied Expanded Link
+        NodeIdentity Policy PolicyHead Replication Role ServiceIdentity Token }
     fields [quorate_api::api::acl::AgentToken] { id token }
     fields [quorate_api::api::acl::Bootstrap] { bootstrap_secret }
     fields [quorate_api::api::acl::Copied] { description }
@@ -23,9 +25,10 @@ released! {
     fields [quorate_api::api::acl::ServiceIdentity] { datacenters service_name }
     fields [quorate_api::api::acl::Token] { accessor_id create_index create_time description expiration_time
         expiration_ttl hash id local modify_index node_identities policies roles secret_id service_identities }
-    items [quorate_api::api::agent, quorate_client::api::agent, quorate::api::agent, quorate::client::api::agent] {
-        AgentCheck AgentConfig AgentSelf AgentService BUILD_DATE CONSUL_VERSION CheckUpdate DebugConfig Member Protocol
-        REVISION STATUS ServiceHealth Version compatible_version }
+    items [quorate_api::api::agent, quorate::api::agent, quorate_client::api::agent, quorate_node::api::agent,
+        quorate::client::api::agent, quorate_node::client::api::agent] { AgentCheck AgentConfig AgentSelf AgentService
+        BUILD_DATE CONSUL_VERSION CheckUpdate DebugConfig Member Protocol REVISION STATUS ServiceHealth Version
+        compatible_version }
     fields [quorate_api::api::agent::AgentCheck] { changes check }
     fields [quorate_api::api::agent::AgentConfig] { build_date datacenter node_id node_name primary_datacenter revision
         server version }
@@ -38,26 +41,29 @@ released! {
     fields [quorate_api::api::agent::Member] { addr name port protocol status tags }
     fields [quorate_api::api::agent::ServiceHealth] { aggregated_status checks service }
     fields [quorate_api::api::agent::Version] { build_date fips human_version sha }
-    items [quorate_api::api::authority, quorate_client::api::authority, quorate::api::authority,
-        quorate::client::api::authority] { Root Roots }
+    items [quorate_api::api::authority, quorate::api::authority, quorate_client::api::authority,
+        quorate_node::api::authority, quorate::client::api::authority, quorate_node::client::api::authority] { Root
+        Roots }
     fields [quorate_api::api::authority::Root] { active create_index external_trust_domain id intermediate_certs
         modify_index name not_after not_before private_key_bits private_key_type root_cert serial_number signing_key_id
         }
     fields [quorate_api::api::authority::Roots] { active_root_id roots trust_domain }
-    items [quorate_api::api::autopilot, quorate_client::api::autopilot, quorate::api::autopilot,
-        quorate::client::api::autopilot] { Configuration Health ServerHealth ServerState State time }
+    items [quorate_api::api::autopilot, quorate::api::autopilot, quorate_client::api::autopilot,
+        quorate_node::api::autopilot, quorate::client::api::autopilot, quorate_node::client::api::autopilot] {
+        Configuration Health ServerHealth ServerState State time }
     fields [quorate_api::api::autopilot::Configuration] { cleanup_dead_servers create_index disable_upgrade_migration
         last_contact_threshold max_trailing_logs min_quorum modify_index redundancy_zone_tag server_stabilization_time
         upgrade_version_tag }
     fields [quorate_api::api::autopilot::Health] { failure_tolerance healthy servers }
-    fields [quorate_api::api::autopilot::ServerHealth] { address healthy id last_contact last_index last_term leader name
-        serf_status stable_since version voter }
+    fields [quorate_api::api::autopilot::ServerHealth] { address healthy id last_contact last_index last_term leader
+        name serf_status stable_since version voter }
     fields [quorate_api::api::autopilot::ServerState] { address healthy id last_contact last_index last_term meta name
         node_status node_type read_replica stable_since status version }
     fields [quorate_api::api::autopilot::State] { failure_tolerance healthy leader optimistic_failure_tolerance
         read_replicas servers voters }
-    items [quorate_api::api::ca, quorate_client::api::ca, quorate::api::ca, quorate::client::api::ca] { Configuration Leaf
-        PROVIDER Root Roots Settings SignRequest SignResponse }
+    items [quorate_api::api::ca, quorate::api::ca, quorate_client::api::ca, quorate_node::api::ca,
+        quorate::client::api::ca, quorate_node::client::api::ca] { Configuration Leaf PROVIDER Root Roots Settings
+        SignRequest SignResponse }
     fields [quorate_api::api::ca::Configuration] { config create_index force_without_cross_signing modify_index provider
         state }
     members [quorate_api::api::ca::Configuration] { defaults of public_fields settings }
@@ -66,12 +72,12 @@ released! {
     fields [quorate_api::api::ca::Root] { active create_index external_trust_domain id intermediate_certs modify_index
         name not_after not_before private_key_bits private_key_type root_cert serial_number signing_key_id }
     fields [quorate_api::api::ca::Roots] { active_root_id roots trust_domain }
-    fields [quorate_api::api::ca::Settings] { key_bits leaf_life private_key root_cert root_life }
+    fields [quorate_api::api::ca::Settings] { cluster_id key_bits leaf_life private_key root_cert root_life }
     fields [quorate_api::api::ca::SignRequest] { public_key service }
     fields [quorate_api::api::ca::SignResponse] { leaf lifetime root_id roots_index }
-    items [quorate_api::api::catalog, quorate_client::api::catalog, quorate::api::catalog, quorate::client::api::catalog]
-        { CatalogService Check Connect Locality Mesh Node NodeServiceList NodeServices Proxy Service ServiceAddress
-        ServiceEntry Weights }
+    items [quorate_api::api::catalog, quorate::api::catalog, quorate_client::api::catalog, quorate_node::api::catalog,
+        quorate::client::api::catalog, quorate_node::client::api::catalog] { CatalogService Check Connect Locality Mesh
+        Node NodeServiceList NodeServices Proxy Service ServiceAddress ServiceEntry Weights }
     fields [quorate_api::api::catalog::CatalogService] { address create_index datacenter id modify_index node node_meta
         service_address service_connect service_enable_tag_override service_id service_kind service_locality
         service_meta service_name service_port service_proxy service_socket_path service_tagged_addresses service_tags
@@ -82,8 +88,8 @@ released! {
     members [quorate_api::api::catalog::Connect] { is_sidecar shown }
     fields [quorate_api::api::catalog::Locality] { region zone }
     fields [quorate_api::api::catalog::Mesh] { connect locality proxy socket_path }
-    fields [quorate_api::api::catalog::Node] { address create_index datacenter id meta modify_index node tagged_addresses
-        }
+    fields [quorate_api::api::catalog::Node] { address create_index datacenter id meta modify_index node
+        tagged_addresses }
     fields [quorate_api::api::catalog::NodeServiceList] { node services }
     fields [quorate_api::api::catalog::NodeServices] { node services }
     fields [quorate_api::api::catalog::Proxy] { access_logs config destination_service_id destination_service_name
@@ -95,37 +101,51 @@ released! {
     fields [quorate_api::api::catalog::ServiceAddress] { address port }
     fields [quorate_api::api::catalog::ServiceEntry] { checks node service }
     fields [quorate_api::api::catalog::Weights] { passing warning }
-    items [quorate_api::api::cluster, quorate_client::api::cluster, quorate::api::cluster, quorate::client::api::cluster]
-        { ClusterSettings ClusterStatus ServerVersion }
+    items [quorate_api::api::cluster, quorate::api::cluster, quorate_client::api::cluster, quorate_node::api::cluster,
+        quorate::client::api::cluster, quorate_node::client::api::cluster] { ClusterSettings ClusterStatus ClusterUpdate
+        ServerVersion SettingConflict WithAgreement }
     fields [quorate_api::api::cluster::ClusterSettings] { enforce_agent_tokens lock_delay quota_bytes }
     fields [quorate_api::api::cluster::ClusterStatus] { enforce_agent_tokens lock_delay quota_bytes servers stored_bytes
         version }
+    fields [quorate_api::api::cluster::ClusterUpdate] { acl enforce_agent_tokens lock_delay quota_bytes }
     fields [quorate_api::api::cluster::ServerVersion] { id node supported_version }
-    items [quorate_api::api::config_entry, quorate_client::api::config_entry, quorate::api::config_entry,
-        quorate::client::api::config_entry] { ConfigEntry GLOBAL Invalid MESH PROXY_DEFAULTS Requirement SERVICE_DEFAULTS
-        SERVICE_INTENTIONS SERVICE_RESOLVER SERVICE_ROUTER SERVICE_SPLITTER check_kind is_http }
+    fields [quorate_api::api::cluster::SettingConflict] { setting values }
+    members [quorate_api::api::cluster::SettingConflict] { new }
+    unchecked_fields [quorate_api::api::cluster::WithAgreement] { acl base setting_conflicts }
+    unchecked_members [quorate_api::api::cluster::WithAgreement] { new }
+    items [quorate_api::api::config_entry, quorate::api::config_entry, quorate_client::api::config_entry,
+        quorate_node::api::config_entry, quorate::client::api::config_entry, quorate_node::client::api::config_entry] {
+        ConfigEntry GLOBAL Invalid MESH PROXY_DEFAULTS Requirement SERVICE_DEFAULTS SERVICE_INTENTIONS SERVICE_RESOLVER
+        SERVICE_ROUTER SERVICE_SPLITTER check_kind has_field is_http }
     fields [quorate_api::api::config_entry::ConfigEntry] { fields kind name }
     members [quorate_api::api::config_entry::ConfigEntry] { has_subset protocol read requirements set_sources shown
-        sources }
+        sources validate }
     items [quorate_api::api::config_entry::Invalid] { Malformed Rejected Unsupported }
     items [quorate_api::api::config_entry::Requirement] { Http Subset }
-    items [quorate_api::api::coordinate, quorate_client::api::coordinate, quorate::api::coordinate,
-        quorate::client::api::coordinate] { Coord Datacenter Number Place Update }
+    unchecked_fields [quorate_api::api::config_entry::Requirement::Http] { service }
+    unchecked_fields [quorate_api::api::config_entry::Requirement::Subset] { service subset }
+    items [quorate_api::api::coordinate, quorate::api::coordinate, quorate_client::api::coordinate,
+        quorate_node::api::coordinate, quorate::client::api::coordinate, quorate_node::client::api::coordinate] { Coord
+        Datacenter Number Place Update }
     fields [quorate_api::api::coordinate::Coord] { adjustment error height vec }
     fields [quorate_api::api::coordinate::Datacenter] { area_id coordinates datacenter }
+    fields [quorate_api::api::coordinate::Number] { 0 }
     fields [quorate_api::api::coordinate::Place] { coord node segment }
     fields [quorate_api::api::coordinate::Update] { coord datacenter node segment }
-    items [quorate_api::api::datacenter, quorate_client::api::datacenter, quorate::api::datacenter,
-        quorate::client::api::datacenter] { Federation Link NO_PATH Replica }
+    items [quorate_api::api::datacenter, quorate::api::datacenter, quorate_client::api::datacenter,
+        quorate_node::api::datacenter, quorate::client::api::datacenter, quorate_node::client::api::datacenter] {
+        Federation Link NO_PATH Replica }
     fields [quorate_api::api::datacenter::Federation] { datacenter links replicas server }
     fields [quorate_api::api::datacenter::Link] { alive_servers datacenter queued_requests reachable round_trip_seconds
         servers }
     fields [quorate_api::api::datacenter::Replica] { error index kind lag_seconds prefix read_only source_datacenter }
-    items [quorate_api::api::decode, quorate_client::api::decode, quorate::api::decode, quorate::client::api::decode] {
-        DecodeError Unknown document from_value read same_name says_nothing }
+    items [quorate_api::api::decode, quorate::api::decode, quorate_client::api::decode, quorate_node::api::decode,
+        quorate::client::api::decode, quorate_node::client::api::decode] { DecodeError Unknown document from_value
+        from_value_weakly measure read same_name says_nothing }
     items [quorate_api::api::decode::Unknown] { Ignored Refused }
-    items [quorate_api::api::definition, quorate_client::api::definition, quorate::api::definition,
-        quorate::client::api::definition] { CheckDefinition HttpHandler ServiceDefinition WatchDefinition written }
+    items [quorate_api::api::definition, quorate::api::definition, quorate_client::api::definition,
+        quorate_node::api::definition, quorate::client::api::definition, quorate_node::client::api::definition] {
+        CheckDefinition HttpHandler ServiceDefinition WatchDefinition check_meta_keys written }
     fields [quorate_api::api::definition::CheckDefinition] { alias_node alias_service args body
         deregister_critical_service_after disable_redirects docker_container_id failures_before_critical
         failures_before_warning grpc grpc_use_tls h2_ping h2_ping_use_tls header http id interval method name notes
@@ -138,40 +158,61 @@ released! {
     members [quorate_api::api::definition::ServiceDefinition] { add_sidecar_checks check_proxy own_id }
     fields [quorate_api::api::definition::WatchDefinition] { args datacenter filter handler handler_type http key kind
         name passing_only prefix service stale state tag timeout token }
-    items [quorate_api::api::duration, quorate_client::api::duration, quorate::api::duration,
-        quorate::client::api::duration] { DurationError GoDuration }
+    items [quorate_api::api::duration, quorate::api::duration, quorate_client::api::duration,
+        quorate_node::api::duration, quorate::client::api::duration, quorate_node::client::api::duration] {
+        DurationError GoDuration }
     items [quorate_api::api::duration::DurationError] { Malformed NoUnit TooLong UnknownUnit }
+    unchecked_fields [quorate_api::api::duration::DurationError::UnknownUnit] { text unit }
+    fields [quorate_api::api::duration::GoDuration] { 0 }
     members [quorate_api::api::duration::GoDuration] { to_std }
-    items [quorate_api::api::etcd, quorate_client::api::etcd, quorate::api::etcd, quorate::client::api::etcd] { Entry
-        Import Keys Lease lease_id lease_text }
+    items [quorate_api::api::etcd, quorate::api::etcd, quorate_client::api::etcd, quorate_node::api::etcd,
+        quorate::client::api::etcd, quorate_node::client::api::etcd] { Entry Import Keys Lease lease_id lease_text }
     fields [quorate_api::api::etcd::Entry] { create_revision key lease mod_revision size value version }
     fields [quorate_api::api::etcd::Import] { keys leases revision }
     fields [quorate_api::api::etcd::Keys] { compacted count keys revision }
     fields [quorate_api::api::etcd::Lease] { id ttl }
-    items [quorate_api::api::event, quorate_client::api::event, quorate::api::event, quorate::client::api::event] {
-        UserEvent }
+    items [quorate_api::api::event, quorate::api::event, quorate_client::api::event, quorate_node::api::event,
+        quorate::client::api::event, quorate_node::client::api::event] { UserEvent }
     fields [quorate_api::api::event::UserEvent] { id name node_filter payload service_filter tag_filter time version }
-    items [quorate_api::api::exec, quorate_client::api::exec, quorate::api::exec, quorate::client::api::exec] { Call EVENT
-        Job PREFIX Word }
+    items [quorate_api::api::exec, quorate::api::exec, quorate_client::api::exec, quorate_node::api::exec,
+        quorate::client::api::exec, quorate_node::client::api::exec] { Call EVENT Job PREFIX Word }
     fields [quorate_api::api::exec::Call] { prefix session }
     members [quorate_api::api::exec::Call] { below job key word }
     fields [quorate_api::api::exec::Job] { args command script wait }
     members [quorate_api::api::exec::Job] { of_script script }
     items [quorate_api::api::exec::Word] { Begins Ended Prints }
-    items [quorate_api::api::host, quorate_client::api::host, quorate::api::host, quorate::client::api::host] { Cpu Disk
-        Host Memory System }
+    items [quorate_api::api::folder, quorate::api::folder, quorate_client::api::folder, quorate_node::api::folder,
+        quorate::client::api::folder, quorate_node::client::api::folder] { Content Draft Entry Erased FORMATS Host
+        HostStatus KeyVersion LogEntry LogKey MESSAGE_HEADER Push Report Rule Set Status Written }
+    fields [quorate_api::api::folder::Content] { complete deleted draft draft_revision keys revision rule }
+    fields [quorate_api::api::folder::Draft] { accessor author base canary keys message name prefix revision time }
+    fields [quorate_api::api::folder::Entry] { flags key modify_index secret value }
+    fields [quorate_api::api::folder::Erased] { discarded erased }
+    fields [quorate_api::api::folder::Host] { host meta }
+    fields [quorate_api::api::folder::HostStatus] { draft error host revision time }
+    fields [quorate_api::api::folder::KeyVersion] { accessor author erased estimated message time version }
+    fields [quorate_api::api::folder::LogEntry] { accessor author keys message revision time }
+    fields [quorate_api::api::folder::LogKey] { deleted erased key }
+    fields [quorate_api::api::folder::Push] { base canary delete draft dry_run message set }
+    fields [quorate_api::api::folder::Report] { draft error host revision }
+    fields [quorate_api::api::folder::Rule] { format prefix review schema secret versions }
+    fields [quorate_api::api::folder::Set] { flags key value }
+    fields [quorate_api::api::folder::Status] { hosts revision }
+    fields [quorate_api::api::folder::Written] { revision }
+    items [quorate_api::api::host, quorate::api::host, quorate_client::api::host, quorate_node::api::host,
+        quorate::client::api::host, quorate_node::client::api::host] { Cpu Disk Host Memory System }
     fields [quorate_api::api::host::Cpu] { core_id cores cpu family flags mhz model model_name physical_id stepping
         vendor_id }
-    fields [quorate_api::api::host::Disk] { free inodes_free inodes_total inodes_used inodes_used_percent path total used
-        used_percent }
+    fields [quorate_api::api::host::Disk] { free inodes_free inodes_total inodes_used inodes_used_percent path total
+        used used_percent }
     fields [quorate_api::api::host::Host] { collection_time cpu disk errors host memory }
     fields [quorate_api::api::host::Memory] { active available buffers cached dirty free inactive shared slab swap_free
         swap_total total used used_percent }
     fields [quorate_api::api::host::System] { boot_time hostname kernel_arch kernel_version os platform platform_version
         procs uptime }
-    items [quorate_api::api::intention, quorate_client::api::intention, quorate::api::intention,
-        quorate::client::api::intention] { ALLOW ANY AuthorizeRequest DEFAULT_HEADER DENY Decision Intention Source
-        complete decide service_in }
+    items [quorate_api::api::intention, quorate::api::intention, quorate_client::api::intention,
+        quorate_node::api::intention, quorate::client::api::intention, quorate_node::client::api::intention] { ALLOW ANY
+        AuthorizeRequest DEFAULT_HEADER DENY Decision Intention Source complete decide service_in }
     fields [quorate_api::api::intention::AuthorizeRequest] { client_cert_serial client_cert_uri target }
     fields [quorate_api::api::intention::Decision] { authorized reason }
     fields [quorate_api::api::intention::Intention] { action create_index created_at description destination_name
@@ -180,45 +221,50 @@ released! {
     fields [quorate_api::api::intention::Source] { action description kind legacy_create_time legacy_id legacy_meta
         legacy_update_time name permissions precedence }
     members [quorate_api::api::intention::Source] { towards }
-    items [quorate_api::api::json, quorate_client::api::json, quorate::api::json, quorate::client::api::json] { Style
-        Writer or_null to_vec }
+    items [quorate_api::api::json, quorate::api::json, quorate_client::api::json, quorate_node::api::json,
+        quorate::client::api::json, quorate_node::client::api::json] { Style Writer or_null to_vec }
     items [quorate_api::api::json::Style] { Compact Indented Pretty }
-    members [quorate_api::api::json::Writer] { base64 begin between element end field is_empty len new null number string
-        take }
-    items [quorate_api::api::json::or_null, quorate_client::api::json::or_null, quorate::api::json::or_null,
-        quorate::client::api::json::or_null] { deserialize serialize }
-    items [quorate_api::api::kv, quorate_client::api::kv, quorate::api::kv, quorate::client::api::kv] { KvEntry KvEntryRef
-        }
+    members [quorate_api::api::json::Writer] { base64 begin between element end field is_empty len new null number
+        string take }
+    items [quorate_api::api::json::or_null, quorate::api::json::or_null, quorate_client::api::json::or_null,
+        quorate_node::api::json::or_null, quorate::client::api::json::or_null, quorate_node::client::api::json::or_null]
+        { deserialize serialize }
+    items [quorate_api::api::kv, quorate::api::kv, quorate_client::api::kv, quorate_node::api::kv,
+        quorate::client::api::kv, quorate_node::client::api::kv] { KvEntry KvEntryRef }
     fields [quorate_api::api::kv::KvEntry] { create_index flags key lock_index modify_index session value }
     fields [quorate_api::api::kv::KvEntryRef] { create_index fence flags key lock_index modify_index session value }
     members [quorate_api::api::kv::KvEntryRef] { write }
-    items [quorate_api::api::lock, quorate_client::api::lock, quorate::api::lock, quorate::client::api::lock] { Granted
-        Lock Waiting }
+    items [quorate_api::api::lock, quorate::api::lock, quorate_client::api::lock, quorate_node::api::lock,
+        quorate::client::api::lock, quorate_node::client::api::lock] { Granted Lock Waiting }
     fields [quorate_api::api::lock::Granted] { fence index }
     fields [quorate_api::api::lock::Lock] { fence key queue session }
     fields [quorate_api::api::lock::Waiting] { place session }
-    items [quorate_api::api::login, quorate_client::api::login, quorate::api::login, quorate::client::api::login] {
-        AuthMethod BindingRule Claims Extended Extension Login Template TemplatedPolicy Variables }
+    items [quorate_api::api::login, quorate::api::login, quorate_client::api::login, quorate_node::api::login,
+        quorate::client::api::login, quorate_node::client::api::login] { AuthMethod BindingRule Claims Extended
+        Extension Login Template TemplatedPolicy Variables }
     fields [quorate_api::api::login::AuthMethod] { config create_index description display_name kind max_token_ttl
         modify_index name token_locality }
-    fields [quorate_api::api::login::BindingRule] { auth_method bind_name bind_type bind_vars create_index description id
-        modify_index selector }
+    fields [quorate_api::api::login::BindingRule] { auth_method bind_name bind_type bind_vars create_index description
+        id modify_index selector }
     fields [quorate_api::api::login::Claims] { list serviceaccount value }
+    unchecked_fields [quorate_api::api::login::Extended] { base extension }
+    unchecked_members [quorate_api::api::login::Extended] { decode }
     fields [quorate_api::api::login::Extension] { auth_method templated_policies }
     members [quorate_api::api::login::Extension] { is_empty }
     fields [quorate_api::api::login::Login] { auth_method bearer_token meta }
     fields [quorate_api::api::login::Template] { description schema template template_name }
     fields [quorate_api::api::login::TemplatedPolicy] { datacenters template_name template_variables }
     fields [quorate_api::api::login::Variables] { name }
-    items [quorate_api::api::metrics, quorate_client::api::metrics, quorate::api::metrics, quorate::client::api::metrics]
-        { Family Figure Labels Metrics PROMETHEUS prometheus }
+    items [quorate_api::api::metrics, quorate::api::metrics, quorate_client::api::metrics, quorate_node::api::metrics,
+        quorate::client::api::metrics, quorate_node::client::api::metrics] { Family Figure Labels Metrics PROMETHEUS
+        prometheus }
     fields [quorate_api::api::metrics::Family] { figures help name }
     members [quorate_api::api::metrics::Family] { one }
     items [quorate_api::api::metrics::Figure] { Age Counter Gauge Time }
     members [quorate_api::api::metrics::Metrics] { new }
-    items [quorate_api::api::operator, quorate_client::api::operator, quorate::api::operator,
-        quorate::client::api::operator] { CONNECT Counts Key Keyring PROTOCOL RaftConfiguration RaftServer TransferLeader
-        Usage }
+    items [quorate_api::api::operator, quorate::api::operator, quorate_client::api::operator,
+        quorate_node::api::operator, quorate::client::api::operator, quorate_node::client::api::operator] { CONNECT
+        Counts Key Keyring PROTOCOL RaftConfiguration RaftServer TransferLeader Usage }
     fields [quorate_api::api::operator::Counts] { billable_service_instances connect_service_instances nodes
         service_instances services }
     fields [quorate_api::api::operator::Key] { key }
@@ -227,8 +273,14 @@ released! {
     fields [quorate_api::api::operator::RaftServer] { address id last_index leader node protocol_version voter }
     fields [quorate_api::api::operator::TransferLeader] { success }
     fields [quorate_api::api::operator::Usage] { origin usage }
-    items [quorate_api::api::query, quorate_client::api::query, quorate::api::query, quorate::client::api::query] {
-        Created Dns Execution Explanation Failover NAME_PREFIX Origin Query Service Target Template }
+    items [quorate_api::api::phrase, quorate::api::phrase, quorate_client::api::phrase, quorate_node::api::phrase,
+        quorate::client::api::phrase, quorate_node::client::api::phrase] { ACL_DISABLED ACL_NOT_FOUND BOOTSTRAP_DONE
+        INTENTION_NOT_FOUND INVALID_PATH INVALID_SESSION INVALID_SESSION_TTL LEADS_ALREADY MESH_DISABLED MISSING_SESSION
+        NO_LEADER NO_OTHER_PEER NO_PATH NO_SUCH_PEER PERMISSION_DENIED QUERY_NOT_FOUND TOO_LARGE UNKNOWN_CHECK
+        UNKNOWN_SERVICE name_taken no_config_entry no_ttl nothing_to_delete }
+    items [quorate_api::api::query, quorate::api::query, quorate_client::api::query, quorate_node::api::query,
+        quorate::client::api::query, quorate_node::client::api::query] { Created Dns Execution Explanation Failover
+        NAME_PREFIX Origin Query Service Target Template }
     fields [quorate_api::api::query::Created] { id }
     fields [quorate_api::api::query::Dns] { ttl }
     fields [quorate_api::api::query::Execution] { datacenter dns failovers nodes origin peer_name service }
@@ -241,11 +293,12 @@ released! {
         sameness_group service service_meta tags }
     fields [quorate_api::api::query::Target] { datacenter peer }
     fields [quorate_api::api::query::Template] { kind regexp remove_empty_tags }
-    items [quorate_api::api::register, quorate_client::api::register, quorate::api::register,
-        quorate::client::api::register] { Deregistration NewCheck NewNode NewService Registration Status }
+    items [quorate_api::api::register, quorate::api::register, quorate_client::api::register,
+        quorate_node::api::register, quorate::client::api::register, quorate_node::client::api::register] {
+        Deregistration NewCheck NewNode NewService Registration Status }
     fields [quorate_api::api::register::Deregistration] { check_id datacenter node service_id }
-    fields [quorate_api::api::register::NewCheck] { check_id definition interval kind modify_index name node notes output
-        service_id status timeout }
+    fields [quorate_api::api::register::NewCheck] { check_id definition interval kind modify_index name node notes
+        output service_id status timeout }
     members [quorate_api::api::register::NewCheck] { own_id own_kind }
     fields [quorate_api::api::register::NewNode] { address datacenter id meta modify_index node tagged_addresses }
     fields [quorate_api::api::register::NewService] { address enable_tag_override id kind meta modify_index port service
@@ -255,28 +308,33 @@ released! {
         skip_node_update tagged_addresses }
     members [quorate_api::api::register::Registration] { into_parts }
     items [quorate_api::api::register::Status] { Critical Passing Warning }
-    items [quorate_api::api::session, quorate_client::api::session, quorate::api::session, quorate::client::api::session]
-        { Behavior Created NewSession SERF_HEALTH ServiceCheck Session }
+    items [quorate_api::api::session, quorate::api::session, quorate_client::api::session, quorate_node::api::session,
+        quorate::client::api::session, quorate_node::client::api::session] { Behavior Created NewSession SERF_HEALTH
+        ServiceCheck Session }
     items [quorate_api::api::session::Behavior] { Delete Release }
     fields [quorate_api::api::session::Created] { id }
-    fields [quorate_api::api::session::NewSession] { behavior checks exact lock_delay name node node_checks service_checks
-        ttl }
+    fields [quorate_api::api::session::NewSession] { behavior checks exact lock_delay name node node_checks
+        service_checks ttl }
     members [quorate_api::api::session::NewSession] { bound_to parsed_ttl }
     fields [quorate_api::api::session::ServiceCheck] { id namespace }
     fields [quorate_api::api::session::Session] { behavior create_index exact id lock_delay modify_index name node
         node_checks service_checks ttl }
-    items [quorate_api::api::sidecar, quorate_client::api::sidecar, quorate::api::sidecar, quorate::client::api::sidecar]
-        { LOOPBACK PROXY Registration SUFFIX Upstream host_and_port whole }
+    items [quorate_api::api::sidecar, quorate::api::sidecar, quorate_client::api::sidecar, quorate_node::api::sidecar,
+        quorate::client::api::sidecar, quorate_node::client::api::sidecar] { LOOPBACK PROXY Registration SUFFIX Upstream
+        host_and_port whole }
     fields [quorate_api::api::sidecar::Registration] { service sidecar }
-    members [quorate_api::api::sidecar::Registration] { definitions read }
-    fields [quorate_api::api::sidecar::Upstream] { config datacenter destination_name destination_type local_bind_address
-        local_bind_port local_bind_socket_mode local_bind_socket_path }
+    members [quorate_api::api::sidecar::Registration] { definitions read read_from_file }
+    fields [quorate_api::api::sidecar::Upstream] { config datacenter destination_name destination_type
+        local_bind_address local_bind_port local_bind_socket_mode local_bind_socket_path }
     members [quorate_api::api::sidecar::Upstream] { local_address local_host }
-    items [quorate_api::api::summary, quorate_client::api::summary, quorate::api::summary, quorate::client::api::summary]
-        { Failing Health Key List Lock Moment Node Overview Service Session Version }
-    fields [quorate_api::api::summary::Failing] { check_id modify_index name node output service_id service_name status }
+    items [quorate_api::api::summary, quorate::api::summary, quorate_client::api::summary, quorate_node::api::summary,
+        quorate::client::api::summary, quorate_node::client::api::summary] { Failing Health Key List Lock Moment Node
+        Overview Service Session Version }
+    fields [quorate_api::api::summary::Failing] { check_id modify_index name node output service_id service_name status
+        }
     fields [quorate_api::api::summary::Health] { critical passing warning }
     fields [quorate_api::api::summary::Key] { folder key modify_index session size }
+    unchecked_fields [quorate_api::api::summary::List] { failing rows total }
     fields [quorate_api::api::summary::Lock] { fence holder key queue waiting }
     fields [quorate_api::api::summary::Moment] { index reads time writes }
     fields [quorate_api::api::summary::Node] { address instances node status }
@@ -284,10 +342,11 @@ released! {
     fields [quorate_api::api::summary::Service] { instances name status tags }
     fields [quorate_api::api::summary::Session] { holds lease_ms locks session }
     fields [quorate_api::api::summary::Version] { exists index modify_index session size }
-    items [quorate_api::api::time, quorate_client::api::time, quorate::api::time, quorate::client::api::time] { date
-        unix_millis }
-    items [quorate_api::api::txn, quorate_client::api::txn, quorate::api::txn, quorate::client::api::txn] { CheckOperation
-        KvOperation NodeOperation Operation ServiceOperation SessionOperation TxnAnswer TxnError TxnResult }
+    items [quorate_api::api::time, quorate::api::time, quorate_client::api::time, quorate_node::api::time,
+        quorate::client::api::time, quorate_node::client::api::time] { date unix_millis }
+    items [quorate_api::api::txn, quorate::api::txn, quorate_client::api::txn, quorate_node::api::txn,
+        quorate::client::api::txn, quorate_node::client::api::txn] { CheckOperation KvOperation NodeOperation Operation
+        ServiceOperation SessionOperation TxnAnswer TxnError TxnResult }
     fields [quorate_api::api::txn::CheckOperation] { check verb }
     fields [quorate_api::api::txn::KvOperation] { flags index key session value verb }
     fields [quorate_api::api::txn::NodeOperation] { node verb }
@@ -297,20 +356,36 @@ released! {
     fields [quorate_api::api::txn::TxnAnswer] { errors filtered results }
     fields [quorate_api::api::txn::TxnError] { op_index what }
     items [quorate_api::api::txn::TxnResult] { Check Kv Node Service }
-    items [quorate_api::filter, quorate::filter] { Error Filter Selected implement paths }
-    items [quorate_api::filter::implement, quorate::filter::implement] { Match Mistake Test Word inside }
+    items [quorate_api::api::weak, quorate::api::weak, quorate_client::api::weak, quorate_node::api::weak,
+        quorate::client::api::weak, quorate_node::client::api::weak] { make_integers parse_bool }
+    items [quorate_api::api::zookeeper, quorate::api::zookeeper, quorate_client::api::zookeeper,
+        quorate_node::api::zookeeper, quorate::client::api::zookeeper, quorate_node::client::api::zookeeper] { Grant
+        Import Listing Node }
+    fields [quorate_api::api::zookeeper::Grant] { id permissions scheme }
+    fields [quorate_api::api::zookeeper::Import] { nodes zxid }
+    fields [quorate_api::api::zookeeper::Listing] { children has_more node zxid }
+    fields [quorate_api::api::zookeeper::Node] { acl aversion children ctime cversion czxid is_null kind mtime mzxid
+        path pzxid session value version }
+    items [quorate_api::filter, quorate::filter, quorate_node::filter] { Error Filter Selected implement paths }
+    unchecked_members [quorate_api::filter::Filter] { of parse wants wants_all }
+    unchecked_members [quorate_api::filter::Selected] { test }
+    items [quorate_api::filter::implement, quorate::filter::implement, quorate_node::filter::implement] { Match Mistake
+        Test Word inside }
     fields [quorate_api::filter::implement::Match] { negated path relation value }
     members [quorate_api::filter::implement::Match] { no_field }
     fields [quorate_api::filter::implement::Mistake] { at said }
     members [quorate_api::filter::implement::Mistake] { shown }
     fields [quorate_api::filter::implement::Word] { at text }
-    items [quorate_api::hcl, quorate::hcl] { Entry Node check_encoding document group is_json lenient parse }
+    items [quorate_api::hcl, quorate::hcl, quorate_node::hcl] { Entry Node check_encoding document group is_json lenient
+        parse }
     items [quorate_api::hcl::Node] { List Object Scalar }
     members [quorate_api::hcl::Node] { combine elements entries scalar to_value }
-    items [quorate_api::limits] { BOOKMARK_INTERVAL DEFAULT_QUERY_TIME FARTHEST FILES_KEPT FILTER_DEPTH FILTER_PATTERN
-        FILTER_PATTERNS FILTER_TEXT KIB LAST_CONTACT_THRESHOLD LEAF_LIFE LEAF_LIVES LEAST_HEIGHT LEAST_MOVE MAX_ENTRY
-        MAX_INTENTION_DESCRIPTION MAX_QUERY_TIME MAX_ROOT_LIFE MAX_TRAILING_LOGS MAX_VALUE_CEILING MIB ROOT_LIFE
-        SIDECAR_CHECK_INTERVAL SIDECAR_PORTS STABILIZATION_TIME WAIT_JITTER_FRACTION WORST_ESTIMATE }
+    items [quorate_api::limits, quorate::limits, quorate_agent::limits, quorate_client::limits, quorate_cluster::limits,
+        quorate_node::limits, quorate_state::limits, quorate::client::limits, quorate_node::client::limits] {
+        FILTER_DEPTH FILTER_PATTERN FILTER_PATTERNS FILTER_TEXT LAST_CONTACT_THRESHOLD LEAF_LIFE LEAF_LIVES
+        MAX_INTENTION_DESCRIPTION MAX_ROOT_LIFE MAX_TRAILING_LOGS ROOT_LIFE SIDECAR_CHECK_INTERVAL SIDECAR_PORTS
+        STABILIZATION_TIME }
     items [quorate_api::pattern] { compile }
-    items [quorate_api::text] { decode strict_json }
+    items [quorate_api::text] { decode decode_base64 portable strict_json without_line_breaks }
+    unchecked_items [unnamed::Relation] { Contains Empty Equal Matches }
 }

@@ -1,6 +1,8 @@
 //! A program written against a release keeps compiling. These lists have the public names of all crates of commit
-//! 58f2a5b, which include those of the releases before it: every item and variant, and the fields and methods that are
-//! not generic. The compiler is the test.
+//! 1e0523f, which include those of the releases before it.
+//!
+//! The compiler checks every item and variant, and the fields and methods that are not generic. The script `run` also
+//! checks the lines that begin with `unchecked`, and that `added.txt` has every other public name.
 //!
 //! Never remove a name. If its code moves, re-export it in `src/compat.rs`.
 
@@ -10,21 +12,29 @@
 macro_rules! released {
     ($($kind:ident [$($($segment:ident)::+),+] $names:tt)*) => { $($(released!(@$kind [$($segment)::+] $names);)+)* };
     (@items [$($path:tt)+] {$($name:ident)*}) => { use $($path)+::{$($name as _),*}; };
-    (@fields [$type:ty] {$($name:ident)*}) => { const _: fn(&$type) = |value| { $(let _ = &value.$name;)* }; };
+    (@fields [$type:ty] {$($name:tt)*}) => { const _: fn(&$type) = |value| { $(let _ = &value.$name;)* }; };
     (@members [$type:ty] {$($name:ident)*}) => { const _: fn() = || { $(let _ = <$type>::$name;)* }; };
+    (@unchecked_items $path:tt $names:tt) => {};
+    (@unchecked_fields $path:tt $names:tt) => {};
+    (@unchecked_members $path:tt $names:tt) => {};
 }
 
 mod adapters;
+mod agent;
 mod api;
 mod base;
 mod client;
 mod cluster;
+mod node;
 mod program;
 mod state;
 mod world;
 
 use quorate::secret::Secret;
 use quorate::state::acl::{Change, MANAGEMENT};
+
+// rustdoc leaves out the methods of an `impl dyn Trait`, so `run` cannot list them.
+released!(@members [dyn quorate::world::Socket] { recv_from });
 
 /// These functions are wrappers, because `acl` takes the time and the ids as arguments.
 #[test]

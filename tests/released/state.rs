@@ -1,133 +1,208 @@
-//! The released names of the crate `quorate-state`.
+//! The released names of the crate `quorate-state`. `run --release` writes this file.
 
 released! {
     items [quorate_state] { acl archive convert import limits prepared_query state }
-    items [quorate_state::acl] { Access AccessControl Authorizer Bearer Denied DownPolicy Filtered Named PROXY Primary
-        Purpose Resource Right Rights Rules UnknownToken etcd founded guarding manager permit permit_on_node
-        refused_parts reserved_for templates }
+    items [quorate_state::acl, quorate_node::acl] { Access AccessControl Authorizer Bearer ClusterView Denied DownPolicy
+        Filtered Named PROXY Primary Purpose Resolution Resource Right Rights Rules TokenResolver UnknownToken etcd
+        founded guarding manager permit permit_on_node refused_parts reserved_for templates }
     items [quorate_state::acl::Access] { Deny List Read Write }
     members [quorate_state::acl::Access] { name }
     fields [quorate_state::acl::AccessControl] { async_cache key_lists primary }
-    members [quorate_state::acl::AccessControl] { authorize_listing authorizer authorizer_or_deny follow followed is_on
-        needs_primary new off primary_refuses rights secondary_to }
+    members [quorate_state::acl::AccessControl] { authorize_listing authorizer authorizer_or_deny awaits_confirmation
+        configured_mode follow followed is_on is_on_in is_secondary join life may_be_on mode needs_primary new off
+        off_in primary_refuses resolve_with resolver_for rights rights_in secondary_to time }
     members [quorate_state::acl::Authorizer] { authorize_endpoint check config_entry event given instance intention
         is_open key new node open query rights service session }
+    unchecked_members [quorate_state::acl::Authorizer] { demand }
     items [quorate_state::acl::Bearer] { Agent Anonymous Recovery Token }
+    unchecked_members [quorate_state::acl::ClusterView] { acl_mode expects_copy has_caught_up time }
     members [quorate_state::acl::Denied] { is_anonymous }
     items [quorate_state::acl::DownPolicy] { Allow Deny Extend }
     members [quorate_state::acl::Filtered] { get set }
+    unchecked_members [quorate_state::acl::Primary] { catch_up is_down is_pending refuses }
     items [quorate_state::acl::Purpose] { Agent Default Dns Recovery Registration Replication }
     members [quorate_state::acl::Purpose] { named }
-    items [quorate_state::acl::Resource] { Acl Agent EtcdKey Event Intention Key Keyring Mesh Node Operator Query Service
-        Session }
+    fields [quorate_state::acl::Resolution] { life rights }
+    items [quorate_state::acl::Resource] { Acl Agent EtcdKey Event Intention Key Keyring Mesh Node Operator Query
+        Service Session Znode }
     members [quorate_state::acl::Resource] { ALL has_names name }
     items [quorate_state::acl::Right] { Acl Agent EachOperation EtcdKey Event Everything Intention Key Keyring Node
-        Operator Query Service Session }
+        Operator Query Service Session Znode }
     members [quorate_state::acl::Right] { fixed }
-    members [quorate_state::acl::Rights] { bearer demand_any demand_config demand_range everything new recovery
-        without_mesh }
-    members [quorate_state::acl::Rules] { about beginning check_storable join least_below of_stored one parse }
-    items [quorate_state::acl::etcd] { permit_lease permit_txn }
-    items [quorate_state::acl::templates] { TEMPLATES Template is_identity_name }
+    members [quorate_state::acl::Rights] { bearer demand_any demand_config demand_range everything is_unconfirmed new
+        recovery without_mesh without_znodes }
+    unchecked_members [quorate_state::acl::Rights] { access allows allows_all allows_some demand demand_all }
+    members [quorate_state::acl::Rules] { about beginning check_storable join least_below of_stored one parse storable }
+    unchecked_members [quorate_state::acl::TokenResolver] { cached resolve }
+    items [quorate_state::acl::etcd, quorate_node::acl::etcd] { permit_lease permit_txn }
+    items [quorate_state::acl::templates, quorate_node::acl::templates] { TEMPLATES Template is_identity_name }
     fields [quorate_state::acl::templates::Template] { description name }
     members [quorate_state::acl::templates::Template] { find render takes_name text }
-    items [quorate_state::archive, quorate::archive] { Archive Configuration Meta Origin Own Server Share read write }
+    items [quorate_state::archive, quorate::archive, quorate_node::archive] { Archive Capacity Configuration Encoder
+        Meta Origin Own Purpose Server Share Sizer Summary read read_meta write }
     fields [quorate_state::archive::Archive] { chunks meta state }
     members [quorate_state::archive::Archive] { keys kinds }
+    members [quorate_state::archive::Capacity] { check_file of }
     fields [quorate_state::archive::Configuration] { servers }
+    members [quorate_state::archive::Encoder] { plain_size size }
     fields [quorate_state::archive::Meta] { configuration configuration_index id index own peers size term version }
     fields [quorate_state::archive::Origin] { cluster index servers term }
     fields [quorate_state::archive::Own] { cluster epoch format revision }
+    items [quorate_state::archive::Purpose] { Inspect Load Restore Verify }
     fields [quorate_state::archive::Server] { address id suffrage }
     fields [quorate_state::archive::Share] { count name size }
+    members [quorate_state::archive::Sizer] { finish new step }
+    members [quorate_state::archive::Summary] { into_shares with_keys }
     items [quorate_state::convert] { acl filter to_api to_state }
     items [quorate_state::convert::acl] { auth_method binding_rule }
     items [quorate_state::convert::filter] { CatalogInstance HealthInstance Instance selector }
     items [quorate_state::convert::to_api] { all answers_for catalog_service check check_on instance is_native node
         service service_entry session status status_named }
     items [quorate_state::convert::to_state] { check node registration service validated }
-    items [quorate_state::import, quorate::import] { Note Report read }
+    items [quorate_state::import, quorate::import, quorate_node::import] { Decoded Decoder Note Report default_port read
+        }
+    fields [quorate_state::import::Decoded] { archive report summary }
+    members [quorate_state::import::Decoder] { feed finish new }
     fields [quorate_state::import::Note] { count examples }
     fields [quorate_state::import::Report] { imported longest_lock notes }
-    items [quorate_state::limits] { BOOKMARK_INTERVAL COMPILED_RULES_BYTES DEFAULT_QUERY_TIME DEFAULT_QUOTA DUE_DELAYS
-        DUE_TOKENS DUE_TOMBSTONES DUE_WAITERS ETCD_HISTORY_BYTES FARTHEST FILES_KEPT FILTER_DEPTH FILTER_PATTERN
-        FILTER_PATTERNS FILTER_TEXT FOREIGN_JUMP HISTORY_BYTES HISTORY_OVERHEAD HISTORY_REVISIONS KIB
-        LAST_CONTACT_THRESHOLD LEAF_LIFE LEAF_LIVES LEAST_HEIGHT LEAST_MOVE LOCK_VALUE_ABOVE_QUOTA MAX_ACL_LINKS
-        MAX_ANSWERS MAX_ARCHIVE MAX_ARCHIVE_META MAX_CHECKPOINT_KEY MAX_CHECK_OUTPUT MAX_CONFIG_ENTRY MAX_ENTRY
-        MAX_ETCD_KEY MAX_ETCD_NESTED_OPERATIONS MAX_ETCD_OPERATIONS MAX_ETCD_REQUEST MAX_ETCD_TTL MAX_ETCD_URL
-        MAX_INCARNATIONS MAX_INTENTION_DESCRIPTION MAX_KEY MAX_LOCK_DELAY MAX_LOCK_WAIT MAX_MESH MAX_META_KEY
-        MAX_META_VALUE MAX_NAME MAX_PAIRS MAX_POLICY MAX_PREPARED_QUERY MAX_QUERY_TIME MAX_REPLICAS MAX_RESTORE
-        MAX_RETIRED_ROOTS MAX_REVISION MAX_ROOT MAX_ROOT_LIFE MAX_SECRET MAX_SESSION_CHECKS MAX_SESSION_TTL MAX_TAGS
-        MAX_TAG_BYTES MAX_TOMBSTONES MAX_TRAILING_LOGS MAX_TXN_OPERATIONS MAX_TXN_RESULTS MAX_VALUE_CEILING MAX_WAITERS
-        MIB OPEN_REQUESTS REQUEST_MEMORY RESTORE_PART RESTORE_PATIENCE RIGHTS_KEPT ROOT_LIFE SEAL_PATIENCE
-        SIDECAR_CHECK_INTERVAL SIDECAR_PORTS STABILIZATION_TIME TOMBSTONE_TTL WAIT_JITTER_FRACTION WORST_ESTIMATE }
+    members [quorate_state::import::Report] { note }
+    items [quorate_state::limits, quorate::limits, quorate_agent::limits, quorate_cluster::limits, quorate_node::limits]
+        { COMPILED_RULES_BYTES DEFAULT_QUOTA DUE_DELAYS DUE_TOKENS DUE_TOMBSTONES DUE_WAITERS ETCD_HISTORY_BYTES
+        FOREIGN_JUMP HISTORY_BYTES HISTORY_OVERHEAD HISTORY_REVISIONS LOCK_VALUE_ABOVE_QUOTA MAX_ACL_LINKS MAX_ANSWERS
+        MAX_ARCHIVE MAX_ARCHIVE_META MAX_CHECKPOINT_KEY MAX_CHECK_OUTPUT MAX_CONFIG_ENTRY MAX_ETCD_KEY
+        MAX_ETCD_NESTED_OPERATIONS MAX_ETCD_OPERATIONS MAX_ETCD_REQUEST MAX_ETCD_TTL MAX_ETCD_URL MAX_INCARNATIONS
+        MAX_KEY MAX_LOCK_DELAY MAX_LOCK_WAIT MAX_MESH MAX_MESSAGE MAX_META_KEY MAX_META_VALUE MAX_NAME MAX_PAIRS
+        MAX_POLICY MAX_PREPARED_QUERY MAX_REPLICAS MAX_REPORT_ERROR MAX_RESTORE MAX_RETIRED_ROOTS MAX_REVISION MAX_ROOT
+        MAX_SCHEMA MAX_SECRET MAX_SESSION_CHECKS MAX_SESSION_TTL MAX_TAGS MAX_TAG_BYTES MAX_TOMBSTONES
+        MAX_TXN_OPERATIONS MAX_TXN_RESULTS MAX_WAITERS MAX_ZNODE_ACL MAX_ZNODE_GRANTS MAX_ZOOKEEPER_TIMEOUT
+        OPEN_REQUESTS REQUEST_MEMORY RESTORE_PART RESTORE_PATIENCE RIGHTS_KEPT SEAL_PATIENCE TOMBSTONE_TTL }
     items [quorate_state::prepared_query] { checked find id near resolve shown ttl }
     items [quorate_state::prepared_query::near, quorate::queries::near] { Asking CLIENT sort }
     fields [quorate_state::prepared_query::near::Asking] { agent client }
-    items [quorate_state::state, quorate::state] { Acl Authority AuthorityChange AuthorityRow Autopilot AutopilotConfig
-        AutopilotRow BASE_VERSION Catalog Change ClusterChange Command Digest Entry GROWN History Holder Key KvRow
-        KvTable Loader LogTime Origin QUOTA_EXCEEDED Query QueryRow QueryTable Queues Quota Registration Reply RequestId
-        Response RetiredRoot Root RootRow Rotation SETTINGS_VERSION STATE_FORMAT Session SessionRow SessionTable
-        Standing State StoredRow Subject Touched Waiter acl catalog config etcd history query replica restore session
-        txn }
+    items [quorate_state::state, quorate::state, quorate_node::state] { Acl AclMode Authority AuthorityChange
+        AuthorityRow Autopilot AutopilotConfig AutopilotRow BASE_VERSION Catalog Change ClusterChange Command Digest
+        Entry FACTS_VERSION GROWN History Holder Key KvRow KvTable Loader LogTime Origin QUOTA_EXCEEDED Query QueryRow
+        QueryTable Queues Quota Registration Reply RequestId Response RetiredRoot Root RootRow Rotation SETTINGS_VERSION
+        STATE_FORMAT Session SessionRow SessionTable Standing State StoredRow Subject Touched Waiter acl catalog config
+        etcd folder history query replica restore session txn zookeeper }
+    members [quorate_state::state::Acl] { all_auth_methods all_policies all_roles all_tokens auth_method auth_method_of
+        binding_rule binding_rules_of borne changed_at extension has_digests policy policy_named role role_named token }
+    items [quorate_state::state::AclMode] { Allow Deny Off }
+    members [quorate_state::state::AclMode] { name }
     members [quorate_state::state::Authority] { root row signer }
     items [quorate_state::state::AuthorityChange] { Prune Set }
+    unchecked_fields [quorate_state::state::AuthorityChange::Prune] { now }
+    unchecked_fields [quorate_state::state::AuthorityChange::Set] { configuration rotation seen }
     fields [quorate_state::state::AuthorityRow] { configuration cross_signed indexes longest_life retired }
     members [quorate_state::state::Autopilot] { config }
     fields [quorate_state::state::AutopilotConfig] { cleanup_dead_servers last_contact_threshold max_trailing_logs
         min_quorum server_stabilization_time }
     fields [quorate_state::state::AutopilotRow] { config create_index modify_index }
-    items [quorate_state::state::ClusterChange] { Configure Upgrade }
-    items [quorate_state::state::Command] { Acl Authority AutopilotSet Cluster Config Deregister Etcd InstallRoot
-        KeepHistory KeepRoot KvAcquire KvDelete KvDeleteTree KvFenced KvRelease KvSet LockCallOff LockPass LockQueue
-        LockRelease Places QueryDelete QuerySet Register Replica Restore SessionCreate SessionCreateWithin
-        SessionDestroy SessionExpire Txn }
-    members [quorate_state::state::Command] { first_version }
+    members [quorate_state::state::Catalog] { all_services check checks checks_of checks_on counts instance_count
+        instances names_and_tags node node_by_id node_called nodes nodes_at of_node place places service services
+        services_at services_on }
+    unchecked_members [quorate_state::state::Catalog] { shuffled_instances sort_by_distance }
+    unchecked_fields [quorate_state::state::Change] { after before key revision }
+    unchecked_members [quorate_state::state::Change] { without_before }
+    items [quorate_state::state::ClusterChange] { Configure LowerAcl PrepareRestore RaiseAcl Upgrade }
+    unchecked_fields [quorate_state::state::ClusterChange::Configure] { enforce_agent_tokens lock_delay quota }
+    unchecked_fields [quorate_state::state::ClusterChange::PrepareRestore] { cluster id time }
+    unchecked_fields [quorate_state::state::ClusterChange::Upgrade] { new version }
+    items [quorate_state::state::Command] { Acl Annotated Authority AutopilotSet Cluster Config Deregister Etcd Folder
+        InstallRoot KeepHistory KeepRoot KvAcquire KvDelete KvDeleteTree KvFenced KvRelease KvSet LockCallOff LockPass
+        LockQueue LockRelease Places QueryDelete QuerySet Register Replica Restore SessionCreate SessionCreateWithin
+        SessionDestroy SessionExpire Txn ZooKeeper }
+    members [quorate_state::state::Command] { annotated first_version folder_change has_rule key_writes }
+    unchecked_fields [quorate_state::state::Command::AutopilotSet] { cas config }
+    unchecked_fields [quorate_state::state::Command::Deregister] { check node service }
+    unchecked_fields [quorate_state::state::Command::InstallRoot] { key root }
+    unchecked_fields [quorate_state::state::Command::KvAcquire] { flags key session value }
+    unchecked_fields [quorate_state::state::Command::KvDelete] { cas key }
+    unchecked_fields [quorate_state::state::Command::KvDeleteTree] { prefix }
+    unchecked_fields [quorate_state::state::Command::KvFenced] { fence key lock verb }
+    unchecked_fields [quorate_state::state::Command::KvRelease] { fence flags key session value }
+    unchecked_fields [quorate_state::state::Command::KvSet] { cas flags key value }
+    unchecked_fields [quorate_state::state::Command::LockCallOff] { asked lock session }
+    unchecked_fields [quorate_state::state::Command::LockQueue] { lock session wait }
+    unchecked_fields [quorate_state::state::Command::LockRelease] { fence lock session }
+    unchecked_fields [quorate_state::state::Command::QueryDelete] { id }
+    unchecked_fields [quorate_state::state::Command::QuerySet] { id new query }
+    unchecked_fields [quorate_state::state::Command::Replica] { change dataset }
+    unchecked_fields [quorate_state::state::Command::Restore] { id stage }
+    unchecked_fields [quorate_state::state::Command::SessionCreate] { id session }
+    unchecked_fields [quorate_state::state::Command::SessionCreateWithin] { id quota session }
+    unchecked_fields [quorate_state::state::Command::SessionDestroy] { id }
+    unchecked_fields [quorate_state::state::Command::SessionExpire] { id term }
+    fields [quorate_state::state::Digest] { 0 }
     fields [quorate_state::state::Entry] { command request rights time }
+    unchecked_members [quorate_state::state::History] { after bounds bytes floor is_empty len }
     fields [quorate_state::state::Holder] { fence session }
     members [quorate_state::state::Key] { as_bytes }
     fields [quorate_state::state::KvRow] { create_index flags holder lock_index modify_index value }
     members [quorate_state::state::KvTable] { as_of as_of_between get held_by history holds index is_empty key_index len
-        prefix prefix_after prefix_index }
+        prefix prefix_after prefix_index written_since }
     members [quorate_state::state::Loader] { finish row }
+    fields [quorate_state::state::LogTime] { 0 }
     fields [quorate_state::state::Origin] { request rights }
+    fields [quorate_state::state::Query] { definition name session template }
+    fields [quorate_state::state::QueryRow] { create_index modify_index query }
+    members [quorate_state::state::QueryTable] { get iter named }
     members [quorate_state::state::Queues] { is_empty len locks of place_of waited_for }
     fields [quorate_state::state::Quota] { client sessions }
+    members [quorate_state::state::Quota] { remote }
     fields [quorate_state::state::Registration] { checks node service skip_node }
-    items [quorate_state::state::Reply] { Committed Done Etcd FencedOff Forgotten Granted Query Queued Refused
-        RightsChanged RolledBack Session }
+    items [quorate_state::state::Reply] { Committed Done Etcd FencedOff Folder Forgotten Granted Query Queued Refused
+        RightsChanged RolledBack Session ZooKeeper }
+    unchecked_fields [quorate_state::state::Reply::FencedOff] { current }
+    unchecked_fields [quorate_state::state::Reply::Granted] { fence }
+    unchecked_fields [quorate_state::state::Reply::Queued] { place }
     fields [quorate_state::state::RequestId] { acknowledged_below born incarnation sequence }
     fields [quorate_state::state::Response] { reply revision }
     fields [quorate_state::state::RetiredRoot] { row until }
     fields [quorate_state::state::Root] { certificate id name not_after not_before serial signing_key_id trust_domain }
     fields [quorate_state::state::RootRow] { create_index root }
     fields [quorate_state::state::Rotation] { cross_signed key retire_until root }
-    members [quorate_state::state::State] { acl acl_origin acl_updates apply authority autopilot backup bootstrapped
-        catalog changes_since check_replica check_version cluster_version config config_updates digest
-        enforces_agent_tokens entries epoch etcd has_own index_of is_sealed kv loader lock_delay log_time next_due pack
-        queries queues read_transaction records recover recovery_delay replicas returned_bytes revision rows rows_after
-        sessions standing storage_quota stored_bytes total_bytes updates_to }
+    fields [quorate_state::state::Session] { behavior exact lock_delay name node node_checks service_checks ttl }
+    members [quorate_state::state::Session] { life }
+    fields [quorate_state::state::SessionRow] { create_index session }
+    members [quorate_state::state::SessionTable] { get is_empty iter len on_node }
+    items [quorate_state::state::Standing] { Condemned Endless Gone Renewable }
+    members [quorate_state::state::State] { acl acl_mode acl_origin acl_updates apply authority autopilot backup
+        bootstrapped catalog changes_since check_replica check_version check_work cluster_version config config_updates
+        delays_zookeeper deleted_since deleted_within digest draft drafts edits_of enforces_agent_tokens entries epoch
+        etcd first_cluster folder_revision has_own index_of is_delayed_semaphore is_sealed is_unchanged keep_secret
+        keys_at kv loader lock_delay log_time needs_time next_due pack queries queues read_transaction records recover
+        recover_at recovery_delay replicas reports returned_bytes revision rows rows_after rules sessions standing
+        storage_quota stored_bytes total_bytes updates_to versions zookeeper }
     fields [quorate_state::state::StoredRow] { key row table }
     members [quorate_state::state::StoredRow] { kind }
-    items [quorate_state::state::Subject] { Acl Autopilot Bootstrap Check Config Etcd EtcdLease Kv Lock Node NodeServices
-        Place Query Revoked Root Service Session }
+    items [quorate_state::state::Subject] { Acl Autopilot Bootstrap Check Config Etcd EtcdLease Folder Kv Lock Node
+        NodeServices Place Query Report Revoked Root Service Session Znode ZooKeeperSession }
     fields [quorate_state::state::Touched] { key revision subject }
     members [quorate_state::state::Touched] { session }
     fields [quorate_state::state::Waiter] { asked session until }
-    items [quorate_state::state::acl, quorate::state::acl] { ANONYMOUS Acl AuthMethod BindingRule Change Extension Grants
-        INITIAL_TOKEN Indexed MANAGEMENT NodeIdentity Owner Policy PolicyRow READ_ONLY Role RoleRow ServiceIdentity
-        TemplatedPolicy Token TokenRow }
-    members [quorate_state::state::acl::Acl] { all_auth_methods all_policies all_roles all_tokens auth_method
-        auth_method_of binding_rule binding_rules_of borne extension policy policy_named role role_named token }
+    items [quorate_state::state::acl, quorate::state::acl, quorate_node::state::acl] { ANONYMOUS Acl AuthMethod
+        BindingRule Change Extension Grants INITIAL_TOKEN Indexed MANAGEMENT NodeIdentity Owner Policy PolicyRow
+        READ_ONLY Role RoleRow ServiceIdentity TemplatedPolicy Token TokenRow }
     fields [quorate_state::state::acl::AuthMethod] { config description display_name kind max_token_ttl name
         token_locality }
-    fields [quorate_state::state::acl::BindingRule] { auth_method bind_name bind_type bind_variable description selector }
+    fields [quorate_state::state::acl::BindingRule] { auth_method bind_name bind_type bind_variable description selector
+        }
     items [quorate_state::state::acl::Change] { Bootstrap DropAuthMethod DropBindingRule DropPolicy DropRole DropToken
         Found SetAuthMethod SetBindingRule SetExtendedRole SetExtendedToken SetPolicy SetRole SetToken }
     members [quorate_state::state::acl::Change] { extended is_missing }
+    unchecked_fields [quorate_state::state::acl::Change::Bootstrap] { accessor reset token }
+    unchecked_fields [quorate_state::state::acl::Change::Found] { policies tokens }
+    unchecked_fields [quorate_state::state::acl::Change::SetBindingRule] { id new rule }
+    unchecked_fields [quorate_state::state::acl::Change::SetExtendedRole] { id new role templates }
+    unchecked_fields [quorate_state::state::acl::Change::SetExtendedToken] { accessor extension life new token }
+    unchecked_fields [quorate_state::state::acl::Change::SetPolicy] { id new policy }
+    unchecked_fields [quorate_state::state::acl::Change::SetRole] { id new role }
+    unchecked_fields [quorate_state::state::acl::Change::SetToken] { accessor life new token }
     fields [quorate_state::state::acl::Extension] { auth_method templates }
     members [quorate_state::state::acl::Extension] { is_empty }
     fields [quorate_state::state::acl::Grants] { nodes policies roles services }
+    unchecked_fields [quorate_state::state::acl::Indexed] { create_index modify_index value }
     fields [quorate_state::state::acl::NodeIdentity] { datacenter name }
     items [quorate_state::state::acl::Owner] { Role Token }
     fields [quorate_state::state::acl::Policy] { datacenters description name rules }
@@ -140,13 +215,12 @@ released! {
     fields [quorate_state::state::acl::Token] { created description ends grants local secret }
     members [quorate_state::state::acl::Token] { is_hashed }
     fields [quorate_state::state::acl::TokenRow] { create_index modify_index token until }
-    items [quorate_state::state::catalog, quorate::state::catalog] { Catalog Check CheckRow Counts Node NodeRow Service
-        ServiceAddress ServiceRow Status Weights first_id in_mesh watch_key watch_node }
-    members [quorate_state::state::catalog::Catalog] { all_services check checks checks_of checks_on counts instance_count
-        instances names_and_tags node node_by_id node_called nodes nodes_at of_node place places service services
-        services_at services_on }
-    fields [quorate_state::state::catalog::Check] { definition id interval kind name notes output service_id service_name
-        service_tags status timeout }
+    unchecked_members [quorate_state::state::acl::TokenRow] { has_expired life }
+    items [quorate_state::state::catalog, quorate::state::catalog, quorate_node::state::catalog] { Catalog Check
+        CheckRow Counts Node NodeRow Service ServiceAddress ServiceRow Status Weights first_id in_mesh watch_key
+        watch_node }
+    fields [quorate_state::state::catalog::Check] { definition id interval kind name notes output service_id
+        service_name service_tags status timeout }
     members [quorate_state::state::catalog::Check] { fits }
     fields [quorate_state::state::catalog::CheckRow] { check create_index modify_index node_name }
     fields [quorate_state::state::catalog::Counts] { checks instances nodes }
@@ -160,81 +234,194 @@ released! {
     fields [quorate_state::state::catalog::ServiceRow] { create_index modify_index node_name service }
     items [quorate_state::state::catalog::Status] { Critical Passing Warning }
     fields [quorate_state::state::catalog::Weights] { passing warning }
-    items [quorate_state::state::config, quorate::state::config] { ConfigChange ConfigTable Parsed Selector StoredEntry
-        key }
+    items [quorate_state::state::config, quorate::state::config, quorate_node::state::config] { ConfigChange ConfigTable
+        Parsed Selector StoredEntry key }
     items [quorate_state::state::config::ConfigChange] { Delete Intention Set }
     members [quorate_state::state::config::ConfigChange] { target }
+    unchecked_fields [quorate_state::state::config::ConfigChange::Delete] { cas kind name }
+    unchecked_fields [quorate_state::state::config::ConfigChange::Intention] { destination new old }
+    unchecked_fields [quorate_state::state::config::ConfigChange::Set] { cas entry }
     members [quorate_state::state::config::ConfigTable] { get intentions intentions_to is_empty of_kind }
     fields [quorate_state::state::config::Parsed] { entry indexes intentions }
     items [quorate_state::state::config::Selector] { Id Source }
     fields [quorate_state::state::config::StoredEntry] { fields kind name }
-    items [quorate_state::state::etcd, quorate::state::etcd] { Block Change Compare End Event Executed Import Invalid
-        KeyRange KeyRow KeySpace Lease Op OpResult Outcome Page Put Query Refusal Relation Snapshot Sort Target Txn }
+    items [quorate_state::state::etcd, quorate::state::etcd, quorate_node::state::etcd] { Block Change Compare End Event
+        Executed Import Invalid KeyRange KeyRow KeySpace Lease Op OpResult Outcome Page Put Query Refusal Relation
+        Snapshot Sort Target Txn }
     fields [quorate_state::state::etcd::Block] { compare failure success }
     items [quorate_state::state::etcd::Change] { Advertise Compact Expire Grant Import KeepHistory Revoke Txn }
+    unchecked_fields [quorate_state::state::etcd::Change::Advertise] { server url }
+    unchecked_fields [quorate_state::state::etcd::Change::Expire] { term timer }
+    unchecked_fields [quorate_state::state::etcd::Change::Grant] { lease ttl }
     fields [quorate_state::state::etcd::Compare] { range relation target }
     items [quorate_state::state::etcd::End] { Before Open Single }
     fields [quorate_state::state::etcd::Executed] { has_changed results revision }
     fields [quorate_state::state::etcd::Import] { leases revision rows }
-    items [quorate_state::state::etcd::Invalid] { DuplicateKey EmptyKey KeyTooLong Malformed TooLarge TooManyOperations }
+    items [quorate_state::state::etcd::Invalid] { DuplicateKey EmptyKey KeyTooLong Malformed TooLarge TooManyOperations
+        }
     fields [quorate_state::state::etcd::KeyRange] { end from }
     members [quorate_state::state::etcd::KeyRange] { common_prefix contains new prefix }
     fields [quorate_state::state::etcd::KeyRow] { create_revision lease mod_revision value version }
-    members [quorate_state::state::etcd::KeySpace] { bytes compacted endpoint evaluate history key_count keys_of lease
-        lease_count lease_of leases read revision snapshot snapshot_at }
+    members [quorate_state::state::etcd::KeySpace] { bytes compacted compares_too_much endpoint evaluate get history
+        key_count keys_of lease lease_count lease_of leases read read_budget revision snapshot snapshot_at }
     fields [quorate_state::state::etcd::Lease] { id ttl }
     members [quorate_state::state::etcd::Lease] { life timer }
     items [quorate_state::state::etcd::Op] { Delete Put Range Txn }
+    unchecked_fields [quorate_state::state::etcd::Op::Delete] { range returns_old }
     items [quorate_state::state::etcd::OpResult] { Delete Put Range Txn }
+    unchecked_fields [quorate_state::state::etcd::OpResult::Delete] { count old revision }
+    unchecked_fields [quorate_state::state::etcd::OpResult::Put] { old revision }
+    unchecked_fields [quorate_state::state::etcd::OpResult::Range] { page revision }
+    unchecked_fields [quorate_state::state::etcd::OpResult::Txn] { succeeded }
     fields [quorate_state::state::etcd::Page] { count more rows }
     fields [quorate_state::state::etcd::Put] { key lease returns_old value }
     fields [quorate_state::state::etcd::Query] { count_only created descending limit modified range revision sort }
     members [quorate_state::state::etcd::Query] { all }
     items [quorate_state::state::etcd::Refusal] { Compacted FutureRevision KeyNotFound LeaseExists LeaseNotFound }
     items [quorate_state::state::etcd::Relation] { Equal Greater Less NotEqual }
-    members [quorate_state::state::etcd::Snapshot] { read }
+    members [quorate_state::state::etcd::Snapshot] { digest read }
     items [quorate_state::state::etcd::Sort] { Created Key Modified Value Version }
     items [quorate_state::state::etcd::Target] { Created Lease Modified Value Version }
-    members [quorate_state::state::etcd::Txn] { check comparisons of only_reads operations }
-    items [quorate_state::state::history, quorate::state::history] { Bounds Change History net }
+    fields [quorate_state::state::etcd::Txn] { 0 }
+    members [quorate_state::state::etcd::Txn] { check check_within comparisons of only_reads operations }
+    items [quorate_state::state::folder, quorate::state::folder, quorate_node::state::folder] { Annotated Commit Content
+        Draft Edit Erasure FolderChange Format INVALID_VALUE KeyWrite NewDraft Outcome REVIEW_REQUIRED Report ReportRow
+        Rule Rules Stamp Unreachable Value Version Versions }
+    members [quorate_state::state::folder::Annotated] { command stamp }
+    fields [quorate_state::state::folder::Commit] { base draft edits prefix upload }
+    items [quorate_state::state::folder::Content] { Deleted Erased Value }
+    fields [quorate_state::state::folder::Draft] { base canary id name prefix revision stamp }
+    fields [quorate_state::state::folder::Edit] { key value }
+    members [quorate_state::state::folder::Edit] { size }
+    fields [quorate_state::state::folder::Erasure] { drafts history versions }
+    items [quorate_state::state::folder::FolderChange] { Abandon Commit Discard Erase Publish Report SetRule Stage }
+    unchecked_fields [quorate_state::state::folder::FolderChange::Abandon] { upload }
+    unchecked_fields [quorate_state::state::folder::FolderChange::Discard] { name prefix }
+    unchecked_fields [quorate_state::state::folder::FolderChange::Erase] { erasure prefix recurse }
+    unchecked_fields [quorate_state::state::folder::FolderChange::Publish] { name prefix revision }
+    unchecked_fields [quorate_state::state::folder::FolderChange::Report] { host prefix report }
+    unchecked_fields [quorate_state::state::folder::FolderChange::SetRule] { prefix rule }
+    unchecked_fields [quorate_state::state::folder::FolderChange::Stage] { edits part upload }
+    items [quorate_state::state::folder::Format] { Auto Csv Json Properties Toml Yaml }
+    members [quorate_state::state::folder::Format] { ALL name }
+    items [quorate_state::state::folder::KeyWrite] { Delete DeleteTree Lock Set }
+    members [quorate_state::state::folder::KeyWrite] { has_rule }
+    fields [quorate_state::state::folder::NewDraft] { canary cas name }
+    items [quorate_state::state::folder::Outcome] { Conflict NoDraft OwnDraft Written }
+    fields [quorate_state::state::folder::Report] { draft error revision }
+    fields [quorate_state::state::folder::ReportRow] { report time }
+    fields [quorate_state::state::folder::Rule] { format review schema secret versions }
+    members [quorate_state::state::folder::Rule] { format_of }
+    members [quorate_state::state::folder::Rules] { is_empty of under }
+    fields [quorate_state::state::folder::Stamp] { accessor author message time }
+    items [quorate_state::state::folder::Unreachable] { Dropped Erased Unversioned }
+    fields [quorate_state::state::folder::Value] { bytes flags }
+    fields [quorate_state::state::folder::Version] { content revision }
+    members [quorate_state::state::folder::Version] { value }
+    members [quorate_state::state::folder::Versions] { between get of stamp under }
+    items [quorate_state::state::history, quorate::state::history, quorate_node::state::history] { Bounds Change History
+        net }
     fields [quorate_state::state::history::Bounds] { bytes revisions }
-    items [quorate_state::state::query, quorate::state::query] { Query QueryRow QueryTable }
-    fields [quorate_state::state::query::Query] { definition name session template }
-    fields [quorate_state::state::query::QueryRow] { create_index modify_index query }
-    members [quorate_state::state::query::QueryTable] { get iter named }
-    items [quorate_state::state::replica, quorate::state::replica] { Cursor Dataset Item Position READ_ONLY_COPY Record
-        ReplicaChange ReplicaRow Replicas Source Staged Update }
+    items [quorate_state::state::query, quorate::state::query, quorate_node::state::query] { Query QueryRow QueryTable }
+    items [quorate_state::state::replica, quorate::state::replica, quorate_node::state::replica] { Ancestor Cursor
+        Dataset Item Lineage Position READ_ONLY_COPY Record ReplicaChange ReplicaRow Replicas Source Staged Update }
+    fields [quorate_state::state::replica::Ancestor] { datacenter id }
     fields [quorate_state::state::replica::Cursor] { generation position }
     items [quorate_state::state::replica::Dataset] { Acl Config Prefix }
     members [quorate_state::state::replica::Dataset] { how_to_end }
     items [quorate_state::state::replica::Item] { Config Extension Key Policy Role Token }
+    fields [quorate_state::state::replica::Lineage] { 0 }
     fields [quorate_state::state::replica::Position] { cluster index }
     members [quorate_state::state::replica::Position] { includes }
     items [quorate_state::state::replica::Record] { Config Extension Key Policy Role Token }
     members [quorate_state::state::replica::Record] { item }
-    items [quorate_state::state::replica::ReplicaChange] { Apply Stage Start Stop }
+    unchecked_fields [quorate_state::state::replica::Record::Key] { flags key value }
+    unchecked_fields [quorate_state::state::replica::Record::Token] { accessor life token }
+    items [quorate_state::state::replica::ReplicaChange] { Apply Promote SetLineage Stage Start Stop }
+    unchecked_fields [quorate_state::state::replica::ReplicaChange::Apply] { after position staged updates }
+    unchecked_fields [quorate_state::state::replica::ReplicaChange::SetLineage] { cluster lineage }
+    unchecked_fields [quorate_state::state::replica::ReplicaChange::Stage] { staged updates }
+    unchecked_fields [quorate_state::state::replica::ReplicaChange::Start] { overwrite source }
     fields [quorate_state::state::replica::ReplicaRow] { cursor dataset source }
-    members [quorate_state::state::replica::Replicas] { acl get iter }
+    members [quorate_state::state::replica::Replicas] { acl get inherited_lineage iter lineage }
     fields [quorate_state::state::replica::Source] { datacenter hashed }
     fields [quorate_state::state::replica::Staged] { batch parts }
     items [quorate_state::state::replica::Update] { Delete Put }
     members [quorate_state::state::replica::Update] { exported of_key size }
-    items [quorate_state::state::restore, quorate::state::restore] { Stage unpack }
+    items [quorate_state::state::restore, quorate::state::restore, quorate_node::state::restore] { Stage unpack }
     items [quorate_state::state::restore::Stage] { Abandon Again Begin Part Seal Switch }
-    items [quorate_state::state::session, quorate::state::session] { Behavior SERF_HEALTH Session SessionRow SessionTable
-        Standing }
+    unchecked_fields [quorate_state::state::restore::Stage::Begin] { foreign }
+    unchecked_fields [quorate_state::state::restore::Stage::Part] { number rows }
+    unchecked_fields [quorate_state::state::restore::Stage::Seal] { parts }
+    items [quorate_state::state::session, quorate::state::session, quorate_node::state::session] { Behavior SERF_HEALTH
+        Session SessionRow SessionTable Standing }
     items [quorate_state::state::session::Behavior] { Delete Release }
-    fields [quorate_state::state::session::Session] { behavior exact lock_delay name node node_checks service_checks ttl }
-    members [quorate_state::state::session::Session] { life }
-    fields [quorate_state::state::session::SessionRow] { create_index session }
-    members [quorate_state::state::session::SessionTable] { get is_empty iter len on_node }
-    items [quorate_state::state::session::Standing] { Condemned Endless Gone Renewable }
-    items [quorate_state::state::txn, quorate::state::txn] { CatalogVerb Failure Given KvVerb Operation }
+    items [quorate_state::state::txn, quorate::state::txn, quorate_node::state::txn] { CatalogVerb Failure Given KvVerb
+        Operation READS_TOO_MUCH }
     items [quorate_state::state::txn::CatalogVerb] { Cas Delete DeleteAt DeleteCas Get Set }
     fields [quorate_state::state::txn::Failure] { operation why }
     items [quorate_state::state::txn::Given] { Check Kv Node Service }
     items [quorate_state::state::txn::KvVerb] { Cas CheckFence CheckIndex CheckNotExists CheckSession Delete DeleteCas
         DeleteTree Get GetOrEmpty GetTree Lock Set Unlock }
+    unchecked_fields [quorate_state::state::txn::KvVerb::Cas] { flags index value }
+    unchecked_fields [quorate_state::state::txn::KvVerb::Lock] { flags session value }
+    unchecked_fields [quorate_state::state::txn::KvVerb::Set] { flags value }
+    unchecked_fields [quorate_state::state::txn::KvVerb::Unlock] { fence flags session value }
     items [quorate_state::state::txn::Operation] { Check Kv Node Service SessionDelete }
     members [quorate_state::state::txn::Operation] { only_reads }
+    unchecked_fields [quorate_state::state::txn::Operation::Check] { check node verb }
+    unchecked_fields [quorate_state::state::txn::Operation::Kv] { key verb }
+    unchecked_fields [quorate_state::state::txn::Operation::Node] { node verb }
+    unchecked_fields [quorate_state::state::txn::Operation::Service] { node service verb }
+    items [quorate_state::state::zookeeper, quorate::state::zookeeper, quorate_node::state::zookeeper] { Acl Applied
+        Batch Change Children Code Counts Credentials Data Event EventKind Failure Grant Handshake Identity Import Kind
+        Mode Namespace Op Outcome Permission Request Session Stat Written Znode path }
+    members [quorate_state::state::zookeeper::Acl] { allows bytes grants is_open redacted resolve }
+    items [quorate_state::state::zookeeper::Applied] { Changed Created Done }
+    fields [quorate_state::state::zookeeper::Batch] { credentials requests time timer }
+    items [quorate_state::state::zookeeper::Change] { Expire Import Open Reap Resume Write }
+    unchecked_fields [quorate_state::state::zookeeper::Change::Expire] { term timer }
+    members [quorate_state::state::zookeeper::Children] { after }
+    items [quorate_state::state::zookeeper::Code] { AuthFailed BadArguments BadVersion InvalidAcl Marshalling NoAuth
+        NoChildrenForEphemerals NoNode NoWatcher NodeExists NotEmpty QuotaExceeded ReconfigDisabled Unimplemented }
+    fields [quorate_state::state::zookeeper::Counts] { bytes ephemeral nodes sessions }
+    fields [quorate_state::state::zookeeper::Credentials] { address identities is_superuser }
+    fields [quorate_state::state::zookeeper::Event] { acl kind path zxid }
+    members [quorate_state::state::zookeeper::Event] { bytes }
+    items [quorate_state::state::zookeeper::EventKind] { Changed Children Created Deleted }
+    fields [quorate_state::state::zookeeper::Failure] { code operation }
+    fields [quorate_state::state::zookeeper::Grant] { identity permissions }
+    members [quorate_state::state::zookeeper::Grant] { everybody }
+    fields [quorate_state::state::zookeeper::Handshake] { password session timeout zxid }
+    fields [quorate_state::state::zookeeper::Identity] { id scheme }
+    members [quorate_state::state::zookeeper::Identity] { DIGEST IP X509 bytes }
+    fields [quorate_state::state::zookeeper::Import] { nodes zxid }
+    items [quorate_state::state::zookeeper::Kind] { Container Ephemeral Persistent Ttl }
+    unchecked_fields [quorate_state::state::zookeeper::Kind::Ttl] { millis until }
+    items [quorate_state::state::zookeeper::Mode] { Container Ephemeral Persistent Ttl }
+    members [quorate_state::state::zookeeper::Namespace] { children counts descendants ephemerals events_after get
+        is_reapable session sessions zxid }
+    items [quorate_state::state::zookeeper::Op] { Check Create Delete Refused SetAcl SetData }
+    members [quorate_state::state::zookeeper::Op] { path }
+    unchecked_fields [quorate_state::state::zookeeper::Op::Check] { path version }
+    unchecked_fields [quorate_state::state::zookeeper::Op::Create] { acl data is_sequential mode path }
+    unchecked_fields [quorate_state::state::zookeeper::Op::Delete] { path version }
+    unchecked_fields [quorate_state::state::zookeeper::Op::SetAcl] { acl path version }
+    unchecked_fields [quorate_state::state::zookeeper::Op::SetData] { data path version }
+    items [quorate_state::state::zookeeper::Outcome] { Connected Delayed Done Expired TooManySessions Written }
+    unchecked_fields [quorate_state::state::zookeeper::Outcome::Done] { has_more zxid }
+    items [quorate_state::state::zookeeper::Permission] { Admin Create Delete Read Write }
+    items [quorate_state::state::zookeeper::Request] { Close Ops }
+    fields [quorate_state::state::zookeeper::Session] { id timeout }
+    members [quorate_state::state::zookeeper::Session] { timer }
+    fields [quorate_state::state::zookeeper::Stat] { aversion children ctime cversion czxid data_length ephemeral_owner
+        mtime mzxid pzxid version }
+    members [quorate_state::state::zookeeper::Stat] { describe }
+    fields [quorate_state::state::zookeeper::Written] { result zxid }
+    fields [quorate_state::state::zookeeper::Znode] { acl aversion children created ctime czxid data kind mtime mzxid
+        pzxid version }
+    members [quorate_state::state::zookeeper::Znode] { data_length stat }
+    items [quorate_state::state::zookeeper::path, quorate::state::zookeeper::path, quorate_node::state::zookeeper::path]
+        { CONFIG QUOTA ROOT SYSTEM is_valid join parent }
+    unchecked_members [unnamed::Iter] { skip_alike }
 }
