@@ -52,7 +52,18 @@ pub mod exec {
 
 pub mod http {
     pub use quorate_node::compat::http::{Carried, HttpConfig, Served, Server, serve};
-    pub use quorate_node::http::{Ask, Rates, Secure, parameters, routes};
+    pub use quorate_node::http::{Ask, Rates, Secure};
+
+    pub mod parameters {
+        pub use quorate_node::http::parameters::{
+            BELOW, CACHED, COMMON, FAILING, FILTER, FORMAT, FRESH, IN_MESH, Kind, MAINTENANCE, NEAR, NODE_META, NOTE,
+            PART, Parameter, SEGMENT, SESSION, TAG, UNDER, WAIT, duration, flag, number, text, texts,
+        };
+    }
+
+    pub mod routes {
+        pub use quorate_node::http::routes::{Access, By, Content, Right, Route, all};
+    }
 
     pub mod remote_rights {
         pub use quorate_agent::context::remote_rights::CALL;
@@ -60,7 +71,11 @@ pub mod http {
 }
 
 pub mod queries {
-    pub use quorate_state::prepared_query::{checked, find, id, near, resolve, shown, ttl};
+    pub use quorate_state::prepared_query::{checked, find, id, resolve, shown, ttl};
+
+    pub mod near {
+        pub use quorate_state::prepared_query::near::{Asking, CLIENT, sort};
+    }
 }
 
 pub mod registration {
@@ -79,7 +94,9 @@ pub mod shown {
 }
 
 pub mod telemetry {
-    pub use quorate_agent::telemetry::audit;
+    pub mod audit {
+        pub use quorate_agent::telemetry::audit::{Audit, Record};
+    }
 
     pub mod log {
         pub use quorate_agent::telemetry::log::{Logs, level, level_named, logger, timestamp};
@@ -95,5 +112,13 @@ pub mod ui {
 }
 
 pub mod watches {
-    pub use quorate_agent::agent::watches::{Watch, Watches, plan, query, read};
+    pub use quorate_agent::agent::watches::{Watch, Watches, read};
+
+    pub mod plan {
+        pub use quorate_agent::agent::watches::plan::{FLAG, KEY, Kind, Plan, Question, Target};
+    }
+
+    pub mod query {
+        pub use quorate_agent::agent::watches::query::{Failed, News, Query};
+    }
 }

@@ -6,6 +6,7 @@
 #[doc(hidden)]
 pub mod cli;
 mod compat;
+mod internals;
 #[doc(hidden)]
 pub mod limits;
 mod proxy;
@@ -17,13 +18,16 @@ pub use quorate_world::world;
 
 /// The configuration of a node. Start with [`Config::load`](config::Config::load).
 pub mod config {
-    #[doc(hidden)]
-    pub use quorate_agent::config::sockaddr;
     pub use quorate_agent::config::{
         Acl, Addresses, AuditLog, Autopilot, Certificates, CheckRules, Checkpoints, Config, Dns, Encrypt, FlagValue,
         Flags, HttpRules, Join, Limits, LogLevel, Performance, Ports, Rates, RecursorStrategy, Secret, Soa, Tls, Ui,
         keys, log_level, raw, services_in,
     };
+
+    #[doc(hidden)]
+    pub mod sockaddr {
+        pub use quorate_agent::config::sockaddr::expand;
+    }
 }
 
 /// A running server or client agent. Start with [`start`](node::start).
@@ -32,11 +36,4 @@ pub mod node {
 }
 
 #[doc(hidden)]
-pub use {
-    compat::*,
-    quorate_api::{filter, hcl},
-    quorate_base::{codec, coordinate, identity, meter, seats, secret, sync},
-    quorate_cluster::{gossip, leader, raft, rpc, storage, store, validation},
-    quorate_state::{archive, import, state},
-    quorate_world::tls,
-};
+pub use {compat::*, internals::*};

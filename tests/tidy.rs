@@ -51,7 +51,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     ("crates/node", &["limits", "serve", "dns", "http", "etcd", "zookeeper", "node", "compat"]),
-    (".", &["limits", "proxy", "cli", "compat", "main"]),
+    (".", &["internals", "limits", "proxy", "cli", "compat", "main"]),
 ];
 
 /// The modules of `crates/node` that are no protocol.
