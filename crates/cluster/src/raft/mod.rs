@@ -216,7 +216,8 @@ impl Raft {
             RaftError::APIError(error) => Error::Bug(format!("raft settings: {error}")),
         })?;
         links.contact.watch(raft.metrics());
-        first_leader(&raft, &options, &wal).await?;
+        // A sole voter elects itself at once, and may already have reached an entry that it cannot read.
+        first_leader(&raft, &options, &wal).await.map_err(|error| unreadable.why().unwrap_or(error))?;
 
         let (reads, waiting) = Reads::new(world, published.clone());
         let activity = Arc::<Activity>::default();
