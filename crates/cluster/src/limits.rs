@@ -97,6 +97,9 @@ pub(crate) const BACKLOG_AGE: Duration = Duration::from_secs(1);
 pub const WRITE_WAIT: Duration = Duration::from_secs(10);
 /// How long a request waits for a leader before the answer is `No cluster leader`. Consul's `rpc_hold_timeout`.
 pub const LEADER_WAIT: Duration = Duration::from_secs(7);
+/// How often a request waits while access control is being turned on. A secondary datacenter can get its own first
+/// tokens, and a moment later replace them with a copy that the primary datacenter must confirm.
+pub(crate) const TOKEN_WAITS: u8 = 2;
 /// How long a write waits on a leader whose lease has lapsed. Between distant servers, the next heartbeat renews it.
 pub(crate) const LEASE_WAIT: Duration = Duration::from_secs(1);
 /// Pause before a new leader checks again whether it is ready.

@@ -84,12 +84,14 @@ impl AuthorizedStore {
             }
         }
         let at_once = ReadOptions { index: 0, ..options.clone() };
-        let answer = store.read(&at_once, scope.clone(), &authorized).await;
-        if !is_early.load(Ordering::Relaxed) {
-            return settled(answer);
+        let mut waits = 0..limits::TOKEN_WAITS;
+        loop {
+            let answer = store.read(&at_once, scope.clone(), &authorized).await;
+            if !is_early.load(Ordering::Relaxed) || waits.next().is_none() {
+                return settled(answer);
+            }
+            Box::pin(self.wait_for_token(caller)).await.map_err(AccessError::from)?;
         }
-        Box::pin(self.wait_for_token(caller)).await.map_err(AccessError::from)?;
-        settled(store.read(&at_once, scope.clone(), &authorized).await)
     }
 
     /// Waits until the rights of the caller's token differ from these.

@@ -26,14 +26,17 @@ impl AuthorizedStore {
     /// A state that is as fresh as `options` say. If access control was turned on after the request was admitted, it
     /// also waits for the first tokens.
     pub(in crate::store) async fn look(&self, caller: &Caller, options: &ReadOptions) -> Result<Look, Error> {
-        let look = self.0.store.look(options).await?;
-        let state = &look.view.state;
-        let may_be_early = !self.has_tokens_in(state) || self.0.access.awaits_confirmation();
-        if !(may_be_early && matches!(self.authorizer(caller, state), Err(AccessError::Failed(_)))) {
-            return Ok(look);
+        let mut waits = 0..limits::TOKEN_WAITS;
+        loop {
+            let look = self.0.store.look(options).await?;
+            let state = &look.view.state;
+            let may_be_early = !self.has_tokens_in(state) || self.0.access.awaits_confirmation();
+            let is_early = may_be_early && matches!(self.authorizer(caller, state), Err(AccessError::Failed(_)));
+            if !is_early || waits.next().is_none() {
+                return Ok(look);
+            }
+            Box::pin(self.wait_for_token(caller)).await?;
         }
-        Box::pin(self.wait_for_token(caller)).await?;
-        self.0.store.look(options).await
     }
 
     /// Whether the caller's token exists, or none is needed. Before it says no, it asks the leader.
