@@ -192,6 +192,7 @@ fn b7_the_kv_commands_speak_and_exit_as_consuls_do() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn b7_b8_thousands_of_rows_go_in_by_one_import_and_come_out_the_same() {
     let agent = Agent::start(&["-dev"]);
     let rows: Vec<_> = (0..3000)

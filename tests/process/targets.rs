@@ -98,6 +98,7 @@ fn commands(words: &[&str]) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn every_command_refuses_another_datacenter() {
     let (agent, dir) = (start(), tempfile::tempdir().unwrap());
     let backup = dir.path().join("backup").display().to_string();

@@ -61,7 +61,7 @@ fn run(copy: &[PathBuf; 2], bug: &str, arguments: &[String]) -> io::Result<Optio
     // Also kills the agents that the test has started.
     let mut run = within(copy, "timeout");
     run.args(["--signal=KILL", &LIMIT.as_secs().to_string()]).arg(engines::cargo());
-    run.args(["test", "--locked"]).args(arguments).args(["--", "--exact"]).env(SWITCH, bug);
+    run.args(["test", "--locked"]).args(arguments).args(["--", "--exact", "--include-ignored"]).env(SWITCH, bug);
     let output = run.output()?;
     if began.elapsed() >= LIMIT {
         return Ok(Some(format!("the limit of {} s", LIMIT.as_secs())));

@@ -78,6 +78,7 @@ fn layout(dir: &Path) -> String {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_sync_that_is_killed_at_any_point_leaves_one_whole_revision() {
     let desk = Desk::new();
     let out = desk.path("out");

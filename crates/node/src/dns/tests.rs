@@ -310,6 +310,7 @@ fn each_instance_gets_its_share() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn an_answer_never_outgrows_what_the_asker_takes() {
     let runner = many(600);
     for kind in [Rtype::A, Rtype::SRV, Rtype::ANY] {

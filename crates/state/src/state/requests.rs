@@ -262,6 +262,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow: .ci/run runs it"]
     fn one_answer_too_many_forgets_the_least_recently_used() {
         let mut requests = Requests::default();
         let mut entry = 0;

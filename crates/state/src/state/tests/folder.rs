@@ -23,6 +23,7 @@ pub(super) fn upgraded() -> State {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_rule_on_a_huge_folder_is_refused_and_can_be_set_in_parts() {
     let mut state = upgraded();
     for number in 0..=VERSIONS_AT_ONCE {

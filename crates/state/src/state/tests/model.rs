@@ -568,6 +568,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow: .ci/run runs it"]
     fn locks_and_queues_do_what_the_model_does(draws in proptest::collection::vec(lock_draw(), 1..60), reload in 0..60usize) {
         let sessions = (1..4u128).map(|number| Draw { elapsed: 0, request: None, command: create(number, number % 2 == 0, number) });
         compare(sessions.chain(draws).collect(), reload);

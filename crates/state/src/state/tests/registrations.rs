@@ -195,6 +195,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "slow: .ci/run runs it"]
     fn the_catalog_does_what_the_model_does_and_wakes_who_waits(commands in proptest::collection::vec(command(), 1..40)) {
         let (mut state, mut model) = (State::default(), Model::default());
         for command in commands {

@@ -266,6 +266,7 @@ async fn recycle(wal: &Wal) -> Option<u64> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_power_loss_at_any_call_to_the_disk_leaves_a_log_that_can_go_on() {
     let mut calls = 0;
     for stop in 0.. {
