@@ -44,6 +44,11 @@ impl<K: Ord, V> Lru<K, V> {
         Some(&mut entry.value)
     }
 
+    /// The value of a key, without counting as a use.
+    pub fn peek(&self, key: &K) -> Option<&V> {
+        self.entries.get(key).map(|entry| &entry.value)
+    }
+
     /// Returns the replaced and the evicted values. A value above the whole bound evicts only itself.
     pub fn insert(&mut self, key: K, value: V, weight: usize) -> Vec<V> {
         let mut gone = Vec::from_iter(self.remove(&key));
@@ -87,6 +92,7 @@ mod tests {
             assert_eq!(lru.insert(key, key, 2), []);
         }
         assert_eq!(lru.get(&'a'), Some(&mut 'a'));
+        assert_eq!(lru.peek(&'b'), Some(&'b'));
         assert_eq!(lru.insert('d', 'd', 2), ['b'], "too many entries");
         assert_eq!(lru.insert('c', 'C', 8), ['c', 'a'], "too much weight");
         assert_eq!(lru.insert('e', 'e', 11), ['e'], "it can never fit");

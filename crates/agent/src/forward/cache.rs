@@ -6,7 +6,6 @@
 //!
 //! Only requests with `?cached` get answers from the cache.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -22,6 +21,7 @@ use super::question::{Question, question, with};
 use super::{Content, Forwarder};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::lru::Lru;
 use crate::opaque::{Opaque, WeakOpaque};
 use crate::sync::{Mutex, MutexGuard, PoisonError};
 use crate::world::{Instant, Task};
@@ -39,7 +39,8 @@ pub struct AnswerCache {
 }
 
 struct Inner {
-    entries: Mutex<BTreeMap<Question, Entry>>,
+    /// Only the request of a client counts as a use. The task that refreshes an entry must not save it from eviction.
+    entries: Mutex<Lru<Question, Entry>>,
     /// One permit for each KiB.
     room: Arc<Semaphore>,
 }
@@ -132,7 +133,8 @@ impl AnswerCache {
     #[expect(clippy::new_without_default, reason = "it has room of its own")]
     pub fn new() -> AnswerCache {
         let room = Arc::new(Semaphore::new(limits::KEPT_ANSWERS_KIB));
-        AnswerCache { inner: Arc::new(Inner { entries: Mutex::default(), room }) }
+        let entries = Mutex::new(Lru::counting(limits::KEPT_ANSWERS));
+        AnswerCache { inner: Arc::new(Inner { entries, room }) }
     }
 
     /// Answers from the cache, or asks a server. With an index, it waits for a newer answer, but not longer than
@@ -209,7 +211,7 @@ impl AnswerCache {
 }
 
 impl Inner {
-    fn entries(&self) -> MutexGuard<'_, BTreeMap<Question, Entry>> {
+    fn entries(&self) -> MutexGuard<'_, Lru<Question, Entry>> {
         self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -218,15 +220,9 @@ impl Inner {
         let question = question(head, &ASIDE);
         let mut entries = self.entries();
         let (own, generation) = (Opaque::downgrade(&forwarder.inner), forwarder.generation());
-        if let Some(entry) = entries.get_mut(&question).filter(|entry| entry.is_from(forwarder, generation)) {
+        if let Some(entry) = entries.get(&question).filter(|entry| entry.is_from(forwarder, generation)) {
             entry.asked = forwarder.now();
             return entry.known.clone();
-        }
-        if entries.len() >= limits::KEPT_ANSWERS
-            && let Some(oldest) =
-                entries.iter().min_by_key(|(_, entry)| entry.asked).map(|(question, _)| question.clone())
-        {
-            entries.remove(&oldest);
         }
         let (send, known) = watch::channel(Known::Nothing);
         let keeper = forwarder.world().spawn(keep(
@@ -236,16 +232,14 @@ impl Inner {
             head.clone(),
             send,
         ));
-        entries.insert(
-            question,
-            Entry { known: known.clone(), asked: forwarder.now(), forwarder: own, generation, keeper },
-        );
+        let entry = Entry { known: known.clone(), asked: forwarder.now(), forwarder: own, generation, keeper };
+        entries.insert(question, entry, 0);
         known
     }
 
     /// Whether a client has asked recently.
     fn is_wanted(&self, question: &Question, now: Instant) -> bool {
-        self.entries().get(question).is_some_and(|entry| now.since(entry.asked) < limits::KEPT_UNASKED)
+        self.entries().peek(question).is_some_and(|entry| now.since(entry.asked) < limits::KEPT_UNASKED)
     }
 }
 
@@ -265,7 +259,7 @@ async fn keep(
     if let Some(inner) = inner.upgrade() {
         let mut entries = inner.entries();
         // Dropping the entry also ends this task.
-        if entries.get(&question).is_some_and(|entry| entry.is_from(&forwarder, generation)) {
+        if entries.peek(&question).is_some_and(|entry| entry.is_from(&forwarder, generation)) {
             entries.remove(&question);
         }
     }

@@ -3,13 +3,12 @@
 //! The cipher is XChaCha20-Poly1305. An attacker cannot repeat a recorded datagram: each has a number that the receiver
 //! accepts once, and is encrypted for the current run of the receiver ([`Card::run_id`](super::Card::run_id)).
 
-use std::collections::BTreeMap;
-
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use chacha20poly1305::{Key, XChaCha20Poly1305, XNonce};
 use sha2::{Digest, Sha256};
 
 use crate::limits;
+use crate::lru::Lru;
 use crate::world::Entropy;
 
 /// The length of a nonce: the sender, and the number of the datagram.
@@ -45,8 +44,8 @@ impl Keys {
 pub struct Seal {
     own: Sender,
     sent: u64,
-    heard: BTreeMap<Sender, Heard>,
-    datagrams: u64,
+    /// Only a datagram that decrypts adds a sender, so forged ones cannot evict the replay window of a member.
+    heard: Lru<Sender, Heard>,
 }
 
 /// Which datagrams of a sender have arrived.
@@ -54,8 +53,6 @@ struct Heard {
     highest: u64,
     /// A bit for each of the last 64 numbers up to the highest.
     seen: u64,
-    /// When the last datagram came, counted in datagrams of all senders.
-    last: u64,
 }
 
 impl Heard {
@@ -79,7 +76,7 @@ impl Seal {
     pub fn new(entropy: &dyn Entropy) -> Seal {
         let mut own = Sender::default();
         entropy.fill(&mut own);
-        Seal { own, sent: 0, heard: BTreeMap::new(), datagrams: 0 }
+        Seal { own, sent: 0, heard: Lru::counting(limits::GOSSIP_MEMBERS) }
     }
 
     /// Encrypts a datagram for the node with this `run_id`.
@@ -112,14 +109,10 @@ impl Seal {
         let opened = keys.ciphers.iter().find_map(|cipher| open(cipher).ok())?;
         let (sender, number) = nonce.split_first_chunk::<16>()?;
         let number = u64::from_be_bytes(number.try_into().ok()?);
-        self.datagrams += 1;
-        if self.heard.len() >= limits::GOSSIP_MEMBERS && !self.heard.contains_key(sender) {
-            let silent = self.heard.iter().min_by_key(|(_, heard)| heard.last).map(|(sender, _)| *sender);
-            silent.and_then(|silent| self.heard.remove(&silent));
+        if self.heard.peek(sender).is_none() {
+            self.heard.insert(*sender, Heard { highest: 0, seen: 0 }, 0);
         }
-        let heard = self.heard.entry(*sender).or_insert(Heard { highest: 0, seen: 0, last: 0 });
-        heard.last = self.datagrams;
-        heard.take(number).then_some(opened)
+        self.heard.get(sender)?.take(number).then_some(opened)
     }
 }
 
@@ -188,5 +181,22 @@ mod tests {
             }
         }
         assert_eq!(to.open(&keys(key), 7, &from.close(&none, 7, b"hello")), None);
+    }
+
+    #[test]
+    fn only_a_sender_with_the_key_evicts_the_one_that_was_silent_longest() {
+        let key = keys(&[b"a key"]);
+        let mut receiver = Seal { heard: Lru::counting(2), ..Seal::new(&RealEntropy) };
+        let mut accepts = |datagram: &[u8]| receiver.open(&key, 7, datagram).is_some();
+        let from_new_sender = |keys: &Keys| Seal::new(&RealEntropy).close(keys, 7, b"");
+        let mut active = Seal::new(&RealEntropy);
+        let from_active = active.close(&key, 7, b"");
+        let from_silent = from_new_sender(&key);
+        assert!(accepts(&from_active) && accepts(&from_silent));
+        assert!(!accepts(&from_new_sender(&keys(&[b"another"]))));
+        assert!(accepts(&active.close(&key, 7, b"")));
+        assert!(accepts(&from_new_sender(&key)));
+        assert!(!accepts(&from_active), "the active sender keeps its replay window");
+        assert!(accepts(&from_silent), "the silent sender was evicted");
     }
 }

@@ -1,6 +1,5 @@
 //! The clients of a node, one for each peer.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
@@ -8,6 +7,7 @@ use uuid::Uuid;
 
 use super::{Client, Identity, hold};
 use crate::limits;
+use crate::lru::Lru;
 use crate::world::World;
 
 /// The clients of a node. Each pair of an address and a node id has its own client.
@@ -17,17 +17,12 @@ pub struct Pool {
     clients: Mutex<Clients>,
 }
 
-#[derive(Default)]
-struct Clients {
-    /// Each client has the number of the last call of [`Pool::get`] that returned it.
-    known: BTreeMap<(SocketAddr, Option<Uuid>), (u64, Arc<Client>)>,
-    asked: u64,
-}
+type Clients = Lru<(SocketAddr, Option<Uuid>), Arc<Client>>;
 
 impl Pool {
     /// Creates an empty pool.
     pub fn new(world: &World, identity: &Identity) -> Self {
-        Pool { world: world.clone(), identity: identity.clone(), clients: Mutex::default() }
+        Pool { world: world.clone(), identity: identity.clone(), clients: Mutex::new(Lru::counting(limits::RPC_POOL)) }
     }
 
     /// The client for the node at an address. Without an id, it talks to any node there. If there are more than
@@ -35,18 +30,11 @@ impl Pool {
     /// running calls.
     pub fn get(&self, address: SocketAddr, node: Option<Uuid>) -> Arc<Client> {
         let mut clients = hold(&self.clients);
-        clients.asked += 1;
-        let asked = clients.asked;
-        if let Some((last, client)) = clients.known.get_mut(&(address, node)) {
-            *last = asked;
+        if let Some(client) = clients.get(&(address, node)) {
             return client.clone();
         }
-        if clients.known.len() >= limits::RPC_POOL {
-            let oldest = clients.known.iter().min_by_key(|(_, (last, _))| *last).map(|(key, _)| *key);
-            oldest.and_then(|key| clients.known.remove(&key));
-        }
         let client = Arc::new(Client::new(&self.world, &self.identity, address, node));
-        clients.known.insert((address, node), (asked, client.clone()));
+        clients.insert((address, node), client.clone(), 0);
         client
     }
 }

@@ -690,3 +690,18 @@ fn a_reader_that_takes_no_answers_is_cut_off() {
         until(&world, || service.running.load(SeqCst) == 0).await;
     });
 }
+
+#[test]
+fn a_full_pool_evicts_the_least_recently_used_client() {
+    real::block_on(async |world| {
+        let pool = Pool::new(&world, &me(2));
+        // A client connects only for its first call.
+        let get = |node: usize| pool.get(([127, 0, 0, 1], 0).into(), Some(Uuid::from_u128(node as u128)));
+        let clients = Vec::from_iter((0..limits::RPC_POOL).map(|node| Arc::downgrade(&get(node))));
+        get(0);
+        get(limits::RPC_POOL);
+        let evicted = Vec::from_iter((0..clients.len()).filter(|node| clients[*node].strong_count() == 0));
+        assert_eq!(evicted, [1]);
+    })
+    .unwrap();
+}
