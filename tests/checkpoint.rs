@@ -4,7 +4,8 @@
 // These tests act like an operating system and an operator: they damage, copy and fill directories.
 #![allow(clippy::disallowed_methods, missing_docs)]
 
-#[path = "support/faulty_checkpoint.rs"]
+#[path = "../sim/src/world/checkpoint.rs"]
+#[expect(dead_code, reason = "only the simulator replaces disks")]
 mod faulty_checkpoint;
 
 use std::fs;
@@ -12,12 +13,14 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
-use faulty_checkpoint::{Checkpoint, Fault, FaultyCheckpoint, FaultyDisk};
+use faulty_checkpoint::{Checkpoint, Platter, SimCheckpoint};
 use proptest::prelude::*;
 use quorate::error::{Error, Result};
 use quorate::storage::checkpoint::{CheckpointRow, FjallCheckpoint, MemoryCheckpoint};
 use quorate::storage::{CURE, CheckpointStore};
 use quorate::world::{World, real};
+use quorate_testkit::rng::Rng;
+use quorate_testkit::time::Yielding;
 use tempfile::TempDir;
 
 // --- The contract ----------------------------------------------------------------------------------------------------
@@ -149,9 +152,9 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(512))]
 
     #[test]
-    fn the_faulty_store_keeps_the_contract(ops in ops()) {
-        let disk = FaultyDisk::default();
-        run(async |_| keeps_the_contract(FaultySubject { store: disk.open(), disk }, ops).await);
+    fn the_faulty_store_keeps_the_contract(seed in any::<u64>(), ops in ops()) {
+        let disk = Arc::new(Platter::new(Rng::new(seed), drop));
+        run(async |_| keeps_the_contract(FaultySubject { store: disk.open(Arc::new(Yielding)), disk }, ops).await);
     }
 
     #[test]
@@ -161,8 +164,8 @@ proptest! {
 }
 
 struct FaultySubject {
-    disk: FaultyDisk,
-    store: FaultyCheckpoint,
+    disk: Arc<Platter>,
+    store: SimCheckpoint,
 }
 
 #[async_trait]
@@ -172,34 +175,37 @@ impl Subject for FaultySubject {
     }
 
     async fn reopen(&mut self) {
-        self.store = self.disk.open();
+        self.store = self.disk.open(Arc::new(Yielding));
     }
 
     async fn crash(&mut self) {
-        self.disk.lose_power();
-        self.store = self.disk.open();
+        self.disk.end_process();
+        self.store = self.disk.open(Arc::new(Yielding));
     }
 
     async fn fail(&mut self, update: &Update, how: u8) -> Result<()> {
-        match how {
-            0 => self.disk.fail_next(Fault::Refused),
-            1 => self.disk.fail_next(Fault::KeptAnyway),
-            steps => return self.lose_power_at(update, steps).await,
+        if how >= 2 {
+            return self.lose_power_at(update, how % 3).await;
         }
-        update.run(&self.store).await
+        // The seed decides whether the failed update is stored.
+        self.disk.set_errors(1000);
+        let result = update.run(&self.store).await;
+        self.disk.set_errors(0);
+        result
     }
 }
 
 impl FaultySubject {
-    async fn lose_power_at(&mut self, update: &Update, steps: u8) -> Result<()> {
-        let store = std::mem::replace(&mut self.store, self.disk.open());
+    /// Step 0 is before the sync, step 1 is after it, and at step 2 the update has returned.
+    async fn lose_power_at(&mut self, update: &Update, step: u8) -> Result<()> {
+        let store = std::mem::replace(&mut self.store, self.disk.open(Arc::new(Yielding)));
         let mut running = Box::pin(update.run(&store));
         let mut ended = false;
-        for _ in 1..steps {
+        for _ in 0..=step {
             ended = ended || futures_util::poll!(running.as_mut()).is_ready();
         }
-        self.disk.lose_power();
-        self.store = self.disk.open();
+        self.disk.end_process();
+        self.store = self.disk.open(Arc::new(Yielding));
         if ended { Err(Error::Operator("the caller died".into())) } else { running.await }
     }
 }

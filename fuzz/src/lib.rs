@@ -3,8 +3,6 @@
 //!
 //! Targets have no special access to the product. They call public functions, or send bytes to a port.
 
-mod world;
-
 use std::io::Write;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,12 +14,11 @@ use quorate::node;
 use quorate::state::{Command, Entry, LogTime, State};
 use quorate::store::ReadOptions;
 use quorate::world::World;
+use quorate_testkit::machine::Site;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::runtime::{Builder, Runtime};
-
-pub use world::{Wires, world};
+use tokio::runtime::Runtime;
 
 /// How long to wait for an answer. Blocking queries would wait longer, so their connections are closed.
 const PATIENCE: Duration = Duration::from_millis(30);
@@ -41,25 +38,28 @@ pub fn at(port: u16) -> SocketAddr {
     ([127, 0, 0, 1], port).into()
 }
 
+/// A machine in memory, and its runtime. It draws the same numbers in every process, so that a finding can be repeated.
+pub fn world() -> (Runtime, World) {
+    let (runtime, site) = Site::new(1);
+    (runtime, site.machine(at(0).ip()).1)
+}
+
 /// A node in memory. It is the leader and only server of its cluster.
 pub struct Node {
     /// Runs the node while a target waits for something.
     pub runtime: Runtime,
     /// The world of the node.
     pub world: World,
-    /// The network of the node.
-    pub wires: Wires,
     node: node::Node,
 }
 
 impl Node {
     /// Starts the node and registers a service.
     pub fn start() -> Node {
-        let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().expect("a runtime");
-        let (world, wires) = runtime.block_on(async { world() });
+        let (runtime, world) = world();
         let own = world.clone();
         let node = runtime.block_on(world.enter(async move {
-            // Gossip is off, because this world has only one socket for datagrams.
+            // Gossip is off, because no target sends to its port.
             let ports = [
                 ("ports.http", HTTP.into()),
                 ("ports.dns", DNS.into()),
@@ -68,14 +68,15 @@ impl Node {
                 ("ports.server", RPC.into()),
                 ("ports.serf_lan", -1_i32),
             ];
-            let scalars = ports.map(|(key, port)| FlagValue { flag: "-fuzz", key, value: json!(port) }).to_vec();
+            let mut scalars = ports.map(|(key, port)| FlagValue { flag: "-fuzz", key, value: json!(port) }).to_vec();
+            scalars.push(FlagValue { flag: "-fuzz", key: "node_name", value: json!("fuzz") });
             let config =
                 Config::load(&own, &Flags { dev: true, scalars, ..Flags::default() }).await.expect("a configuration");
             let node = node::start(own, config).await.expect("a node");
             node.store().expect("a server").glance(&ReadOptions::default(), State::revision).await.expect("it leads");
             node
         }));
-        let node = Node { runtime, world, wires, node };
+        let node = Node { runtime, world, node };
         let service = r#"{"Name": "web", "Port": 80, "Tags": ["a"], "Check": {"TTL": "24h", "Status": "passing"}}"#;
         let answer = node.ask(&request("PUT /v1/agent/service/register", service.as_bytes()));
         assert!(answer.starts_with(b"HTTP/1.1 200"), "{}", String::from_utf8_lossy(&answer));
@@ -99,6 +100,21 @@ impl Node {
             // The node closes the connection after half a request. This is not an error of the node.
             let _ = world.timeout(PATIENCE, asking).await;
             answer
+        })
+    }
+
+    /// Sends a datagram to a port, and returns the responses.
+    pub fn send_datagram(&self, port: u16, datagram: &[u8]) -> Vec<Vec<u8>> {
+        self.run(async |world| {
+            let socket = world.net.bind(at(1)).await.expect("memory does not fail");
+            socket.send_to(datagram, at(port)).await.expect("memory does not fail");
+            let mut buffer = vec![0; usize::from(u16::MAX)];
+            let mut responses = Vec::new();
+            while let Some(Ok((len, _))) = world.timeout(Duration::from_millis(1), socket.recv_from(&mut buffer)).await
+            {
+                responses.push(buffer[..len].to_vec());
+            }
+            responses
         })
     }
 

@@ -9,13 +9,9 @@ use quorate::config::raw::{Format, Layer};
 use quorate::config::{Config, Flags};
 use quorate::world::World;
 use quorate_fuzz::world;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Runtime;
 
-static HOST: LazyLock<(Runtime, World)> = LazyLock::new(|| {
-    let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().expect("a runtime");
-    let world = runtime.block_on(async { world().0 });
-    (runtime, world)
-});
+static HOST: LazyLock<(Runtime, World)> = LazyLock::new(world);
 
 fuzz_target!(|text: &str| -> Corpus {
     let (runtime, world) = &*HOST;

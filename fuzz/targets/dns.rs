@@ -4,10 +4,9 @@
 #![no_main]
 
 use std::cell::RefCell;
-use std::time::Duration;
 
 use libfuzzer_sys::fuzz_target;
-use quorate_fuzz::{Node, edit};
+use quorate_fuzz::{DNS, Node, edit};
 
 thread_local! {
     static NODE: RefCell<Node> = RefCell::new(Node::start());
@@ -40,9 +39,7 @@ fuzz_target!(|data: &[u8]| {
         }
     };
     NODE.with_borrow_mut(|node| {
-        node.wires.send(&message);
-        node.run(async |world| world.sleep(Duration::from_millis(1)).await);
-        for answer in node.wires.take_sent() {
+        for answer in node.send_datagram(DNS, &message) {
             assert_eq!(answer.get(..2), message.get(..2), "it answers another question");
         }
         node.must_run();

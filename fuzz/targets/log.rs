@@ -12,7 +12,7 @@ use quorate::storage::Wal;
 use quorate::storage::wal::{EntryKind, LogEntry, Position, Vote};
 use quorate::world::{MemoryDisk, OpenMode, World};
 use quorate_fuzz::{edit, world};
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 
 const DIR: &str = "/wal";
@@ -24,8 +24,7 @@ const ALIGN: usize = 64;
 const HEAD: usize = 40;
 
 static HOST: LazyLock<(Runtime, World, Vec<u8>)> = LazyLock::new(|| {
-    let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().expect("a runtime");
-    let world = runtime.block_on(async { world().0 });
+    let (runtime, world) = world();
     let file = runtime.block_on(world.enter(written(world.clone())));
     (runtime, world, file)
 });

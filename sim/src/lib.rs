@@ -33,9 +33,10 @@ pub mod nemesis;
 pub mod node;
 pub mod reached;
 pub mod record;
-pub mod rng;
 pub mod run;
 pub mod scene;
 pub mod trace;
 pub mod workload;
 pub mod world;
+
+pub use quorate_testkit::rng;

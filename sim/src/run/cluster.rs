@@ -373,7 +373,7 @@ impl Cluster {
             Kind::Latency => self.set_latency(hosts, fault.time()),
             Kind::Reset => self.wires.reset(self.nodes[place].ip),
             Kind::Hold => self.wires.hold(self.nodes[place].ip, which(fault)),
-            Kind::Fsync => self.nodes[place].machine.disk.set_faults(|faults| faults.fail_next_sync = true),
+            Kind::Fsync => self.nodes[place].machine.disk.set_faults(|faults| faults.fail_sync_in = Some(0)),
             _ => self.set(fault, true),
         }
     }

@@ -3,6 +3,9 @@
 //! The product keeps its checkpoint in a database that opens files itself and cannot run here, so this stands in for it: it
 //! gives the guarantees of `CheckpointStore` and not a bit more. It also notices what no client would for a long time: a
 //! checkpoint that is older than the one it replaces, behind which the log may be gone.
+//!
+//! The product's `tests/checkpoint.rs` includes this file, and tests it against the same contract as the real stores. So
+//! this file must use no other module of the simulator.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -13,16 +16,23 @@ use quorate::error::{Error, Result};
 use quorate::raft::checkpoint_index;
 use quorate::storage::CheckpointStore;
 use quorate::storage::checkpoint::{CheckpointRow, Rows};
-
-use super::hold;
-use super::primitives::Time;
-use crate::nemesis::Kind;
-use crate::nemesis::moments;
-use crate::rng::Rng;
-use crate::trace;
+use quorate_testkit::hold;
+use quorate_testkit::rng::Rng;
+use quorate_testkit::time::Time;
 
 /// What a machine keeps of its checkpoint. It outlives the stores that are opened on it.
-pub struct Platter(Mutex<Kept>);
+pub struct Platter {
+    kept: Mutex<Kept>,
+    on_step: fn(Step),
+}
+
+/// A step of a store after which a power loss is most likely to show a bug.
+pub enum Step {
+    /// An install has begun.
+    Installing,
+    /// The sync has ended, and the caller does not know its result yet.
+    Synced,
+}
 
 struct Kept {
     rng: Rng,
@@ -38,14 +48,17 @@ struct Kept {
 }
 
 /// A checkpoint as a machine keeps it.
-#[derive(Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Checkpoint {
-    meta: Vec<u8>,
-    rows: BTreeMap<(u8, Vec<u8>), Vec<u8>>,
+    /// Says which state the rows are.
+    pub meta: Vec<u8>,
+    /// By table and key.
+    pub rows: BTreeMap<(u8, Vec<u8>), Vec<u8>>,
 }
 
 impl Checkpoint {
-    fn apply(&mut self, CheckpointRow { table, key, row }: CheckpointRow) {
+    /// Writes or removes a row.
+    pub fn apply(&mut self, CheckpointRow { table, key, row }: CheckpointRow) {
         match row {
             Some(row) => drop(self.rows.insert((table, key), row)),
             None => drop(self.rows.remove(&(table, key))),
@@ -54,9 +67,10 @@ impl Checkpoint {
 }
 
 impl Platter {
-    /// No checkpoint yet.
-    pub fn new(rng: Rng) -> Self {
-        Platter(Mutex::new(Kept { rng, synced: None, process: 0, errors_per_mille: 0, written: 0, fell: None }))
+    /// No checkpoint yet. Its stores report their steps to `on_step`.
+    pub fn new(rng: Rng, on_step: fn(Step)) -> Self {
+        let kept = Kept { rng, synced: None, process: 0, errors_per_mille: 0, written: 0, fell: None };
+        Platter { kept: Mutex::new(kept), on_step }
     }
 
     /// Opens the store for the process that runs now.
@@ -103,7 +117,7 @@ impl Platter {
     }
 
     fn kept(&self) -> MutexGuard<'_, Kept> {
-        hold(&self.0)
+        hold(&self.kept)
     }
 }
 
@@ -135,7 +149,7 @@ impl SimCheckpoint {
         let slow = self.powered()?.rng.chance(200);
         self.rest(if slow { 1_500 } else { 40 }).await?;
         let failed = self.sync(next)?;
-        moments::reached(Kind::Checkpointed, trace::host());
+        (self.platter.on_step)(Step::Synced);
         // The process may end after the sync and before the caller hears of it.
         self.rest(5).await?;
         if failed { Err(Error::Operator("the disk failed".into())) } else { Ok(()) }
@@ -175,7 +189,7 @@ impl CheckpointStore for SimCheckpoint {
 
     async fn install(&self, meta: Vec<u8>, rows: Box<dyn Rows>) -> Result<()> {
         let _turn = self.turn.lock().await;
-        moments::reached(Kind::Installing, trace::host());
+        (self.platter.on_step)(Step::Installing);
         self.replace(Checkpoint::default(), meta, rows.as_ref()).await
     }
 }

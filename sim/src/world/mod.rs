@@ -7,25 +7,27 @@
 
 pub mod checkpoint;
 pub mod clock;
-pub mod disk;
 pub mod entropy;
-mod pages;
 pub mod primitives;
 pub mod spawn;
 pub mod wires;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate::world::World;
+pub use quorate_testkit::disk;
+pub(crate) use quorate_testkit::hold;
 
-use self::checkpoint::Platter;
+use self::checkpoint::{Platter, Step};
 use self::clock::{Drift, SimClock};
 use self::disk::SimDisk;
 use self::entropy::SimEntropy;
 use self::primitives::Primitives;
 use self::spawn::{Gate, SimSpawn};
+use crate::nemesis::{Kind, moments};
 use crate::rng::Rng;
+use crate::trace;
 
 /// One machine.
 pub struct Machine {
@@ -59,7 +61,7 @@ impl Machine {
         Arc::new(Machine {
             name: name.into(),
             disk: SimDisk::new(stream("disk")),
-            checkpoint: Arc::new(Platter::new(stream("checkpoint"))),
+            checkpoint: Arc::new(Platter::new(stream("checkpoint"), report_moment)),
             gate: Arc::new(Gate::new(name, stream("gate"))),
             drift: Arc::default(),
             failing_calls: Arc::default(),
@@ -104,7 +106,11 @@ impl Machine {
     }
 }
 
-/// Everything here runs on one thread per seed; a lock is only what `Send` costs. A panic ends the run.
-pub(crate) fn hold<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+/// Lets a fault that waits for this step of a checkpoint strike.
+fn report_moment(step: Step) {
+    let kind = match step {
+        Step::Installing => Kind::Installing,
+        Step::Synced => Kind::Checkpointed,
+    };
+    moments::reached(kind, trace::host());
 }

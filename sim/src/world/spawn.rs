@@ -183,19 +183,6 @@ impl<F: Future> Future for Gated<F> {
     }
 }
 
-/// Lets other tasks have a turn. Tokio's own needs tokio's scheduler, which is not every engine's.
-pub(super) async fn turn() {
-    let mut had = false;
-    std::future::poll_fn(|cx| {
-        if std::mem::replace(&mut had, true) {
-            return Poll::Ready(());
-        }
-        cx.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
-}
-
 /// Tasks of one process.
 pub struct SimSpawn {
     gate: Arc<Gate>,
@@ -223,6 +210,8 @@ impl Spawn for SimSpawn {
 
 #[cfg(test)]
 mod tests {
+    use quorate_testkit::time::turn;
+
     use super::*;
 
     /// Time that the test lets pass.

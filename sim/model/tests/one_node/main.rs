@@ -4,10 +4,6 @@
 
 #![allow(clippy::unwrap_used, reason = "a test")]
 
-#[path = "../world/mod.rs"]
-#[expect(dead_code, unused_imports, reason = "there are no faults here")]
-mod world;
-
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::Range;
@@ -21,6 +17,7 @@ use quorate_node::http::{parameters, routes};
 use quorate_node::node::{self, OpenCheckpoint};
 use quorate_node::storage::CheckpointStore;
 use quorate_node::storage::checkpoint::MemoryCheckpoint;
+use quorate_testkit::machine::Site;
 use serde_json::json;
 
 const SEEDS: Range<u64> = 1..40;
@@ -50,7 +47,7 @@ fn run(seed: u64, is_serial: bool) -> (Arc<History>, Vec<String>) {
     }
     let scalars = keys.into_iter().map(|(key, value)| FlagValue { flag: "-test", key, value }).collect();
 
-    let (runtime, site) = world::Site::new(seed);
+    let (runtime, site) = Site::new(seed);
     let (_, world) = site.machine(Ipv4Addr::LOCALHOST.into());
     let clock = world.clock.clone();
     let history = Arc::new(History::new(move || Duration::from_nanos(clock.now().0)));

@@ -1,6 +1,7 @@
 //! Agents keep the catalog equal to their services and checks, with the tokens that they have (S1, S4, A4).
 
 use quorate_model::{list, ok, status, text};
+use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
 
 use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, Testbed, ip};
@@ -231,7 +232,7 @@ pub async fn syncs_after_a_cut(t: &Testbed) -> Checked {
     t.join("a1", &[]).await?;
     let (server, agent) = (t.at("s1"), t.at("a1"));
     // An agent answers when the servers have the change, and waits for that for two seconds.
-    t.set_links(&["a1"], &["s1"], crate::world::Link::Slow(std::time::Duration::from_millis(300)));
+    t.set_links(&["a1"], &["s1"], Link::Slow(std::time::Duration::from_millis(300)));
     agent.put(REGISTER, service("old")).await?;
     server.shows("/v1/catalog/service/old", json!([{}])).await?;
     t.heal();

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use futures_util::future::join;
 use quorate_model::{Expected, list, ok, text};
+use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
 
 use crate::testbed::{THREE, Testbed, ip};
-use crate::world::Link;
 use crate::{Checked, ensure};
 
 const RAFT: &str = "GET /v1/operator/raft/configuration";

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use quorate_model::{Answer, list, ok, status, text};
+use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
 
 use crate::client::Client;
 use crate::replicas::WAN;
 use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, THREE, Testbed};
-use crate::world::Link;
 use crate::{Checked, ensure};
 
 const WEB: &str = "/v1/catalog/service/web?cached";

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all, join3};
 use quorate_model::{list, ok, status};
+use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
 
 use crate::testbed::{THREE, Testbed};
-use crate::world::Link;
 use crate::{Checked, ensure};
 
 /// No server is removed.

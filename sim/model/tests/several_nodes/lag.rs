@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use quorate_model::{number, ok, status, text};
+use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
 
 use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, THREE, Testbed};
-use crate::world::Link;
 use crate::{Checked, ensure};
 
 const KEYS: &str = r#"key_prefix "" { policy = "write" }"#;

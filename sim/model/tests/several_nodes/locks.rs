@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use quorate_model::{ok, status};
+use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
 
 use crate::client::Client;
 use crate::replicas::WAN;
 use crate::testbed::{THREE, Testbed};
-use crate::world::Link;
 use crate::{Checked, ensure};
 
 const LOCKED: u16 = 423;

@@ -20,8 +20,6 @@ mod secondary;
 mod settings;
 mod testbed;
 mod upgrade;
-#[path = "../world/mod.rs"]
-mod world;
 mod writes;
 mod zookeeper;
 
@@ -29,6 +27,8 @@ use std::cell::Cell;
 use std::panic;
 use std::sync::Once;
 use std::time::Duration;
+
+use quorate_testkit::machine::Site;
 
 use self::testbed::Testbed;
 
@@ -62,7 +62,7 @@ fn run(case: impl AsyncFn(&Testbed) -> Checked) {
     let asked = std::env::var("MODEL_SEEDS").unwrap_or_else(|_| "1..2".into());
     let (from, to) = asked.split_once("..").expect("MODEL_SEEDS is a range");
     for seed in from.parse().unwrap()..to.parse().unwrap() {
-        let (runtime, site) = world::Site::new(seed);
+        let (runtime, site) = Site::new(seed);
         let testbed = Testbed::new(site);
         let bounded = testbed.world.timeout(TIMEOUT, Box::pin(case(&testbed)));
         let outcome = runtime.block_on(testbed.world.enter(bounded)).unwrap_or(Err("it does not end".into()));

@@ -5,11 +5,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join;
 use quorate_model::{Answer, list, number, ok, status};
+use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
 
 use crate::client::Client;
 use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, THREE, Testbed};
-use crate::world::Link;
 use crate::{Checked, ensure};
 
 /// The smallest step of the indexes in a restore from another cluster.

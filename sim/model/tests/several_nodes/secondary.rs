@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use quorate_model::{JWT, PUBLIC_KEY, list, ok, status, text};
+use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
 
 use crate::client::Client;
 use crate::replicas::{OVERWRITE, WAN, rebuild, reports};
 use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, MANAGEMENT, Testbed, ip};
-use crate::world::Link;
 use crate::{Checked, ensure};
 
 const PRIMARY: &str = r#"primary_datacenter = "dc1""#;

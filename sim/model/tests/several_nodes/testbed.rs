@@ -19,9 +19,9 @@ use quorate_node::node::{self, Node, OpenCheckpoint};
 use quorate_node::storage::CheckpointStore;
 use quorate_node::storage::checkpoint::MemoryCheckpoint;
 use quorate_node::world::{Instant, OpenMode, World};
+use quorate_testkit::machine::{Link, Machine, Site};
 
 use crate::client::Client;
-use crate::world::{Link, Machine, Site};
 use crate::{Checked, ensure};
 
 /// The token of every [`Client`], unless it is given another one.

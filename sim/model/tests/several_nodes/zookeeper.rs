@@ -7,13 +7,13 @@ use futures_util::future::join;
 use quorate_model::ok;
 use quorate_node::zookeeper::client::{Client, Reply};
 use quorate_node::zookeeper::wire::{EVENT, Hello, Writer, opcode};
+use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::restore::interrupt;
 use crate::secondary::{REPLICATION, primary, secondary};
 use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, MANAGEMENT, THREE, Testbed, ip};
-use crate::world::Link;
 use crate::{Checked, ensure};
 
 const PORT: &str = "ports { zookeeper = 2181 }";

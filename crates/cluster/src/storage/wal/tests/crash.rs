@@ -165,9 +165,9 @@ impl Run {
                     tokio::task::yield_now().await;
                 }
             }
-            Step::StopIn(calls) => self.disk.lock().stop_in = Some(calls),
-            Step::FailSync(syncs) => self.disk.lock().fail_sync_in = Some(syncs),
-            Step::Full(full) => self.disk.lock().room = if full { 3 * SEGMENT } else { usize::MAX },
+            Step::StopIn(calls) => self.disk.set_faults(|faults| faults.stop_in = Some(calls)),
+            Step::FailSync(syncs) => self.disk.set_faults(|faults| faults.fail_sync_in = Some(syncs)),
+            Step::Full(full) => self.disk.set_faults(|faults| faults.capacity = full.then_some(3 * SEGMENT as u64)),
             Step::Kill => self.crash(FaultyDisk::kill).await,
             Step::PowerLoss => self.crash(FaultyDisk::power_loss).await,
             Step::Close => {
@@ -187,12 +187,9 @@ impl Run {
         while self.answered.load(Ordering::Relaxed) < self.asked {
             turns += 1;
             assert!(turns < 100_000, "the log hangs");
-            {
-                let mut platter = self.disk.lock();
-                platter.room = usize::MAX;
-                if platter.stop_in == Some(0) {
-                    return;
-                }
+            self.disk.set_faults(|faults| faults.capacity = None);
+            if self.disk.faults().stop_in == Some(0) {
+                return;
             }
             tokio::task::yield_now().await;
         }
@@ -203,7 +200,7 @@ impl Run {
         down(&self.disk);
         let again = self.disk.names().len() as u64 + self.states.len() as u64;
         if again.is_multiple_of(3) {
-            self.disk.lock().stop_in = Some(again % 17);
+            self.disk.set_faults(|faults| faults.stop_in = Some(again % 17));
             let _ = open(&self.disk).await;
             down(&self.disk);
         }
@@ -275,9 +272,9 @@ fn a_power_loss_at_any_call_to_the_disk_leaves_a_log_that_can_go_on() {
             block_on(async {
                 let disk = FaultyDisk::new(seed);
                 let wal = open(&disk).await.unwrap();
-                disk.lock().stop_in = Some(stop);
+                disk.set_faults(|faults| faults.stop_in = Some(stop));
                 let acked = recycle(&wal).await;
-                stopped = disk.lock().stop_in == Some(0);
+                stopped = disk.faults().stop_in == Some(0);
                 disk.power_loss();
                 let wal = open(&disk).await.unwrap();
                 assert!(wal.last().map(|last| last.index) >= acked, "call {stop}, seed {seed}");

@@ -4,10 +4,12 @@
 use std::ops::Range;
 use std::path::PathBuf;
 
+use quorate_testkit::rng::Rng;
+
 use super::super::frame::{self, FIRST_FRAME, FrameHeader, SegmentHeader};
 use super::super::record::Record;
 use super::super::segment::Name;
-use super::disk::{SECTOR, splitmix};
+use super::disk::SECTOR;
 use super::*;
 
 /// A log of several segments, with one batch for each append.
@@ -141,10 +143,10 @@ fn a_flipped_bit_in_the_last_batch_cuts_it_and_anywhere_earlier_is_refused() {
 fn a_flipped_bit_anywhere_never_shows_wrong_data() {
     block_on(async {
         let [built, _] = builds().await;
-        let mut random = 7;
+        let mut random = Rng::new(7);
         for (path, range) in &built.frames[..built.frames.len() - 3] {
             for _ in 0..10 {
-                let at = range.start + splitmix(&mut random) as usize % (range.len() - 63);
+                let at = range.start + random.u64() as usize % (range.len() - 63);
                 let outcome = built.outcome(path, |bytes| bytes[at] ^= 0x10).await;
                 assert_eq!(outcome, Outcome::Refused, "{} at {at}", path.display());
             }

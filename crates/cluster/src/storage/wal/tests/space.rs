@@ -44,7 +44,7 @@ fn a_full_disk_refuses_writes_holds_what_was_admitted_and_recovers() {
         let disk = FaultyDisk::new(1);
         let wal = open(&disk).await.unwrap();
         settle().await;
-        disk.lock().room = 2 * SEGMENT + SEGMENT / 2;
+        disk.set_faults(|faults| faults.capacity = Some(5 * SEGMENT as u64 / 2));
         // The second segment is ready. Using it orders a third one, which has no room.
         let mut index = 0;
         while wal.writable().is_ok() {
@@ -69,7 +69,7 @@ fn a_full_disk_refuses_writes_holds_what_was_admitted_and_recovers() {
         // An incomplete file would only take room.
         assert!(!disk.names().contains(&"new.tmp".to_string()), "{:?}", disk.names());
 
-        disk.lock().room = usize::MAX;
+        disk.set_faults(|faults| faults.capacity = None);
         assert_eq!(held.await, Ok(()));
         settle().await;
         assert_eq!(wal.writable(), Ok(()));
@@ -84,7 +84,7 @@ fn a_purge_makes_the_room_that_a_full_disk_lacks() {
         let disk = FaultyDisk::new(1);
         let wal = open(&disk).await.unwrap();
         settle().await;
-        disk.lock().room = 2 * SEGMENT;
+        disk.set_faults(|faults| faults.capacity = Some(2 * SEGMENT as u64));
         let mut index = 0;
         while wal.writable().is_ok() {
             append(&wal, vec![entry(1, index, [3; 1000])]).await.unwrap();
@@ -103,7 +103,7 @@ fn closing_ends_the_wait_for_room() {
         let disk = FaultyDisk::new(1);
         let wal = open(&disk).await.unwrap();
         settle().await;
-        disk.lock().room = 0;
+        disk.set_faults(|faults| faults.capacity = Some(0));
         let (done, held) = waiter();
         wal.append((0..40).map(|index| entry(1, index, [4; 1000])).collect(), done);
         settle().await;
@@ -119,7 +119,7 @@ fn a_failed_sync_ends_the_log_and_everything_that_waits() {
         let wal = open(&disk).await.unwrap();
         settle().await;
         append(&wal, vec![entry(1, 0, "kept")]).await.unwrap();
-        disk.lock().fail_sync_in = Some(0);
+        disk.set_faults(|faults| faults.fail_sync_in = Some(0));
         let first = append(&wal, vec![entry(1, 1, "lost")]);
         let second = async {
             tokio::task::yield_now().await;
@@ -144,7 +144,7 @@ fn a_failure_that_meets_nobody_is_told() {
         append(&wal, vec![entry(1, 0, "kept")]).await.unwrap();
         let mut failed = pin!(wal.failed());
         assert!(failed.as_mut().now_or_never().is_none(), "nothing is wrong yet");
-        disk.lock().fail_sync_in = Some(0);
+        disk.set_faults(|faults| faults.fail_sync_in = Some(0));
         wal.purge(Position { term: 1, index: 0 }, Box::new(|_| ()));
         assert!(failed.await.to_string().contains("the disk failed"));
         assert!(wal.failed().now_or_never().is_some(), "it is known ever after");
@@ -158,7 +158,7 @@ fn a_batch_found_after_a_failed_sync_is_durable_before_it_is_shown() {
             let disk = FaultyDisk::new(seed);
             let wal = open(&disk).await.unwrap();
             settle().await;
-            disk.lock().fail_sync_in = Some(0);
+            disk.set_faults(|faults| faults.fail_sync_in = Some(0));
             let value = vec![7; 3000];
             append(&wal, vec![entry(1, 0, value.clone())]).await.unwrap_err();
             // The page cache has the whole frame, the platter has parts of it.
@@ -175,7 +175,7 @@ fn a_batch_found_after_a_failed_sync_is_durable_before_it_is_shown() {
 fn a_disk_that_refuses_writes_is_named_at_the_start() {
     block_on(async {
         let disk = FaultyDisk::new(1);
-        disk.lock().broken = true;
+        disk.set_faults(|faults| faults.fail_writes = true);
         let error = open(&disk).await.map(drop).unwrap_err();
         assert!(matches!(&error, Error::Operator(text) if text.contains("/data/wal")), "{error}");
     });
@@ -215,7 +215,7 @@ fn what_is_committed_never_runs_ahead_of_the_entries_on_disk() {
         wal.append((0..40).map(|index| entry(1, index, [4; 1000])).collect(), done);
         wal.save_committed(Some(position(1, 39)));
         assert_eq!(wal.committed(), Some(position(1, 39)));
-        disk.lock().stop_in = Some(4);
+        disk.set_faults(|faults| faults.stop_in = Some(4));
         all.await.unwrap_err();
         disk.kill();
         let said = damage::records(&disk);

@@ -1,8 +1,16 @@
-//! The simulator's own randomness: one seed, divided by name.
+//! Repeatable randomness: one seed, divided by name.
 //!
 //! Every user of chance gets a stream of its own, so that asking once more in one place moves nothing in another.
 
+use std::sync::Mutex;
 use std::time::Duration;
+
+use quorate_world::world::Entropy;
+
+use crate::hold;
+
+/// What SplitMix64 adds to its state before each number.
+pub(crate) const INCREMENT: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// Sebastiano Vigna's SplitMix64.
 #[derive(Debug, Clone)]
@@ -26,7 +34,7 @@ impl Rng {
 
     /// The next 64 bits.
     pub fn u64(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        self.0 = self.0.wrapping_add(INCREMENT);
         let z = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         z ^ (z >> 31)
@@ -65,5 +73,20 @@ impl Rng {
         for chunk in buffer.chunks_mut(8) {
             chunk.copy_from_slice(&self.u64().to_le_bytes()[..chunk.len()]);
         }
+    }
+}
+
+/// A stream as the entropy of a world.
+pub struct SeededEntropy(Mutex<Rng>);
+
+impl SeededEntropy {
+    pub fn new(rng: Rng) -> Self {
+        SeededEntropy(Mutex::new(rng))
+    }
+}
+
+impl Entropy for SeededEntropy {
+    fn fill(&self, buffer: &mut [u8]) {
+        hold(&self.0).fill(buffer);
     }
 }

@@ -9,11 +9,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::join;
-use quorate_node::world::{BoxListener, BoxStream, Interface, Listener, Network, Socket};
+use quorate_world::world::{BoxListener, BoxStream, Interface, Listener, Network, Socket};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, ReadHalf, WriteHalf, duplex, split};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 
 use super::{Machine, Site, spawn};
+use crate::hold;
 
 const BUFFER: usize = 1 << 16;
 /// How soon what a cut has held back is sent again.
@@ -41,7 +42,7 @@ pub struct Switch {
 
 impl Site {
     fn link(&self, from: IpAddr, to: IpAddr) -> Link {
-        self.network.links.lock().unwrap().get(&(from, to)).copied().unwrap_or(Link::Open)
+        hold(&self.network.links).get(&(from, to)).copied().unwrap_or(Link::Open)
     }
 
     async fn await_link(&self, from: IpAddr, to: IpAddr) {
@@ -93,14 +94,14 @@ struct Port<T> {
 impl Machine {
     fn open<T>(&self, ports: &Ports<T>, port: u16) -> Port<T> {
         let (address, (sender, receiver)) = (SocketAddr::new(self.ip, port), mpsc::unbounded_channel());
-        ports.lock().unwrap().insert(address, sender);
+        hold(ports).insert(address, sender);
         Port { site: self.site.clone(), address, incoming: receiver.into() }
     }
 }
 
 impl<T> Port<T> {
     fn poll(&self, cx: &mut Context<'_>) -> Poll<io::Result<(T, SocketAddr)>> {
-        self.incoming.lock().unwrap().poll_recv(cx).map(|next| next.ok_or(io::ErrorKind::NotConnected.into()))
+        hold(&self.incoming).poll_recv(cx).map(|next| next.ok_or(io::ErrorKind::NotConnected.into()))
     }
 }
 
@@ -119,7 +120,7 @@ impl Listener for Port<BoxStream> {
 impl Socket for Port<Vec<u8>> {
     async fn send_to(&self, datagram: &[u8], to: SocketAddr) -> io::Result<()> {
         let (site, from, datagram) = (self.site.clone(), self.address, datagram.to_vec());
-        let socket = site.network.sockets.lock().unwrap().get(&to).cloned();
+        let socket = hold(&site.network.sockets).get(&to).cloned();
         if let Some(socket) = socket.filter(|_| site.link(from.ip(), to.ip()) != Link::Cut) {
             spawn(async move {
                 site.sleep(site.delay(from.ip(), to.ip())).await;
@@ -131,8 +132,9 @@ impl Socket for Port<Vec<u8>> {
 
     fn poll_recv_from(&self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<(usize, SocketAddr)>> {
         self.poll(cx).map_ok(|(datagram, from)| {
-            buffer[..datagram.len()].copy_from_slice(&datagram);
-            (datagram.len(), from)
+            let len = datagram.len().min(buffer.len());
+            buffer[..len].copy_from_slice(&datagram[..len]);
+            (len, from)
         })
     }
 
@@ -150,7 +152,7 @@ impl Network for Machine {
     async fn connect(&self, to: SocketAddr) -> io::Result<BoxStream> {
         let (site, here, there) = (self.site.clone(), self.ip, to.ip());
         join(site.await_link(here, there), site.await_link(there, here)).await;
-        let listener = site.network.listeners.lock().unwrap().get(&to).cloned();
+        let listener = hold(&site.network.listeners).get(&to).cloned();
         let (near, mut far) = duplex(BUFFER);
         if here != there {
             let (middle, end) = duplex(BUFFER);

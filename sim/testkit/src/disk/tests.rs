@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
 use super::*;
-use crate::world::primitives::StandingStill;
+use crate::time::StandingStill;
 
 /// Others are let go first, but nothing takes time.
 fn done<F: Future>(future: F) -> F::Output {
@@ -79,7 +79,7 @@ fn after_a_failed_sync_the_next_one_succeeds_and_what_was_lost_stays_lost() {
         let disk = disk(seed, 2);
         let file = open(&disk);
         done(file.write_at(0, vec![2; 2 * SECTOR as usize])).unwrap();
-        disk.set_faults(|faults| faults.fail_next_sync = true);
+        disk.set_faults(|faults| faults.fail_sync_in = Some(0));
         assert!(done(file.sync()).is_err());
         assert!(disk.faults().sync_failed);
         done(file.sync()).unwrap();
@@ -164,4 +164,29 @@ fn a_renamed_directory_has_its_synced_files_under_one_of_its_names() {
     };
     let outcomes: BTreeSet<String> = (0..50).map(outcome).collect();
     assert_eq!(Vec::from_iter(outcomes), ["synced|", "|synced", "|synced unsynced"]);
+}
+
+#[test]
+fn a_countdown_fails_one_sync_or_all_later_calls() {
+    let disk = disk(1, 1);
+    let file = open(&disk);
+    let four_syncs = || [(); 4].map(|()| done(file.sync()).is_ok());
+    disk.set_faults(|faults| faults.fail_sync_in = Some(2));
+    assert_eq!(four_syncs(), [true, true, false, true]);
+    disk.set_faults(|faults| faults.stop_in = Some(2));
+    assert_eq!(four_syncs(), [true, true, false, false]);
+}
+
+#[test]
+fn zeros_at_the_end_of_a_file_are_torn_only_on_request() {
+    for (tear_zeros, expected) in [(false, vec![0, 2]), (true, vec![0, 1, 2])] {
+        let length = |seed| {
+            let disk = disk(seed, 0);
+            disk.set_faults(|faults| faults.tear_zeros = tear_zeros);
+            done(open(&disk).write_at(0, vec![0; 2 * SECTOR as usize])).unwrap();
+            disk.lose_power();
+            sectors(&disk).len()
+        };
+        assert_eq!(BTreeSet::from_iter((0..50).map(length)), BTreeSet::from_iter(expected));
+    }
 }

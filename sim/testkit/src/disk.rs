@@ -8,6 +8,8 @@
 //! The disk outlives the processes that mount it. Handles of an earlier process are dead.
 
 mod kernel;
+mod pages;
+mod tamper;
 #[cfg(test)]
 mod tests;
 
@@ -18,12 +20,13 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use quorate::world::{Disk, File, Lock, OpenMode, WallTime};
+use quorate_world::world::{Disk, File, Lock, OpenMode, WallTime};
 
-use super::hold;
-use super::pages::{Pages, SECTOR};
-use super::primitives::Time;
+use self::pages::Pages;
+pub use self::pages::SECTOR;
+use crate::hold;
 use crate::rng::Rng;
+use crate::time::{Time, turn};
 
 /// A machine's disk. Clones share it.
 #[derive(Clone)]
@@ -58,12 +61,23 @@ pub struct DiskFaults {
     pub slow_sync: Duration,
     /// No sync returns.
     pub stuck: bool,
-    /// The next sync of a file fails, and loses what it should have kept.
-    pub fail_next_sync: bool,
+    /// Every write takes this much longer.
+    pub slow_write: Duration,
+    /// After this many syncs of files, one fails and loses what it should have kept.
+    pub fail_sync_in: Option<u64>,
+    /// After this many calls the machine stops, and all further calls fail.
+    pub stop_in: Option<u64>,
+    /// Every write fails with an I/O error.
+    pub fail_writes: bool,
+    /// Zeros that extend a file are torn like other data. Otherwise a power loss keeps all or none of them, which is
+    /// much faster for large files.
+    pub tear_zeros: bool,
     /// Of a thousand calls, so many fail with an I/O error and do nothing.
     pub errors_per_mille: u64,
     /// Nothing grows.
     pub full: bool,
+    /// A write fails if it would grow all files together beyond this many bytes.
+    pub capacity: Option<u64>,
     /// Whether a sync has failed. The disk sets it; a process that ends has had its reason.
     pub sync_failed: bool,
 }
@@ -254,12 +268,7 @@ impl SimDisk {
     /// What would be there if the machine lost power now, and nothing were kept that is not synced.
     pub fn image(&self) -> Image {
         let platter = self.platter();
-        let kept = |contents: &Contents| Contents {
-            created: contents.created,
-            seen: contents.kept.clone(),
-            kept: contents.kept.clone(),
-            ..Contents::default()
-        };
+        let kept = |contents: &Contents| Contents::synced(contents.created, contents.kept.clone());
         Image { names: reachable(&platter.kept_names), contents: platter.contents.iter().map(kept).collect() }
     }
 
@@ -312,6 +321,10 @@ fn reachable(names: &Names) -> Names {
 }
 
 impl Contents {
+    fn synced(created: u64, pages: Pages) -> Contents {
+        Contents { created, seen: pages.clone(), kept: pages, ..Contents::default() }
+    }
+
     /// Changes a sector behind everybody's back.
     fn alter(&mut self, sector: u64, change: impl FnOnce(&mut [u8])) {
         let mut bytes = self.kept.read(sector * SECTOR, SECTOR as usize);
@@ -337,13 +350,28 @@ impl Contents {
 impl Platter {
     /// Any call to the disk by this process.
     fn call(&mut self, process: u64) -> io::Result<()> {
-        if process != self.process {
+        self.check(process)?;
+        self.faults.stop_in = self.faults.stop_in.map(|calls| calls - 1);
+        Ok(())
+    }
+
+    /// Fails as a call would, but does not count as one.
+    fn check(&mut self, process: u64) -> io::Result<()> {
+        if process != self.process || self.faults.stop_in == Some(0) {
             return Err(io::Error::other("this process has ended"));
         }
         if self.faults.errors_per_mille > 0 && self.rng.chance(self.faults.errors_per_mille) {
             return Err(input_output());
         }
         Ok(())
+    }
+
+    fn can_grow(&self, bytes: u64) -> bool {
+        let sizes = self.names.values().map(|inode| match inode {
+            Inode::File(id) => self.contents[*id].seen.len(),
+            Inode::Directory => 0,
+        });
+        !self.faults.full && self.faults.capacity.is_none_or(|capacity| sizes.sum::<u64>() + bytes <= capacity)
     }
 
     fn change(&mut self, change: Change) {
@@ -358,6 +386,11 @@ impl Platter {
         }
     }
 
+    fn names_in(&self, dir: &Path) -> Vec<String> {
+        let inside = self.names.keys().filter(|path| path.parent() == Some(dir));
+        inside.filter_map(|path| Some(path.file_name()?.to_string_lossy().into_owned())).collect()
+    }
+
     fn directory_of(&self, path: &Path) -> io::Result<()> {
         match path.parent().and_then(|parent| self.names.get(parent)) {
             Some(Inode::Directory) => Ok(()),
@@ -366,7 +399,8 @@ impl Platter {
     }
 
     fn sync(&mut self, id: usize) -> io::Result<()> {
-        let fails = std::mem::take(&mut self.faults.fail_next_sync);
+        let fails = self.faults.fail_sync_in == Some(0);
+        self.faults.fail_sync_in = self.faults.fail_sync_in.and_then(|syncs| syncs.checked_sub(1));
         let contents = &mut self.contents[id];
         if fails {
             self.faults.sync_failed = true;
@@ -432,8 +466,7 @@ impl Disk for Mounted {
         if platter.names.get(dir) != Some(&Inode::Directory) {
             return Err(io::ErrorKind::NotFound.into());
         }
-        let inside = platter.names.keys().filter(|path| path.parent() == Some(dir));
-        Ok(inside.filter_map(|path| Some(path.file_name()?.to_string_lossy().into_owned())).collect())
+        Ok(platter.names_in(dir))
     }
 
     async fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
@@ -538,18 +571,32 @@ impl OpenFile {
         Ok(platter)
     }
 
+    fn is_stuck(&self) -> io::Result<bool> {
+        let mut platter = self.disk.platter();
+        platter.check(self.process)?;
+        Ok(platter.faults.stuck)
+    }
+
     async fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         if latency(&self.disk).1 {
-            super::spawn::turn().await;
+            turn().await;
         }
-        let mut platter = self.call()?;
-        let full = platter.faults.full;
-        let contents = &mut platter.contents[self.id];
+        let delay = self.disk.platter().faults.slow_write;
+        if !delay.is_zero() {
+            self.time.sleep(delay).await;
+        }
+        let platter = &mut *self.call()?;
+        if platter.faults.fail_writes {
+            return Err(input_output());
+        }
         let end = offset + bytes.len() as u64;
-        if full && end > contents.seen.len() {
+        let growth = end.saturating_sub(platter.contents[self.id].seen.len());
+        if growth > 0 && !platter.can_grow(growth) {
             return Err(io::ErrorKind::StorageFull.into());
         }
-        let written = contents.seen.write(offset, bytes);
+        let contents = &mut platter.contents[self.id];
+        let changed = contents.seen.write(offset, bytes);
+        let written = if platter.faults.tear_zeros { vec![(offset, end)] } else { changed };
         for (first, last) in written {
             contents.dirty.extend(first / SECTOR..last.div_ceil(SECTOR));
         }
@@ -574,7 +621,7 @@ impl File for OpenFile {
     async fn sync(&self) -> io::Result<()> {
         let (delay, _) = latency(&self.disk);
         self.time.sleep(delay).await;
-        while self.call()?.faults.stuck {
+        while self.is_stuck()? {
             self.time.sleep(STUCK).await;
         }
         self.call()?.sync(self.id)

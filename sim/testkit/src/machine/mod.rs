@@ -10,23 +10,27 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_node::world::{Abort, BoxTask, Clock, Entropy, Instant, MemoryDisk, Sleep, Spawn, WallTime, World};
+use quorate_world::world::{Abort, BoxTask, Clock, Instant, MemoryDisk, Sleep, Spawn, WallTime, World};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
-pub use self::network::Link;
+pub use self::network::{Link, Switch};
+use crate::hold;
+use crate::rng::{INCREMENT, Rng, SeededEntropy};
 
 /// The first of January 2030.
 const EPOCH_MILLIS: u64 = 1_893_456_000_000;
+/// Cancelled timers are removed after this many new ones. A fuzz target can create millions before any time passes.
+const PRUNE_INTERVAL: u64 = 1 << 14;
 
 /// What all machines share.
-#[derive(Default)]
 pub struct Site {
     now: AtomicU64,
-    random: AtomicU64,
+    entropy: Arc<SeededEntropy>,
+    timers_created: AtomicU64,
     timers: Mutex<BTreeMap<Instant, Vec<oneshot::Sender<()>>>>,
-    pub network: network::Switch,
+    pub network: Switch,
 }
 
 pub struct Machine {
@@ -40,20 +44,29 @@ pub struct Machine {
 }
 
 impl Site {
+    /// A site without machines, and the runtime that moves its clock.
     pub fn new(seed: u64) -> (Runtime, Arc<Site>) {
-        let site = Arc::new(Site { random: (seed << 32).into(), ..Site::default() });
+        // The first number comes from the state `seed << 32`.
+        let rng = Rng::new((seed << 32).wrapping_sub(INCREMENT));
+        let site = Arc::new(Site {
+            now: AtomicU64::new(0),
+            entropy: Arc::new(SeededEntropy::new(rng)),
+            timers_created: AtomicU64::new(0),
+            timers: Mutex::default(),
+            network: Switch::default(),
+        });
         let idle = site.clone();
         let mut runtime = Builder::new_current_thread();
         #[cfg(tokio_unstable)]
         runtime.rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()));
-        (runtime.on_thread_park(move || idle.advance()).build().unwrap(), site)
+        (runtime.on_thread_park(move || idle.advance()).build().expect("a runtime without I/O starts"), site)
     }
 
     /// A machine with an empty disk.
     pub fn machine(self: &Arc<Self>, ip: IpAddr) -> (Arc<Machine>, World) {
         let (clock_offset, resumes, tasks) = Default::default();
         let own = Arc::new(Machine { site: self.clone(), ip, clock_offset, resumes, tasks });
-        let (clock, net, entropy, spawn) = (own.clone(), own.clone(), self.clone(), own.clone());
+        let (clock, net, entropy, spawn) = (own.clone(), own.clone(), self.entropy.clone(), own.clone());
         (own, World { clock, net, disk: Arc::new(MemoryDisk::default()), entropy, spawn })
     }
 
@@ -61,7 +74,7 @@ impl Site {
         // The next timer may wake nobody, because its task awaits it later. Then this one brings the runtime back here.
         spawn(async {});
         loop {
-            let (at, timers) = self.timers.lock().unwrap().pop_first().expect("all tasks wait for each other");
+            let (at, timers) = hold(&self.timers).pop_first().expect("all tasks wait for each other");
             if timers.iter().any(|timer| !timer.is_closed()) {
                 self.now.fetch_max(at.0, Relaxed);
                 return timers.into_iter().for_each(|timer| timer.send(()).unwrap_or_default());
@@ -75,7 +88,14 @@ impl Site {
 
     fn sleep_until(&self, deadline: Instant) -> Sleep {
         let (timer, due) = oneshot::channel();
-        self.timers.lock().unwrap().entry(deadline).or_default().push(timer);
+        let mut timers = hold(&self.timers);
+        if self.timers_created.fetch_add(1, Relaxed).is_multiple_of(PRUNE_INTERVAL) {
+            timers.retain(|_, waiting| {
+                waiting.retain(|timer| !timer.is_closed());
+                !waiting.is_empty()
+            });
+        }
+        timers.entry(deadline).or_default().push(timer);
         Box::pin(async { due.await.unwrap_or_default() })
     }
 
@@ -91,7 +111,7 @@ impl Machine {
 
     /// Ends all its tasks, as `kill -9` does.
     pub fn kill(&self) {
-        self.tasks.lock().unwrap().drain(..).for_each(|task| task.abort());
+        hold(&self.tasks).drain(..).for_each(|task| task.abort());
     }
 }
 
@@ -106,19 +126,6 @@ impl Clock for Machine {
 
     fn sleep_until(&self, deadline: Instant) -> Sleep {
         self.site.sleep_until(deadline)
-    }
-}
-
-impl Entropy for Site {
-    /// SplitMix64.
-    fn fill(&self, buffer: &mut [u8]) {
-        for chunk in buffer.chunks_mut(8) {
-            let mut bits = self.random.fetch_add(0x9e37_79b9_7f4a_7c15, Relaxed);
-            for (shift, factor) in [(30, 0xbf58_476d_1ce4_e5b9), (27, 0x94d0_49bb_1331_11eb), (31, 1)] {
-                bits = (bits ^ bits >> shift).wrapping_mul(factor);
-            }
-            chunk.copy_from_slice(&bits.to_le_bytes()[..chunk.len()]);
-        }
     }
 }
 
@@ -142,7 +149,7 @@ impl Spawn for Machine {
             end if end > site.now() => pause.insert(site.sleep_until(end)).as_mut().poll(cx),
             _ => task.as_mut().poll(cx),
         });
-        let (task, mut tasks) = (spawn(task), self.tasks.lock().unwrap());
+        let (task, mut tasks) = (spawn(task), hold(&self.tasks));
         if tasks.len() == tasks.capacity() {
             tasks.retain(|task| !task.is_finished());
         }
@@ -152,5 +159,36 @@ impl Spawn for Machine {
 
     fn blocking(&self, work: Box<dyn FnOnce() + Send>) {
         work();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::*;
+
+    #[test]
+    fn cancelled_timers_do_not_pile_up_while_no_time_passes() {
+        let (runtime, site) = Site::new(1);
+        let awaited = site.sleep_until(Instant(5));
+        (0..2 * PRUNE_INTERVAL).for_each(|deadline| drop(site.sleep_until(Instant(deadline))));
+        assert!(hold(&site.timers).values().flatten().count() < PRUNE_INTERVAL as usize);
+        runtime.block_on(awaited);
+        assert_eq!(site.now(), Instant(5));
+    }
+
+    #[test]
+    fn a_datagram_is_truncated_to_the_buffer_of_its_receiver() {
+        let (runtime, site) = Site::new(1);
+        let (machine, world) = site.machine(Ipv4Addr::LOCALHOST.into());
+        let address = (machine.ip, 53).into();
+        runtime.block_on(async {
+            let socket = world.net.bind(address).await.unwrap();
+            socket.send_to(b"abc", address).await.unwrap();
+            let mut buffer = [0; 2];
+            assert_eq!(socket.recv_from(&mut buffer).await.unwrap(), (2, address));
+            assert_eq!(&buffer, b"ab");
+        });
     }
 }
