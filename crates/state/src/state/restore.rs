@@ -95,7 +95,7 @@ pub(super) struct Staging {
     head: Option<Head>,
     pub(super) parts: Table<Part>,
     /// Derived from the parts, not stored.
-    bytes: u64,
+    pub(super) bytes: u64,
 }
 
 impl Staging {

@@ -7,6 +7,7 @@ mod lifecycle;
 mod model;
 mod past;
 mod procedures;
+mod refusals;
 mod registrations;
 mod replicas;
 mod restored;

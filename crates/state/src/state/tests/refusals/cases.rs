@@ -1,0 +1,613 @@
+//! An entry for each refusal of format 9, with a state that refuses it.
+
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use uuid::Uuid;
+
+use crate::codec::{self, Stored};
+use crate::limits::*;
+use crate::secret::Secret;
+use crate::state::acl::{self, AuthMethod, BindingRule, Grants, Policy, Role, TemplatedPolicy, Token};
+use crate::state::catalog::{Check, Node, Service, Status};
+use crate::state::config::{ConfigChange, StoredEntry};
+use crate::state::folder::{Commit, Edit, FolderChange, Format, NewDraft, Report, Rule, Stamp, Value};
+use crate::state::replica::{Ancestor, Dataset, Item, Lineage, Position, ReplicaChange, Source, Update};
+use crate::state::restore::{Parts, Stage};
+use crate::state::tests::{entry, register, set};
+use crate::state::txn::{CatalogVerb, KvVerb, Operation};
+use crate::state::{
+    AclMode, AuthorityChange, ClusterChange, Command, Entry, FACTS_VERSION, Key, KvRow, LogTime, Query, Quota,
+    Registration, Reply, RequestId, Root, Rotation, Session, State, Waiter, etcd, zookeeper,
+};
+
+pub struct Case {
+    pub state: State,
+    /// Has a request id.
+    pub entry: Entry,
+}
+
+pub static CASES: LazyLock<Vec<Case>> = LazyLock::new(|| {
+    let areas = [
+        cluster,
+        before_format_8,
+        keys_and_locks,
+        sessions,
+        transactions,
+        catalog,
+        tokens,
+        policies_and_roles,
+        login,
+        authority,
+        queries,
+        config_entries,
+        restores,
+        replicas,
+        rules,
+        versions,
+        pushes,
+        reports,
+        annotations,
+        etcd_keys,
+        znodes,
+    ];
+    let mut script = Script::default();
+    for area in areas {
+        script.state = State::default();
+        script.state.upgrade(FACTS_VERSION, false);
+        script.given(register("n"));
+        script.given(session(A, |_| {}));
+        area(&mut script);
+    }
+    script.cases
+});
+
+const A: Uuid = Uuid::from_u128(0xa);
+const B: Uuid = Uuid::from_u128(0xb);
+const REQUEST: RequestId = RequestId { incarnation: A, born: 0, sequence: 1, acknowledged_below: 1 };
+const DAYS: Duration = Duration::from_secs(3 * 86_400);
+
+#[derive(Default)]
+struct Script {
+    state: State,
+    cases: Vec<Case>,
+}
+
+impl Script {
+    #[track_caller]
+    fn given(&mut self, command: impl Into<Command>) {
+        let reply = self.state.apply(1, &entry(command.into()), &mut Vec::new()).reply;
+        assert!(!matches!(reply, Reply::Refused(_) | Reply::RolledBack(_) | Reply::Done(false)), "{reply:?}");
+    }
+
+    fn refuses(&mut self, command: impl Into<Command>) {
+        self.refuses_request(REQUEST, command.into());
+    }
+
+    fn refuses_request(&mut self, id: RequestId, command: Command) {
+        self.cases.push(Case { state: self.state.clone(), entry: Entry { request: Some(id), ..entry(command) } });
+    }
+}
+
+/// A string that is one byte longer than a limit.
+fn above(limit: usize) -> String {
+    "x".repeat(limit + 1)
+}
+
+fn changed<T>(mut value: T, change: fn(&mut T)) -> T {
+    change(&mut value);
+    value
+}
+
+fn session(id: Uuid, change: fn(&mut Session)) -> Command {
+    Command::SessionCreate { id, session: changed(Session { node: "n".into(), ..Session::default() }, change) }
+}
+
+fn queue(lock: &str, session: Uuid, wait: Duration) -> Command {
+    Command::LockQueue { lock: lock.into(), session, wait }
+}
+
+fn configure(lock_delay: Option<Duration>, quota: Option<u64>) -> Command {
+    Command::Cluster(ClusterChange::Configure { enforce_agent_tokens: None, lock_delay, quota })
+}
+
+fn node(change: fn(&mut Registration)) -> Registration {
+    let node = Node { name: "n".into(), address: "10.0.0.1".into(), ..Node::default() };
+    changed(Registration { node, ..Registration::default() }, change)
+}
+
+fn service(change: fn(&mut Service)) -> Command {
+    let service = Some(changed(Service { id: "s".into(), name: "web".into(), ..Service::default() }, change));
+    Command::Register(Registration { service, ..node(|_| {}) }.into())
+}
+
+fn check(change: fn(&mut Check)) -> Command {
+    let checks = vec![changed(Check { id: "c".into(), ..Check::default() }, change)];
+    Command::Register(Registration { checks, ..node(|_| {}) }.into())
+}
+
+fn rule(prefix: &str, change: fn(&mut Rule)) -> FolderChange {
+    FolderChange::SetRule { prefix: prefix.into(), rule: Some(changed(Rule::default(), change)) }
+}
+
+fn cluster(script: &mut Script) {
+    script.refuses_request(RequestId { sequence: 0, ..REQUEST }, set("k", ""));
+    script.refuses_request(RequestId { born: 99, ..REQUEST }, set("k", ""));
+    script.refuses_request(RequestId { sequence: u64::MAX, ..REQUEST }, set("k", ""));
+    script.refuses(configure(Some(DAYS), None));
+    script.given(configure(None, Some(1)));
+    script.refuses(set("k", ""));
+    script.state.revision = MAX_REVISION - 1;
+    script.refuses(set("k", ""));
+}
+
+fn before_format_8(script: &mut Script) {
+    script.state.cluster = None;
+    script.refuses(configure(None, None));
+    script.refuses(Command::Cluster(ClusterChange::RaiseAcl(AclMode::Deny)));
+    script.refuses(service(|it| it.tags = vec![above(MAX_NAME)]));
+    script.refuses(rule("p/", |_| {}));
+}
+
+fn keys_and_locks(script: &mut Script) {
+    script.refuses(set("", ""));
+    script.refuses(set(&above(MAX_KEY), ""));
+    script.refuses(set("k", &above(MAX_VALUE_CEILING)));
+    script.refuses(queue("l", A, DAYS));
+    script.refuses(queue("l", B, Duration::ZERO));
+    script.given(queue("l", A, Duration::ZERO));
+    script.refuses(Command::KvFenced {
+        lock: "l".into(),
+        fence: script.state.revision,
+        key: "k".into(),
+        verb: KvVerb::Get,
+    });
+    script.given(session(B, |_| {}));
+    let waiter = Arc::new(Waiter { session: A, until: LogTime(1), asked: 1 });
+    for number in 0..MAX_WAITERS as u64 {
+        script.state.queues.rows.insert(Key::from(&number.to_be_bytes()[..]), waiter.clone());
+    }
+    script.refuses(queue("l", B, MAX_LOCK_WAIT));
+}
+
+fn sessions(script: &mut Script) {
+    script.refuses(session(A, |_| {}));
+    script.refuses(session(B, |it| it.ttl = DAYS));
+    script.refuses(session(B, |it| it.lock_delay = Duration::from_millis(60_500)));
+    script.refuses(session(B, |it| it.node_checks = vec![String::new(); MAX_SESSION_CHECKS + 1]));
+    script.refuses(session(B, |it| it.name = above(MAX_NAME)));
+    script.refuses(session(B, |it| it.node = "a \"quoted\" name\n".into()));
+    script.refuses(session(B, |it| it.node_checks = vec!["c".into()]));
+    script.given(check(|_| {}));
+    script.refuses(session(B, |it| it.node_checks = vec!["c".into()]));
+    let quota = Quota { client: above(MAX_NAME), sessions: 1 };
+    script.refuses(Command::SessionCreateWithin { id: B, session: Box::default(), quota });
+}
+
+fn transactions(script: &mut Script) {
+    let on = |key: &str, verbs: &[KvVerb]| {
+        Command::Txn(verbs.iter().map(|verb| Operation::Kv { key: key.into(), verb: verb.clone() }).collect())
+    };
+    let lock = |session| KvVerb::Lock { value: Bytes::new(), flags: 0, session };
+    let unlock = KvVerb::Unlock { value: Bytes::new(), flags: 0, session: A, fence: None };
+    script.refuses(on("k", &vec![KvVerb::Get; MAX_TXN_OPERATIONS + 1]));
+    script.refuses(on("k", &[lock(A), unlock.clone(), lock(A)]));
+    script.refuses(on("k", &[lock(B), unlock]));
+    script.refuses(Command::Txn(vec![Operation::Kv { key: Key::from(&b"\"\xff"[..]), verb: KvVerb::Get }]));
+    let checks = [KvVerb::CheckFence(77), KvVerb::CheckSession(Some(A)), KvVerb::CheckIndex(77)];
+    script.refuses(on("k", &checks));
+    script.given(set("k", &above(MAX_TXN_RESULTS / 100)));
+    script.refuses(on("k", &checks));
+    script.refuses(on("k", &vec![KvVerb::Get; 100]));
+    let cas = KvVerb::Cas { value: Bytes::new(), flags: 0, index: 77 };
+    script.refuses(on("k", &[cas, KvVerb::DeleteCas(77), KvVerb::CheckNotExists]));
+    script.given(session(B, |it| it.lock_delay = MAX_LOCK_DELAY));
+    script.given(on("k", &[lock(B)]));
+    script.refuses(on("k", &[lock(A), KvVerb::CheckFence(77), KvVerb::CheckSession(None)]));
+    script.given(Command::SessionDestroy { id: B });
+    script.refuses(on("k", &[lock(A)]));
+    for verb in [CatalogVerb::Cas(77), CatalogVerb::DeleteAt(77), CatalogVerb::Get, CatalogVerb::Set] {
+        script.refuses(Command::Txn(vec![
+            Operation::Node { node: Node { name: "m".into(), ..Node::default() }, verb },
+            Operation::Service { node: "m".into(), service: Service { id: "s".into(), ..Service::default() }, verb },
+            Operation::Check { node: "m".into(), check: Check { id: "c".into(), ..Check::default() }, verb },
+        ]));
+    }
+}
+
+fn catalog(script: &mut Script) {
+    let node = |change| Command::Register(node(change).into());
+    script.refuses(node(|it| it.node.name.clear()));
+    script.refuses(node(|it| it.node.name = "\0".into()));
+    script.refuses(node(|it| it.node.meta = [(above(MAX_META_KEY), String::new())].into()));
+    script.refuses(node(|it| it.node.tagged_addresses = [(above(MAX_META_KEY), String::new())].into()));
+    script.refuses(service(|it| it.id.clear()));
+    script.refuses(service(|it| it.tags = vec![above(MAX_TAG_BYTES)]));
+    script.refuses(service(|it| it.tagged_addresses.extend((0..=MAX_PAIRS).map(|n| (above(n), Default::default())))));
+    script.refuses(service(|it| it.mesh = above(MAX_MESH)));
+    script.refuses(service(|it| it.meta = [(above(MAX_META_KEY), String::new())].into()));
+    script.refuses(check(|it| it.id.clear()));
+    script.refuses(check(|it| it.name = above(MAX_NAME)));
+    script.refuses(check(|it| it.service_id = "s".into()));
+    script.given(node(|it| {
+        it.node.id = Some(A);
+        it.checks.push(Check { id: "serfHealth".into(), status: Status::Passing, ..Check::default() });
+    }));
+    script.refuses(node(|it| it.node.id = Some(B)));
+}
+
+fn access(change: acl::Change) -> Command {
+    Command::Acl(change.into())
+}
+
+fn tokens(script: &mut Script) {
+    let token = |accessor, new, change| {
+        let token = changed(Token { secret: Secret("s".into()), ..Token::default() }, change);
+        access(acl::Change::SetToken { accessor, new, token, life: None })
+    };
+    script.given(token(A, true, |_| {}));
+    script.refuses(token(A, true, |_| {}));
+    script.refuses(token(B, false, |_| {}));
+    script.refuses(token(B, true, |_| {}));
+    script.refuses(token(B, true, |it| it.secret.0.clear()));
+    script.refuses(token(A, false, |it| it.secret.0.push('2')));
+    script.refuses(token(A, false, |it| it.local = true));
+    script.refuses(token(A, false, |it| it.description = above(MAX_DESCRIPTION)));
+    script.refuses(token(A, false, |it| it.grants.policies = vec![B; MAX_ACL_LINKS + 1]));
+    script.refuses(token(A, false, |it| it.grants.policies.push(B)));
+    script.refuses(token(A, false, |it| it.grants.roles.push(B)));
+    script.refuses(token(A, false, |it| it.grants.services.push(Default::default())));
+    script.refuses(token(A, false, |it| it.grants.nodes.push(Default::default())));
+    script.refuses(access(acl::Change::DropToken(acl::ANONYMOUS)));
+}
+
+fn policies_and_roles(script: &mut Script) {
+    let policy = |id, new, change| {
+        access(acl::Change::SetPolicy {
+            id,
+            new,
+            policy: changed(Policy { name: "p".into(), ..Policy::default() }, change),
+        })
+    };
+    script.given(policy(acl::MANAGEMENT, true, |_| {}));
+    script.refuses(access(acl::Change::DropPolicy(acl::MANAGEMENT)));
+    script.refuses(policy(acl::MANAGEMENT, false, |it| it.rules.push('x')));
+    script.refuses(policy(B, false, |_| {}));
+    script.refuses(policy(B, true, |_| {}));
+    script.refuses(policy(B, true, |it| it.name.clear()));
+    script.refuses(policy(B, true, |it| it.name = above(MAX_NAME)));
+    script.refuses(policy(B, true, |it| it.rules = above(MAX_POLICY)));
+    script.refuses(policy(B, true, |it| it.datacenters = vec![String::new(); MAX_ACL_LINKS + 1]));
+    let role = |id, name: &str, roles: &[Uuid], templates| {
+        let role =
+            Role { name: name.into(), grants: Grants { roles: roles.into(), ..Grants::default() }, ..Role::default() };
+        access(acl::Change::SetExtendedRole {
+            id,
+            new: true,
+            role,
+            templates: vec![TemplatedPolicy::default(); templates],
+        })
+    };
+    script.given(role(A, "r", &[], 0));
+    script.refuses(role(A, "r", &[], 0));
+    script.refuses(role(B, "r", &[], 0));
+    script.refuses(role(B, "", &[], 0));
+    script.refuses(role(B, "s", &[A], 0));
+    script.refuses(role(B, "s", &[], 1));
+    script.refuses(role(B, "s", &[], MAX_ACL_LINKS + 1));
+}
+
+fn login(script: &mut Script) {
+    let method = |change| {
+        access(acl::Change::SetAuthMethod(changed(AuthMethod { name: "m".into(), ..AuthMethod::default() }, change)))
+    };
+    let rule = |new, change| {
+        let rule = changed(BindingRule { auth_method: "m".into(), ..BindingRule::default() }, change);
+        access(acl::Change::SetBindingRule { id: A, new, rule })
+    };
+    script.refuses(rule(true, |_| {}));
+    script.given(method(|_| {}));
+    script.given(method(|it| it.name.push('2')));
+    script.given(rule(true, |_| {}));
+    script.refuses(method(|it| it.name.clear()));
+    script.refuses(method(|it| it.kind = above(MAX_NAME)));
+    script.refuses(method(|it| it.config = above(MAX_POLICY)));
+    script.refuses(method(|it| it.kind.push('x')));
+    script.refuses(rule(true, |_| {}));
+    script.refuses(rule(false, |it| it.auth_method.push('2')));
+    script.refuses(rule(false, |it| it.bind_name = above(MAX_NAME)));
+    script.refuses(rule(false, |it| it.selector = above(MAX_POLICY)));
+}
+
+fn authority(script: &mut Script) {
+    let root = |number: usize| Root {
+        id: number.to_string(),
+        name: String::new(),
+        serial: 1,
+        signing_key_id: String::new(),
+        trust_domain: A,
+        not_before: 0,
+        not_after: 1,
+        certificate: above(number),
+    };
+    let install = |number| Command::InstallRoot { root: root(number).into(), key: Secret::default() };
+    let rotate = |state: &State, from: usize| {
+        let rotation = Rotation {
+            root: root(from + 1),
+            key: Secret::default(),
+            cross_signed: String::new(),
+            retire_until: Some(1),
+        };
+        let seen = (from.to_string(), state.authority.rows.get(b"").map_or(0, |row| row.indexes.1));
+        Command::Authority(AuthorityChange::Set { seen, configuration: None, rotation: Some(rotation.into()) }.into())
+    };
+    script.refuses(Command::KeepRoot(root(MAX_ROOT).into()));
+    script.refuses(install(MAX_ROOT));
+    script.given(install(0));
+    (0..MAX_RETIRED_ROOTS).for_each(|from| script.given(rotate(&script.state, from)));
+    script.refuses(rotate(&script.state, MAX_RETIRED_ROOTS));
+}
+
+fn queries(script: &mut Script) {
+    let query = |id, new, change| Command::QuerySet {
+        id,
+        new,
+        query: changed(Query { name: "q".into(), ..Query::default() }, change).into(),
+    };
+    script.given(query(A, true, |_| {}));
+    script.refuses(query(A, true, |_| {}));
+    script.refuses(query(B, false, |_| {}));
+    script.refuses(query(B, true, |_| {}));
+    script.refuses(query(B, true, |it| it.name = A.to_string()));
+    script.refuses(query(B, true, |it| it.name = above(MAX_NAME)));
+    script.refuses(query(B, true, |it| it.definition = above(MAX_PREPARED_QUERY)));
+}
+
+fn config_entry(kind: &str, fields: &str) -> Command {
+    let entry = StoredEntry { kind: kind.into(), name: "web".into(), fields: fields.into() };
+    Command::Config(ConfigChange::Set { entry, cas: None }.into())
+}
+
+fn config_entries(script: &mut Script) {
+    script.refuses(config_entry(&above(MAX_NAME), "{}"));
+    script.refuses(config_entry("service-defaults", "[]"));
+    script.refuses(config_entry("service-router", "{}"));
+    script.refuses(config_entry("service-resolver", r#"{"Redirect": {"Service": "db", "ServiceSubset": "v2"}}"#));
+    let intention = |destination: &str, fields: &str| {
+        let new = Some(format!("{{{fields}}}"));
+        Command::Config(ConfigChange::Intention { destination: destination.into(), old: None, new }.into())
+    };
+    script.given(intention("web", r#""Name": "a", "Action": "allow", "LegacyID": "1""#));
+    script.refuses(intention("", ""));
+    script.refuses(intention("*", r#""Name": "b", "Permissions": [{}]"#));
+    for fields in [
+        "?",
+        r#""Name": "b", "Action": "allow", "LegacyID": "1""#,
+        r#""Name": "b*""#,
+        r#""Name": "b b""#,
+        r#""Name": "a""#,
+        r#""Name": "b""#,
+        r#""Name": "b", "Permissions": [{}]"#,
+        r#""Name": "b", "Action": "allow", "Permissions": [{}]"#,
+        r#""Name": "b", "Action": "allow", "Type": "x""#,
+        &format!(r#""Name": "b", "Action": "allow", "Description": "{}""#, above(64 * KIB)),
+    ] {
+        script.refuses(intention("web", fields));
+    }
+}
+
+fn restores(script: &mut Script) {
+    #[derive(serde::Serialize, serde::Deserialize)]
+    struct Rows(Vec<(u8, Vec<u8>, Vec<u8>)>);
+    impl Stored for Rows {
+        const NAME: &'static str = "rows";
+        const VERSION: u8 = 1;
+    }
+    let restore = |stage| Command::Restore { id: A, stage };
+    script.given(restore(Stage::Begin { foreign: false }));
+    script.refuses(restore(Stage::Part { number: 3, rows: Bytes::new() }));
+    script.refuses(restore(Stage::Seal { parts: 3 }));
+    script.refuses(restore(Stage::Switch));
+    script.state.staging.bytes = MAX_RESTORE;
+    script.refuses(restore(Stage::Part { number: 0, rows: "x".into() }));
+
+    let part = |rows| Bytes::from(codec::seal(&Rows(rows)).unwrap());
+    let backup = |change| Parts::new(changed(State::default(), change)).next().unwrap();
+    let header = script.state.rows_after(None).next().unwrap().row.unwrap();
+    for rows in [
+        backup(|it| it.revision = MAX_REVISION),
+        backup(|it| it.upgrade(200, false)),
+        "x".into(),
+        "damaged".into(),
+        part(vec![]),
+        part(vec![(0, vec![], header.clone())]),
+        part(vec![(1, vec![], header)]),
+        part(vec![(1, vec![], part(vec![]).into())]),
+        part(vec![(1, above(MAX_CHECKPOINT_KEY).into(), vec![])]),
+        part(vec![(12, vec![], vec![])]),
+        part(vec![(200, vec![], vec![])]),
+    ] {
+        for stage in [Stage::Begin { foreign: false }, Stage::Part { number: 0, rows }, Stage::Seal { parts: 1 }] {
+            script.given(restore(stage));
+        }
+        script.refuses(restore(Stage::Switch));
+    }
+}
+
+fn replicas(script: &mut Script) {
+    let change = |dataset, change: ReplicaChange| Command::Replica { dataset, change: change.into() };
+    let source = Source { datacenter: "dc2".into(), hashed: false };
+    let start = |dataset| change(dataset, ReplicaChange::Start { source: source.clone(), overwrite: false });
+    let keys = |prefix: &str| Dataset::Prefix(prefix.into());
+    [keys("p/"), Dataset::Acl, Dataset::Config].into_iter().for_each(|dataset| script.given(start(dataset)));
+    script.refuses(set("p/k", ""));
+    script.refuses(access(acl::Change::DropRole(A)));
+    script.refuses(config_entry("mesh", "{}"));
+    script.refuses(start(keys("p/q/")));
+    script.given(set("own/k", ""));
+    script.refuses(start(keys("own/")));
+    script.given(queue("own/l", A, Duration::ZERO));
+    script.refuses(start(keys("own/")));
+    let after = script.state.replicas.get(&Dataset::Config).unwrap().cursor;
+    let position = Position { cluster: A, index: 1 };
+    let apply = |updates| change(Dataset::Config, ReplicaChange::Apply { after, position, staged: None, updates });
+    script.refuses(apply(vec![Update::Delete(Item::Role(A))]));
+    script.given(apply(vec![]));
+    let lineage = Lineage(vec![Ancestor { datacenter: above(MAX_NAME), id: A }]);
+    script.refuses(change(Dataset::Config, ReplicaChange::SetLineage { cluster: A, lineage }));
+    (3..MAX_REPLICAS).for_each(|number| script.given(start(keys(&format!("{number}/")))));
+    script.refuses(start(keys("q/")));
+}
+
+fn rules(script: &mut Script) {
+    script.refuses(rule("p/", |it| it.versions = MAX_VERSIONS + 1));
+    script.given(rule("p/", |it| it.review = true));
+    script.refuses(set("p/k", ""));
+    script.given(rule("p/", |it| it.format = Some(Format::Json)));
+    script.refuses(queue("p/l", A, Duration::ZERO));
+    (1..MAX_RULES).for_each(|number| script.given(rule(&format!("{number:05}"), |_| {})));
+    script.refuses(rule("q/", |_| {}));
+}
+
+fn versions(script: &mut Script) {
+    let row = Arc::new(KvRow { create_index: 1, modify_index: 1, ..KvRow::default() });
+    for number in 0..VERSIONS_AT_ONCE {
+        script.state.kv.rows.insert(Key::from(&*format!("p/{number:05}")), row.clone());
+    }
+    let at_limit = script.state.clone();
+    script.given(set("p/k", ""));
+    script.refuses(rule("p/", |it| it.versions = 1));
+    script.state = at_limit;
+    script.given(rule("p/", |it| it.versions = 1));
+    script.given(set("p/k", ""));
+    script.refuses(rule("p/", |_| {}));
+}
+
+fn pushes(script: &mut Script) {
+    fn edit(key: &str, size: usize) -> Edit {
+        Edit { key: key.into(), value: Some(Value { bytes: vec![0; size].into(), flags: 0 }) }
+    }
+    let empty = Commit { prefix: "p/".into(), base: None, upload: None, edits: Vec::new(), draft: None };
+    let commit = |change| FolderChange::Commit(changed(empty.clone(), change));
+    let draft = |name: &str, canary: &str, cas| {
+        let draft = Some(NewDraft { name: name.into(), canary: canary.into(), cas });
+        FolderChange::Commit(Commit { draft, ..empty.clone() })
+    };
+    let stage = |edits| FolderChange::Stage { upload: A, part: 0, edits };
+    let publish = |revision| FolderChange::Publish { prefix: "p/".into(), name: "d".into(), revision };
+    script.refuses(stage(vec![edit("p/k", MIB); UPLOADS_PER_CLIENT as usize / MIB + 1]));
+    script.refuses(commit(|it| it.edits.push(edit("q/k", 0))));
+    script.refuses(commit(|it| it.edits.push(edit("p/k", MAX_VALUE_CEILING + 1))));
+    script.refuses(commit(|it| it.edits.push(edit("p/\u{fffd}", 0))));
+    script.refuses(draft("", "", None));
+    script.refuses(draft("d", &above(FILTER_TEXT), None));
+    script.refuses(draft("d", "", Some(77)));
+    script.given(draft("d", "", None));
+    script.refuses(publish(77));
+    script.given(set("p/k", ""));
+    script.refuses(publish(script.state.revision - 1));
+    (1..DRAFTS_PER_CLIENT).for_each(|number| script.given(draft(&number.to_string(), "", None)));
+    script.refuses(draft("e", "", None));
+    // A conflict drops the staged parts, and another refusal keeps them. The digest shows that, also at the quota.
+    script.given(stage(vec![edit("p/k", 1)]));
+    for quota in [0, 1] {
+        script.given(configure(None, Some(quota)));
+        let edits = vec![edit("q/k", 1)];
+        for (parts, base) in [(2, None), (1, Some(1)), (1, None)] {
+            script.refuses(FolderChange::Commit(Commit {
+                upload: Some((A, parts)),
+                base,
+                edits: edits.clone(),
+                ..empty.clone()
+            }));
+        }
+    }
+}
+
+fn reports(script: &mut Script) {
+    let report = |host: &str, change| FolderChange::Report {
+        prefix: "p/".into(),
+        host: host.into(),
+        report: Some(changed(Report::default(), change)),
+    };
+    script.refuses(report("", |_| {}));
+    script.refuses(report("h", |it| it.revision = 77));
+    script.refuses(report("h", |it| it.error = above(MAX_REPORT_ERROR)));
+    (0..REPORTS_PER_CLIENT).for_each(|number| script.given(report(&format!("{number:05}"), |_| {})));
+    script.refuses(report("h", |_| {}));
+}
+
+fn annotations(script: &mut Script) {
+    let annotated = |command: Command, expire| command.annotated(Stamp::default(), expire).unwrap();
+    script.refuses(annotated(annotated(set("k", ""), None), None));
+    script.refuses(annotated(Command::LockPass, Some(DAYS)));
+    script.refuses(annotated(set("k", ""), Some(Duration::ZERO)));
+    script.refuses(set("k", "").annotated(Stamp { message: above(MAX_MESSAGE), ..Stamp::default() }, None).unwrap());
+    let damaged = serde_json::json!({"stamp": Stamp::default(), "entry": "damaged"});
+    script.refuses(Command::Annotated(serde_json::from_value(damaged).unwrap()));
+}
+
+fn etcd_keys(script: &mut Script) {
+    use etcd::{Block, Change, Import, KeyRow, Op, Put, Txn};
+    let puts = |key: &str, size, count| {
+        let put =
+            Op::Put(Put { key: key.into(), value: Some(vec![0; size].into()), lease: Some(0), returns_old: false });
+        Change::Txn(Txn(vec![Block { success: vec![put; count], ..Block::default() }]))
+    };
+    let import = |key: &str, change| {
+        let row = changed(KeyRow { create_revision: 1, mod_revision: 1, version: 1, ..KeyRow::default() }, change);
+        Change::Import(Import { revision: 1, leases: Vec::new(), rows: vec![(key.into(), row)] })
+    };
+    for change in [
+        Change::Txn(Txn::default()),
+        puts("", 0, 1),
+        puts(&above(MAX_ETCD_KEY), 0, 1),
+        puts("k", MAX_ETCD_REQUEST + 1, 1),
+        puts("k", 0, MAX_ETCD_NESTED_OPERATIONS + 1),
+        Change::Grant { lease: 0, ttl: 1 },
+        Change::Advertise { server: A, url: Some(above(MAX_ETCD_URL)) },
+        Change::Import(Import { revision: MAX_REVISION, ..Import::default() }),
+        import("", |_| {}),
+        import("ä", |it| it.value = above(MAX_ETCD_REQUEST).into()),
+        import("ä", |it| it.version = 0),
+        import("ä", |it| it.lease = 7),
+    ] {
+        script.refuses(Command::Etcd(change.into()));
+    }
+}
+
+fn znodes(script: &mut Script) {
+    use zookeeper::{Batch, Change, Handshake, Import, Mode, Op, Request, Znode};
+    let command = |change: Change| Command::ZooKeeper(change.into());
+    let open = |session| {
+        let handshake = Handshake { session, password: [0; 32], timeout: MAX_ZOOKEEPER_TIMEOUT, zxid: 0 };
+        command(Change::Open(handshake, Quota { client: String::new(), sessions: 9 }))
+    };
+    let opened = script.state.apply(1, &entry(open(1)), &mut Vec::new()).reply;
+    let Reply::ZooKeeper(zookeeper::Outcome::Connected(session)) = opened else { panic!("{opened:?}") };
+    let create = |path: &str| {
+        let op = Op::Create {
+            path: path.into(),
+            data: None,
+            acl: Default::default(),
+            mode: Mode::Ephemeral,
+            is_sequential: false,
+        };
+        let requests = vec![Request::Ops(vec![op])];
+        command(Change::Write(Batch { timer: session.timer(), time: 0, credentials: Default::default(), requests }))
+    };
+    let import = |path: &str, change| {
+        command(Change::Import(Import { zxid: 1, nodes: vec![(path.into(), changed(Znode::default(), change))] }))
+    };
+    script.refuses(open(0));
+    script.refuses(open(1));
+    script.refuses(create(&above(MAX_ENTRY)));
+    script.refuses(command(Change::Import(Import { zxid: MAX_IMPORTED_ZXID, nodes: Vec::new() })));
+    script.given(create("/e"));
+    for path in [&above(200), "/a/b", "/e", "/e/a"] {
+        script.refuses(import(path, |_| {}));
+    }
+    script.refuses(import("/a", |it| it.czxid = 2));
+    script.refuses(import("/a", |it| it.data = Some(Bytes::from(above(MAX_VALUE_CEILING)).into())));
+}
