@@ -31,8 +31,11 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
     ("crates/world", &["limits", "world", "tls"]),
     ("crates/api", &["limits", "text", "pattern", "hcl", "api", "filter", "validate"]),
-    ("crates/state", &["limits", "state", "archive", "convert", "prepared_query", "acl", "import"]),
-    ("crates/cluster", &["limits", "budget", "storage", "rpc", "gossip", "raft", "leader", "validation", "store"]),
+    ("crates/state", &["limits", "state", "archive", "convert", "prepared_query", "acl", "import", "compat"]),
+    (
+        "crates/cluster",
+        &["limits", "budget", "storage", "rpc", "gossip", "raft", "leader", "validation", "store", "compat"],
+    ),
     (
         "crates/agent",
         &[

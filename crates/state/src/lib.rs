@@ -1,10 +1,11 @@
 //! The replicated state machine, and the functions of it: backups, access control, prepared queries, API bodies.
 //!
 //! This crate cannot reach a clock, a disk or the network, so all servers compute the same. Start with
-//! [`state::State::apply`].
+//! [`state::State::apply_typed`].
 
 pub mod acl;
 pub mod archive;
+mod compat;
 pub mod convert;
 pub mod import;
 pub mod limits;

@@ -115,35 +115,78 @@ pub fn decide(intentions: &[Intention], source: &str, allows_by_default: bool) -
     Decision { authorized, reason }
 }
 
+/// Why the intentions of a destination are invalid, with the position of the source.
+///
+/// The state stores these as refusals. Add new variants at the end, and keep the sentences.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
+pub enum InvalidSources {
+    #[error("At least one source is required")]
+    Empty,
+    #[error("Name: {0}")]
+    Destination(InvalidName),
+    #[error("Sources[{0}].Name: {1}")]
+    Name(usize, InvalidName),
+    #[error("Sources[{0}] defines {1:?} more than once")]
+    Duplicate(usize, String),
+    #[error("Sources[{0}].Action must be set to 'allow' or 'deny'")]
+    Action(usize),
+    #[error("Sources[{0}].Permissions need the name of one destination")]
+    PermissionsForAny(usize),
+    #[error("Sources[{0}].Permissions: each needs the Action 'allow' or 'deny'")]
+    PermissionAction(usize),
+    #[error("Sources[{0}] has both an Action and Permissions: remove one")]
+    ActionAndPermissions(usize),
+    #[error("Sources[{0}].Type must be set to 'consul'")]
+    Type(usize),
+    #[error("Sources[{0}].Description is longer than {MAX_INTENTION_DESCRIPTION} bytes")]
+    Description(usize),
+}
+
+/// Why the name of a service is invalid. It is stored as a part of [`InvalidSources`].
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
+pub enum InvalidName {
+    #[error("is missing")]
+    Missing,
+    #[error("wildcard character '*' cannot be used with partial values")]
+    PartialWildcard,
+    #[error("no certificate can have this name: use only letters, digits, '-', '_' and '.'")]
+    Character,
+}
+
 /// Checks the sources of a destination, fills in their derived fields, and sorts them by precedence.
 ///
 /// # Errors
 /// What is wrong with one of them.
 pub fn complete(sources: &mut [Source], destination: &str) -> Result<(), String> {
-    check_name(destination).map_err(|why| format!("Name: {why}"))?;
+    complete_typed(sources, destination).map_err(|invalid| invalid.to_string())
+}
+
+pub(super) fn complete_typed(sources: &mut [Source], destination: &str) -> Result<(), InvalidSources> {
+    check_name(destination).map_err(InvalidSources::Destination)?;
     let mut seen = std::collections::BTreeSet::new();
     for (number, source) in sources.iter_mut().enumerate() {
-        let wrong = |why: &str| Err(format!("Sources[{number}]{why}"));
-        if let Err(why) = check_name(&source.name) {
-            return wrong(&format!(".Name: {why}"));
-        }
+        check_name(&source.name).map_err(|why| InvalidSources::Name(number, why))?;
         if !seen.insert(source.name.clone()) {
-            return wrong(&format!(" defines {:?} more than once", source.name));
+            return Err(InvalidSources::Duplicate(number, source.name.clone()));
         }
         let is_action = |action: &str| [ALLOW, DENY].contains(&action);
         match (source.action.as_str(), &source.permissions[..]) {
-            (action, []) if !is_action(action) => return wrong(".Action must be set to 'allow' or 'deny'"),
+            (action, []) if !is_action(action) => return Err(InvalidSources::Action(number)),
             (_, []) => {}
-            ("", _) if destination == ANY => return wrong(".Permissions need the name of one destination"),
+            ("", _) if destination == ANY => return Err(InvalidSources::PermissionsForAny(number)),
             ("", all) if all.iter().all(|one| one["Action"].as_str().is_some_and(is_action)) => {}
-            ("", _) => return wrong(".Permissions: each needs the Action 'allow' or 'deny'"),
-            _ => return wrong(" has both an Action and Permissions: remove one"),
+            ("", _) => return Err(InvalidSources::PermissionAction(number)),
+            _ => return Err(InvalidSources::ActionAndPermissions(number)),
         }
         if !["", SOURCE_TYPE].contains(&&*source.kind) {
-            return wrong(".Type must be set to 'consul'");
+            return Err(InvalidSources::Type(number));
         }
         if source.description.len() > MAX_INTENTION_DESCRIPTION {
-            return wrong(&format!(".Description is longer than {MAX_INTENTION_DESCRIPTION} bytes"));
+            return Err(InvalidSources::Description(number));
         }
         // Consul's numbers. An exact destination counts more than an exact source.
         source.precedence = if destination == ANY { 5 } else { 8 } + u8::from(source.name != ANY);
@@ -153,13 +196,13 @@ pub fn complete(sources: &mut [Source], destination: &str) -> Result<(), String>
     Ok(())
 }
 
-fn check_name(name: &str) -> Result<(), &'static str> {
+fn check_name(name: &str) -> Result<(), InvalidName> {
     match name {
-        "" => Err("is missing"),
+        "" => Err(InvalidName::Missing),
         ANY => Ok(()),
-        _ if name.contains('*') => Err("wildcard character '*' cannot be used with partial values"),
+        _ if name.contains('*') => Err(InvalidName::PartialWildcard),
         _ if name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte)) => Ok(()),
-        _ => Err("no certificate can have this name: use only letters, digits, '-', '_' and '.'"),
+        _ => Err(InvalidName::Character),
     }
 }
 

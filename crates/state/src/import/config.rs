@@ -176,7 +176,7 @@ fn import_entries(entries: &[ConfigEntry], builder: &mut Builder, report: &mut R
             if let Requirement::Subset { service, .. } = &requirement {
                 dependents.entry(service.clone()).or_default().push(position);
             }
-            broken.extend(builder.state().config().unmet(&requirement).map(|why| (position, why)));
+            broken.extend(builder.state().config().unmet(&requirement).map(|why| (position, why.to_string())));
         }
     }
     while let Some((position, why)) = broken.pop() {

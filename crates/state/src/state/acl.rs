@@ -23,12 +23,12 @@ pub use login::{AuthMethod, BindingRule, Indexed};
 
 use super::catalog::node_key;
 use super::lifecycle::Restoring;
+use super::refusal::{Entity, Field, Refusal, Result};
 use super::session::key_of;
 use super::table::{self, Row, Table};
 use super::tables::keeps_acl;
 use super::{BASE_VERSION, Key, LogTime, SETTINGS_VERSION, State, Step, Subject};
 use crate::codec::Stored;
-use crate::error::{Error, Result};
 use crate::limits::{DUE_TOKENS, MAX_ACL_LINKS, MAX_DESCRIPTION, MAX_NAME, MAX_POLICY, MAX_SECRET};
 use crate::secret::Secret;
 
@@ -442,16 +442,16 @@ impl Acl {
     fn check(&self, grants: &Grants) -> Result<()> {
         let Grants { policies, roles, services, nodes } = grants;
         if [policies.len(), roles.len(), services.len(), nodes.len()].into_iter().any(|links| links > MAX_ACL_LINKS) {
-            return refused(format!("more than {MAX_ACL_LINKS} links of a kind: put several policies into one"));
+            return Err(Refusal::TooManyAclLinks);
         }
         if let Some(id) = policies.iter().find(|id| self.policy(**id).is_none()) {
-            return refused(format!("there is no policy {id}"));
+            return Err(Refusal::PolicyNotFound { id: *id });
         }
         if let Some(id) = roles.iter().find(|id| self.role(**id).is_none()) {
-            return refused(format!("there is no role {id}"));
+            return Err(Refusal::RoleNotFound { id: *id });
         }
-        services.iter().try_for_each(|service| named("service identity", &service.name))?;
-        nodes.iter().try_for_each(|node| named("node identity", &node.name))
+        services.iter().try_for_each(|service| named(Entity::ServiceIdentity, &service.name))?;
+        nodes.iter().try_for_each(|node| named(Entity::NodeIdentity, &node.name))
     }
 }
 
@@ -518,8 +518,8 @@ impl State {
             Change::DropBindingRule(id) => {
                 Ok(self.acl.binding_rules.remove(id.as_bytes()).is_some() && touch(*id, step))
             }
-            Change::DropToken(ANONYMOUS) => refused("the anonymous token cannot be deleted"),
-            Change::DropPolicy(MANAGEMENT | READ_ONLY) => refused("this policy is built in and cannot be deleted"),
+            Change::DropToken(ANONYMOUS) => Err(Refusal::AnonymousTokenDeleted),
+            Change::DropPolicy(MANAGEMENT | READ_ONLY) => Err(Refusal::BuiltInPolicyDeleted),
             Change::DropToken(accessor) => Ok(self.acl.drop_token(*accessor) && revoke(*accessor, step)),
             Change::DropPolicy(id) => Ok(self.acl.remove_policy(*id) && revoke(*id, step)),
             Change::DropRole(id) => Ok(self.acl.drop_role(*id) && revoke(*id, step)),
@@ -557,26 +557,26 @@ impl State {
         life: Option<Duration>,
         step: &mut Step<'_>,
     ) -> Result<bool> {
-        let old = fresh_or_there("token", accessor, new, self.acl.token(accessor))?;
+        let old = fresh_or_there(Entity::Token, accessor, new, self.acl.token(accessor))?;
         self.acl.check(&token.grants)?;
-        bounded("the description", &token.description, self.max_description())?;
+        bounded(Field::Description, &token.description, self.max_description())?;
         let row = match old {
             None => {
                 let secret = &token.secret.0;
                 if secret.is_empty() || secret.len() > MAX_SECRET {
-                    return refused(format!("the secret of a token has 1 to {MAX_SECRET} bytes"));
+                    return Err(Refusal::InvalidSecretLength);
                 }
                 if self.acl.borne(secret).is_some() {
-                    return refused("the secret belongs to another token");
+                    return Err(Refusal::SecretTaken);
                 }
                 let until = life.map(|life| step.time + life);
                 TokenRow { token: token.clone(), until, create_index: step.revision, modify_index: step.revision }
             }
             Some(old) if !token.secret.0.is_empty() && token.secret != old.token.secret => {
-                return refused("the secret of a token cannot change: make a new token");
+                return Err(Refusal::SecretChanged);
             }
             Some(old) if token.local != old.token.local => {
-                return refused("whether a token is local cannot change: make a new token");
+                return Err(Refusal::TokenLocalityChanged);
             }
             Some(old) => {
                 let Token { secret, created, ends, .. } = old.token.clone();
@@ -589,18 +589,18 @@ impl State {
     }
 
     fn set_policy(&mut self, id: Uuid, new: bool, policy: &Policy, step: &mut Step<'_>) -> Result<bool> {
-        let old = fresh_or_there("policy", id, new, self.acl.policy(id))?;
+        let old = fresh_or_there(Entity::Policy, id, new, self.acl.policy(id))?;
         let create_index = old.map_or(step.revision, |old| old.create_index);
         if old.is_some_and(|old| [MANAGEMENT, READ_ONLY].contains(&id) && old.policy.rules != policy.rules) {
-            return refused("the rules of this policy are built in and cannot change");
+            return Err(Refusal::BuiltInPolicyChanged);
         }
-        named("policy", &policy.name)?;
-        bounded("the description", &policy.description, self.max_description())?;
-        bounded("the rules", &policy.rules, MAX_POLICY)?;
+        named(Entity::Policy, &policy.name)?;
+        bounded(Field::Description, &policy.description, self.max_description())?;
+        bounded(Field::Rules, &policy.rules, MAX_POLICY)?;
         if policy.datacenters.len() > MAX_ACL_LINKS {
-            return refused(format!("a policy names at most {MAX_ACL_LINKS} datacenters"));
+            return Err(Refusal::TooManyPolicyDatacenters);
         }
-        free("policy", &policy.name, self.acl.policy_named(&policy.name), id)?;
+        free(Entity::Policy, &policy.name, self.acl.policy_named(&policy.name), id)?;
         let row = PolicyRow { policy: policy.clone(), create_index, modify_index: step.revision };
         self.acl.load_policy(key_of(id), row);
         Ok(if new { touch(id, step) } else { revoke(id, step) })
@@ -613,15 +613,15 @@ impl State {
         (role, templates): (&Role, &[TemplatedPolicy]),
         step: &mut Step<'_>,
     ) -> Result<bool> {
-        let old = fresh_or_there("role", id, new, self.acl.role(id))?;
+        let old = fresh_or_there(Entity::Role, id, new, self.acl.role(id))?;
         let create_index = old.map_or(step.revision, |old| old.create_index);
-        named("role", &role.name)?;
-        bounded("the description", &role.description, self.max_description())?;
+        named(Entity::Role, &role.name)?;
+        bounded(Field::Description, &role.description, self.max_description())?;
         if !role.grants.roles.is_empty() {
-            return refused("a role cannot have roles");
+            return Err(Refusal::RoleWithRoles);
         }
         self.acl.check(&role.grants)?;
-        free("role", &role.name, self.acl.role_named(&role.name), id)?;
+        free(Entity::Role, &role.name, self.acl.role_named(&role.name), id)?;
         let row = RoleRow { role: role.clone(), create_index, modify_index: step.revision };
         let extension = Extension { auth_method: None, templates: templates.into() };
         extension.check()?;
@@ -650,30 +650,26 @@ fn revoke(id: Uuid, step: &mut Step<'_>) -> bool {
     touch(id, step)
 }
 
-fn refused<T>(why: impl Into<String>) -> Result<T> {
-    Err(Error::Request(why.into()))
-}
-
 /// The existing row. Fails if the row must be new but exists, or must exist but is missing.
-fn fresh_or_there<'a, R>(what: &str, id: Uuid, new: bool, old: Option<&'a Arc<R>>) -> Result<Option<&'a Arc<R>>> {
+fn fresh_or_there<'a, R>(what: Entity, id: Uuid, new: bool, old: Option<&'a Arc<R>>) -> Result<Option<&'a Arc<R>>> {
     match old {
-        Some(_) if new => refused(format!("the id {id} belongs to another {what}")),
-        None if !new => refused(format!("there is no {what} {id} to change")),
+        Some(_) if new => Err(Refusal::AclIdTaken { id, what }),
+        None if !new => Err(Refusal::AclRowNotFound { what, id }),
         old => Ok(old),
     }
 }
 
-fn named(what: &str, name: &str) -> Result<()> {
-    if name.is_empty() { refused(format!("a {what} needs a name")) } else { bounded("the name", name, MAX_NAME) }
+fn named(what: Entity, name: &str) -> Result<()> {
+    if name.is_empty() { Err(Refusal::EmptyAclName { what }) } else { bounded(Field::Name, name, MAX_NAME) }
 }
 
-fn bounded(what: &str, text: &str, limit: usize) -> Result<()> {
-    if text.len() > limit { refused(format!("{what} is longer than {limit} bytes")) } else { Ok(()) }
+fn bounded(what: Field, text: &str, limit: usize) -> Result<()> {
+    if text.len() > limit { Err(Refusal::AclFieldTooLong { what, limit }) } else { Ok(()) }
 }
 
-fn free(what: &str, name: &str, owner: Option<Uuid>, id: Uuid) -> Result<()> {
+fn free(what: Entity, name: &str, owner: Option<Uuid>, id: Uuid) -> Result<()> {
     match owner {
-        Some(owner) if owner != id => refused(format!("the name {name:?} belongs to the {what} {owner}")),
+        Some(owner) if owner != id => Err(Refusal::AclNameTaken { name: name.into(), what, owner }),
         _ => Ok(()),
     }
 }

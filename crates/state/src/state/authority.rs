@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::lifecycle::Restoring;
+use super::refusal::{Refusal, Result};
 use super::table::{self, Row, Table};
 use super::{Key, Step, Subject};
 use crate::codec::Stored;
-use crate::error::{Error, Result};
 use crate::limits::{MAX_RETIRED_ROOTS, MAX_ROOT};
 use crate::secret::Secret;
 
@@ -187,10 +187,7 @@ impl Authority {
         }
         row.retired.retain(|retired| retired.row.root.id != new.root.id);
         if row.retired.len() > MAX_RETIRED_ROOTS {
-            return Err(Error::Request(format!(
-                "{MAX_RETIRED_ROOTS} earlier roots are still in use: wait until their certificates have expired, or \
-                 revoke them with quorate connect ca rotate -revoke"
-            )));
+            return Err(Refusal::TooManyRetiredRoots);
         }
         row.cross_signed.clone_from(&new.cross_signed);
         self.roots.insert(Key::from(""), RootRow { root: new.root.clone(), create_index: step.revision });
@@ -213,7 +210,7 @@ impl Authority {
     pub(super) fn keep(&mut self, root: &Root, step: &mut Step<'_>) -> Result<bool> {
         let len = root.certificate.len();
         if len > MAX_ROOT {
-            return Err(Error::Request(format!("the root certificate has {len} bytes, the limit is {MAX_ROOT}")));
+            return Err(Refusal::RootTooLarge { len });
         }
         if self.root().is_some() {
             return Ok(false);
@@ -231,8 +228,6 @@ impl Authority {
 fn check_sizes(texts: &[&str]) -> Result<()> {
     match texts.iter().all(|text| text.len() <= MAX_ROOT) {
         true => Ok(()),
-        false => {
-            Err(Error::Request(format!("a root, its key and its configuration have at most {MAX_ROOT} bytes each")))
-        }
+        false => Err(Refusal::AuthorityTooLarge),
     }
 }

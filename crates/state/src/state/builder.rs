@@ -7,7 +7,7 @@ use super::kv::check_key;
 use super::lifecycle::Import;
 use super::session::key_of;
 use super::tables::TABLES;
-use super::{Command, FACTS_VERSION, Holder, Key, KvRow, Reply, SETTINGS_VERSION, Session, SessionRow, State, Subject};
+use super::{Command, FACTS_VERSION, Holder, Key, KvRow, SETTINGS_VERSION, Session, SessionRow, State, Subject};
 use crate::limits::MAX_VALUE_CEILING;
 
 pub(crate) struct Builder(State);
@@ -25,10 +25,7 @@ impl Default for Builder {
 impl Builder {
     /// Executes a command with all its rules.
     pub fn execute(&mut self, command: &Command) -> Result<(), String> {
-        match self.0.execute(0, command, &mut Vec::new()).reply {
-            Reply::Refused(why) => Err(why),
-            _ => Ok(()),
-        }
+        self.0.execute(0, command, &mut Vec::new()).reply.map(drop).map_err(|refusal| refusal.to_string())
     }
 
     /// Adds a key. A lock needs its session only by the end.

@@ -5,11 +5,11 @@
 //! other commands, the declaration of the tables that they add to decides ([`AtQuota`]).
 
 use super::lifecycle::AtQuota;
+use super::refusal::{Refusal, Result};
 use super::session::SERF_HEALTH;
 use super::tables::TABLES;
 use super::txn::{KvVerb, Operation};
 use super::{Command, FACTS_VERSION, Reply, State, Step};
-use crate::error::{Error, Result};
 use crate::limits::LOCK_VALUE_ABOVE_QUOTA;
 
 /// The beginning of the refusal.
@@ -36,10 +36,7 @@ impl State {
         };
         self.all_or_nothing(step, |state, step| match state.dispatch(command, step)? {
             reply if fits(state) => Ok(reply),
-            _ => Err(Error::Request(format!(
-                "{QUOTA_EXCEEDED}: the cluster stores {bytes} bytes, and its quota is {quota}. Delete data, or raise the \
-                 quota with quorate operator cluster set -quota-bytes"
-            ))),
+            _ => Err(Refusal::QuotaExceeded { bytes, quota }),
         })
     }
 

@@ -11,8 +11,9 @@ use uuid::Uuid;
 
 use super::digest::RowHash;
 use super::facts::{Facts, RestoreOrigin};
+use super::refusal::{Refusal, Result};
 use super::{AclMode, Key, STATE_FORMAT, State, Step, Subject};
-use crate::error::{Error, Result};
+use crate::error::Error;
 use crate::limits::MAX_RECOVERY_DELAY;
 
 /// The version of a cluster that has not stored one.
@@ -21,6 +22,8 @@ pub const BASE_VERSION: u8 = 7;
 pub const SETTINGS_VERSION: u8 = 8;
 /// The first version that stores its access control and the lineages of copies, and that knows semaphores.
 pub const FACTS_VERSION: u8 = 9;
+/// The first version that stores the code of a refusal instead of its sentence.
+pub(super) const CODES_VERSION: u8 = 10;
 
 /// A change of the cluster as a whole. Add new changes at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,11 +94,15 @@ impl State {
     }
 
     /// Refuses a state whose cluster is newer than this program, which would apply entries by outdated rules.
-    pub fn check_version(&self) -> Result<()> {
+    pub fn check_version(&self) -> Result<(), Error> {
+        self.check_version_up_to(STATE_FORMAT)
+    }
+
+    pub(super) fn check_version_up_to(&self, format: u8) -> Result<(), Error> {
         match self.cluster_version() {
-            ..=STATE_FORMAT => Ok(()),
+            version if version <= format => Ok(()),
             version => Err(Error::Operator(format!(
-                "the cluster has version {version}, and this quorate supports up to {STATE_FORMAT}: start a newer one"
+                "the cluster has version {version}, and this quorate supports up to {format}: start a newer one"
             ))),
         }
     }
@@ -116,10 +123,10 @@ impl State {
             }
             ClusterChange::Configure { enforce_agent_tokens, lock_delay, quota } => {
                 let Some(cluster) = &mut self.cluster else {
-                    return Err(Error::Request(format!("these settings need cluster version {SETTINGS_VERSION}")));
+                    return Err(Refusal::SettingsNeedUpgrade);
                 };
                 if lock_delay.is_some_and(|delay| delay > MAX_RECOVERY_DELAY) {
-                    return Err(Error::Request(format!("locks can be delayed by at most {MAX_RECOVERY_DELAY:?}")));
+                    return Err(Refusal::ClusterLockDelayTooLong);
                 }
                 cluster.quota = quota.unwrap_or(cluster.quota);
                 if let Some(enforce) = enforce_agent_tokens.filter(|enforce| *enforce != cluster.enforce_agent_tokens) {

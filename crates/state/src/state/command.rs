@@ -55,6 +55,7 @@ pub const GROWN: &[Grown] = &[
     Grown { name: "Service", until: 1, fields: 9 },
     Grown { name: "Check", until: 2, fields: 10 },
     Grown { name: "Entry", until: 3, fields: 3 },
+    Grown { name: "EncodedResponse", until: 9, fields: 2 },
 ];
 
 /// Where a write comes from.
@@ -303,7 +304,7 @@ pub struct Registration {
     pub checks: Vec<Check>,
 }
 
-/// The result of a command. The state stores it for repeated request ids.
+/// The result of a command, with the sentence of a refusal. [`TypedResponse`](super::refusal::TypedResponse) has its type.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Response {
     /// The state's revision after the command.

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
+use super::refusal::{Refusal, Result, Unmet};
 use super::table::{self, Row, Table};
 use super::{Key, Step, Subject};
 use crate::api::config_entry::{
@@ -17,7 +18,6 @@ use crate::api::config_entry::{
 };
 use crate::api::intention::{ALLOW, ANY, Intention, Source};
 use crate::codec::Stored;
-use crate::error::{Error, Result};
 use crate::limits::{MAX_CONFIG_ENTRY, MAX_NAME};
 
 /// An entry as it is stored.
@@ -197,18 +197,17 @@ impl ConfigTable {
                 && self.intentions().filter(|other| ids.contains(&&other.id)).count() == own.len())
         {
             true => Ok(()),
-            false => Err(Error::Request("a LegacyID belongs to another intention: leave it out".into())),
+            false => Err(Refusal::IntentionIdTaken),
         }
     }
 
     /// Stores an entry, whatever it needs of others.
     pub(super) fn put(&mut self, entry: &StoredEntry, step: &mut Step<'_>) -> Result<()> {
         if entry.name.len().max(entry.kind.len()) > MAX_NAME || entry.fields.len() > MAX_CONFIG_ENTRY {
-            let text = format!("a config entry has at most {MAX_CONFIG_ENTRY} bytes, and its name {MAX_NAME}");
-            return Err(Error::Request(text));
+            return Err(Refusal::ConfigEntryTooLarge);
         }
         if serde_json::from_str::<serde_json::Map<_, _>>(&entry.fields).is_err() {
-            return Err(Error::Request("a config entry must be a JSON object".into()));
+            return Err(Refusal::MalformedConfigEntry);
         }
         let key = key(&entry.kind, &entry.name);
         let old = self.rows.get(key.as_bytes());
@@ -251,12 +250,12 @@ impl ConfigTable {
             return Ok(false);
         }
         let new = new.map(serde_json::from_str::<Source>).transpose();
-        let new = new.map_err(|_| Error::Request("an intention must be a JSON object".into()))?;
+        let new = new.map_err(|_| Refusal::MalformedIntention)?;
         sources.splice(place.map_or(sources.len()..sources.len(), |place| place..place + 1), new);
         if sources.is_empty() {
             self.remove(SERVICE_INTENTIONS, destination, step);
         } else {
-            entry.set_sources(sources).map_err(Error::Request)?;
+            entry.set_sources_typed(sources).map_err(|why| Refusal::InvalidIntentions { why })?;
             self.put(&(&entry).into(), step)?;
         }
         Ok(true)
@@ -273,22 +272,22 @@ impl ConfigTable {
             };
             let broken = requirements.iter().filter(is_affected).find_map(|requirement| self.unmet(requirement));
             if let Some(why) = broken {
-                return Err(Error::Request(format!("{} would be invalid: {why}", own.to_string().replace('\0', "/"))));
+                return Err(Refusal::UnmetRequirement { entry: own.clone(), why });
             }
         }
         Ok(())
     }
 
     /// Why the entries do not meet a requirement.
-    pub(crate) fn unmet(&self, requirement: &Requirement) -> Option<String> {
+    pub(crate) fn unmet(&self, requirement: &Requirement) -> Option<Unmet> {
         match requirement {
             Requirement::Http { service } => {
-                let (protocol, cure) = (self.protocol(service), "set an HTTP Protocol in its service-defaults");
-                (!is_http(protocol)).then(|| format!("service {service:?} has the protocol {protocol:?}: {cure}"))
+                let protocol = self.protocol(service);
+                (!is_http(protocol)).then(|| Unmet::Http { service: service.clone(), protocol: protocol.into() })
             }
             Requirement::Subset { service, subset } => {
                 let has = self.get(SERVICE_RESOLVER, service).is_some_and(|own| own.entry.has_subset(subset));
-                (!has).then(|| format!("service {service:?} does not have a subset named {subset:?}"))
+                (!has).then(|| Unmet::Subset { service: service.clone(), subset: subset.clone() })
             }
         }
     }

@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::lifecycle::Restoring;
+use super::refusal::{Refusal, Result};
 use super::table::{self, Row};
 use super::{FACTS_VERSION, Key, State, Step, Subject};
 use crate::codec::Stored;
-use crate::error::{Error, Result};
 
 /// Whether there is access control, and its default policy. The strictest is the greatest.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -93,7 +93,7 @@ impl State {
 
     pub(super) fn set_facts(&mut self, facts: Facts) -> Result<()> {
         if self.cluster_version() < FACTS_VERSION {
-            return Err(Error::Request(format!("this needs cluster version {FACTS_VERSION}")));
+            return Err(Refusal::FactsNeedUpgrade);
         }
         self.facts.insert(Key::from(""), facts);
         Ok(())

@@ -13,12 +13,12 @@ use uuid::Uuid;
 use super::digest::RowHash;
 use super::folder::Tracking;
 use super::history::{Bounds, History};
+use super::refusal::{Refusal, Result};
 use super::table::{self, Row, Rows, Table};
 use super::tombstones::Tombstones;
 use super::txn::KvVerb;
 use super::{Key, Step, Subject};
 use crate::codec::Stored;
-use crate::error::{Error, Result};
 use crate::limits::{MAX_KEY, MAX_VALUE_CEILING};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -203,7 +203,7 @@ impl KvTable {
             KvVerb::Delete => self.delete(key, None, step),
             KvVerb::DeleteCas(index) => self.delete(key, Some(*index), step),
             KvVerb::DeleteTree => self.delete_tree(key, step),
-            _ => Err(Error::Request("only writes and deletions can be fenced".into())),
+            _ => Err(Refusal::VerbNotFenceable),
         }
     }
 
@@ -418,7 +418,7 @@ impl KvTable {
 // The edges check keys first and give better messages. This check covers everything that gets into the log.
 pub(super) fn check_key(key: &Key) -> Result<()> {
     if key.as_bytes().is_empty() {
-        return Err(Error::Request("the key is empty".into()));
+        return Err(Refusal::EmptyKey);
     }
     check_length(key)
 }
@@ -426,7 +426,7 @@ pub(super) fn check_key(key: &Key) -> Result<()> {
 fn check_value(value: &Bytes) -> Result<()> {
     let len = value.len();
     if len > MAX_VALUE_CEILING {
-        return Err(Error::TooLarge(format!("the value has {len} bytes, the limit is {MAX_VALUE_CEILING}")));
+        return Err(Refusal::ValueTooLarge { len });
     }
     Ok(())
 }
@@ -434,7 +434,7 @@ fn check_value(value: &Bytes) -> Result<()> {
 pub(super) fn check_length(key: &Key) -> Result<()> {
     let len = key.as_bytes().len();
     if len > MAX_KEY {
-        return Err(Error::Request(format!("the key has {len} bytes, the limit is {MAX_KEY}")));
+        return Err(Refusal::KeyTooLong { len });
     }
     Ok(())
 }

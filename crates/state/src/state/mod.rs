@@ -1,6 +1,6 @@
 //! The replicated state machine.
 //!
-//! [`State::apply`] takes one log entry and changes the state. It gives the same result on every node: it never reads a
+//! [`State::apply_typed`] takes one log entry and changes the state. It gives the same result on every node: it never reads a
 //! clock, draws a random number, iterates over a hash map, does I/O, or knows its node. Time, ids and secrets come with
 //! the entry. Cloning a [`State`] copies a pointer, so a consistent snapshot costs nothing.
 //!
@@ -32,6 +32,7 @@ pub mod query;
 mod queue;
 mod quota;
 mod recovery;
+pub mod refusal;
 pub mod replica;
 mod requests;
 pub mod restore;
@@ -76,10 +77,10 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use delays::Delays;
+use refusal::{Refusal, Result, TypedResponse};
 use requests::{Admission, Place, Requests};
 use subject::Indexes;
 
-use crate::error::{Error, Result};
 use crate::limits::MAX_REVISION;
 
 /// The replicated state. Cloning is O(1).
@@ -194,9 +195,7 @@ impl<'a> Step<'a> {
         if self.granted.insert(key.clone()) {
             return Ok(());
         }
-        Err(Error::Request(format!(
-            "key \"{key}\" cannot be locked twice in one transaction: its fence would not rise"
-        )))
+        Err(Refusal::LockedTwice { key: key.clone() })
     }
 }
 
@@ -206,7 +205,7 @@ impl State {
     ///
     /// The work does not grow with the state. Only commands that delete a tree, a node or a session take as long as
     /// these are large.
-    pub fn apply(&mut self, term: u64, entry: &Entry, touched: &mut Vec<Touched>) -> Response {
+    pub fn apply_typed(&mut self, term: u64, entry: &Entry, touched: &mut Vec<Touched>) -> TypedResponse {
         self.entries += 1;
         self.log_time = self.log_time.max(entry.time);
         self.kv.tombstones.reap_due(self.log_time);
@@ -220,7 +219,7 @@ impl State {
         if first && entry.rights.is_some_and(|seen| seen < self.indexes.of(Subject::Revoked)) {
             // Does not store this answer, because a client that still has the right repeats the write with the same
             // request id.
-            return Response { revision: self.revision, reply: Reply::RightsChanged };
+            return TypedResponse { revision: self.revision, reply: Ok(Reply::RightsChanged) };
         }
         let Some((id, admission)) = admission else { return self.execute(term, &entry.command, touched) };
         self.requests.admit(id, place, &admission);
@@ -232,27 +231,22 @@ impl State {
                 return response;
             }
             Admission::Repeat(response) => return response,
-            Admission::Forgotten => Reply::Forgotten,
-            Admission::Refused(why) => Reply::Refused(why),
+            Admission::Forgotten => Ok(Reply::Forgotten),
+            Admission::Refused(refusal) => Err(refusal),
         };
-        Response { revision: self.revision, reply }
+        TypedResponse { revision: self.revision, reply }
     }
 
     /// Executes a command. All its changes get the next revision. A command that changes nothing takes no revision.
-    fn execute(&mut self, term: u64, command: &Command, touched: &mut Vec<Touched>) -> Response {
+    fn execute(&mut self, term: u64, command: &Command, touched: &mut Vec<Touched>) -> TypedResponse {
         // An empty store answers index 1, because 0 means "do not wait" to clients. So the first change has index 2,
         // and wakes a client that waits for a change after 1.
         let revision = self.revision.max(1) + 1;
         let (before, previous) = (touched.len(), self.revision);
         let mut step = Step::new(revision, term, self.log_time, touched);
         let dispatched = self.dispatch_reviewed(command, &mut step);
-        let reply = match dispatched.and_then(|reply| self.hand_over_freed(&mut step).map(|()| reply)) {
-            Ok(reply) => reply,
-            Err(refusal) => {
-                assert!(refusal.is_deterministic() && !step.changed, "a refusal must be the same on every node");
-                Reply::Refused(refusal.to_string())
-            }
-        };
+        let reply = dispatched.and_then(|reply| self.hand_over_freed(&mut step).map(|()| reply));
+        assert!(reply.is_ok() || !step.changed, "a refused command must change nothing");
         if step.changed {
             self.revision = step.revision;
             touched[before..].iter().for_each(|change| self.indexes.raise(change.subject, change.revision));
@@ -260,12 +254,12 @@ impl State {
         if cfg!(debug_assertions) {
             self.assert_invariants(previous, &touched[before..]);
         }
-        Response { revision: self.revision, reply }
+        TypedResponse { revision: self.revision, reply }
     }
 
     fn dispatch(&mut self, command: &Command, step: &mut Step<'_>) -> Result<Reply> {
         if step.revision >= MAX_REVISION {
-            return Err(Error::Request(format!("the store has used up its indexes: {MAX_REVISION} is the last")));
+            return Err(Refusal::RevisionsExhausted);
         }
         self.check_writable(command)?;
         let done = match command {
@@ -343,9 +337,12 @@ impl State {
     ) -> Result<Reply> {
         // Cloning copies a pointer.
         let (before, touched) = (self.clone(), step.touched.len());
-        parts(self, step).inspect_err(|_| {
-            *self = before;
-            step.undo(touched);
+        parts(self, step).inspect_err(|refusal| {
+            // A conflict has written nothing, and the staged parts that it has dropped stay dropped.
+            if !refusal.is_conflict() {
+                *self = before;
+                step.undo(touched);
+            }
         })
     }
 

@@ -11,11 +11,11 @@ use uuid::Uuid;
 
 use super::catalog::node_key;
 use super::lifecycle::Restoring;
+use super::refusal::{Refusal, Result};
 use super::session::key_of;
 use super::table::{self, Row, Table};
 use super::{Key, Reply, State, Step, Subject};
 use crate::codec::Stored;
-use crate::error::{Error, Result};
 use crate::limits::{MAX_NAME, MAX_PREPARED_QUERY};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -117,30 +117,29 @@ impl QueryRow {
 impl State {
     /// Creates a query with an id that the proposer drew, or changes an existing one.
     pub(super) fn store_query(&mut self, id: Uuid, new: bool, query: &Query, step: &mut Step<'_>) -> Result<Reply> {
-        let refused = |why: String| Err(Error::Request(why));
         if query.name.len() > MAX_NAME {
-            return refused(format!("the name of the query is longer than {MAX_NAME} bytes"));
+            return Err(Refusal::QueryNameTooLong);
         }
         if query.definition.len() > MAX_PREPARED_QUERY {
-            return refused(format!("the query is longer than {MAX_PREPARED_QUERY} bytes"));
+            return Err(Refusal::QueryTooLong);
         }
         let old = self.queries.get(id);
         if new && (id.is_nil() || old.is_some()) {
-            return refused(format!("the id {id} cannot be a new query's"));
+            return Err(Refusal::QueryIdTaken { id });
         }
         if !new && old.is_none() {
-            return refused(format!("there is no query {id} to change"));
+            return Err(Refusal::QueryNotFound { id });
         }
         if let Some(session) = query.session {
             self.existing(session)?;
         }
         let owner = query.label().and_then(|label| self.queries.by_name.get(&label));
         if let Some(owner) = owner.filter(|owner| **owner != id) {
-            return refused(format!("the name {:?} belongs to the query {owner}", query.name));
+            return Err(Refusal::QueryNameTaken { name: query.name.clone(), owner: *owner });
         }
         // Otherwise a request for an id could find a query with this name.
         if Uuid::try_parse(&query.name).is_ok_and(|named| self.queries.get(named).is_some()) {
-            return refused(format!("the name {:?} is the id of another query", query.name));
+            return Err(Refusal::QueryNameIsId { name: query.name.clone() });
         }
         let create_index = old.map_or(step.revision, |old| old.create_index);
         if old.is_none_or(|old| old.query != *query) {

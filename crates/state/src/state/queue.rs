@@ -15,10 +15,10 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::digest::RowHash;
+use super::refusal::{Refusal, Result};
 use super::table::{self, Row, Table};
 use super::{Key, LogTime, Reply, State, Step, Subject};
 use crate::codec::Stored;
-use crate::error::{Error, Result};
 use crate::limits::{DUE_WAITERS, MAX_LOCK_WAIT, MAX_WAITERS, RECOVERY_TICK};
 
 /// A session that waits. The key of the row contains its place, which is the revision at which it came.
@@ -151,7 +151,7 @@ impl State {
     ) -> Result<Reply> {
         super::kv::check_key(lock)?;
         if wait > MAX_LOCK_WAIT {
-            return Err(Error::Request(format!("the wait of {wait:?} is above {MAX_LOCK_WAIT:?}")));
+            return Err(Refusal::LockWaitTooLong { wait });
         }
         self.existing(session)?;
         let holder = self.kv.get(lock.as_bytes()).and_then(|row| row.holder);
@@ -167,7 +167,7 @@ impl State {
         let place = match self.queues.place_of(lock, session) {
             Some(place) => place,
             None if self.queues.len() >= MAX_WAITERS => {
-                return Err(Error::Request(format!("{MAX_WAITERS} sessions wait for locks already: try again later")));
+                return Err(Refusal::TooManyWaiters);
             }
             None => step.revision,
         };

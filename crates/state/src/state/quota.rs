@@ -7,11 +7,11 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::refusal::{Refusal, Result};
 use super::session::{Session, key_of};
 use super::table::{self, Row, Table};
 use super::{Key, Reply, State, Step};
 use crate::codec::Stored;
-use crate::error::{Error, Result};
 use crate::limits::MAX_NAME;
 
 /// How many sessions a client may have.
@@ -86,7 +86,7 @@ impl State {
         step: &mut Step<'_>,
     ) -> Result<Reply> {
         if client.len() > MAX_NAME {
-            return Err(Error::Request(format!("the name of the client is longer than {MAX_NAME} bytes")));
+            return Err(Refusal::ClientNameTooLong);
         }
         if self.sessions.owners.counts.get(client).unwrap_or(&0) >= sessions {
             return Ok(Reply::Done(false));

@@ -25,6 +25,7 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use super::digest::RowHash;
+use super::refusal::{EncodedResponse, Refusal, TypedResponse};
 use super::table::{self, Row, Table};
 use super::{GROWN, Key, LogTime, Reply, RequestId, Response};
 use crate::codec::{self, Grown, Stored};
@@ -63,7 +64,7 @@ impl Stored for Response {
     const GROWN: &'static [Grown] = GROWN;
 }
 
-impl Row for Response {
+impl Row for EncodedResponse {
     const TABLE: u8 = table::id::ANSWERS;
 }
 
@@ -72,10 +73,10 @@ pub(super) enum Admission {
     /// The first copy: execute the write and [remember](Requests::remember) the result.
     First,
     /// A repeat of a write with this result.
-    Repeat(Response),
+    Repeat(TypedResponse),
     /// This may be the first copy or a repeat. Nobody knows.
     Forgotten,
-    Refused(String),
+    Refused(Refusal),
 }
 
 /// The entry that is being applied.
@@ -89,7 +90,7 @@ pub(super) struct Place {
 pub(super) struct Requests {
     pub(super) incarnations: Table<Incarnation>,
     /// By incarnation and number.
-    pub(super) answers: Table<Response>,
+    pub(super) answers: Table<EncodedResponse>,
     /// The incarnations by the last entry that used them. Derived from the rows, not stored.
     by_use: OrdMap<u64, Key>,
     forgotten_before: u64,
@@ -99,10 +100,10 @@ impl Requests {
     /// Decides about a request, and changes nothing.
     pub fn judge(&self, id: &RequestId, place: Place) -> Admission {
         if id.sequence == 0 {
-            return Admission::Refused("request id: sequences count from 1".into());
+            return Admission::Refused(Refusal::SequenceZero);
         }
         if id.born >= place.entry {
-            return Admission::Refused("request id: its incarnation was born in the future".into());
+            return Admission::Refused(Refusal::IncarnationFromFuture);
         }
         let known = self.incarnations.get(id.incarnation.as_bytes());
         if known.is_none() && id.born < self.forgotten_before {
@@ -113,9 +114,9 @@ impl Requests {
             return Admission::Forgotten;
         }
         if id.sequence - watermark >= OPEN_REQUESTS as u64 {
-            return Admission::Refused(format!("request id: more than {OPEN_REQUESTS} requests are open"));
+            return Admission::Refused(Refusal::TooManyOpenRequests);
         }
-        let answer = self.answers.get(answer_key(id).as_bytes()).map(|answer| Response::clone(answer));
+        let answer = self.answers.get(answer_key(id).as_bytes()).map(|answer| EncodedResponse::clone(answer).decode());
         answer.map_or(Admission::First, Admission::Repeat)
     }
 
@@ -131,13 +132,14 @@ impl Requests {
     }
 
     /// Stores the result of a first copy, and forgets another writer if there are too many results.
-    pub fn remember(&mut self, id: &RequestId, response: &Response, version: u8) {
+    pub fn remember(&mut self, id: &RequestId, response: &TypedResponse, version: u8) {
         // An answer can be larger than a row, which must also fit into a part of a snapshot. Servers of format 8 leave
         // no room for that, and must have the same digest.
         let margin = if version < super::cluster::FACTS_VERSION { 0 } else { KIB };
-        let fits = codec::seal(response).is_ok_and(|row| row.len() <= codec::MAX_SEALED - margin);
-        let reply = if fits { response.reply.clone() } else { Reply::Forgotten };
-        self.answers.insert(answer_key(id), Response { revision: response.revision, reply });
+        let row = response.clone().encode(version);
+        let fits = codec::seal(&row).is_ok_and(|row| row.len() <= codec::MAX_SEALED - margin);
+        let forgotten = TypedResponse { revision: response.revision, reply: Ok(Reply::Forgotten) };
+        self.answers.insert(answer_key(id), if fits { row } else { forgotten.encode(version) });
         // An entry adds at most one incarnation and one answer. Every incarnation has an answer, so forgetting one
         // incarnation makes room for both.
         if self.incarnations.len() > MAX_INCARNATIONS || self.answers.len() > MAX_ANSWERS {
@@ -191,7 +193,7 @@ impl Requests {
         self.incarnations.insert(key, row);
     }
 
-    pub fn load_answer(&mut self, key: Key, row: Response) {
+    pub fn load_answer(&mut self, key: Key, row: EncodedResponse) {
         self.answers.insert(key, row);
     }
 
@@ -214,7 +216,7 @@ mod tests {
     use crate::state::Reply;
     use uuid::Uuid;
 
-    const DONE: Response = Response { revision: 1, reply: Reply::Done(true) };
+    const DONE: TypedResponse = TypedResponse { revision: 1, reply: Ok(Reply::Done(true)) };
 
     fn id(incarnation: u64, born: u64, sequence: u64) -> RequestId {
         RequestId { incarnation: Uuid::from_u128(incarnation.into()), born, sequence, acknowledged_below: 1 }
@@ -235,7 +237,7 @@ mod tests {
 
     #[test]
     fn an_answer_that_nearly_fills_a_row_is_remembered_only_beside_servers_of_format_8() {
-        let large = Response { revision: 1, reply: Reply::Refused("x".repeat(codec::MAX_SEALED - KIB / 2)) };
+        let large = TypedResponse { revision: 1, reply: Err(Refusal::Legacy("x".repeat(codec::MAX_SEALED - KIB / 2))) };
         for (version, remembered) in [(8, true), (9, false)] {
             let mut requests = Requests::default();
             admit(&mut requests, id(1, 0, 1), 1);

@@ -23,13 +23,14 @@ use super::digest::RowHash;
 use super::facts::RestoreOrigin;
 use super::kv::{KvRow, KvTable};
 use super::lifecycle::Restoring;
+use super::refusal::{Diagnostic, Refusal, Result};
 use super::session::Behavior;
 use super::subject::Indexes;
 use super::table::{self, Row, Table};
 use super::tables::TABLES;
 use super::{Key, Loader, LogTime, Reply, State, Step, StoredRow, Subject, semaphore};
 use crate::codec::{self, Stored};
-use crate::error::{Error, Result};
+use crate::error::Error;
 use crate::limits::{
     FOREIGN_JUMP, JUMP_PER_MILLISECOND, JUMP_TIMES, MAX_CHECKPOINT_KEY, MAX_RESTORE, MAX_REVISION, RESTORE_PART,
     RESTORE_PART_ROWS, RESTORE_PATIENCE, SEAL_PATIENCE,
@@ -208,7 +209,7 @@ impl Iterator for Parts {
 ///
 /// # Errors
 /// [`Error::Operator`] if the part is damaged or from another version.
-pub fn unpack(part: &[u8], loader: &mut Loader) -> Result<()> {
+pub fn unpack(part: &[u8], loader: &mut Loader) -> Result<(), Error> {
     let rows: Rows = codec::open(part).map_err(|e| Error::Operator(format!("a backup cannot be read: {e}")))?;
     rows.0.into_iter().try_for_each(|(table, key, row)| {
         if key.len() > MAX_CHECKPOINT_KEY {
@@ -247,23 +248,23 @@ impl State {
         match stage {
             Stage::Part { number, rows } => {
                 if u64::from(*number) != staged || head.sealed {
-                    return Err(Error::Request(format!("part {number} of a backup came after {staged} parts")));
+                    return Err(Refusal::BackupPartOutOfOrder { number: *number, staged });
                 }
                 if self.staging.bytes + rows.len() as u64 > MAX_RESTORE {
-                    return Err(Error::TooLarge(format!("a backup of more than {MAX_RESTORE} bytes")));
+                    return Err(Refusal::BackupTooLarge);
                 }
                 head.until = step.time + RESTORE_PATIENCE;
                 self.staging.load(Key::from(&number.to_be_bytes()[..]), Part(rows.clone()));
             }
             Stage::Seal { parts } => {
                 if u64::from(*parts) != staged {
-                    return Err(Error::Request(format!("a backup of {parts} parts has {staged}")));
+                    return Err(Refusal::BackupIncomplete { parts: *parts, staged });
                 }
                 (head.sealed, head.until) = (true, step.time + SEAL_PATIENCE);
                 self.wake_timekeeper(step);
             }
             Stage::Switch if !head.sealed => {
-                return Err(Error::Request("a backup is restored only once it is sealed".into()));
+                return Err(Refusal::BackupNotSealed);
             }
             Stage::Switch => return self.switch(head, step).map(|()| Reply::Done(true)),
             Stage::Abandon => {
@@ -283,7 +284,8 @@ impl State {
 
     fn switch(&mut self, Head { id, foreign, .. }: Head, step: &mut Step<'_>) -> Result<()> {
         let parts = std::mem::take(&mut self.staging).parts;
-        let mut loader = State::loader();
+        // Every server must accept the same backups, also one that already runs a newer program.
+        let mut loader = State::loader_of_format(self.cluster_version().max(super::FACTS_VERSION));
         parts.prefix(b"", None).try_for_each(|(_, part)| unpack(&part.0, &mut loader)).map_err(unreadable)?;
         self.replace(&loader.finish().map_err(unreadable)?, foreign, self.origin_of(id), step)
     }
@@ -304,7 +306,7 @@ impl State {
             if foreign { Jump::foreign(backup, origin.map_or(0, |origin| origin.time)) } else { Jump::default() };
         let revision = jump.beyond(step.revision, backup.revision.max(1) + 1);
         if revision >= MAX_REVISION {
-            return Err(Error::Request(format!("the backup's indexes leave none below {MAX_REVISION}")));
+            return Err(Refusal::BackupExhaustsRevisions);
         }
         step.revision = revision;
         step.changed = true;
@@ -401,6 +403,6 @@ impl KvRow {
 }
 
 // The server that staged the parts has read them. So this happens only if another version made them.
-fn unreadable(error: Error) -> Error {
-    Error::Request(format!("the backup cannot be restored: {error}"))
+fn unreadable(error: Error) -> Refusal {
+    Refusal::UnreadableBackup { cause: Diagnostic::of(&error) }
 }

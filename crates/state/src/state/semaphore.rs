@@ -12,9 +12,9 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 
+use super::refusal::Result;
 use super::txn::KvVerb;
 use super::{FACTS_VERSION, Key, LogTime, State, Step};
-use crate::error::Result;
 use crate::limits::{LOCK_VALUE_ABOVE_QUOTA, SEMAPHORE_SLOT_BYTES};
 
 /// The last segment of the key with the holders.

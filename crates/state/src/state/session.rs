@@ -17,10 +17,10 @@ use uuid::Uuid;
 
 use super::catalog::Status;
 use super::quota::Owners;
+use super::refusal::{Refusal, Result};
 use super::table::{self, Row, Table};
 use super::{GROWN, Key, Reply, State, Step, Subject};
 use crate::codec::{Grown, Stored};
-use crate::error::{Error, Result};
 use crate::limits::{MAX_LOCK_DELAY, MAX_NAME, MAX_SESSION_CHECKS, MAX_SESSION_TTL};
 
 /// The check that shows whether a node is alive. Sessions use it by default.
@@ -199,26 +199,25 @@ impl State {
         if self.sessions.get(session).is_some() {
             return Ok(());
         }
-        Err(Error::Request(format!("invalid session \"{session}\": it does not exist, or not any more")))
+        Err(Refusal::SessionNotFound { session })
     }
 
     /// Creates a session with an id that the proposer drew.
     pub(super) fn create_session(&mut self, id: Uuid, session: &Session, step: &mut Step<'_>) -> Result<Reply> {
         check(session)?;
         if id.is_nil() || self.sessions.get(id).is_some() {
-            return Err(Error::Request(format!("the id {id} cannot be a new session's")));
+            return Err(Refusal::SessionIdTaken { id });
         }
         let node = self.catalog.node(&session.node);
-        let node = node.ok_or_else(|| Error::Request(format!("no node {:?} is registered", session.node)))?;
+        let node = node.ok_or_else(|| Refusal::NodeNotFound { node: session.node.clone() })?;
         // Uses the node's name as it is registered.
         let session = Session { node: node.node.name.clone(), ..session.clone() };
         for check in session.checks() {
             let found = self.catalog.check(&session.node, check);
-            let found = found.ok_or_else(|| {
-                Error::Request(format!("no check {check:?} is registered on node {:?}", session.node))
-            })?;
+            let found = found
+                .ok_or_else(|| Refusal::SessionCheckNotFound { check: check.clone(), node: session.node.clone() })?;
             if found.check.status == Status::Critical {
-                return Err(Error::Request(format!("check {check:?} is critical")));
+                return Err(Refusal::SessionCheckCritical { check: check.clone() });
             }
         }
         self.sessions.load(key_of(id), SessionRow { session, create_index: step.revision });
@@ -272,18 +271,17 @@ impl State {
 
 // The edges check this first and give better messages. This check covers everything that gets into the log.
 fn check(session: &Session) -> Result<()> {
-    let refused = |why: String| Err(Error::Request(why));
     if session.ttl > MAX_SESSION_TTL {
-        return refused(format!("the TTL {:?} is above {MAX_SESSION_TTL:?}", session.ttl));
+        return Err(Refusal::SessionTtlTooLong { ttl: session.ttl });
     }
     if session.lock_delay > MAX_LOCK_DELAY {
-        return refused(format!("the lock-delay {:?} is above {MAX_LOCK_DELAY:?}", session.lock_delay));
+        return Err(Refusal::SessionLockDelayTooLong { delay: session.lock_delay });
     }
     if session.checks().count() > MAX_SESSION_CHECKS {
-        return refused(format!("a session is bound to at most {MAX_SESSION_CHECKS} checks"));
+        return Err(Refusal::TooManySessionChecks);
     }
     if [&session.name, &session.node].into_iter().chain(session.checks()).any(|name| name.len() > MAX_NAME) {
-        return refused(format!("a name in the session is longer than {MAX_NAME} bytes"));
+        return Err(Refusal::SessionNameTooLong);
     }
     Ok(())
 }

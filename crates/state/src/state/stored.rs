@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
 
-use super::cluster::{BASE_VERSION, ClusterSettings};
+use super::cluster::{BASE_VERSION, ClusterSettings, FACTS_VERSION};
 use super::declared::Declared;
 use super::digest::{Digest, RowHash};
 use super::history::{self, History, Replaced};
@@ -22,7 +22,7 @@ use crate::codec::{self, CodecError, Grown, Stored};
 use crate::error::{Error, Result};
 
 /// The newest format of the state, and so the newest cluster version that this program supports.
-pub const STATE_FORMAT: u8 = 9;
+pub const STATE_FORMAT: u8 = 10;
 
 /// A row in a checkpoint or a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,7 +68,7 @@ pub(super) struct Header {
 
 impl Stored for Header {
     const NAME: &'static str = "state header";
-    const VERSION: u8 = STATE_FORMAT;
+    const VERSION: u8 = FACTS_VERSION;
     const OLDEST: u8 = BASE_VERSION;
     const GROWN: &'static [Grown] = &[Grown { name: "Header", until: 7, fields: 10 }];
 
@@ -76,7 +76,7 @@ impl Stored for Header {
         match version {
             6 => codec::decode_body(Self::NAME, body).map(SixthHeader::into),
             7.. => codec::decode_grown(version, body),
-            _ => Err(CodecError::Version { name: Self::NAME, found: version, known: STATE_FORMAT }),
+            _ => Err(CodecError::Version { name: Self::NAME, found: version, known: Self::VERSION }),
         }
     }
 }
@@ -181,8 +181,13 @@ impl State {
     }
 
     pub fn loader() -> Loader {
+        State::loader_of_format(STATE_FORMAT)
+    }
+
+    /// A loader that refuses the states of newer formats.
+    pub(super) fn loader_of_format(format: u8) -> Loader {
         let (history, etcd_history) = Default::default();
-        Loader { header: None, state: State::default(), history, etcd_history, since: Digest::default() }
+        Loader { format, header: None, state: State::default(), history, etcd_history, since: Digest::default() }
     }
 
     fn header_row(&self) -> StoredRow {
@@ -205,6 +210,8 @@ impl State {
 
 /// Builds a state from rows and checks their digest. The rows can come in any order. Ascending order is fastest.
 pub struct Loader {
+    /// The newest format that it accepts.
+    format: u8,
     header: Option<Header>,
     pub(super) state: State,
     /// The changes are linked with the keys when all keys are loaded.
@@ -232,9 +239,9 @@ impl Loader {
         let declared = TABLES.iter().find(|table| table.id() == row.table);
         let declared = declared.ok_or_else(|| {
             Error::Operator(format!(
-                "the stored state has a table {}, unknown to this quorate (state format {STATE_FORMAT}): start the version \
+                "the stored state has a table {}, unknown to this quorate (state format {}): start the version \
                  that wrote it",
-                row.table
+                row.table, self.format
             ))
         })?;
         declared.load(self, key, &bytes)
@@ -267,7 +274,7 @@ impl Loader {
         state.kv.load_floor(header.kv_floor);
         state.epoch = header.epoch;
         state.cluster = header.cluster;
-        state.check_version()?;
+        state.check_version_up_to(self.format)?;
         state.staging.load_head(header.restore);
         state.requests.load_forgotten_before(header.forgotten_before);
         state.indexes = header.indexes;

@@ -10,8 +10,8 @@ use uuid::Uuid;
 
 use super::catalog::{Check, CheckRow, Node, NodeRow, Service, ServiceRow};
 use super::kv::KvRow;
+use super::refusal::{Entity, FailedOperation, Refusal, Result};
 use super::{FACTS_VERSION, Key, Reply, State, Step};
-use crate::error::{Error, Result};
 use crate::limits::{MAX_TXN_OPERATIONS, MAX_TXN_RESULTS};
 
 /// Begins the refusal of a transaction that writes, and whose results are too large.
@@ -176,24 +176,16 @@ impl State {
     /// Executes a transaction.
     pub(super) fn transact(&mut self, operations: &[Operation], step: &mut Step<'_>) -> Result<Reply> {
         if operations.len() > MAX_TXN_OPERATIONS {
-            let (found, most) = (operations.len(), MAX_TXN_OPERATIONS);
-            return Err(Error::TooLarge(format!("the transaction has {found} operations, the limit is {most}")));
+            return Err(Refusal::TooManyOperations { found: operations.len() });
         }
-        let mut failures = Vec::new();
-        let done = self.all_or_nothing(step, |state, step| {
-            let given = state.attempt(operations, step).map_err(|failed| {
-                failures = failed;
-                Error::Request("an operation failed".into())
-            })?;
+        self.all_or_nothing(step, |state, step| {
+            let given = state.attempt(operations, step).map_err(Refusal::RolledBack)?;
             let size = given.iter().map(size).sum::<usize>();
             if size > MAX_TXN_RESULTS {
-                return Err(Error::TooLarge(format!(
-                    "{READS_TOO_MUCH} {MAX_TXN_RESULTS} bytes, this one read {size}: read in one of its own"
-                )));
+                return Err(Refusal::TxnReadsTooMuch { size });
             }
             Ok(Reply::Committed(given))
-        });
-        if failures.is_empty() { done } else { Ok(Reply::RolledBack(failures)) }
+        })
     }
 
     /// Executes a transaction that only reads. The state does not change.
@@ -203,6 +195,7 @@ impl State {
     pub fn read_transaction(&self, operations: &[Operation]) -> Result<Vec<Given>, Vec<Failure>> {
         let mut copy = self.clone();
         copy.attempt(operations, &mut Step::new(self.revision + 1, 0, self.log_time, &mut Vec::new()))
+            .map_err(|failed| failed.iter().map(Failure::from).collect())
     }
 
     /// The size of the keys and values that the operations on whole prefixes return. Stops counting above `most`.
@@ -220,7 +213,7 @@ impl State {
         bytes
     }
 
-    fn attempt(&mut self, operations: &[Operation], step: &mut Step<'_>) -> Result<Vec<Given>, Vec<Failure>> {
+    fn attempt(&mut self, operations: &[Operation], step: &mut Step<'_>) -> Result<Vec<Given>, Vec<FailedOperation>> {
         let (mut given, mut failures) = (Vec::new(), Vec::new());
         // Locks pass on at once, so that the next operation finds them held. But they wait for the last deletion, which
         // could take a lock from its next holder before that one has heard of it (G6).
@@ -231,8 +224,8 @@ impl State {
             if number >= first_hand_over {
                 done = done.and_then(|()| self.hand_over_freed(step));
             }
-            if let Err(error) = done {
-                failures.push(Failure { operation: number as u32, why: error.to_string() });
+            if let Err(refusal) = done {
+                failures.push(FailedOperation { operation: number as u32, refusal });
             }
         }
         if failures.is_empty() { Ok(given) } else { Err(failures) }
@@ -250,7 +243,7 @@ impl State {
                 let found = |state: &State| {
                     state.catalog.node(&name).map(|row| (row.modify_index, Given::Node(NodeRow::clone(row))))
                 };
-                self.operate_catalog(*verb, ("node", &name), given, found, |state, write| match write {
+                self.operate_catalog(*verb, (Entity::Node, &name), given, found, |state, write| match write {
                     Write::Put => state.put_node(node, step),
                     Write::Remove => {
                         state.remove_node(&name, step);
@@ -265,7 +258,7 @@ impl State {
                         .service(node, &service.id)
                         .map(|row| (row.modify_index, Given::Service(ServiceRow::clone(row))))
                 };
-                self.operate_catalog(*verb, ("service", &service.id), given, found, |state, write| match write {
+                self.operate_catalog(*verb, (Entity::Service, &service.id), given, found, |state, write| match write {
                     Write::Put => state.put_service(node, service, step),
                     Write::Remove => {
                         state.remove_service(node, &service.id, step);
@@ -280,7 +273,7 @@ impl State {
                         .check(node, &check.id)
                         .map(|row| (row.modify_index, Given::Check(CheckRow::clone(row))))
                 };
-                self.operate_catalog(*verb, ("check", &check.id), given, found, |state, write| match write {
+                self.operate_catalog(*verb, (Entity::Check, &check.id), given, found, |state, write| match write {
                     Write::Put => state.put_check(node, check, step),
                     Write::Remove => {
                         state.remove_check(node, &check.id, step);
@@ -295,29 +288,29 @@ impl State {
         let row = self.kv.get(key.as_bytes());
         match verb {
             KvVerb::Set { .. } | KvVerb::Cas { .. } => {
-                holds(self.write_key(key, verb, step)?, || format!("failed to set key \"{key}\", index is stale"))?;
+                holds(self.write_key(key, verb, step)?, || Refusal::StaleSet { key: key.clone() })?;
                 given.extend(self.without_value(key));
             }
             KvVerb::Lock { value, flags, session } => {
                 if self.sessions.get(*session).is_none() {
-                    return Err(Error::Request(format!("failed to lock key \"{key}\", invalid session \"{session}\"")));
+                    return Err(Refusal::LockSessionNotFound { key: key.clone(), session: *session });
                 }
                 let held = row.is_some_and(|row| row.holder.is_some());
                 if !held && self.delays.holds(key, step.time) {
-                    return Err(Error::Request(format!("failed to lock key \"{key}\" due to lock delay")));
+                    return Err(Refusal::LockDelayed { key: key.clone() });
                 }
                 let granted = matches!(self.acquire(key, value, *flags, *session, step)?, Reply::Granted { .. });
-                holds(granted, || format!("failed to lock key \"{key}\", lock is already held"))?;
+                holds(granted, || Refusal::LockHeld { key: key.clone() })?;
                 given.extend(self.without_value(key));
             }
             KvVerb::Unlock { value, flags, session, fence } => {
-                holds(self.kv.release(key, value, *flags, (*session, *fence), step)?, || {
-                    format!("failed to unlock key \"{key}\", lock isn't held, or is held by another session")
+                holds(self.kv.release(key, value, *flags, (*session, *fence), step)?, || Refusal::LockNotHeld {
+                    key: key.clone(),
                 })?;
                 given.extend(self.without_value(key));
             }
             KvVerb::Get => {
-                let row = row.ok_or_else(|| Error::Request(format!("key \"{key}\" doesn't exist")))?;
+                let row = row.ok_or_else(|| Refusal::KeyNotFound { key: key.clone() })?;
                 given.push(Given::Kv(key.clone(), KvRow::clone(row)));
             }
             KvVerb::GetOrEmpty => {
@@ -328,7 +321,7 @@ impl State {
                 given.extend(rows);
             }
             KvVerb::Delete | KvVerb::DeleteCas(_) | KvVerb::DeleteTree => {
-                holds(self.kv.write(key, verb, step)?, || format!("failed to delete key \"{key}\", index is stale"))?;
+                holds(self.kv.write(key, verb, step)?, || Refusal::StaleDelete { key: key.clone() })?;
             }
             KvVerb::CheckSession(..) | KvVerb::CheckIndex(_) | KvVerb::CheckNotExists | KvVerb::CheckFence(_) => {
                 check_key(key, row.map(|row| &**row), verb)?;
@@ -350,25 +343,27 @@ impl State {
     fn operate_catalog(
         &mut self,
         verb: CatalogVerb,
-        (kind, name): (&str, &str),
+        (kind, name): (Entity, &str),
         given: &mut Vec<Given>,
         found: impl Fn(&State) -> Option<(u64, Given)>,
         write: impl FnOnce(&mut State, Write) -> Result<()>,
     ) -> Result<()> {
         let there = found(self);
         let index = there.as_ref().map_or(0, |(index, _)| *index);
-        let stale = |doing: &str| Err(Error::Request(format!("failed to {doing} {kind} \"{name}\", index is stale")));
+        let stale_delete = || Err(Refusal::StaleCatalogDelete { kind, name: name.into() });
         match verb {
-            CatalogVerb::Cas(expected) if expected != index => return stale("set"),
-            CatalogVerb::DeleteCas(expected) if there.is_some() && expected != index => return stale("delete"),
-            CatalogVerb::DeleteAt(expected) if there.is_none() || expected != index => return stale("delete"),
+            CatalogVerb::Cas(expected) if expected != index => {
+                return Err(Refusal::StaleCatalogSet { kind, name: name.into() });
+            }
+            CatalogVerb::DeleteCas(expected) if there.is_some() && expected != index => return stale_delete(),
+            CatalogVerb::DeleteAt(expected) if there.is_none() || expected != index => return stale_delete(),
             CatalogVerb::Set | CatalogVerb::Cas(_) => write(self, Write::Put)?,
             CatalogVerb::Delete | CatalogVerb::DeleteCas(_) | CatalogVerb::DeleteAt(_) => {
                 return write(self, Write::Remove);
             }
             CatalogVerb::Get => {}
         }
-        let (_, row) = found(self).ok_or_else(|| Error::Request(format!("{kind} \"{name}\" doesn't exist")))?;
+        let (_, row) = found(self).ok_or_else(|| Refusal::CatalogRowNotFound { kind, name: name.into() })?;
         given.push(row);
         Ok(())
     }
@@ -381,45 +376,38 @@ enum Write {
 
 /// Executes a verb that only checks a key.
 fn check_key(key: &Key, row: Option<&KvRow>, verb: &KvVerb) -> Result<()> {
-    let failed = |why: String| Err(Error::Request(why));
     let Some(row) = row else {
         return match verb {
             KvVerb::CheckNotExists => Ok(()),
-            KvVerb::CheckFence(fence) => {
-                failed(format!("failed fence check for key \"{key}\", it is not held, not even under fence {fence}"))
-            }
-            KvVerb::CheckSession(_) => failed(format!("failed session check for key \"{key}\", key doesn't exist")),
-            _ => failed(format!("failed index check for key \"{key}\", key doesn't exist")),
+            KvVerb::CheckFence(fence) => Err(Refusal::FenceCheckNotHeld { key: key.clone(), fence: *fence }),
+            KvVerb::CheckSession(_) => Err(Refusal::SessionCheckKeyNotFound { key: key.clone() }),
+            _ => Err(Refusal::IndexCheckKeyNotFound { key: key.clone() }),
         };
     };
     let session = row.holder.map(|holder| holder.session);
     match verb {
-        KvVerb::CheckNotExists => failed(format!("key \"{key}\" exists")),
+        KvVerb::CheckNotExists => Err(Refusal::KeyExists { key: key.clone() }),
         KvVerb::CheckSession(expected) if session != *expected => {
-            let show = |id: Option<Uuid>| id.map_or(String::new(), |id| id.to_string());
-            let (current, expected) = (show(session), show(*expected));
-            failed(format!("failed session check for key \"{key}\", current session \"{current}\" != \"{expected}\""))
+            Err(Refusal::SessionCheckFailed { key: key.clone(), current: session, expected: *expected })
         }
         KvVerb::CheckIndex(expected) if row.modify_index != *expected => {
             let current = row.modify_index;
-            failed(format!("failed index check for key \"{key}\", current modify index {current} != {expected}"))
+            Err(Refusal::IndexCheckFailed { key: key.clone(), current, expected: *expected })
         }
         KvVerb::CheckFence(expected) => match row.holder {
             Some(holder) if holder.fence == *expected => Ok(()),
             Some(holder) => {
                 let current = holder.fence;
-                failed(format!("failed fence check for key \"{key}\", current fence {current} != {expected}"))
+                Err(Refusal::FenceCheckFailed { key: key.clone(), current, expected: *expected })
             }
-            None => {
-                failed(format!("failed fence check for key \"{key}\", it is not held, not even under fence {expected}"))
-            }
+            None => Err(Refusal::FenceCheckNotHeld { key: key.clone(), fence: *expected }),
         },
         _ => Ok(()),
     }
 }
 
-fn holds(condition: bool, why: impl FnOnce() -> String) -> Result<()> {
-    if condition { Ok(()) } else { Err(Error::Request(why())) }
+fn holds(condition: bool, why: impl FnOnce() -> Refusal) -> Result<()> {
+    if condition { Ok(()) } else { Err(why()) }
 }
 
 /// The approximate size of a result.

@@ -174,12 +174,18 @@ impl ConfigEntry {
     ///
     /// # Errors
     /// Those of [`intention::complete`], or there is none.
-    pub fn set_sources(&mut self, mut sources: Vec<Source>) -> Result<(), String> {
+    pub fn set_sources(&mut self, sources: Vec<Source>) -> Result<(), String> {
+        self.set_sources_typed(sources).map_err(|invalid| invalid.to_string())
+    }
+
+    /// The same with an error that the state can store.
+    #[doc(hidden)]
+    pub fn set_sources_typed(&mut self, mut sources: Vec<Source>) -> Result<(), intention::InvalidSources> {
         if sources.is_empty() {
-            return Err("At least one source is required".into());
+            return Err(intention::InvalidSources::Empty);
         }
-        intention::complete(&mut sources, &self.name)?;
-        self.fields.insert("Sources".into(), serde_json::to_value(sources).map_err(|error| error.to_string())?);
+        intention::complete_typed(&mut sources, &self.name)?;
+        self.fields.insert("Sources".into(), serde_json::json!(sources));
         Ok(())
     }
 

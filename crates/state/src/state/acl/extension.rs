@@ -7,11 +7,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Acl, bounded, named, refused};
+use super::{Acl, bounded, named};
 use crate::codec::Stored;
-use crate::error::Result;
 use crate::limits::{MAX_ACL_LINKS, MAX_NAME};
 use crate::state::Key;
+use crate::state::refusal::{Entity, Field, Refusal, Result};
 use crate::state::table::{self, Row};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -74,11 +74,11 @@ impl Extension {
     pub(super) fn check(&self) -> Result<()> {
         let many = |policy: &TemplatedPolicy| policy.datacenters.len() > MAX_ACL_LINKS;
         if self.templates.len() > MAX_ACL_LINKS || self.templates.iter().any(many) {
-            return refused(format!("more than {MAX_ACL_LINKS} templated policies, or datacenters of one"));
+            return Err(Refusal::TooManyTemplatedPolicies);
         }
         self.templates.iter().try_for_each(|policy| {
-            named("templated policy", &policy.template)?;
-            bounded("the name", &policy.name, MAX_NAME)
+            named(Entity::TemplatedPolicy, &policy.template)?;
+            bounded(Field::Name, &policy.name, MAX_NAME)
         })
     }
 }

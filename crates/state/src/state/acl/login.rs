@@ -9,11 +9,11 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Acl, Owner, bounded, fresh_or_there, key_of, named, refused, revoke, rows, touch};
+use super::{Acl, Owner, bounded, fresh_or_there, key_of, named, revoke, rows, touch};
 use crate::codec::Stored;
-use crate::error::Result;
 use crate::limits::{MAX_NAME, MAX_POLICY};
 use crate::state::catalog::node_key;
+use crate::state::refusal::{Entity, Field, Refusal, Result};
 use crate::state::table::{self, Row};
 use crate::state::{State, Step};
 
@@ -106,14 +106,14 @@ impl Acl {
         max_description: usize,
         step: &mut Step<'_>,
     ) -> Result<bool> {
-        named("auth method", &method.name)?;
+        named(Entity::AuthMethod, &method.name)?;
         let texts = [&method.kind, &method.display_name, &method.token_locality];
-        texts.into_iter().try_for_each(|text| bounded("a text of the auth method", text, MAX_NAME))?;
-        bounded("a text of the auth method", &method.description, max_description)?;
-        bounded("the configuration", &method.config, MAX_POLICY)?;
+        texts.into_iter().try_for_each(|text| bounded(Field::AuthMethodText, text, MAX_NAME))?;
+        bounded(Field::AuthMethodText, &method.description, max_description)?;
+        bounded(Field::Configuration, &method.config, MAX_POLICY)?;
         let old = self.auth_method(&method.name);
         if old.is_some_and(|old| old.value.kind != method.kind) {
-            return refused("the type of an auth method cannot change: make a new one");
+            return Err(Refusal::AuthMethodTypeChanged);
         }
         self.auth_methods.insert(node_key(&method.name), Indexed::after(old, method, step.revision));
         Ok(touch(Uuid::nil(), step))
@@ -126,22 +126,21 @@ impl Acl {
         max_description: usize,
         step: &mut Step<'_>,
     ) -> Result<bool> {
-        let old = fresh_or_there("binding rule", id, new, self.binding_rule(id))?;
+        let old = fresh_or_there(Entity::BindingRule, id, new, self.binding_rule(id))?;
         self.require_auth_method(&rule.auth_method)?;
         if old.is_some_and(|old| !old.value.auth_method.eq_ignore_ascii_case(&rule.auth_method)) {
-            return refused("the auth method of a binding rule cannot change: make a new rule");
+            return Err(Refusal::BindingRuleMethodChanged);
         }
         let mut texts = [&rule.bind_type, &rule.bind_name].into_iter().chain(&rule.bind_variable);
-        texts.try_for_each(|text| bounded("a text of the binding rule", text, MAX_NAME))?;
-        bounded("a text of the binding rule", &rule.description, max_description)?;
-        bounded("the selector", &rule.selector, MAX_POLICY)?;
+        texts.try_for_each(|text| bounded(Field::BindingRuleText, text, MAX_NAME))?;
+        bounded(Field::BindingRuleText, &rule.description, max_description)?;
+        bounded(Field::Selector, &rule.selector, MAX_POLICY)?;
         self.binding_rules.insert(key_of(id), Indexed::after(old, rule, step.revision));
         Ok(touch(id, step))
     }
 
     pub(super) fn require_auth_method(&self, name: &str) -> Result<()> {
-        self.auth_method(name)
-            .map_or_else(|| refused(format!("cannot find auth method with name {name:?}")), |_| Ok(()))
+        self.auth_method(name).map_or_else(|| Err(Refusal::AuthMethodNotFound { name: name.into() }), |_| Ok(()))
     }
 }
 

@@ -4,12 +4,13 @@ use uuid::Uuid;
 
 use super::super::{Key, Registration, Reply, State, Step, Subject};
 use super::{Catalog, Check, CheckRow, Node, NodeRow, Service, ServiceRow, Status, inner_key, node_key, watch_key};
-use crate::error::{Error, Result};
+use crate::error::Error;
 use crate::limits::{
     MAX_CHECK_OUTPUT, MAX_MESH, MAX_META_KEY, MAX_META_VALUE, MAX_NAME, MAX_PAIRS, MAX_TAG_BYTES, MAX_TAGS,
     REGISTRATION_VISIT, REGISTRATION_WORK,
 };
 use crate::state::cluster::{FACTS_VERSION, SETTINGS_VERSION};
+use crate::state::refusal::{Entity, Field, Refusal, Result};
 use crate::state::session::SERF_HEALTH;
 
 impl State {
@@ -36,7 +37,7 @@ impl State {
     /// # Errors
     /// [`Error::TooLarge`].
     #[doc(hidden)]
-    pub fn check_work(&self, all: &Registration) -> Result<()> {
+    pub fn check_work(&self, all: &Registration) -> Result<(), Error> {
         if all.checks.len() < 2 {
             return Ok(());
         }
@@ -72,8 +73,8 @@ impl State {
     /// Registers a node, which needs an address.
     pub(in crate::state) fn put_node(&mut self, node: &Node, step: &mut Step<'_>) -> Result<()> {
         if node.address.is_empty() {
-            check_name("node", &node.name)?;
-            return Err(Error::Request("a node needs an address".into()));
+            check_name(Entity::Node, &node.name)?;
+            return Err(Refusal::NodeWithoutAddress);
         }
         self.store_node(node, step)
     }
@@ -122,10 +123,7 @@ impl State {
         if let Some(other) = self.catalog.node(&node.name).and_then(|row| row.node.id).filter(|other| *other != id) {
             let lives = self.catalog.check(&node.name, SERF_HEALTH);
             if lives.is_some_and(|row| row.check.status != Status::Critical) {
-                return Err(Error::Request(format!(
-                    "the node name {} is taken by the node with id {other}",
-                    node.name
-                )));
+                return Err(Refusal::NodeNameTaken { name: node.name.clone(), other });
             }
         }
         match before {
@@ -140,10 +138,10 @@ impl State {
         let is_large = service.tags.len() > MAX_PAIRS || service.tags.iter().any(|tag| tag.len() > MAX_NAME);
         // Older servers must give the same refusal, because digests cover the answers to requests with an id.
         if is_large && self.cluster_version() < SETTINGS_VERSION {
-            check_name("service", &service.name).and_then(|()| check_name("service id", &service.id))?;
-            return Err(Error::Request(format!("a service has at most {MAX_PAIRS} tags of {MAX_NAME} bytes")));
+            check_name(Entity::Service, &service.name).and_then(|()| check_name(Entity::ServiceId, &service.id))?;
+            return Err(Refusal::TagsNeedUpgrade);
         }
-        service.fits()?;
+        service.check_limits()?;
         let node = self.registered(node)?;
         let key = inner_key(&node, &service.id);
         let old = self.catalog.services.get(key.as_bytes());
@@ -163,15 +161,14 @@ impl State {
 
     /// Registers a check on an existing node. If the check names an instance, the instance must exist.
     pub(in crate::state) fn put_check(&mut self, node: &str, check: &Check, step: &mut Step<'_>) -> Result<()> {
-        check.fits()?;
+        check.check_limits()?;
         let node = self.registered(node)?;
         let mut check = check.clone();
         (check.service_name, check.service_tags) = match check.service_id.as_str() {
             "" => (String::new(), Vec::new()),
             id => {
                 let service = self.catalog.service(&node, id);
-                let service = service
-                    .ok_or_else(|| Error::Request(format!("no service {id:?} is registered on node {node:?}")))?;
+                let service = service.ok_or_else(|| Refusal::ServiceNotFound { id: id.into(), node: node.clone() })?;
                 (service.service.name.clone(), service.service.tags.clone())
             }
         };
@@ -238,7 +235,7 @@ impl State {
     /// The name of a node as it is registered.
     fn registered(&self, node: &str) -> Result<String> {
         let row = self.catalog.node(node);
-        let row = row.ok_or_else(|| Error::Request(format!("no node {node:?} is registered")))?;
+        let row = row.ok_or_else(|| Refusal::NodeNotFound { node: node.into() })?;
         Ok(row.node.name.clone())
     }
 
@@ -273,9 +270,9 @@ fn touch_instance(row: &ServiceRow, step: &mut Step<'_>) {
 // The edges check the rest and give better messages. This check covers everything that gets into the log.
 
 fn check_node(node: &Node) -> Result<()> {
-    check_name("node", &node.name)?;
-    check_pairs("tagged addresses", &node.tagged_addresses)?;
-    check_pairs("meta", &node.meta)
+    check_name(Entity::Node, &node.name)?;
+    check_pairs(Field::TaggedAddresses, &node.tagged_addresses)?;
+    check_pairs(Field::Meta, &node.meta)
 }
 
 impl Service {
@@ -283,23 +280,23 @@ impl Service {
     ///
     /// # Errors
     /// The reason if it does not.
-    pub fn fits(&self) -> Result<()> {
-        check_name("service", &self.name)?;
-        check_name("service id", &self.id)?;
+    pub fn fits(&self) -> Result<(), Error> {
+        self.check_limits().map_err(limit_error)
+    }
+
+    fn check_limits(&self) -> Result<()> {
+        check_name(Entity::Service, &self.name)?;
+        check_name(Entity::ServiceId, &self.id)?;
         if self.tags.len() > MAX_TAGS || self.tags.iter().map(String::len).sum::<usize>() > MAX_TAG_BYTES {
-            return Err(Error::Request(format!(
-                "a service has at most {MAX_TAGS} tags, of {MAX_TAG_BYTES} bytes in all"
-            )));
+            return Err(Refusal::TooManyTags);
         }
         if self.tagged_addresses.len() > MAX_PAIRS {
-            return Err(Error::Request(format!("a service has at most {MAX_PAIRS} tagged addresses")));
+            return Err(Refusal::TooManyTaggedAddresses);
         }
         if self.kind.len() > MAX_NAME || self.mesh.len() > MAX_MESH {
-            return Err(Error::TooLarge(format!(
-                "the service mesh settings of a service have at most {MAX_MESH} bytes"
-            )));
+            return Err(Refusal::MeshSettingsTooLarge);
         }
-        check_pairs("meta", &self.meta)
+        check_pairs(Field::Meta, &self.meta)
     }
 }
 
@@ -308,34 +305,41 @@ impl Check {
     ///
     /// # Errors
     /// The reason if it does not.
-    pub fn fits(&self) -> Result<()> {
-        check_name("check id", &self.id)?;
+    pub fn fits(&self) -> Result<(), Error> {
+        self.check_limits().map_err(limit_error)
+    }
+
+    fn check_limits(&self) -> Result<()> {
+        check_name(Entity::CheckId, &self.id)?;
         let texts = [&self.output, &self.notes, &self.definition, &self.interval, &self.timeout];
         if self.name.len() > MAX_NAME || texts.into_iter().any(|text| text.len() > MAX_CHECK_OUTPUT) {
-            return Err(Error::TooLarge(format!("a check's texts have at most {MAX_CHECK_OUTPUT} bytes each")));
+            return Err(Refusal::CheckTooLarge);
         }
         Ok(())
     }
 }
 
-fn check_name(what: &str, name: &str) -> Result<()> {
+fn check_name(what: Entity, name: &str) -> Result<()> {
     if name.is_empty() {
-        return Err(Error::Request(format!("the {what} has no name")));
+        return Err(Refusal::EmptyCatalogName { what });
     }
     if name.len() > MAX_NAME || name.contains('\0') {
-        return Err(Error::Request(format!(
-            "the name of the {what} is longer than {MAX_NAME} bytes, or has a zero byte"
-        )));
+        return Err(Refusal::InvalidCatalogName { what });
     }
     Ok(())
 }
 
-fn check_pairs(what: &str, pairs: &std::collections::BTreeMap<String, String>) -> Result<()> {
+fn check_pairs(what: Field, pairs: &std::collections::BTreeMap<String, String>) -> Result<()> {
     let long = pairs.iter().any(|(key, value)| key.len() > MAX_META_KEY || value.len() > MAX_META_VALUE);
     if long || pairs.len() > MAX_PAIRS {
-        return Err(Error::Request(format!(
-            "{what}: at most {MAX_PAIRS} pairs, with keys of {MAX_META_KEY} and values of {MAX_META_VALUE} bytes"
-        )));
+        return Err(Refusal::PairsTooLarge { what });
     }
     Ok(())
+}
+
+fn limit_error(refusal: Refusal) -> Error {
+    match refusal {
+        Refusal::MeshSettingsTooLarge | Refusal::CheckTooLarge => Error::TooLarge(refusal.to_string()),
+        refusal => refusal.into(),
+    }
 }

@@ -26,11 +26,11 @@ use super::lifecycle::Restoring;
 use super::table::{Row, Table, id};
 use super::{FACTS_VERSION, Key, SETTINGS_VERSION, Step, Subject};
 use crate::codec::Stored;
-use crate::error::{Error, Result};
 use crate::limits::{
     DUE_ETCD_CHANGES, ETCD_COMPACTION_GRACE, ETCD_HISTORY_BYTES, MAX_ETCD_KEY, MAX_ETCD_NESTED_OPERATIONS,
     MAX_ETCD_OPERATIONS, MAX_ETCD_REQUEST, MAX_ETCD_TTL, MAX_ETCD_URL, MAX_REVISION,
 };
+use crate::state::refusal::{self, InvalidEtcdKey, Result};
 
 pub use execute::{Executed, OpResult};
 pub use lease::Lease;
@@ -268,7 +268,7 @@ impl KeySpace {
                 // Servers can differ in `etcd.max_txn_ops`, so only the one that is asked applies it.
                 let most =
                     if cluster_version < FACTS_VERSION { MAX_ETCD_OPERATIONS } else { MAX_ETCD_NESTED_OPERATIONS };
-                txn.check_shape(most).map_err(|why| Error::Request(format!("the transaction is invalid: {why:?}")))?;
+                txn.check_shape(most).map_err(|why| refusal::Refusal::InvalidEtcdTxn { why })?;
                 return Ok(self.transact(txn, step));
             }
             Change::Compact(revision) => self.compact(*revision),
@@ -308,7 +308,7 @@ impl KeySpace {
     fn advertise(&mut self, server: Uuid, url: Option<&str>) -> Result<()> {
         match url {
             Some(url) if url.len() > MAX_ETCD_URL => {
-                return Err(Error::TooLarge(format!("a URL has at most {MAX_ETCD_URL} bytes")));
+                return Err(refusal::Refusal::EtcdUrlTooLong);
             }
             Some(url) => self.endpoints.insert(Key::from(&server.as_bytes()[..]), Endpoint(url.into())),
             None => self.endpoints.remove(server.as_bytes()),
@@ -348,22 +348,20 @@ impl KeySpace {
 
     fn import(&mut self, Import { revision, leases, rows }: &Import, version: u8, step: &mut Step<'_>) -> Result<()> {
         if *revision >= MAX_REVISION {
-            return Err(Error::Request(format!("the revision must be below {MAX_REVISION}")));
+            return Err(refusal::Refusal::EtcdRevisionTooHigh);
         }
         leases.iter().try_for_each(|(lease, ttl)| check_lease(*lease, *ttl))?;
         let is_known = |id: i64| id == 0 || self.lease(id).is_some() || leases.iter().any(|(lease, _)| *lease == id);
         for (key, row) in rows {
             let is_ordered = (1..=row.mod_revision).contains(&row.create_revision) && row.mod_revision <= *revision;
             let why = match key.as_bytes().len() {
-                length if length == 0 || length > MAX_ETCD_KEY => format!("a key has 1 to {MAX_ETCD_KEY} bytes"),
-                _ if row.value.len() > MAX_ETCD_REQUEST => format!("a value has at most {MAX_ETCD_REQUEST} bytes"),
-                _ if !is_ordered || !(1..MAX_REVISION).contains(&row.version) => {
-                    "its revisions are out of order".into()
-                }
-                _ if !is_known(row.lease) => "its lease does not exist".into(),
+                length if length == 0 || length > MAX_ETCD_KEY => InvalidEtcdKey::Length,
+                _ if row.value.len() > MAX_ETCD_REQUEST => InvalidEtcdKey::ValueTooLarge,
+                _ if !is_ordered || !(1..MAX_REVISION).contains(&row.version) => InvalidEtcdKey::Revisions,
+                _ if !is_known(row.lease) => InvalidEtcdKey::NoLease,
                 _ => continue,
             };
-            return Err(Error::Request(format!("cannot import the key {key:?}: {why}")));
+            return Err(refusal::Refusal::EtcdImport { key: key.clone(), why });
         }
         for (lease, ttl) in leases {
             // Without keys it is left from an earlier attempt, and begins again. Otherwise it has come with earlier keys.
@@ -420,6 +418,6 @@ impl KeySpace {
 fn check_lease(lease: i64, ttl: u64) -> Result<()> {
     match lease != 0 && (1..=MAX_ETCD_TTL).contains(&ttl) {
         true => Ok(()),
-        false => Err(Error::Request(format!("a lease has an id other than 0, and a TTL of 1 to {MAX_ETCD_TTL} s"))),
+        false => Err(refusal::Refusal::InvalidEtcdLease),
     }
 }

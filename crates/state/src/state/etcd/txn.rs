@@ -90,8 +90,8 @@ impl Compare {
     }
 }
 
-/// Why a transaction is refused in any state.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// Why a transaction is refused in any state. Add new reasons at the end, because refusals store their numbers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Invalid {
     EmptyKey,
     KeyTooLong,

@@ -10,12 +10,12 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{Outcome, Stamp, Value, check_name, count, escaped, row, row_key};
-use crate::error::{Error, Result};
 use crate::limits::{
     DRAFTS_PER_CLIENT, FILTER_TEXT, MAX_DRAFTS, MAX_UPLOADS, MAX_VALUE_CEILING, UPLOAD_TIMEOUT, UPLOADS_PER_CLIENT,
 };
 use crate::state::kv::{check_key, check_length};
 use crate::state::lifecycle::Restoring;
+use crate::state::refusal::{Entity, Refusal, Result};
 use crate::state::table::Table;
 use crate::state::{Key, LogTime, State, Step, Subject};
 
@@ -161,9 +161,7 @@ impl State {
         let staged = || parts.prefix(b"", None).map(|(_, part)| part);
         let own: u64 = staged().filter(|part| part.client == client).map(|part| part.bytes).sum();
         if own + bytes > UPLOADS_PER_CLIENT || staged().map(|part| part.bytes).sum::<u64>() + bytes > MAX_UPLOADS {
-            return Err(Error::Request(
-                "too many large pushes are under way: repeat this one when they are done".into(),
-            ));
+            return Err(Refusal::TooManyUploads);
         }
         let (key, until) = ([&upload.as_bytes()[..], &part.to_be_bytes()].concat(), step.time + UPLOAD_TIMEOUT);
         self.wake_at(until, step);
@@ -179,29 +177,24 @@ impl State {
         check_length(prefix)?;
         let staged = upload.map_or(Vec::new(), |(upload, _)| self.folders_mut().uploads.take(upload));
         if staged.len() != upload.map_or(0, |(_, parts)| parts as usize) {
-            let why = "a rule has changed during the push, or it took too long. Nothing was written: repeat it";
-            return Ok(Outcome::Conflict(why.into()));
+            return Err(Refusal::UploadLost);
         }
         if let Some(base) = base.filter(|base| !self.is_unchanged(prefix.as_bytes(), *base)) {
-            return Ok(self.outdated(prefix, base));
+            return Err(self.outdated(prefix, base));
         }
         let edits = Vec::from_iter(staged.iter().flat_map(|part| &part.edits).chain(edits));
         for Edit { key, value } in edits.iter().copied() {
             check_key(key)?;
             self.check_own_key(key)?;
             if !key.as_bytes().starts_with(prefix.as_bytes()) {
-                return Err(Error::Request(format!(
-                    "\"{key}\" is not under \"{prefix}\": give the full name of each key"
-                )));
+                return Err(Refusal::KeyOutsideFolder { key: key.clone(), prefix: prefix.clone() });
             }
             if value.as_ref().is_some_and(|value| value.bytes.len() > MAX_VALUE_CEILING) {
-                return Err(Error::TooLarge(format!("\"{key}\" has more than {MAX_VALUE_CEILING} bytes")));
+                return Err(Refusal::EditTooLarge { key: key.clone() });
             }
             let is_lossy = str::from_utf8(key.as_bytes()).is_ok_and(|name| name.contains(char::REPLACEMENT_CHARACTER));
             if is_lossy && self.kv.get(key.as_bytes()).is_none() {
-                return Err(Error::Request(format!(
-                    "\"{key}\" has U+FFFD, which stands for bytes that are not UTF-8: change that key through /v1/kv"
-                )));
+                return Err(Refusal::LossyKey { key: key.clone() });
             }
             if draft.is_none() {
                 self.check_unreviewed(key)?;
@@ -213,12 +206,8 @@ impl State {
         }
     }
 
-    fn outdated(&self, prefix: &Key, base: u64) -> Outcome {
-        Outcome::Conflict(format!(
-            "\"{prefix}\" has changed since revision {base}, and is at {} now. Nothing was written: compare again, and \
-             repeat the change",
-            self.folder_revision(prefix.as_bytes())
-        ))
+    fn outdated(&self, prefix: &Key, base: u64) -> Refusal {
+        Refusal::FolderChanged { prefix: prefix.clone(), base, current: self.folder_revision(prefix.as_bytes()) }
     }
 
     fn write_edits(&mut self, prefix: &Key, edits: Vec<&Edit>, step: &mut Step<'_>) -> Result<Outcome> {
@@ -232,16 +221,13 @@ impl State {
     }
 
     fn store_draft(&mut self, prefix: &Key, new: &NewDraft, edits: &[&Edit], step: &mut Step<'_>) -> Result<Outcome> {
-        check_name("draft", &new.name)?;
+        check_name(Entity::Draft, &new.name)?;
         if new.canary.len() > FILTER_TEXT {
-            return Err(Error::Request(format!("the filter of a canary has at most {FILTER_TEXT} bytes")));
+            return Err(Refusal::CanaryFilterTooLong);
         }
         let current = self.draft(prefix, &new.name).map_or(0, |old| old.revision);
         if new.cas.is_some_and(|cas| cas != current) {
-            return Ok(Outcome::Conflict(format!(
-                "draft {:?} has changed meanwhile. Nothing was written: read it again, and repeat the change",
-                new.name
-            )));
+            return Err(Refusal::DraftChanged { name: new.name.clone() });
         }
         let stamp = Stamp::clone(&step.stamp.clone().unwrap_or_default());
         let mut authors = self.draft(prefix, &new.name).map_or(Vec::new(), |old| old.authors.clone());
@@ -252,10 +238,7 @@ impl State {
         let heads = &self.folders.drafts.heads;
         let own = heads.prefix(b"", None).filter(|(_, other)| other.authors.first() == authors.first()).count();
         if heads.len() >= MAX_DRAFTS || own >= DRAFTS_PER_CLIENT {
-            return Err(Error::Request(format!(
-                "too many drafts: a token or an address has at most {DRAFTS_PER_CLIENT}, and the cluster {MAX_DRAFTS}. \
-                 Publish or discard some"
-            )));
+            return Err(Refusal::TooManyDrafts);
         }
         let (id, base) = (step.revision, self.folder_revision(prefix.as_bytes()));
         let base_keys = count(&self.kv.rows, prefix.as_bytes()) as u64;
@@ -273,13 +256,10 @@ impl State {
     pub(super) fn publish(&mut self, prefix: &Key, name: &str, revision: u64, step: &mut Step<'_>) -> Result<Outcome> {
         let Some(draft) = self.draft(prefix, name).cloned() else { return Ok(Outcome::NoDraft) };
         if draft.revision != revision {
-            return Ok(Outcome::Conflict(format!(
-                "draft {name:?} has revision {}, not {revision}. Nothing was written: review it again",
-                draft.revision
-            )));
+            return Err(Refusal::DraftNotAsReviewed { name: name.into(), current: draft.revision, revision });
         }
         if !self.is_base_of(&draft) {
-            return Ok(self.outdated(prefix, draft.base));
+            return Err(self.outdated(prefix, draft.base));
         }
         let edits = Vec::from_iter(self.edits_of(&draft).cloned());
         let publisher = step.stamp.clone().unwrap_or_default();

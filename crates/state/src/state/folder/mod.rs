@@ -32,8 +32,8 @@ pub use versions::{Content, Erasure, Value, Version, Versions};
 
 use super::table::{Row, Table};
 use super::{FACTS_VERSION, Key, KvRow, LogTime, Reply, State, Step};
-use crate::error::{Error, Result};
 use crate::limits::{DRAFTS_BEYOND_QUOTA, MAX_NAME};
+use crate::state::refusal::{Entity, Refusal, Result};
 
 /// Add new changes at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -153,7 +153,7 @@ impl State {
 
     pub(super) fn change_folder(&mut self, change: &FolderChange, step: &mut Step<'_>) -> Result<Reply> {
         if self.cluster_version() < FACTS_VERSION {
-            return Err(Error::Request(format!("folders need cluster version {FACTS_VERSION}: upgrade all servers")));
+            return Err(Refusal::FoldersNeedUpgrade);
         }
         self.all_or_nothing(step, |state, step| {
             match change {
@@ -213,11 +213,9 @@ impl State {
     }
 }
 
-fn check_name(what: &str, name: &str) -> Result<()> {
+fn check_name(what: Entity, name: &str) -> Result<()> {
     if name.is_empty() || name.len() > MAX_NAME || name.contains(char::is_control) {
-        return Err(Error::Request(format!(
-            "the name of a {what} needs 1 to {MAX_NAME} bytes, and no control characters"
-        )));
+        return Err(Refusal::InvalidName { what });
     }
     Ok(())
 }

@@ -6,9 +6,9 @@ use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
 use super::{check_name, row, row_key, split};
-use crate::error::{Error, Result};
 use crate::limits::{DUE_KEYS, MAX_NAME, MAX_REPORT_ERROR, MAX_REPORTS, REPORT_TTL, REPORTS_PER_CLIENT};
 use crate::state::kv::check_length;
+use crate::state::refusal::{Entity, Refusal, Result};
 use crate::state::table::Table;
 use crate::state::{Key, LogTime, State, Step, Subject};
 
@@ -87,15 +87,13 @@ impl State {
         step: &mut Step<'_>,
     ) -> Result<()> {
         check_length(prefix)?;
-        check_name("host", host)?;
+        check_name(Entity::Host, host)?;
         let (key, until) = (row_key(prefix.as_bytes(), host.as_bytes()), step.time + REPORT_TTL);
         if let Some(Report { revision, .. }) = report {
             // The host would count as up to date in every rollout until then.
             let newest = self.revision().max(1);
             if *revision > newest {
-                return Err(Error::Request(format!(
-                    "there is no revision {revision}, the newest is {newest}: report the one that the host has read"
-                )));
+                return Err(Refusal::ReportFromFuture { revision: *revision, newest });
             }
             self.wake_at(until, step);
         }
@@ -105,17 +103,12 @@ impl State {
         }
         let Some(report) = report else { return Ok(()) };
         if report.error.len() > MAX_REPORT_ERROR || report.draft.len() > MAX_NAME {
-            return Err(Error::Request(format!(
-                "a report has at most {MAX_REPORT_ERROR} bytes of error, and {MAX_NAME} in the name of its draft"
-            )));
+            return Err(Refusal::ReportTooLarge);
         }
         let stamp = step.stamp.clone().unwrap_or_default();
         let client = stamp.client();
         if reports.rows.len() >= MAX_REPORTS || reports.counts.get(&client).is_some_and(|n| *n >= REPORTS_PER_CLIENT) {
-            return Err(Error::Request(format!(
-                "too many reports: a token or an address has at most {REPORTS_PER_CLIENT}, and the cluster \
-                 {MAX_REPORTS}. Sync fewer folders on each host, or use more tokens"
-            )));
+            return Err(Refusal::TooManyReports);
         }
         reports.load(key, ReportRow { report: report.clone(), time: stamp.time, client, until });
         Ok(())

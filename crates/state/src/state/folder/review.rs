@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use uuid::Uuid;
 
-use super::{Edit, FolderChange, Format, INVALID_VALUE, Rules};
-use crate::error::{Error, Result};
+use super::{Edit, FolderChange, Format, Rules};
+use crate::state::refusal::{Refusal, Result};
 use crate::state::session::Behavior;
 use crate::state::txn::{KvVerb, Operation};
 use crate::state::{Command, Key, Reply, State, Step};
@@ -126,10 +126,9 @@ impl State {
         let missing = self.rules().of(key.as_bytes()).filter(|_| self.kv.get(key.as_bytes()).is_none());
         let Some((prefix, rule)) = missing else { return Ok(()) };
         match rule.format_of(key.as_bytes(), b"") {
-            Some(format) if format == Format::Json || !rule.schema.is_empty() => Err(Error::Request(format!(
-                "{INVALID_VALUE}: the lock would create \"{key}\" without a value, against the rule of \"{prefix}\". \
-                 Write the key first"
-            ))),
+            Some(format) if format == Format::Json || !rule.schema.is_empty() => {
+                Err(Refusal::LockWithoutValue { key: key.clone(), prefix: prefix.clone() })
+            }
             _ => Ok(()),
         }
     }
@@ -143,9 +142,6 @@ impl State {
     /// Refuses a key whose rule demands a review.
     pub(super) fn check_unreviewed(&self, key: &Key) -> Result<()> {
         let Some((prefix, _)) = self.rules().of(key.as_bytes()).filter(|(_, rule)| rule.review) else { return Ok(()) };
-        Err(Error::Request(format!(
-            "{REVIEW_REQUIRED}: the rule of \"{prefix}\" allows no direct change of \"{key}\". Store the change as a \
-             draft with quorate kv push -draft=NAME, and let somebody else publish it"
-        )))
+        Err(Refusal::ReviewRequired { prefix: prefix.clone(), key: key.clone() })
     }
 }

@@ -6,9 +6,9 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use super::row;
-use crate::error::{Error, Result};
 use crate::limits::{MAX_RULES, MAX_SCHEMA, MAX_VERSION_GAPS, MAX_VERSIONS};
 use crate::state::kv::check_length;
+use crate::state::refusal::{Refusal, Result};
 use crate::state::table::Table;
 use crate::state::{Key, State, Step, Subject};
 
@@ -161,14 +161,10 @@ impl State {
             return Ok(());
         }
         if old.is_none() && rules.rows.len() >= MAX_RULES {
-            return Err(Error::Request(format!(
-                "there are {MAX_RULES} rules already: use fewer, with shorter prefixes"
-            )));
+            return Err(Refusal::TooManyRules);
         }
         if rule.is_some_and(|rule| rule.versions > MAX_VERSIONS || rule.schema.len() > MAX_SCHEMA) {
-            return Err(Error::Request(format!(
-                "a rule keeps at most {MAX_VERSIONS} versions of a key, and its schema has at most {MAX_SCHEMA} bytes"
-            )));
+            return Err(Refusal::RuleTooLarge);
         }
         let versioned = rules.row_of(bytes).filter(|(_, row)| row.rule.versions > 0);
         let since = versioned.map_or(step.revision, |(_, row)| row.since);

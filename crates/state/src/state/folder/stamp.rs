@@ -9,8 +9,9 @@ use uuid::Uuid;
 
 use super::row;
 use crate::codec;
-use crate::error::{Error, Result};
+use crate::error::Error;
 use crate::limits::{MAX_DESCRIPTION, MAX_EXPIRY, MAX_MESSAGE};
+use crate::state::refusal::{Diagnostic, Refusal, Result};
 use crate::state::{Command, Entry, FACTS_VERSION, LogTime, Reply, State, Step};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -49,7 +50,7 @@ impl Annotated {
 
     /// # Errors
     /// [`Error::Request`] if it does not contain one.
-    pub fn command(&self) -> Result<Command> {
+    pub fn command(&self) -> Result<Command, Error> {
         codec::open::<Entry>(&self.entry).map(|entry| entry.command).map_err(|error| Error::Request(error.to_string()))
     }
 }
@@ -59,7 +60,7 @@ impl Command {
     ///
     /// # Errors
     /// [`Error::TooLarge`] if it does not fit into an entry.
-    pub fn annotated(self, stamp: Stamp, expire: Option<Duration>) -> Result<Command> {
+    pub fn annotated(self, stamp: Stamp, expire: Option<Duration>) -> Result<Command, Error> {
         let entry = Entry { time: LogTime(0), request: None, command: self, rights: None };
         let entry = codec::seal(&entry).map_err(|error| Error::TooLarge(error.to_string()))?.into();
         Ok(Command::Annotated(Annotated { stamp: stamp.into(), expire, entry }.into()))
@@ -83,14 +84,14 @@ impl State {
 
     pub(in crate::state) fn dispatch_annotated(&mut self, annotated: &Annotated, step: &mut Step<'_>) -> Result<Reply> {
         let Annotated { stamp, expire, .. } = annotated;
-        let refused = |why: String| Err(Error::Request(why));
         if self.cluster_version() < FACTS_VERSION || step.stamp.is_some() {
-            return refused(format!("a write has one author, and only from cluster version {FACTS_VERSION} on"));
+            return Err(Refusal::AnnotationNotAllowed);
         }
         if stamp.message.len() > MAX_MESSAGE || stamp.author.len() > MAX_DESCRIPTION {
-            return refused(format!("a message has at most {MAX_MESSAGE} bytes: shorten it"));
+            return Err(Refusal::MessageTooLong);
         }
-        let command = annotated.command()?;
+        let command =
+            annotated.command().map_err(|error| Refusal::UnreadableCommand { cause: Diagnostic::of(&error) })?;
         step.stamp = Some(stamp.clone());
         let Some(life) = *expire else { return self.dispatch_reviewed(&command, step) };
         let (Command::KvSet { key, .. }
@@ -98,10 +99,10 @@ impl State {
         | Command::KvRelease { key, .. }
         | Command::KvFenced { key, .. }) = &command
         else {
-            return refused("only the write of one key can expire".into());
+            return Err(Refusal::ExpiryNotAllowed);
         };
         if life.is_zero() || life > MAX_EXPIRY {
-            return refused(format!("a key expires after more than 0s and at most {}h", MAX_EXPIRY.as_secs() / 3600));
+            return Err(Refusal::InvalidExpiry);
         }
         self.check_unreviewed(key)?;
         let reply = self.dispatch_reviewed(&command, step)?;

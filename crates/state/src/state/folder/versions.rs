@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{Stamp, Tracking, count, escaped, number_of, row_key, split};
 use crate::codec::Stored;
-use crate::error::{Error, Result};
 use crate::limits::VERSIONS_AT_ONCE;
 use crate::state::digest::RowHash;
+use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{self, Row, Table};
 use crate::state::{FACTS_VERSION, Key, KvRow, State, Step, Subject};
 
@@ -185,10 +185,7 @@ impl State {
                 }
             }
             if keys.len() > VERSIONS_AT_ONCE {
-                return Err(Error::Request(format!(
-                    "more than {VERSIONS_AT_ONCE} keys under \"{prefix}\" would get their first version at once, which \
-                     would stall the servers. Set rules on longer prefixes first, or keep 0 versions"
-                )));
+                return Err(Refusal::TooManyFirstVersions { prefix: prefix.clone() });
             }
             keys.iter().for_each(|key| versions.record(key, rows.get(key.as_bytes()).map(|row| &**row), most, step));
         } else if most < before {
@@ -205,10 +202,7 @@ impl State {
                 keys.push(key);
             }
             if work > VERSIONS_AT_ONCE {
-                return Err(Error::Request(format!(
-                    "more than {VERSIONS_AT_ONCE} keys or versions under \"{prefix}\" would be trimmed at once, which \
-                     would stall the servers. Lower the versions in steps, or first in rules on longer prefixes"
-                )));
+                return Err(Refusal::TooManyTrimmedVersions { prefix: prefix.clone() });
             }
             keys.iter().for_each(|key| drop(versions.trim(key, most, rows.get(key.as_bytes()).is_some())));
         }

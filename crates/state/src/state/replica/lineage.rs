@@ -8,9 +8,9 @@ use uuid::Uuid;
 
 use super::{Dataset, Replicas};
 use crate::codec::Stored;
-use crate::error::{Error, Result};
 use crate::limits::{MAX_ANCESTORS, MAX_LINEAGES, MAX_NAME};
 use crate::state::FACTS_VERSION;
+use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{self, Row};
 
 /// A datacenter in which a dataset was the original.
@@ -50,7 +50,7 @@ impl Replicas {
     pub(super) fn set_lineage(&mut self, dataset: &Dataset, ancestors: &[Ancestor]) -> Result<()> {
         let ancestors = &ancestors[ancestors.len().saturating_sub(MAX_ANCESTORS)..];
         if ancestors.iter().any(|ancestor| ancestor.datacenter.len() > MAX_NAME) {
-            return Err(Error::Request(format!("the name of a datacenter has at most {MAX_NAME} bytes")));
+            return Err(Refusal::DatacenterNameTooLong);
         }
         if self.lineages.len() >= MAX_LINEAGES && self.lineage(dataset).is_none() {
             let mut keys = self.lineages.prefix(b"", None).map(|(key, _)| key);

@@ -20,8 +20,9 @@ use super::txn::{KvVerb, Operation};
 use super::{Command, FACTS_VERSION, Key, SETTINGS_VERSION, State, Step, Subject};
 use crate::api::config_entry::SERVICE_INTENTIONS;
 use crate::codec::Stored;
-use crate::error::{Error, Result};
+use crate::error::Error;
 use crate::limits::MAX_REPLICAS;
+use crate::state::refusal::{Refusal, Result};
 
 /// A part of the refusal of a write to a replica.
 pub const READ_ONLY_COPY: &str = "are a read-only copy from datacenter";
@@ -112,13 +113,9 @@ pub struct ReplicaRow {
 }
 
 impl ReplicaRow {
-    fn refusal(&self) -> Error {
+    fn refusal(&self) -> Refusal {
         let ReplicaRow { dataset, source, .. } = self;
-        Error::Request(format!(
-            "{dataset} {READ_ONLY_COPY} {0}: write them in {0}, or {1} on the servers",
-            source.datacenter,
-            dataset.how_to_end()
-        ))
+        Refusal::ReadOnlyCopy { dataset: dataset.clone(), source: source.datacenter.clone() }
     }
 }
 
@@ -247,27 +244,28 @@ impl State {
     ///
     /// # Errors
     /// [`Error::Request`] with the cause and the cure.
-    pub fn check_replica(&self, dataset: &Dataset, overwrite: bool) -> Result<()> {
-        let refused = |why: String| Err(Error::Request(format!("{dataset} are not replicated: {why}")));
+    pub fn check_replica(&self, dataset: &Dataset, overwrite: bool) -> Result<(), Error> {
+        Ok(self.admit_replica(dataset, overwrite)?)
+    }
+
+    fn admit_replica(&self, dataset: &Dataset, overwrite: bool) -> Result<()> {
         if self.replicas.get(dataset).is_some() {
             return Ok(());
         }
         if self.replicas.rows.len() >= MAX_REPLICAS {
-            return refused(format!("a datacenter has at most {MAX_REPLICAS} replicas"));
+            return Err(Refusal::TooManyReplicas { dataset: dataset.clone() });
         }
         if let Dataset::Prefix(prefix) = dataset {
             if let Some(other) = self.replicas.of_key(prefix, true) {
-                return refused(format!("they overlap with {}", other.dataset));
+                return Err(Refusal::ReplicaOverlaps { dataset: dataset.clone(), other: other.dataset.clone() });
             }
             let mut locks = self.kv.holds().map(|(_, key)| key.clone()).chain(self.queues.locks());
             if let Some(lock) = locks.find(|lock| lock.as_bytes().starts_with(prefix.as_bytes())) {
-                return refused(format!("\"{lock}\" is in use as a lock"));
+                return Err(Refusal::ReplicaCoversLock { dataset: dataset.clone(), lock });
             }
         }
         match self.has_own(dataset) && !overwrite {
-            true => {
-                refused("this datacenter has its own. Save a backup, and restart with replication.overwrite".into())
-            }
+            true => Err(Refusal::ReplicaCoversOwnData { dataset: dataset.clone() }),
             false => Ok(()),
         }
     }
@@ -341,7 +339,7 @@ impl State {
         match (change, self.replicas.get(dataset).cloned()) {
             (ReplicaChange::Start { source, .. }, Some(row)) if row.source == *source => {}
             (ReplicaChange::Start { source, overwrite }, _) => {
-                self.check_replica(dataset, *overwrite)?;
+                self.admit_replica(dataset, *overwrite)?;
                 self.replicas.take_parts(dataset);
                 let cursor = Cursor { generation: self.entries, position: None };
                 self.replicas.set(ReplicaRow {

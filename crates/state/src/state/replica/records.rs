@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::Dataset;
-use crate::error::{Error, Result};
 use crate::state::acl::{Acl, Extension, Grants, Owner, Policy, Role, Token, TokenRow, hashed_secret, id_of};
 use crate::state::config::{ConfigTable, StoredEntry};
 use crate::state::lifecycle::{Records, Replication};
+use crate::state::refusal::{Refusal, Result};
 use crate::state::tables::TABLES;
 use crate::state::{Key, KvRow, State, Step};
 
@@ -277,7 +277,7 @@ impl State {
                 Update::Delete(Item::Config(kind, name)) if *dataset == Dataset::Config => {
                     self.config.remove(kind, name, step);
                 }
-                _ => return Err(Error::Request(format!("a batch for {dataset} has other data"))),
+                _ => return Err(Refusal::UpdateOutsideDataset { dataset: dataset.clone() }),
             }
         }
         Ok(())

@@ -15,6 +15,7 @@ mod script;
 mod tree;
 
 use super::*;
+use crate::error::{Error, Result};
 
 fn rows(state: &State) -> Vec<StoredRow> {
     let mut rows = Vec::new();

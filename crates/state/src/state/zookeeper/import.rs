@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::write::{Writer, check_size};
 use super::{Head, Kind, Outcome, Znode, path};
-use crate::error::{Error, Result};
 use crate::limits::MAX_IMPORTED_ZXID;
+use crate::state::refusal::{InvalidZnode, Refusal, Result};
 use crate::state::{Reply, State, Step};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,7 +19,7 @@ pub struct Import {
 impl Import {
     pub(super) fn apply(&self, state: &mut State, step: &mut Step<'_>) -> Result<Reply> {
         if self.zxid >= MAX_IMPORTED_ZXID {
-            return Err(Error::Request(format!("the zxid must be below {MAX_IMPORTED_ZXID}")));
+            return Err(Refusal::ZxidTooHigh);
         }
         let namespace = state.zookeeper_mut();
         namespace.nodes.initialize();
@@ -27,7 +27,7 @@ impl Import {
         step.touch(crate::state::Subject::Znode, "".into());
         namespace.write(step, |writer| {
             for (path, node) in &self.nodes {
-                let refuse = |why| Error::Request(format!("cannot import the node {path:.200?}: {why}"));
+                let refuse = |why| Refusal::ZnodeImport { path: path.clone(), why };
                 self.add(writer, path, node).map_err(refuse)?;
             }
             writer.commit();
@@ -35,12 +35,12 @@ impl Import {
         })
     }
 
-    fn add(&self, writer: &mut Writer<'_>, path: &str, node: &Znode) -> Result<(), &'static str> {
-        let parent = path::parent(path).filter(|_| path::is_valid(path)).ok_or("its path is invalid or too long")?;
-        let parent = Znode::clone(writer.get(parent).ok_or("its parent does not exist")?);
-        check_size(node).map_err(|_| "its data or its access list is too large")?;
+    fn add(&self, writer: &mut Writer<'_>, path: &str, node: &Znode) -> Result<(), InvalidZnode> {
+        let parent = path::parent(path).filter(|_| path::is_valid(path)).ok_or(InvalidZnode::Path)?;
+        let parent = Znode::clone(writer.get(parent).ok_or(InvalidZnode::NoParent)?);
+        check_size(node).map_err(|_| InvalidZnode::TooLarge)?;
         if node.czxid.max(node.mzxid).max(node.pzxid) > self.zxid || node.created >= MAX_IMPORTED_ZXID {
-            return Err("its Stat is newer than the zxid");
+            return Err(InvalidZnode::NewerThanZxid);
         }
         let node = Znode { kind: Kind::Persistent, children: 0, ..node.clone() };
         match () {
@@ -49,8 +49,8 @@ impl Import {
                 path,
                 Znode { children: parent.children, created: node.created.max(parent.created), ..node },
             ),
-            () if writer.get(path).is_some() => return Err("it exists"),
-            () if parent.owner().is_some() => return Err("its parent is ephemeral"),
+            () if writer.get(path).is_some() => return Err(InvalidZnode::Exists),
+            () if parent.owner().is_some() => return Err(InvalidZnode::EphemeralParent),
             () => writer.insert(path, node, Znode { children: parent.children + 1, ..parent }),
         }
         Ok(())

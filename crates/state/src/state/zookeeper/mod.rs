@@ -32,8 +32,8 @@ use super::lifecycle::Restoring;
 use super::table::{Row, Table, id};
 use super::{Key, LogTime, Quota, Reply, State, Step, Subject};
 use crate::codec::Stored;
-use crate::error::Result;
 use crate::limits::{DUE_ZNODES, MAX_ZXID};
+use crate::state::refusal::Result;
 
 pub use acl::{Acl, Credentials, Grant, Identity, Permission};
 pub use events::{Event, EventKind};

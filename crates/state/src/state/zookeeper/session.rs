@@ -12,8 +12,8 @@ use uuid::Uuid;
 
 use super::{Namespace, Outcome, path};
 use crate::codec::Stored;
-use crate::error::{Error, Result};
 use crate::limits::{MAX_NAME, MAX_ZOOKEEPER_TIMEOUT};
+use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{Row, Table, id};
 use crate::state::{Key, Quota, Step, Subject};
 
@@ -95,9 +95,7 @@ impl Handshake {
     fn check(&self) -> Result<()> {
         match self.session != 0 && !self.timeout.is_zero() && self.timeout <= MAX_ZOOKEEPER_TIMEOUT {
             true => Ok(()),
-            false => {
-                Err(Error::Request(format!("a session needs an id, and a timeout of up to {MAX_ZOOKEEPER_TIMEOUT:?}")))
-            }
+            false => Err(Refusal::InvalidHandshake),
         }
     }
 }
@@ -107,9 +105,7 @@ impl Namespace {
         let Handshake { session: id, password, timeout, zxid } = *handshake;
         handshake.check()?;
         if quota.client.len() > MAX_NAME || self.sessions.get(id).is_some() {
-            return Err(Error::Request(
-                "the name of the client is too long, or the id of the session is in use".into(),
-            ));
+            return Err(Refusal::InvalidZooKeeperSession);
         }
         if zxid > self.zxid() {
             return Ok(Outcome::Expired);

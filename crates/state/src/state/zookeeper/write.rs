@@ -10,11 +10,11 @@ use uuid::Uuid;
 use super::events::Events;
 use super::nodes::Nodes;
 use super::{Acl, Credentials, Data, Event, EventKind, Kind, Namespace, Outcome, Permission, Stat, Znode, path};
-use crate::error::{self, Error};
 use crate::limits::{
     CONTAINER_RESERVE, EPHEMERALS_ABOVE_QUOTA, LOCK_VALUE_ABOVE_QUOTA, MAX_ENTRY, MAX_VALUE_CEILING, MAX_ZNODE_ACL,
     MAX_ZNODE_GRANTS,
 };
+use crate::state::refusal::Refusal;
 use crate::state::{LogTime, Step};
 
 /// Consecutive writes of one connection. Each has its own result and its own zxid.
@@ -173,11 +173,11 @@ impl Op {
 }
 
 impl Namespace {
-    pub(super) fn execute(&mut self, batch: &Batch, space: Space, step: &mut Step<'_>) -> error::Result<Outcome> {
+    pub(super) fn execute(&mut self, batch: &Batch, space: Space, step: &mut Step<'_>) -> Result<Outcome, Refusal> {
         let writes = batch.requests.iter().map_while(|it| if let Request::Ops(ops) = it { Some(ops) } else { None });
         // The state stores the results for a repeat of the entry.
         if writes.clone().map(|ops| 24 + ops.iter().map(Op::result_bytes).sum::<usize>()).sum::<usize>() > MAX_ENTRY {
-            return Err(Error::TooLarge("the results of these operations would be too large: split the multi".into()));
+            return Err(Refusal::MultiResultsTooLarge);
         }
         let Some(session) = self.session(batch.timer).cloned() else { return Ok(Outcome::Expired) };
         let author = Author { session: session.id, credentials: &batch.credentials, time: batch.time, space };

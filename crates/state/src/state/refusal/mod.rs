@@ -1,0 +1,70 @@
+//! Why the state refuses a command. Programs decide by the variant of a [`Refusal`], and never by its sentence.
+//!
+//! Start at `table.rs`, which lists all refusals. `response.rs` stores them and sends them to other servers, and
+//! `legacy.rs` reads the sentences that took their place up to format 9.
+
+mod declare;
+mod fields;
+mod legacy;
+mod response;
+mod table;
+
+pub use fields::{Diagnostic, Entity, Field, InvalidEtcdKey, InvalidZnode, Unmet};
+pub use response::{EncodedResponse, TypedResponse};
+pub use table::Refusal;
+
+use serde::{Deserialize, Serialize};
+
+use super::txn::Failure;
+use super::{Reply, folder};
+use crate::error::Error;
+
+pub(super) type Result<T, E = Refusal> = std::result::Result<T, E>;
+
+/// An operation of a transaction that was rolled back.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedOperation {
+    /// The number of the operation, from 0.
+    pub operation: u32,
+    pub refusal: Refusal,
+}
+
+impl Refusal {
+    /// Whether a folder or a draft is no longer the one that the client has seen.
+    pub fn is_conflict(&self) -> bool {
+        matches!(
+            self,
+            Refusal::UploadLost
+                | Refusal::FolderChanged { .. }
+                | Refusal::DraftChanged { .. }
+                | Refusal::DraftNotAsReviewed { .. }
+                | Refusal::LegacyConflict(_)
+        )
+    }
+}
+
+impl std::error::Error for Refusal {}
+
+/// For a caller that only reports the refusal.
+impl From<Refusal> for Error {
+    fn from(refusal: Refusal) -> Error {
+        Error::Request(refusal.to_string())
+    }
+}
+
+/// The form that released programs get, and that clusters below version 10 store.
+impl From<&Refusal> for Reply {
+    fn from(refusal: &Refusal) -> Reply {
+        match refusal {
+            Refusal::RolledBack(failed) => Reply::RolledBack(failed.iter().map(Failure::from).collect()),
+            _ if refusal.is_conflict() => Reply::Folder(folder::Outcome::Conflict(refusal.to_string())),
+            _ => Reply::Refused(refusal.to_string()),
+        }
+    }
+}
+
+impl From<&FailedOperation> for Failure {
+    fn from(failed: &FailedOperation) -> Failure {
+        Failure { operation: failed.operation, why: failed.refusal.to_string() }
+    }
+}
