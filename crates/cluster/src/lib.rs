@@ -4,6 +4,7 @@
 //! their rights and calls [`store::Store`]; start there.
 
 pub mod budget;
+mod compat;
 pub mod gossip;
 pub mod leader;
 pub mod limits;

@@ -31,7 +31,7 @@ use crate::limits;
 use crate::rpc::Call;
 use crate::secret::Secret;
 use crate::state::{Catalog, Command, Reply, State};
-use crate::store::{AccessError, AuthorizedStore, Caller, Confirm, Consistency, Found, ReadOptions};
+use crate::store::{AccessError, AuthorizedStore, Caller, Confirm, Consistency, Found, ReadOptions, WriteError};
 
 /// Answers the agents on one server.
 pub struct SyncService {
@@ -69,7 +69,6 @@ impl From<Error> for Failure {
         match error {
             Error::Request(why) => Failure::refused(400, why),
             Error::TooLarge(why) => Failure::refused(413, why),
-            Error::Operator(why) if why.starts_with(crate::state::QUOTA_EXCEEDED) => Failure::refused(500, why),
             Error::Bug(_) => Failure::refused(500, error.to_string()),
             // A full disk says nothing against this change. A refusal would end the wait of its caller (S1).
             Error::Operator(_) | Error::Retry(_) => Failure(500, error.into()),
@@ -149,10 +148,11 @@ impl SyncService {
             }
             // Consul answers 500 to an invalid registration.
             let command = validated(request.command, caller.datacenter()).map_err(|why| Failure::refused(500, why))?;
-            match self.store.sync(&caller, request.id, command).await? {
-                Reply::Refused(why) => Err(Failure::refused(500, why)),
-                Reply::Forgotten => Err(Error::Unknown("the request id is too old to be remembered".into()).into()),
-                _ => Ok(()),
+            match self.store.sync_typed(&caller, request.id, command).await {
+                Err(WriteError::Refused(refusal)) => Err(Failure::refused(500, refusal.to_string())),
+                Err(error) => Err(error.untyped().into()),
+                Ok(Reply::Forgotten) => Err(Error::Unknown("the request id is too old to be remembered".into()).into()),
+                Ok(_) => Ok(()),
             }
         };
         self.audited(&caller, "PUT", path, pin!(writing)).await

@@ -150,10 +150,13 @@ impl Node {
     }
 
     async fn change(&self, dataset: &Dataset, change: ReplicaChange) -> Result<bool> {
-        match self.store.write(None, Command::Replica { dataset: dataset.clone(), change: change.into() }).await?.reply
+        match self
+            .store
+            .write_typed(None, Command::Replica { dataset: dataset.clone(), change: change.into() })
+            .await?
+            .reply?
         {
             Reply::Done(done) => Ok(done),
-            Reply::Refused(why) => Err(Error::Request(why)),
             other => Err(Error::Bug(format!("a replica was answered {other:?}"))),
         }
     }

@@ -116,7 +116,7 @@ impl Raft {
         let write = inner.raft.write(proposal).with_leader(term).responder(responder);
         write.await.map_err(|fatal| stopped(&inner.wal, &fatal))?;
         match answer.await {
-            Ok(Ok(written)) => Ok(written.data),
+            Ok(Ok(written)) => Ok(written.data.into()),
             Ok(Err(_)) => Err(unknown("the leader has changed")),
             Err(_) => Err(Error::Unknown("this server has stopped".into())),
         }

@@ -20,7 +20,8 @@ use super::{Raft, no_leader, unknown};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::Call;
-use crate::state::{Command, Origin, Reply, RequestId, Response};
+use crate::state::refusal::{EncodedResponse, TypedResponse};
+use crate::state::{Command, Origin, Reply, RequestId};
 use crate::world::Instant;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -176,13 +177,18 @@ impl Raft {
     }
 
     /// [`Raft::propose`] with a request id on the leader, too. So it learns the outcome of a write that an election meets.
-    pub(crate) async fn propose_repeatable(&self, origin: Origin, command: &Command) -> Result<Response> {
+    pub(crate) async fn propose_repeatable(&self, origin: Origin, command: &Command) -> Result<TypedResponse> {
         self.require_version(command.first_version()).await?;
         self.propose_anywhere(origin, command, true).await
     }
 
     /// Has the leader write, wherever it is.
-    pub(super) async fn propose_anywhere(&self, origin: Origin, command: &Command, needs_id: bool) -> Result<Response> {
+    pub(super) async fn propose_anywhere(
+        &self,
+        origin: Origin,
+        command: &Command,
+        needs_id: bool,
+    ) -> Result<TypedResponse> {
         let mut carrying = Carrying { raft: self, origin, needs_id, own: None, copies: 0, lost: None };
         let start = self.inner.world.clock.now();
         loop {
@@ -192,7 +198,7 @@ impl Raft {
             };
             let failed = match outcome {
                 Ok(response)
-                    if response.reply == Reply::Forgotten && (origin.request.is_none() || carrying.copies > 1) =>
+                    if response.reply == Ok(Reply::Forgotten) && (origin.request.is_none() || carrying.copies > 1) =>
                 {
                     carrying.forgotten().await?;
                     continue;
@@ -225,7 +231,7 @@ struct Carrying<'a> {
 }
 
 impl Carrying<'_> {
-    async fn attempt(&mut self, leader: &Leader, command: &Command) -> Result<Response, Failed> {
+    async fn attempt(&mut self, leader: &Leader, command: &Command) -> Result<TypedResponse, Failed> {
         let id = match self.origin.request.or(self.own.as_ref().map(|open| open.id)) {
             None if self.needs_id || *leader != Leader::Here => {
                 Some(self.own.insert(self.raft.inner.numbers.open(self.raft).await?).id)
@@ -240,7 +246,7 @@ impl Carrying<'_> {
             Leader::There(node, member) => {
                 let write = Write { request: id, command: command.clone(), rights: self.origin.rights };
                 let asking = std::pin::pin!(self.raft.ask_leader::<call::Write>((*node, member), &write));
-                self.raft.forwarded(*node, asking).await
+                self.raft.forwarded(*node, asking).await.map(EncodedResponse::decode)
             }
         }
         .inspect(|_| self.copies += 1)

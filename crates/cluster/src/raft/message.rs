@@ -46,7 +46,7 @@ pub(super) mod call {
         Vote: super::Ballot => super::Voted;
         PreVote: super::Ballot => super::Voted;
         Transfer: super::Transfer => super::Transferred;
-        Write: super::Write => crate::state::Response;
+        Write: super::Write => crate::state::refusal::EncodedResponse;
         Read: super::Target => super::ReadIndex;
         Greet: super::Greeting => super::Greeting;
         Join: super::Join => super::Joined;
@@ -446,7 +446,7 @@ pub(super) struct SnapshotTaken {
     pub vote: Ticket,
 }
 
-/// A write for the leader. The answer is a [`crate::state::Response`].
+/// A write for the leader. The answer is a [`crate::state::refusal::EncodedResponse`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Write {
     pub request: Option<RequestId>,

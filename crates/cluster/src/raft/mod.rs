@@ -70,7 +70,8 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::state::folder::Stamp;
-use crate::state::{BASE_VERSION, Command, Entry, Origin, Response};
+use crate::state::refusal::TypedResponse;
+use crate::state::{BASE_VERSION, Command, Entry, Origin};
 use crate::storage::{CURE, CheckpointStore, Wal};
 use crate::world::{Instant, Task, World};
 use checkpointer::Checkpointer;
@@ -281,14 +282,18 @@ impl Raft {
     /// [`Error::Retry`], [`Error::Busy`] or [`Error::Operator`] if the command was certainly not applied: there is no
     /// leader, too many commands are waiting, or the disk is full. [`Error::Unknown`] if it may have been applied (R3).
     /// [`Error::TooLarge`] if it does not fit into a log entry. [`Error::Request`] if not all servers support it.
-    pub async fn propose(&self, origin: impl Into<Origin>, command: impl Borrow<Command>) -> Result<Response> {
+    pub(crate) async fn propose_typed(
+        &self,
+        origin: impl Into<Origin>,
+        command: impl Borrow<Command>,
+    ) -> Result<TypedResponse> {
         // An older leader could not read the command, and would not say why.
         self.require_version(command.borrow().first_version()).await?;
         self.propose_anywhere(origin.into(), command.borrow(), false).await
     }
 
     /// [`Raft::propose`] on the leader.
-    async fn propose_here(&self, origin: Origin, command: &Command) -> Result<Response> {
+    async fn propose_here(&self, origin: Origin, command: &Command) -> Result<TypedResponse> {
         let inner = &*self.inner;
         self.accepts_writes()?;
         let proposal = inner.seal(self.log_clock().await?, origin, command.clone())?;

@@ -111,9 +111,11 @@ impl rpc::Service for Service {
             Some(CallKind::Write) => {
                 let Write { request, command, rights } = call::Write::decode_request(&body)?;
                 upgrade::check_forwarded(&command)?;
-                let response = self.raft()?.lead()?.propose_here(Origin { request, rights }, &command).await?;
+                let raft = self.raft()?;
+                let response = raft.lead()?.propose_here(Origin { request, rights }, &command).await?;
                 let done = |error| Error::Unknown(format!("the write is done, but its answer cannot be sent: {error}"));
-                call::Write::encode_response(&response).map_err(done)
+                let version = raft.view().state.cluster_version();
+                call::Write::encode_response(&response.encode(version)).map_err(done)
             }
             Some(CallKind::Read) => {
                 call::Read::encode_response(&ReadIndex(self.raft()?.lead()?.inner.reads.index().await?))

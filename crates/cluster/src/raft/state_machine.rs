@@ -16,7 +16,8 @@ use super::integrity::unreadable::Unreadable;
 use super::types::{LogId, Membership, Proposal, SnapshotMeta, StoredMembership, TypeConfig};
 use super::view::{Published, View};
 use crate::codec;
-use crate::state::{Entry, Reply, Response, State, Touched};
+use crate::state::refusal::TypedResponse;
+use crate::state::{Entry, Reply, State, Touched};
 
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, Arc<State>>;
 
@@ -45,7 +46,7 @@ impl StateMachine {
         payload: EntryPayload<Proposal, Membership>,
         log_id: LogId,
         touched: &mut Vec<Touched>,
-    ) -> io::Result<Response> {
+    ) -> io::Result<TypedResponse> {
         let before = self.view.applied.replace(log_id);
         debug_assert!(
             before.is_none_or(|before| before < log_id && before.index + 1 == log_id.index),
@@ -55,9 +56,9 @@ impl StateMachine {
             EntryPayload::Normal(proposal) => {
                 let entry: Entry = codec::open(&proposal.0).map_err(|e| self.unreadable.note(&log_id, e))?;
                 let (term, state) = (log_id.committed_leader_id().term, &mut self.view.state);
-                let response = state.apply(term, &entry, touched);
-                self.published.observers().iter().for_each(|own| own.applied(term, &entry, &response, state));
-                response
+                state.apply_typed(term, &entry, touched).inspect_untyped(|response| {
+                    self.published.observers().iter().for_each(|own| own.applied(term, &entry, response, state));
+                })
             }
             EntryPayload::Blank => self.unchanged(),
             EntryPayload::Membership(membership) => {
@@ -73,8 +74,8 @@ impl StateMachine {
         Ok(response)
     }
 
-    fn unchanged(&self) -> Response {
-        Response { revision: self.view.state.revision(), reply: Reply::Done(true) }
+    fn unchanged(&self) -> TypedResponse {
+        TypedResponse { revision: self.view.state.revision(), reply: Ok(Reply::Done(true)) }
     }
 }
 

@@ -14,13 +14,13 @@ use uuid::Uuid;
 use super::runtime::WorldRuntime;
 use super::state_machine::StateMachine;
 use crate::codec::{self, CodecError, Stored};
-use crate::state::Response;
+use crate::state::refusal::TypedResponse;
 use crate::storage::wal;
 
 openraft::declare_raft_types!(
     pub TypeConfig:
         D = Proposal,
-        R = Response,
+        R = TypedResponse,
         NodeId = Uuid,
         Node = Member,
         // Each term has only one leader, as in the raft paper. The expiry of a session depends on that (G1.3).

@@ -58,7 +58,7 @@ impl Raft {
         let version = self.linearizable().await?.state.cluster_version().max(self.inner.links.cluster.first_version());
         if version >= FACTS_VERSION {
             let change = ClusterChange::PrepareRestore { id, time: self.time().0, cluster };
-            self.propose(None, Command::Cluster(change)).await?;
+            self.propose_typed(None, Command::Cluster(change)).await?;
         }
         Ok(())
     }

@@ -32,7 +32,7 @@ impl View {
                 cas: None,
             };
             let entry = crate::state::Entry { time: state.log_time(), request: None, command, rights: None };
-            state.apply(1, &entry, &mut Vec::new());
+            state.apply_typed(1, &entry, &mut Vec::new());
         }
         View { state, ..View::default() }
     }

@@ -10,9 +10,10 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use super::watch::Scope;
-use super::{Store, rights_changed};
+use super::{Store, WriteError};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::state::refusal::Refusal;
 use crate::state::{Command, Key, Origin, Reply, Subject};
 
 impl Store {
@@ -24,22 +25,22 @@ impl Store {
     /// dropped, the session leaves the queue. If `stopping` is ready first, the session stays in the queue.
     ///
     /// # Errors
-    /// As [`Store::write`]. [`Error::Request`] if the session does not exist.
-    pub async fn lock(
+    /// As [`Store::write`]. It is refused if the session does not exist.
+    pub(crate) async fn lock_typed(
         &self,
         origin: impl Into<Origin>,
         lock: Key,
         session: Uuid,
         wait: Option<Duration>,
         stopping: impl Future<Output = ()>,
-    ) -> Result<Option<u64>> {
+    ) -> Result<Option<u64>, WriteError<Error>> {
         let settings = &self.inner.settings;
         let wait = wait.unwrap_or(settings.default_query_time).min(settings.max_query_time).min(limits::MAX_LOCK_WAIT);
         // This task continues if the request is dropped, because the place can be given up only when its number is
         // known.
         let (store, origin) = (self.clone(), origin.into());
         let asked = self.inner.world.spawn(async move { store.join(origin, lock, session, wait).await }).await;
-        let mut line = match asked.unwrap_or_else(|_| Err(Error::Unknown("this server has stopped".into())))? {
+        let mut line = match asked.unwrap_or_else(|_| Err(Error::Unknown("this server has stopped".into()).into()))? {
             Asked::Held(fence) => return Ok(Some(fence)),
             Asked::Refused => return Ok(None),
             Asked::Waits(line) => line,
@@ -50,31 +51,31 @@ impl Store {
             turn.unwrap_or_else(|| {
                 Err(Error::Unknown(
                     "there is no leader to end this wait for a lock: the session may still get the lock".into(),
-                ))
+                )
+                .into())
             })
         };
         let (turn, keeps) = tokio::select! {
             biased;
             turn = turn => (turn, false),
             () = stopping => {
-                (Err(Error::Retry("This server is shutting down; repeat the request at another one".into())), true)
+                (Err(Error::Retry("This server is shutting down; repeat the request at another one".into()).into()), true)
             }
         };
         line.over = keeps || turn.is_ok();
         turn
     }
 
-    async fn join(self, origin: Origin, lock: Key, session: Uuid, wait: Duration) -> Result<Asked> {
-        let asked = self.write(origin, Command::LockQueue { lock: lock.clone(), session, wait }).await?;
-        match asked.reply {
+    async fn join(self, origin: Origin, lock: Key, session: Uuid, wait: Duration) -> Result<Asked, WriteError<Error>> {
+        let asked = self.write_typed(origin, Command::LockQueue { lock: lock.clone(), session, wait }).await?;
+        match asked.reply.map_err(WriteError::Refused)? {
             Reply::Granted { fence } => Ok(Asked::Held(fence)),
             Reply::Done(_) => Ok(Asked::Refused),
             Reply::Queued { place } => {
                 Ok(Asked::Waits(InLine { store: self, lock, session, place, asked: asked.revision, over: false }))
             }
-            Reply::Refused(why) => Err(Error::Request(why)),
-            Reply::RightsChanged => Err(rights_changed()),
-            other => Err(Error::Unknown(format!("the session may or may not wait for the lock: {other:?}"))),
+            Reply::RightsChanged => Err(WriteError::RightsChanged),
+            other => Err(Error::Unknown(format!("the session may or may not wait for the lock: {other:?}")).into()),
         }
     }
 }
@@ -100,7 +101,7 @@ struct InLine {
 
 impl InLine {
     /// Waits until the session has the lock, or has lost its place.
-    async fn turn(&self) -> Result<Option<u64>> {
+    async fn turn(&self) -> Result<Option<u64>, WriteError<Error>> {
         let inner = &self.store.inner;
         // Registers the wait before it looks at the state, so that it misses no change.
         let wait = inner.watch.wait(Scope::Key(Subject::Lock, self.lock.clone()))?;
@@ -115,7 +116,7 @@ impl InLine {
                     return Ok(Some(holder.fence));
                 }
                 if state.sessions().get(self.session).is_none() {
-                    return Err(Error::Request(format!("invalid session \"{}\": it has ended", self.session)));
+                    return Err(WriteError::Refused(Refusal::SessionEnded { session: self.session }));
                 }
                 return Ok(None);
             }
@@ -133,7 +134,7 @@ impl Drop for InLine {
         let store = self.store.clone();
         self.store.inner.world.spawn(async move {
             // If this fails, the place ends with its time.
-            if let Err(error) = store.write(None, command).await {
+            if let Err(error) = store.write_typed(None, command).await {
                 tracing::debug!(%error, "a wait for a lock was not called off");
             }
         });

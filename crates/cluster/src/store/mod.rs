@@ -16,6 +16,7 @@ mod restore;
 mod sessions;
 mod stream;
 mod watch;
+mod write_error;
 pub mod zookeeper;
 
 use std::borrow::Borrow;
@@ -26,14 +27,15 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use crate::coordinate::Coordinate;
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::identity::Identity;
 use crate::leader::{Leader, Noted, requests};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::raft::{self, Raft};
 use crate::state::catalog::Counts;
-use crate::state::{Command, Origin, Response, State};
+use crate::state::refusal::TypedResponse;
+use crate::state::{Command, Origin, State};
 use crate::world::World;
 
 pub use crate::leader::Condition;
@@ -44,6 +46,7 @@ pub use restore::Backup;
 pub use sessions::Alive;
 pub use stream::{Event, Forgotten, Stream};
 pub use watch::{Scope, WatchIndex};
+pub use write_error::WriteError;
 
 /// The operator's settings for reads and sessions.
 #[derive(Debug, Clone)]
@@ -115,8 +118,8 @@ impl Store {
     ///
     /// # Errors
     /// As [`Raft::propose`]: `Retry` if the command was certainly not applied, `Unknown` if it may have been (R3).
-    pub async fn write(&self, origin: impl Into<Origin>, command: impl Borrow<Command>) -> Result<Response> {
-        self.inner.raft.propose(origin, command).await
+    pub async fn write_typed(&self, origin: impl Into<Origin>, command: impl Borrow<Command>) -> Result<TypedResponse> {
+        self.inner.raft.propose_typed(origin, command).await
     }
 
     /// Tells the leader the coordinate of a node. If the node is registered, it is stored within a few seconds.
@@ -259,11 +262,4 @@ impl Store {
     pub fn world(&self) -> &World {
         &self.inner.world
     }
-}
-
-const RIGHTS_CHANGED: &str = "Nothing was done: the rights have changed since they were looked at; repeat the request";
-
-/// The client's rights have changed since they were checked.
-fn rights_changed() -> Error {
-    Error::Retry(RIGHTS_CHANGED.into())
 }

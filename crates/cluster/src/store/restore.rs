@@ -12,8 +12,9 @@ use super::{Found, Store};
 use crate::archive::{Archive, Origin};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::state::refusal::TypedResponse;
 use crate::state::restore::Stage;
-use crate::state::{Command, Reply, Response, State};
+use crate::state::{Command, Reply, State};
 
 /// A state to back up, and its origin.
 pub struct Backup {
@@ -88,7 +89,7 @@ impl Store {
         let world = &self.inner.world;
         let deadline = world.clock.now() + limits::RESTORE_PATIENCE;
         loop {
-            match self.write(None, Command::Restore { id, stage: stage.clone() }).await {
+            match self.write_typed(None, Command::Restore { id, stage: stage.clone() }).await {
                 Err(Error::Retry(_) | Error::Busy(_)) if world.clock.now() < deadline => {
                     world.sleep(limits::RESTORE_RETRY).await;
                 }
@@ -99,18 +100,17 @@ impl Store {
 
     /// Executes a step once.
     async fn step(&self, id: Uuid, stage: Stage) -> Result<u64> {
-        settled(self.write(None, Command::Restore { id, stage }).await?)
+        settled(self.write_typed(None, Command::Restore { id, stage }).await?)
     }
 }
 
 /// The revision after a successful step.
-fn settled(response: Response) -> Result<u64> {
-    match response.reply {
+fn settled(response: TypedResponse) -> Result<u64> {
+    match response.reply? {
         Reply::Done(true) => Ok(response.revision),
         Reply::Done(false) => {
             Err(Error::Busy("nothing was restored: another restore has begun, or this one took too long".into()))
         }
-        Reply::Refused(why) => Err(Error::Request(why)),
         other => Err(Error::Unknown(format!("it may or may not have been restored: {other:?}"))),
     }
 }

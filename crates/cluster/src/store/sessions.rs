@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use super::{Store, rights_changed};
+use super::{Store, WriteError};
 use crate::api::phrase::INVALID_SESSION_TTL;
 use crate::api::session::NewSession;
 use crate::error::{Error, Result};
@@ -26,7 +26,12 @@ impl Store {
     ///
     /// # Errors
     /// [`Error::Request`] if the session is invalid. [`Error::Unknown`] if it may have been created (R3).
-    pub async fn create_session(&self, origin: Origin, new: NewSession, quota: Option<Quota>) -> Result<Option<Alive>> {
+    pub(crate) async fn create_session_typed(
+        &self,
+        origin: Origin,
+        new: NewSession,
+        quota: Option<Quota>,
+    ) -> Result<Option<Alive>, WriteError<Error>> {
         let ttl = self.checked_ttl(&new)?;
         let session = Session {
             node_checks: new.bound_to(),
@@ -39,7 +44,7 @@ impl Store {
                 "delete" => Behavior::Delete,
                 other => {
                     let why = format!("Invalid Behavior setting '{other}': use release or delete");
-                    return Err(Error::Request(why));
+                    return Err(Error::Request(why).into());
                 }
             },
             ttl,
@@ -51,19 +56,20 @@ impl Store {
             Some(quota) => Command::SessionCreateWithin { id, session: session.into(), quota },
         };
         // Take the id from the answer: a repeated request gets the session of the first one.
-        let id = match self.write(origin, command).await?.reply {
+        let id = match self.write_typed(origin, command).await?.reply.map_err(WriteError::Refused)? {
             Reply::Session(id) => id,
             Reply::Done(false) => return Ok(None),
-            Reply::Refused(why) => return Err(Error::Request(why)),
-            Reply::RightsChanged => return Err(rights_changed()),
-            other => return Err(Error::Unknown(format!("the session may or may not have been created: {other:?}"))),
+            Reply::RightsChanged => return Err(WriteError::RightsChanged),
+            other => {
+                return Err(Error::Unknown(format!("the session may or may not have been created: {other:?}")).into());
+            }
         };
         // The first lease is a renewal like any other, because only the current leader can grant it.
         match self.renew_session(id).await {
             Ok(Some(alive)) => Ok(Some(alive)),
-            Ok(None) => Err(Error::Retry(format!("session {id} was created and has ended since"))),
+            Ok(None) => Err(Error::Retry(format!("session {id} was created and has ended since")).into()),
             Err(error) => {
-                Err(Error::Unknown(format!("session {id} was created, but no leader answers for it: {error}")))
+                Err(Error::Unknown(format!("session {id} was created, but no leader answers for it: {error}")).into())
             }
         }
     }

@@ -57,7 +57,7 @@ pub(super) async fn txn(call: &Call, request: TxnRequest) -> Result<Answer<TxnRe
     let has_values = !request.success.iter().chain(&request.failure).all(is_keys_only);
     let size = |results: &[OpResult]| results.iter().map(|result| answer_size(result, has_values)).sum();
     let (Transacted { revision, results }, permit) =
-        call.service.keys.transact_charged((&call.caller, &call.account), txn, consistency, &size).await?;
+        call.service.keys.transact_charged_typed((&call.caller, &call.account), txn, consistency, &size).await?;
     let mut results = results.into_iter();
     let done =
         results.next().and_then(|own| response(&RequestOp::default(), Some(&request), own, &mut results).response_txn);
@@ -81,7 +81,7 @@ fn answer_size(result: &OpResult, has_values: bool) -> usize {
 
 pub(super) async fn compact(call: &Call, request: CompactionRequest) -> Result<HeaderOnly, Status> {
     let revision = u64::try_from(request.revision).map_err(|_| status::COMPACTED)?;
-    let done = call.service.keys.write(&call.caller, Change::Compact(revision)).await?;
+    let done = call.service.keys.write_typed(&call.caller, Change::Compact(revision)).await?;
     Ok(HeaderOnly { header: call.service.header(done.revision) })
 }
 

@@ -10,6 +10,7 @@ use super::{Call, Service, kv};
 use crate::budget::Resource;
 use crate::limits;
 use crate::state::etcd::Refusal;
+use crate::store::WriteError;
 use crate::store::etcd::{Candidate, EtcdError, Turn};
 
 /// A key that is the first of its queue.
@@ -59,7 +60,7 @@ pub(super) async fn acquire(
             let turn = tokio::select! {
                 biased;
                 () = answer.closed() => break Ok(None),
-                turn = Box::pin(call.service.keys.wait_for_turn(&call.caller, &candidate)) => turn,
+                turn = Box::pin(call.service.keys.wait_for_turn_typed(&call.caller, &candidate)) => turn,
                 status = call.interrupted() => break Err(status),
             };
             let again = match turn {
@@ -71,7 +72,9 @@ pub(super) async fn acquire(
             match again {
                 Ok(next) => candidate = next,
                 // The key has ended with its lease, so there is nothing to withdraw.
-                Err(EtcdError::Refused(Refusal::LeaseNotFound)) => return drop(answer.send(Ok(None))),
+                Err(WriteError::Failed(EtcdError::Refused(Refusal::LeaseNotFound))) => {
+                    return drop(answer.send(Ok(None)));
+                }
                 Err(error) => break Err(Status::from(error)),
             }
         };
@@ -88,13 +91,18 @@ pub(super) async fn acquire(
 /// As in etcd, a call without a lease gets one that nobody renews.
 async fn begin(call: &Call, name: &[u8], lease: i64, value: &Option<Bytes>) -> Result<(Candidate, i64), Status> {
     let Call { service, caller, .. } = call;
-    let lease = if lease == 0 { service.keys.grant(caller, 0, limits::ETCD_LOCK_TTL).await?.0 } else { lease };
+    let lease = if lease == 0 { service.keys.grant_typed(caller, 0, limits::ETCD_LOCK_TTL).await?.0 } else { lease };
     Ok((enqueue(call, name, lease, value).await?, lease))
 }
 
-async fn enqueue(call: &Call, name: &[u8], lease: i64, value: &Option<Bytes>) -> Result<Candidate, EtcdError> {
+async fn enqueue(
+    call: &Call,
+    name: &[u8],
+    lease: i64,
+    value: &Option<Bytes>,
+) -> Result<Candidate, WriteError<EtcdError>> {
     let _copies = call.account.charge(Resource::Decoded, value.as_ref().map_or(0, Bytes::len) * limits::REQUEST_COPIES);
-    call.service.keys.enqueue(&call.caller, name, lease, value.clone()).await
+    call.service.keys.enqueue_typed(&call.caller, name, lease, value.clone()).await
 }
 
 async fn withdraw(service: &Service, candidate: &Candidate) {

@@ -6,10 +6,10 @@ use http::StatusCode;
 
 use crate::error::Error;
 use crate::limits;
-use crate::state::QUOTA_EXCEEDED;
 use crate::state::etcd::{Invalid, Refusal};
-use crate::store::AccessError;
+use crate::state::refusal;
 use crate::store::etcd::EtcdError;
+use crate::store::{AccessError, WriteError};
 
 /// The codes of gRPC that are used here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -108,7 +108,6 @@ impl From<Error> for Status {
             Error::Unknown(_) => TIMED_OUT,
             Error::Busy(_) => TOO_MANY_REQUESTS,
             Error::TooLarge(_) => TOO_LARGE,
-            Error::Operator(why) if why.starts_with(QUOTA_EXCEEDED) => NO_SPACE,
             Error::Operator(why) => Status::new(Code::Unavailable, why),
             Error::Request(why) => Status::new(Code::FailedPrecondition, why),
             Error::Bug(why) => Status::new(Code::Internal, why),
@@ -126,6 +125,17 @@ impl From<AccessError> for Status {
             }
             AccessError::UnknownToken(_) => INVALID_TOKEN,
             AccessError::Failed(error) => error.into(),
+        }
+    }
+}
+
+impl From<WriteError<EtcdError>> for Status {
+    fn from(error: WriteError<EtcdError>) -> Status {
+        let WriteError::Refused(refusal) = error else { return error.untyped().into() };
+        tracing::debug!(%refusal, "a call of etcd's API is refused");
+        match refusal {
+            refusal::Refusal::QuotaExceeded { .. } => NO_SPACE,
+            _ => Status::new(Code::FailedPrecondition, refusal.to_string()),
         }
     }
 }

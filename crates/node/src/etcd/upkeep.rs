@@ -54,7 +54,7 @@ async fn publish(service: &Service, settings: Option<&Settings>) {
     loop {
         service.world.sleep(if settings.is_some() { limits::ETCD_UPKEEP } else { limits::ETCD_WITHDRAW }).await;
         if let Some(change) = store.here(missing).filter(|_| store.knows_leader())
-            && let Err(error) = Box::pin(store.write(None, Command::Etcd(change.into()))).await
+            && let Err(error) = Box::pin(store.write_typed(None, Command::Etcd(change.into()))).await
         {
             tracing::debug!(%error, "cannot store the settings of etcd's API; trying again");
         }

@@ -89,9 +89,16 @@ impl ServerCall {
         Ok(reply::json(&self.head.headers, headers, body))
     }
 
-    /// See [`AuthorizedStore::write`].
+    /// See [`AuthorizedStore::write_typed`]. An invalid request gets 400.
     pub(super) async fn write(&self, command: Command) -> Result<Reply, Failure> {
-        Ok(self.store.write_with(&self.caller, self.request_id()?, command, &self.write_options()?).await?)
+        self.write_or(command, Failure::bad_request).await
+    }
+
+    /// The same for an endpoint with another failure for an invalid request: see [`Failure::refused`].
+    pub(super) async fn write_or(&self, command: Command, invalid: fn(String) -> Failure) -> Result<Reply, Failure> {
+        let written =
+            self.store.write_with_typed(&self.caller, self.request_id()?, command, &self.write_options()?).await;
+        written.map_err(|error| Failure::of_write(error, invalid))
     }
 
     /// The message of a write, and the life of its key.

@@ -13,7 +13,7 @@ use crate::leader::authority;
 use crate::limits;
 use crate::state::config::ConfigChange;
 use crate::state::replica::Dataset;
-use crate::state::{Command, Reply, SETTINGS_VERSION, State};
+use crate::state::{Command, SETTINGS_VERSION, State};
 use crate::store::{ReadOptions, Store};
 
 /// A task that runs until it is dropped. `None` if the configuration has nothing to write.
@@ -45,15 +45,15 @@ async fn write_missing(store: &Store, mesh: &Mesh) -> Result<()> {
     for entry in entries {
         let create =
             |entry: &ConfigEntry| Command::Config(ConfigChange::Set { entry: entry.into(), cas: Some(0) }.into());
-        let Reply::Refused(why) = store.write(None, create(entry)).await?.reply else { continue };
-        tracing::error!(kind = entry.kind, name = entry.name, why, "an entry of config_entries.bootstrap is refused");
+        let Err(why) = store.write_typed(None, create(entry)).await?.reply else { continue };
+        tracing::error!(kind = entry.kind, name = entry.name, %why, "an entry of config_entries.bootstrap is refused");
         // Its denials must hold all the same, and permissions deny.
         let (mut plain, mut sources) = (entry.clone(), entry.sources());
         for source in sources.iter_mut().filter(|source| source.action.is_empty()) {
             (source.action, source.permissions) = (DENY.into(), Vec::new());
         }
         if plain.set_sources(sources).is_ok() {
-            store.write(None, create(&plain)).await?;
+            store.write_typed(None, create(&plain)).await?;
         }
     }
     let current =
@@ -61,7 +61,7 @@ async fn write_missing(store: &Store, mesh: &Mesh) -> Result<()> {
     let Some(wanted) = mesh.authority.as_ref().filter(|_| current.row().indexes.1 == 0) else { return Ok(()) };
     match authority::configure(&store.raft().world_with_cluster_time(), &current, wanted) {
         Err(Error::Request(why)) => tracing::error!(why, "connect.ca_config is refused"),
-        command => drop(store.write(None, command?).await?),
+        command => drop(store.write_typed(None, command?).await?),
     }
     Ok(())
 }

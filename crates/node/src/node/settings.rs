@@ -164,9 +164,9 @@ async fn raise_acl(store: &Store, configured: AclMode, founded: Option<&Change>)
             && !store.figures().raft.leads
     };
     if mode < configured {
-        store.write(None, Command::Cluster(ClusterChange::RaiseAcl(configured))).await?;
+        store.write_typed(None, Command::Cluster(ClusterChange::RaiseAcl(configured))).await?;
     } else if let Some(founded) = founded.filter(is_due) {
-        store.write(None, Command::Acl(founded.clone().into())).await?;
+        store.write_typed(None, Command::Acl(founded.clone().into())).await?;
     }
     Ok(())
 }

@@ -12,8 +12,8 @@ use crate::error::{Error, Result};
 use crate::raft::Raft;
 use crate::raft::types::{Membership, to_raft_entry};
 use crate::raft::view::View;
+use crate::state::Command;
 use crate::state::restore::Stage;
-use crate::state::{Command, Reply};
 use crate::storage::wal::EntryKind;
 use crate::storage::{CURE, Wal};
 
@@ -54,9 +54,9 @@ impl Raft {
         let id = self.inner.world.entropy.uuid();
         self.prepare_restore(id, None).await?;
         let again = Command::Restore { id, stage: Stage::Again };
-        let response = self.propose(None, again).await?;
-        if let Reply::Refused(why) = response.reply {
-            return Err(Error::Operator(why));
+        let response = self.propose_typed(None, again).await?;
+        if let Err(refusal) = response.reply {
+            return Err(Error::Operator(refusal.to_string()));
         }
         tracing::warn!(
             index = response.revision,

@@ -13,7 +13,7 @@ use crate::coordinate::Coordinate;
 use crate::error::Error;
 use crate::limits;
 use crate::state::{Command, Reply, RequestId, State};
-use crate::store::ReadOptions;
+use crate::store::{ReadOptions, WriteError};
 use crate::sync::{Mutex, PoisonError};
 use crate::world::Instant;
 
@@ -37,29 +37,29 @@ impl AuthorizedStore {
     ///
     /// # Errors
     /// As [`AuthorizedStore::write`]. [`Error::Request`] for any other command.
-    pub async fn sync(
+    pub async fn sync_typed(
         &self,
         caller: &Caller,
         request: Option<RequestId>,
         command: Command,
-    ) -> Result<Reply, AccessError> {
+    ) -> Result<Reply, WriteError> {
         if !matches!(command, Command::Register(_) | Command::Deregister { .. }) {
             return Err(Error::Request("an agent changes nothing but the catalog".into()).into());
         }
         self.wait_for_token(caller).await?;
-        self.write_catalog(caller, request, command).await
+        self.write_catalog_typed(caller, request, command).await
     }
 
     /// Writes a registration or a deregistration of a client or an agent.
     ///
     /// # Errors
     /// As [`AuthorizedStore::write`].
-    pub async fn write_catalog(
+    pub async fn write_catalog_typed(
         &self,
         caller: &Caller,
         request: Option<RequestId>,
         mut command: Command,
-    ) -> Result<Reply, AccessError> {
+    ) -> Result<Reply, WriteError> {
         if let Command::Register(registration) = &mut command
             && registration.skip_node
         {
@@ -71,7 +71,7 @@ impl AuthorizedStore {
             self.0.store.here(|state| state.check_work(registration))?;
         }
         match self.narrow(caller, command).await? {
-            Some(command) => self.write(caller, request, command).await,
+            Some(command) => self.write_typed(caller, request, command).await,
             None => Ok(Reply::Done(true)),
         }
     }

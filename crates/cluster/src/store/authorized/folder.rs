@@ -2,51 +2,54 @@
 
 use uuid::Uuid;
 
-use super::write::refuse;
 use super::{AccessError, AuthorizedStore, Caller, WriteOptions};
 use crate::error::Error;
 use crate::limits;
 use crate::state::folder::{Commit, Edit, FolderChange, Outcome};
 use crate::state::{Command, Entry, Reply, RequestId};
-use crate::store::ReadOptions;
+use crate::store::{ReadOptions, WriteError};
 
 impl AuthorizedStore {
     /// Writes a change of any size as one revision, or stores it as a draft.
     ///
     /// # Errors
     /// As [`AuthorizedStore::write`].
-    pub async fn commit(
+    pub async fn commit_typed(
         &self,
         caller: &Caller,
         request: Option<RequestId>,
         mut commit: Commit,
         options: &WriteOptions,
-    ) -> Result<Reply, AccessError> {
+    ) -> Result<Reply, WriteError> {
         let world = self.0.store.world();
         let mut parts = parts(std::mem::take(&mut commit.edits), world.entropy.portion(limits::PUSH_PART));
         commit.edits = parts.pop().unwrap_or_default();
         if parts.is_empty() {
-            return self.write_with(caller, request, FolderChange::Commit(commit).into(), options).await;
+            return self.write_with_typed(caller, request, FolderChange::Commit(commit).into(), options).await;
         }
         let upload = Uuid::from_u64_pair(world.entropy.below(u64::MAX), world.entropy.below(u64::MAX));
         commit.upload = Some((upload, u32::try_from(parts.len()).unwrap_or(u32::MAX)));
         let written = async {
             for (part, edits) in (0..).zip(parts) {
-                match self.write(caller, None, FolderChange::Stage { upload, part, edits }.into()).await? {
+                match self.write_typed(caller, None, FolderChange::Stage { upload, part, edits }.into()).await? {
                     Reply::Done(true) => {}
-                    refused => return Ok(refused),
+                    other => return Ok(other),
                 }
             }
-            self.write_with(caller, request, FolderChange::Commit(commit).into(), options).await
+            self.write_with_typed(caller, request, FolderChange::Commit(commit).into(), options).await
         };
         let written = written.await;
         // After any other failure, the log may be out of reach. The parts end by themselves.
-        let is_refused = matches!(
-            written,
-            Err(AccessError::Denied(_) | AccessError::Failed(Error::Request(_) | Error::Operator(_)))
-        );
-        if is_refused || matches!(written, Ok(Reply::Refused(_))) {
-            let _ = self.0.store.write(None, Command::from(FolderChange::Abandon { upload })).await;
+        let is_refused = match &written {
+            // A conflict has dropped the parts.
+            Err(WriteError::Refused(refusal)) => !refusal.is_conflict(),
+            Err(WriteError::Failed(error)) => {
+                matches!(error, AccessError::Denied(_) | AccessError::Failed(Error::Request(_) | Error::Operator(_)))
+            }
+            Err(WriteError::RightsChanged) | Ok(_) => false,
+        };
+        if is_refused {
+            let _ = self.0.store.write_typed(None, Command::from(FolderChange::Abandon { upload })).await;
         }
         written
     }
@@ -55,7 +58,7 @@ impl AuthorizedStore {
     ///
     /// # Errors
     /// The same.
-    pub async fn dry_run(&self, caller: &Caller, commit: Commit) -> Result<Reply, AccessError> {
+    pub async fn dry_run_typed(&self, caller: &Caller, commit: Commit) -> Result<Reply, WriteError> {
         let (prefix, command) = (commit.prefix.clone(), Command::from(FolderChange::Commit(commit)));
         self.permit(caller, &command, true).await?;
         let mut state = self.0.store.look(&ReadOptions::default()).await?.view.state.clone();
@@ -63,12 +66,12 @@ impl AuthorizedStore {
         let simulate = move || {
             let revision = state.folder_revision(prefix.as_bytes());
             let entry = Entry { time: state.log_time(), request: None, command, rights: None };
-            match state.apply(0, &entry, &mut Vec::new()).reply {
-                Reply::Folder(Outcome::Written(_)) => Reply::Folder(Outcome::Written(revision)),
+            match state.apply_typed(0, &entry, &mut Vec::new()).reply {
+                Ok(Reply::Folder(Outcome::Written(_))) => Ok(Reply::Folder(Outcome::Written(revision))),
                 refused => refused,
             }
         };
-        refuse(self.parse(caller, simulate).await?)
+        self.parse(caller, simulate).await?.map_err(WriteError::Refused)
     }
 }
 

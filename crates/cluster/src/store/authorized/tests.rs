@@ -217,3 +217,34 @@ fn a_replaced_recovery_token_counts_no_more_for_a_running_request() {
         assert_eq!(server.store.authorizer_here(&caller).err(), Some(UnknownToken.into()));
     });
 }
+
+#[test]
+fn released_functions_give_the_sentence_of_a_refusal() {
+    use crate::state::refusal::Refusal;
+    use crate::state::txn::{Failure, KvVerb, Operation};
+    use crate::state::{QUOTA_EXCEEDED, RequestId, STATE_FORMAT};
+    use crate::store::WriteError;
+
+    run(async |server| {
+        let store = &server.store;
+        let caller = client(TOKEN);
+        server.apply(Command::Cluster(ClusterChange::Upgrade { version: STATE_FORMAT, new: true })).await;
+        let id = Some(RequestId { incarnation: Uuid::max(), born: 0, sequence: 1, acknowledged_below: 1 });
+        let txn = Command::Txn(vec![Operation::Kv { key: "app/a".into(), verb: KvVerb::Get }]);
+        let rolled_back = Reply::RolledBack(vec![Failure { operation: 0, why: "key \"app/a\" doesn't exist".into() }]);
+        assert_eq!(store.write(&caller, id, txn.clone()).await, Ok(rolled_back.clone()));
+        server.apply(set("app/a")).await;
+        assert_eq!(store.unchecked().write(id, txn).await.unwrap().reply, rolled_back);
+        let refused = store.unchecked().raft().propose(None, set("")).await.unwrap().reply;
+        assert_eq!(refused, Reply::Refused("the key is empty".into()));
+        let no_session = Error::from(Refusal::SessionNotFound { session: ACCESSOR });
+        assert_eq!(store.lock(&caller, None, "app/l".into(), ACCESSOR, None).await, Err(no_session.into()));
+
+        let quota = ClusterChange::Configure { enforce_agent_tokens: None, lock_delay: None, quota: Some(1) };
+        server.apply(Command::Cluster(quota)).await;
+        let typed = store.write_typed(&caller, None, set("app/b")).await;
+        assert!(matches!(typed, Err(WriteError::Refused(Refusal::QuotaExceeded { quota: 1, .. }))), "{typed:?}");
+        let released = store.write(&caller, None, set("app/b")).await;
+        assert!(matches!(released, Err(AccessError::Failed(Error::Operator(why))) if why.starts_with(QUOTA_EXCEEDED)));
+    });
+}

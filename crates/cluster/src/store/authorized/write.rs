@@ -10,36 +10,36 @@ use crate::acl::{self, Authorizer};
 use crate::api::session::NewSession;
 use crate::error::Error;
 use crate::limits;
-use crate::state::folder::{Commit, FolderChange, REVIEW_REQUIRED};
+use crate::state::folder::{Commit, FolderChange};
 use crate::state::txn::{self, Operation};
 use crate::state::{Command, Key, Origin, Quota, Reply, RequestId, Session, State, Subject, etcd};
-use crate::store::{Alive, Consistency, Found, RIGHTS_CHANGED, ReadOptions, Scope, rights_changed};
+use crate::store::{Alive, Consistency, Found, ReadOptions, Scope, WriteError};
 
 impl AuthorizedStore {
     /// Writes a command, if the caller has the right to.
     ///
     /// # Errors
-    /// A right is missing, or as [`Store::write`](crate::store::Store::write).
-    pub async fn write(
+    /// The state refuses it, a right is missing, or as [`Store::write`](crate::store::Store::write).
+    pub async fn write_typed(
         &self,
         caller: &Caller,
         request: Option<RequestId>,
         command: Command,
-    ) -> Result<Reply, AccessError> {
-        self.write_with(caller, request, command, &WriteOptions::default()).await
+    ) -> Result<Reply, WriteError> {
+        self.write_with_typed(caller, request, command, &WriteOptions::default()).await
     }
 
     /// [`AuthorizedStore::write`] with a message or an expiry.
     ///
     /// # Errors
-    /// The same. [`Error::Request`] if the rule of a folder refuses the write.
-    pub async fn write_with(
+    /// The same. [`Error::Request`] if a value breaks the rule of its folder.
+    pub async fn write_with_typed(
         &self,
         caller: &Caller,
         request: Option<RequestId>,
         command: Command,
         options: &WriteOptions,
-    ) -> Result<Reply, AccessError> {
+    ) -> Result<Reply, WriteError> {
         // The rights and the values of a stored draft are checked here, so this server must have it.
         let mut newest = matches!(
             command.folder_change(),
@@ -53,10 +53,12 @@ impl AuthorizedStore {
             let rights = self.permit(caller, &command, newest).await?;
             let Validated { annotated, index } = self.validate(caller, &command, options, newest).await?;
             let rights = rights.into_iter().chain(index).min();
-            match self.0.store.write(Origin { request, rights }, annotated.as_ref().unwrap_or(&command)).await?.reply {
+            let origin = Origin { request, rights };
+            let response = self.0.store.write_typed(origin, annotated.as_ref().unwrap_or(&command)).await?;
+            match response.reply.map_err(WriteError::Refused)? {
                 // The rights or the rules have changed since they were checked.
                 Reply::RightsChanged => newest = !Box::pin(self.learn_of_revocation(rights.unwrap_or(1))).await,
-                reply => return refuse(reply),
+                reply => return Ok(reply),
             }
         }
         Err(Error::Busy("Nothing was written: rights change too often; repeat the request".into()).into())
@@ -120,41 +122,47 @@ impl AuthorizedStore {
     ///
     /// # Errors
     /// The right is missing, or as that function.
-    pub async fn lock(
+    pub async fn lock_typed(
         &self,
         caller: &Caller,
         request: Option<RequestId>,
         lock: Key,
         session: Uuid,
         wait: Option<Duration>,
-    ) -> Result<Option<u64>, AccessError> {
+    ) -> Result<Option<u64>, WriteError> {
         let command = Command::LockQueue { lock: lock.clone(), session, wait: Duration::ZERO };
         let queue = |rights| {
-            self.0.store.lock(Origin { request, rights }, lock.clone(), session, wait, stopped(self.0.stopping.clone()))
+            self.0.store.lock_typed(
+                Origin { request, rights },
+                lock.clone(),
+                session,
+                wait,
+                stopped(self.0.stopping.clone()),
+            )
         };
         self.authorized(caller, &command, queue).await
     }
 
     /// Runs a call of the store that proposes this command, with the index of the rights and rules that allow it. Like
     /// a write, it is checked and run again if they have changed meanwhile.
-    async fn authorized<T, F: Future<Output = Result<T, Error>>>(
+    async fn authorized<T, F: Future<Output = Result<T, WriteError<Error>>>>(
         &self,
         caller: &Caller,
         command: &Command,
         call: impl Fn(Option<u64>) -> F,
-    ) -> Result<T, AccessError> {
+    ) -> Result<T, WriteError> {
         let mut newest = false;
         for _ in 0..=limits::RIGHTS_TRIES {
             let rights = self.permit(caller, command, newest).await?;
             let Validated { index, .. } = self.validate(caller, command, &WriteOptions::default(), newest).await?;
             let rights = rights.into_iter().chain(index).min();
             match call(rights).await {
-                Err(Error::Retry(why)) if why == RIGHTS_CHANGED => {}
-                done => return Ok(done?),
+                Err(WriteError::RightsChanged) => {}
+                done => return done.map_err(WriteError::widen),
             }
             newest = !Box::pin(self.learn_of_revocation(rights.unwrap_or(1))).await;
         }
-        Err(rights_changed().into())
+        Err(WriteError::RightsChanged)
     }
 
     /// [`Store::create_session`](crate::store::Store::create_session), if the caller may. A session without a node
@@ -173,8 +181,10 @@ impl AuthorizedStore {
             new.node = caller.agent().into();
         }
         let session = Session { node: new.node.clone(), ..Session::default() };
-        let create = |rights| self.0.store.create_session(Origin { request, rights }, new.clone(), quota.clone());
-        self.authorized(caller, &Command::SessionCreate { id: Uuid::nil(), session }, create).await
+        let create = |rights| self.0.store.create_session_typed(Origin { request, rights }, new.clone(), quota.clone());
+        self.authorized(caller, &Command::SessionCreate { id: Uuid::nil(), session }, create)
+            .await
+            .map_err(WriteError::untyped)
     }
 
     /// [`Store::renew_session`](crate::store::Store::renew_session), if the caller may destroy the session.
@@ -184,15 +194,6 @@ impl AuthorizedStore {
     pub async fn renew_session(&self, caller: &Caller, id: Uuid) -> Result<Option<Alive>, AccessError> {
         self.permit(caller, &Command::SessionDestroy { id }, false).await?;
         Ok(self.0.store.renew_session(id).await?)
-    }
-}
-
-/// Turns the refusals that any write can meet into errors.
-pub(super) fn refuse(reply: Reply) -> Result<Reply, AccessError> {
-    match reply {
-        Reply::Refused(why) if why.starts_with(crate::state::QUOTA_EXCEEDED) => Err(Error::Operator(why).into()),
-        Reply::Refused(why) if why.starts_with(REVIEW_REQUIRED) => Err(Error::Request(why).into()),
-        reply => Ok(reply),
     }
 }
 

@@ -11,6 +11,7 @@ use super::{Batch, EtcdError, EtcdStore, Transacted};
 use crate::limits;
 use crate::state::Key;
 use crate::state::etcd::{Event, KeyRange, KeyRow, Op, Query, Refusal, Target, Txn};
+use crate::store::WriteError;
 use crate::store::{Caller, Consistency};
 
 /// The first key of an election.
@@ -81,8 +82,8 @@ impl EtcdStore {
     ///
     /// # Errors
     /// As [`EtcdStore::transact`].
-    pub async fn resign(&self, caller: &Caller, key: &Key, created: i64) -> Result<u64, EtcdError> {
-        Ok(self.transact(caller, deletion(key, Target::Created(created)), Consistency::Default).await?.revision)
+    pub async fn resign_typed(&self, caller: &Caller, key: &Key, created: i64) -> Result<u64, WriteError<EtcdError>> {
+        Ok(self.transact_typed(caller, deletion(key, Target::Created(created)), Consistency::Default).await?.revision)
     }
 
     /// Moves an observer to a revision, or else to the newest one.
@@ -94,7 +95,8 @@ impl EtcdStore {
         consistency: Consistency,
     ) -> Result<Option<Leader>, EtcdError> {
         let txn = Txn::of(Op::Range(Query { revision: at, ..first_of(&observer.queue) }));
-        let Transacted { revision, results } = Box::pin(self.transact(caller, txn, consistency)).await?;
+        let Transacted { revision, results } =
+            Box::pin(self.transact_typed(caller, txn, consistency)).await.map_err(WriteError::untyped)?;
         Ok(observer.move_to(at.unwrap_or(revision), first_rows(results).next().flatten()))
     }
 

@@ -8,6 +8,7 @@ use crate::leader::{Left, Renewed, requests};
 use crate::limits;
 use crate::state::Key;
 use crate::state::etcd::{Change, Lease};
+use crate::store::WriteError;
 use crate::store::{Caller, ReadOptions};
 
 /// A lease that exists.
@@ -24,10 +25,15 @@ impl EtcdStore {
     ///
     /// # Errors
     /// As [`EtcdStore::write`].
-    pub async fn grant(&self, caller: &Caller, id: i64, ttl: u64) -> Result<(i64, u64, u64), EtcdError> {
+    pub async fn grant_typed(
+        &self,
+        caller: &Caller,
+        id: i64,
+        ttl: u64,
+    ) -> Result<(i64, u64, u64), WriteError<EtcdError>> {
         let drawn = || (self.store().world().entropy.u64() >> 1).max(1).cast_signed();
         let (lease, ttl) = (if id == 0 { drawn() } else { id }, ttl.max(limits::MIN_ETCD_TTL));
-        self.write(caller, Change::Grant { lease, ttl }).await.map(|done| (lease, ttl, done.revision))
+        self.write_typed(caller, Change::Grant { lease, ttl }).await.map(|done| (lease, ttl, done.revision))
     }
 
     /// Gives a lease its whole TTL again. `None` if it does not exist.

@@ -22,6 +22,7 @@ use crate::state::etcd::{
     Block, Change, Compare, KeyRange, KeyRow, Op, OpResult, Put, Query, Refusal, Relation, Sort, Target, Txn,
 };
 use crate::state::{Command, Key, State, Subject};
+use crate::store::WriteError;
 use crate::store::{Caller, Consistency, Scope};
 
 /// One call's position in the queue of a lock or an election.
@@ -87,13 +88,13 @@ impl EtcdStore {
     ///
     /// # Errors
     /// As [`EtcdStore::transact`]. The caller must be allowed to write that key, and to read the queue.
-    pub async fn enqueue(
+    pub async fn enqueue_typed(
         &self,
         caller: &Caller,
         name: &[u8],
         lease: i64,
         value: Option<Bytes>,
-    ) -> Result<Candidate, EtcdError> {
+    ) -> Result<Candidate, WriteError<EtcdError>> {
         // As Go prints it.
         let suffix = format!("/{}{:x}", if lease < 0 { "-" } else { "" }, lease.unsigned_abs());
         let (key, queue) = (Key::from(&[name, suffix.as_bytes()].concat()[..]), queue_of(name));
@@ -103,7 +104,7 @@ impl EtcdStore {
         // A new key is the last, so the length of the queue tells whether it is the first.
         let count = Op::Range(Query { count_only: true, ..Query::all(queue.clone()) });
         let txn = provided(&key, Target::Created(0), vec![put, count], vec![Op::Range(Query::all(single(&key)))]);
-        let Transacted { revision, results } = self.transact(caller, txn, Consistency::Default).await?;
+        let Transacted { revision, results } = self.transact_typed(caller, txn, Consistency::Default).await?;
         let Some(OpResult::Range { page, .. }) = results.last() else {
             return Err(Error::Bug("a transaction has a result for each operation".into()).into());
         };
@@ -117,17 +118,25 @@ impl EtcdStore {
     ///
     /// # Errors
     /// The caller has lost a right, there is no leader, or too many reads are waiting.
-    pub async fn wait_for_turn(&self, caller: &Caller, candidate: &Candidate) -> Result<Turn, EtcdError> {
+    pub async fn wait_for_turn_typed(
+        &self,
+        caller: &Caller,
+        candidate: &Candidate,
+    ) -> Result<Turn, WriteError<EtcdError>> {
         Ok(match self.wait_until_first(caller, candidate).await {
             Ok(Some(revision)) => Turn::Granted(revision),
             Ok(None) if self.store().here(State::epoch) == candidate.epoch => Turn::Deleted,
-            Ok(None) | Err(EtcdError::Refused(Refusal::LeaseNotFound)) => Turn::Lost,
+            Ok(None) | Err(WriteError::Failed(EtcdError::Refused(Refusal::LeaseNotFound))) => Turn::Lost,
             Err(error) => return Err(error),
         })
     }
 
     /// Returns a revision at which the candidate's key was the first. `None` if it is gone.
-    async fn wait_until_first(&self, caller: &Caller, candidate: &Candidate) -> Result<Option<u64>, EtcdError> {
+    async fn wait_until_first(
+        &self,
+        caller: &Caller,
+        candidate: &Candidate,
+    ) -> Result<Option<u64>, WriteError<EtcdError>> {
         let Candidate { key, created, queue, lease, value, is_shared, was_first, .. } = candidate;
         if *was_first {
             return Ok(Some(*created));
@@ -138,7 +147,8 @@ impl EtcdStore {
         let txn = Txn(vec![Block { success: reads.map(Op::Range).collect(), ..Block::default() }]);
         loop {
             // One linearizable read has the own key and those before it. A server that lags must not grant the lock.
-            let Transacted { revision, results } = self.transact(caller, txn.clone(), Consistency::Default).await?;
+            let Transacted { revision, results } =
+                self.transact_typed(caller, txn.clone(), Consistency::Default).await?;
             let mut rows = first_rows(results);
             if rows.next().flatten().is_none_or(|(_, row)| row.create_revision != *created) {
                 return Ok(None);
@@ -183,21 +193,21 @@ impl EtcdStore {
     ///
     /// # Errors
     /// As [`EtcdStore::transact`].
-    pub async fn update(
+    pub async fn update_typed(
         &self,
         caller: &Caller,
         key: &Key,
         created: u64,
         value: Option<Bytes>,
-    ) -> Result<Option<u64>, EtcdError> {
+    ) -> Result<Option<u64>, WriteError<EtcdError>> {
         self.put_again(caller, Put { key: key.clone(), value, lease: None, returns_old: false }, created).await
     }
 
-    async fn put_again(&self, caller: &Caller, put: Put, created: u64) -> Result<Option<u64>, EtcdError> {
+    async fn put_again(&self, caller: &Caller, put: Put, created: u64) -> Result<Option<u64>, WriteError<EtcdError>> {
         // 0 would match a key that does not exist.
         let created = i64::try_from(created).ok().filter(|created| *created > 0).unwrap_or(-1);
         let txn = provided(&put.key.clone(), Target::Created(created), vec![Op::Put(put)], Vec::new());
-        let Transacted { revision, results } = self.transact(caller, txn, Consistency::Default).await?;
+        let Transacted { revision, results } = self.transact_typed(caller, txn, Consistency::Default).await?;
         Ok((results.first() == Some(&OpResult::Txn { succeeded: true })).then_some(revision))
     }
 
@@ -211,6 +221,6 @@ impl EtcdStore {
             return Ok(());
         }
         let txn = deletion(&candidate.key, Target::Modified(candidate.created.cast_signed()));
-        self.store().write(None, Command::Etcd(Change::Txn(txn).into())).await.map(drop)
+        self.store().write_typed(None, Command::Etcd(Change::Txn(txn).into())).await.map(drop)
     }
 }

@@ -21,6 +21,7 @@ use crate::error::Error;
 use crate::limits;
 use crate::state::etcd::{Change, Executed, Invalid, KeyRange, KeySpace, OpResult, Refusal, Snapshot, Txn};
 use crate::state::{Command, Reply};
+use crate::store::WriteError;
 
 pub use election::{Leader, Observer};
 pub use lease::LeaseStatus;
@@ -99,10 +100,15 @@ impl EtcdStore {
     ///
     /// # Errors
     /// It is invalid or refused, a right is missing, or as [`Store::write`].
-    pub async fn transact(&self, caller: &Caller, txn: Txn, consistency: Consistency) -> Result<Transacted, EtcdError> {
+    pub(crate) async fn transact_typed(
+        &self,
+        caller: &Caller,
+        txn: Txn,
+        consistency: Consistency,
+    ) -> Result<Transacted, WriteError<EtcdError>> {
         self.check(caller, &txn)?;
         let mut executed = self.commit(caller, &txn).await?;
-        self.results(caller, &txn, consistency, executed.as_mut()).await
+        Ok(self.results(caller, &txn, consistency, executed.as_mut()).await?)
     }
 
     /// [`EtcdStore::transact`] that charges the answer to an account. `size` is the memory that the answer will take.
@@ -110,13 +116,13 @@ impl EtcdStore {
     ///
     /// # Errors
     /// The same, or as [`Account::acquire`].
-    pub async fn transact_charged(
+    pub async fn transact_charged_typed(
         &self,
         (caller, account): (&Caller, &Account),
         txn: Txn,
         consistency: Consistency,
         size: &(dyn Fn(&[OpResult]) -> usize + Sync),
-    ) -> Result<(Transacted, Permit), EtcdError> {
+    ) -> Result<(Transacted, Permit), WriteError<EtcdError>> {
         self.check(caller, &txn)?;
         let (mut executed, mut reserved) = (self.commit(caller, &txn).await?, None);
         loop {
@@ -145,8 +151,8 @@ impl EtcdStore {
     }
 
     /// Writes a transaction to the log, unless it only reads.
-    async fn commit(&self, caller: &Caller, txn: &Txn) -> Result<Option<Executed>, EtcdError> {
-        if txn.only_reads() { Ok(None) } else { self.write(caller, Change::Txn(txn.clone())).await.map(Some) }
+    async fn commit(&self, caller: &Caller, txn: &Txn) -> Result<Option<Executed>, WriteError<EtcdError>> {
+        if txn.only_reads() { Ok(None) } else { self.write_typed(caller, Change::Txn(txn.clone())).await.map(Some) }
     }
 
     /// Reads, or takes the results out of what the log has executed. If it has none, they come from the history.
@@ -169,10 +175,14 @@ impl EtcdStore {
     ///
     /// # Errors
     /// It is refused, a right is missing, or as [`Store::write`].
-    pub async fn write(&self, caller: &Caller, change: Change) -> Result<Executed, EtcdError> {
-        match self.authorized.write(caller, None, Command::Etcd(change.into())).await? {
-            Reply::Etcd(outcome) => outcome.map_err(EtcdError::Refused),
-            Reply::Refused(why) => Err(Error::Request(why).into()),
+    pub async fn write_typed(&self, caller: &Caller, change: Change) -> Result<Executed, WriteError<EtcdError>> {
+        match self
+            .authorized
+            .write_typed(caller, None, Command::Etcd(change.into()))
+            .await
+            .map_err(WriteError::widen::<EtcdError>)?
+        {
+            Reply::Etcd(outcome) => Ok(outcome.map_err(EtcdError::Refused)?),
             other => Err(Error::Unknown(format!("the change may or may not be done: {other:?}")).into()),
         }
     }

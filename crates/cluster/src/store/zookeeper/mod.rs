@@ -108,10 +108,10 @@ impl ZooKeeperStore {
         let raft = &self.store().inner.raft;
         let response = raft.propose_repeatable(Origin { request: None, rights }, command).await?;
         raft.reach(response.revision).await?;
-        match response.reply {
+        // The protocol has no status for a refused command, so every refusal ends the connection.
+        match response.reply? {
             Reply::ZooKeeper(outcome) => Ok(Some(outcome)),
             Reply::RightsChanged => Ok(None),
-            Reply::Refused(why) => Err(Error::Request(why)),
             other => Err(Error::Unknown(format!("the change may or may not be done: {other:?}"))),
         }
     }

@@ -4,6 +4,7 @@ pub(crate) mod body;
 pub(crate) mod held;
 mod in_process;
 pub(super) mod offload;
+mod refusal;
 pub(super) mod rendered;
 pub(super) mod reply;
 

@@ -33,7 +33,8 @@ use crate::secret::Secret;
 use crate::state::acl::{
     ANONYMOUS, Change, Extension, Grants, NodeIdentity, Owner, Policy, Role, RoleRow, ServiceIdentity, Token, TokenRow,
 };
-use crate::state::{Acl, Command, Reply, Response, State, Subject};
+use crate::state::refusal::TypedResponse;
+use crate::state::{Acl, Command, Reply, State, Subject};
 use crate::store::{Found, ReadOptions, Scope};
 use crate::tokens;
 use crate::world::WallTime;
@@ -228,8 +229,9 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
     let change = Change::Bootstrap { accessor, token: token.clone(), reset };
     // Nobody has a token yet, so no right is checked.
     let request = call.request_id()?;
-    let Response { revision, reply } = call.store.unchecked().write(request, Command::Acl(Box::new(change))).await?;
-    match reply {
+    let TypedResponse { revision, reply } =
+        call.store.unchecked().write_typed(request, Command::Acl(Box::new(change))).await?;
+    match reply.map_err(|refusal| Failure::refused(&refusal, Failure::internal))? {
         Reply::Done(true) => {
             tokens::has_reset(world, dir).await;
             // Nobody else knows the secret, so the answer must not depend on another read.
@@ -250,7 +252,7 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
                 ),
             ))
         }
-        reply => changed(reply),
+        reply => super::kv::done(reply),
     }
 }
 
@@ -462,7 +464,7 @@ pub async fn set_policy(call: ServerCall, body: Body) -> Outcome {
             "Changing the Datacenters of the builtin global-management policy is not permitted",
         ));
     }
-    change_named(&call, Change::SetPolicy { id, new, policy }, "Policy", &asked.name).await?;
+    change_or_refuse(&call, Change::SetPolicy { id, new, policy }).await?;
     answer(&call, &made(&call, |acl| acl.policy(id).map(|row| policy_of(id, row))).await?)
 }
 
@@ -517,7 +519,7 @@ pub async fn set_role(call: ServerCall, body: Body) -> Outcome {
     };
     let grants = stored(&call, |acl| grants(acl, &links)).await?.map_err(Failure::internal)?;
     let role = Role { name: asked.name.clone(), description: asked.description, grants };
-    change_named(&call, Change::SetRole { id, new, role }.extended(extension), "Role", &asked.name).await?;
+    change_or_refuse(&call, Change::SetRole { id, new, role }.extended(extension)).await?;
     answer(&call, &made(&call, |acl| acl.role(id).map(|row| role_of(acl, id, row))).await?)
 }
 
@@ -619,31 +621,18 @@ async fn one<T: Serialize + Send + 'static>(call: &ServerCall, find: impl Fn(&Ac
 }
 
 async fn change_or_refuse(call: &ServerCall, change: Change) -> Result<(), Failure> {
-    changed(call.write(Command::Acl(Box::new(change))).await?).map(drop)
-}
-
-/// The same for a policy or a role. The refusal of the state is a stored result, so it keeps its own words.
-async fn change_named(call: &ServerCall, change: Change, what: &str, name: &str) -> Result<(), Failure> {
-    match call.write(Command::Acl(Box::new(change))).await? {
-        Reply::Refused(why) if why.starts_with(&format!("the name {name:?} belongs to")) => {
-            Err(Failure::internal(phrase::name_taken(what, name)))
-        }
-        reply => changed(reply).map(drop),
-    }
+    super::kv::done(write_change(call, change).await?).map(drop)
 }
 
 /// Consul answers 500 to an invalid change.
-fn changed(reply: Reply) -> Outcome {
-    match reply {
-        Reply::Refused(why) => Err(Failure::internal(why)),
-        reply => super::kv::done(reply),
-    }
+async fn write_change(call: &ServerCall, change: Change) -> Result<Reply, Failure> {
+    call.write_or(Command::Acl(Box::new(change)), Failure::internal).await
 }
 
 async fn delete(call: &ServerCall, change: Change, what: &str) -> Outcome {
-    match call.write(Command::Acl(Box::new(change))).await? {
+    match write_change(call, change).await? {
         Reply::Done(false) => Err(Failure::new(StatusCode::NOT_FOUND, phrase::nothing_to_delete(what))),
-        reply => changed(reply),
+        reply => super::kv::done(reply),
     }
 }
 

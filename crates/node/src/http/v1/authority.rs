@@ -170,9 +170,8 @@ async fn rotate(call: ServerCall) -> Outcome {
 
 async fn write(call: &ServerCall, command: Result<Command, Error>) -> Result<(), Failure> {
     // Consul answers 500 to an invalid configuration.
-    match call.write(command.map_err(|error| Failure::internal(error.to_string()))?).await? {
+    match call.write_or(command.map_err(|error| Failure::internal(error.to_string()))?, Failure::internal).await? {
         Reply::Done(true) => Ok(()),
-        Reply::Refused(why) => Err(Failure::internal(why)),
         Reply::Done(false) => {
             Err(Failure::new(StatusCode::CONFLICT, "Another change came in between; nothing was done"))
         }

@@ -21,7 +21,7 @@ use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall};
 use crate::state::catalog::{NodeRow, ServiceRow, first_id, in_mesh, watch_key};
-use crate::state::{Catalog, Command, Key, Reply, State, Subject};
+use crate::state::{Catalog, Command, Key, State, Subject};
 use crate::store::Scope;
 use crate::wan::Wan;
 
@@ -291,11 +291,9 @@ async fn read(call: &Call, body: Body) -> Result<bytes::Bytes, Failure> {
 
 async fn write(call: &ServerCall, command: Command) -> Outcome {
     let request = call.request_id()?;
-    match call.store.write_catalog(&call.caller, request, command).await? {
-        // Consul answers 500 to an invalid registration.
-        Reply::Refused(text) => Err(Failure::internal(text)),
-        reply => super::kv::done(reply),
-    }
+    let written = call.store.write_catalog_typed(&call.caller, request, command).await;
+    // Consul answers 500 to an invalid registration.
+    super::kv::done(written.map_err(|error| Failure::of_write(error, Failure::internal))?)
 }
 
 /// Selects instances by tags, and by the metadata of their nodes. Each given tag and pair must be there.

@@ -128,10 +128,9 @@ async fn delete(call: ServerCall) -> Outcome {
 }
 
 pub async fn write(call: &ServerCall, change: ConfigChange) -> Result<bool, Failure> {
-    match call.write(Command::Config(change.into())).await? {
+    // Consul answers 500 to an entry that does not fit the others.
+    match call.write_or(Command::Config(change.into()), Failure::internal).await? {
         Reply::Done(done) => Ok(done),
-        // Consul answers 500 to an entry that does not fit the others.
-        Reply::Refused(why) => Err(Failure::internal(why)),
         other => super::kv::done(other).map(|_| true),
     }
 }

@@ -16,7 +16,6 @@ use crate::http::server::body::Limit;
 use crate::http::server::held;
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Outcome, ServerCall};
-use crate::state::replica::READ_ONLY_COPY;
 use crate::state::txn::KvVerb;
 use crate::state::{Command, Key, KvRow, KvTable, Reply, State, Subject};
 use crate::store::{Answer, Found, Scope};
@@ -322,11 +321,9 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         // No session has such an id, so none holds the key.
         Some(Lock::ReleaseNothing) => return Ok(reply::done(false)),
     };
-    match call.write(command).await? {
-        // Consul answers 500 for a session that does not exist.
-        Reply::Refused(text) if matches!(lock, Some(Lock::Acquire(_))) && !text.contains(READ_ONLY_COPY) => {
-            Err(Failure::internal(text))
-        }
+    // Consul answers 500 for a session that does not exist.
+    let invalid = if matches!(lock, Some(Lock::Acquire(_))) { Failure::internal } else { Failure::bad_request };
+    match call.write_or(command, invalid).await? {
         Reply::Done(false) if is_delayed => {
             call.edge.world.sleep(limits::SEMAPHORE_PAUSE).await;
             Ok(reply::done(false))
@@ -416,12 +413,12 @@ pub fn done(reply: Reply) -> Outcome {
         | Reply::Session(_)
         | Reply::Query(_)
         | Reply::Committed(_)
+        | Reply::Refused(_)
         | Reply::RolledBack(_)
         | Reply::Etcd(_)
         | Reply::Folder(_)
         | Reply::ZooKeeper(_)
         | Reply::RightsChanged => Err(Failure::internal("bug: the answer to another kind of write")),
-        Reply::Refused(text) => Err(Failure::bad_request(text)),
         Reply::Forgotten => Err(Failure::internal(
             "Unknown outcome: the request id is too old to be remembered. An earlier attempt may have been applied; this \
              one was not",

@@ -13,17 +13,14 @@ use crate::api::duration::GoDuration;
 use crate::api::json;
 use crate::api::lock::{Granted, Lock, Waiting};
 use crate::api::phrase;
-use crate::error::Error;
 use crate::http::extract::{self, Query};
 use crate::http::parameters::{FRESH, SESSION, WAIT, duration, number};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall};
 use crate::limits;
-use crate::state::folder::{INVALID_VALUE, REVIEW_REQUIRED};
-use crate::state::replica::READ_ONLY_COPY;
 use crate::state::{Command, Key, State, Subject};
-use crate::store::{AccessError, Found, Scope};
+use crate::store::{Found, Scope, WriteError};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -87,7 +84,7 @@ pub async fn put(call: ServerCall) -> Outcome {
     let session = session(query)?;
     let wait = wait(query)?;
     let request = call.request_id()?;
-    let fence = call.store.lock(&call.caller, request, key.clone(), session, wait).await.map_err(not_granted)?;
+    let fence = call.store.lock_typed(&call.caller, request, key.clone(), session, wait).await.map_err(not_granted)?;
     let headers = http::HeaderMap::new();
     if let Some(fence) = fence {
         let granted = json::to_vec(&Granted { fence, index: fence }, style);
@@ -112,12 +109,8 @@ pub async fn delete(call: ServerCall) -> Outcome {
 }
 
 /// Answers 500 if the session does not exist, as `?acquire=` does. A refusal by a rule or a copy is final, and 400.
-fn not_granted(error: AccessError) -> Failure {
-    let is_final = |text: &str| [READ_ONLY_COPY, INVALID_VALUE, REVIEW_REQUIRED].iter().any(|why| text.contains(why));
-    match error {
-        AccessError::Failed(Error::Request(text)) if !is_final(&text) => Failure::internal(text),
-        error => error.into(),
-    }
+fn not_granted(error: WriteError) -> Failure {
+    Failure::of_write(error, Failure::internal)
 }
 
 fn shown(state: &State, key: &Key) -> Option<Lock> {

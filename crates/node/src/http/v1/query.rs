@@ -280,9 +280,8 @@ async fn store(call: &ServerCall, id: Uuid, new: bool, query: Query) -> Result<U
     // Consul answers 500 to an invalid query.
     let wrong = |why: String| Failure::internal(format!("Invalid prepared query: {why}"));
     let query = Box::new(prepared_query::checked(query).map_err(wrong)?);
-    match call.write(Command::QuerySet { id, new, query }).await? {
+    match call.write_or(Command::QuerySet { id, new, query }, wrong).await? {
         Reply::Query(id) => Ok(id),
-        Reply::Refused(why) => Err(wrong(why)),
         reply => {
             super::kv::done(reply).and_then(|_| Err(Failure::internal("bug: the answer to another kind of write")))
         }

@@ -23,9 +23,10 @@ use crate::http::server::held;
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall};
 use crate::limits::{self, MAX_TXN_OPERATIONS};
+use crate::state::refusal::{FailedOperation, Refusal};
 use crate::state::txn::{self, CatalogVerb, Given, KvVerb, Operation};
 use crate::state::{Command, Key, KvRow, Reply, State};
-use crate::store::{Consistency, ReadOptions};
+use crate::store::{AccessError, Consistency, ReadOptions, WriteError};
 
 pub static ROUTES: &[Route] = &[Route {
     method: Method::PUT,
@@ -86,14 +87,19 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     }
     // The answer is owed once the transaction is done, so its room comes first.
     let _reserved = call.account.acquire(Resource::Answers, size.min(limits::MAX_TXN_RESULTS)).await?;
-    let reply = match call.write(Command::Txn(operations.clone())).await {
-        // The write has seen a newer state, in which a right is gone.
-        Err(denied) if denied.is_forbidden() => {
-            let refused = Box::pin(call.store.refused_parts(&call.caller, &options, &operations)).await?;
-            if refused.is_empty() { Err(denied)? } else { Reply::RolledBack(refused) }
-        }
-        reply => reply?,
-    };
+    let command = Command::Txn(operations.clone());
+    let reply =
+        match call.store.write_with_typed(&call.caller, call.request_id()?, command, &call.write_options()?).await {
+            // The write has seen a newer state, in which a right is gone.
+            Err(WriteError::Failed(denied @ (AccessError::Denied(_) | AccessError::UnknownToken(_)))) => {
+                let refused = Box::pin(call.store.refused_parts(&call.caller, &options, &operations)).await?;
+                if refused.is_empty() { Err(denied)? } else { Reply::RolledBack(refused) }
+            }
+            Err(WriteError::Refused(Refusal::RolledBack(failed))) => {
+                Reply::RolledBack(failed.iter().map(worded).collect())
+            }
+            reply => reply?,
+        };
     match reply {
         // The transaction is done. An error because other clients read slowly would be wrong.
         Reply::Committed(mut given) => {
@@ -105,10 +111,17 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
             Ok(answer(&call, HeaderMap::new(), Ok(given), style))
         }
         Reply::RolledBack(failures) => Ok(answer(&call, HeaderMap::new(), Err(failures), style)),
-        Reply::Refused(why) if why.starts_with(txn::READS_TOO_MUCH) => {
-            Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, why))
-        }
         reply => super::kv::done(reply),
+    }
+}
+
+fn worded(failed: &FailedOperation) -> txn::Failure {
+    match failed.refusal {
+        // Go programs compare the whole text.
+        Refusal::LockSessionNotFound { session, .. } if session.is_nil() => {
+            txn::Failure { operation: failed.operation, why: phrase::MISSING_SESSION.into() }
+        }
+        _ => failed.into(),
     }
 }
 
@@ -118,14 +131,7 @@ fn answer(
     outcome: Result<Vec<Given>, Vec<txn::Failure>>,
     style: json::Style,
 ) -> reply::Response {
-    let error = |txn::Failure { operation, why }| {
-        // Go programs compare the whole text.
-        let lacks_session = why.ends_with(&format!("invalid session \"{}\"", Uuid::nil()));
-        TxnError {
-            op_index: operation as usize,
-            what: if lacks_session { phrase::MISSING_SESSION.into() } else { why },
-        }
-    };
+    let error = |txn::Failure { operation, why }| TxnError { op_index: operation as usize, what: why };
     let only_read = call.edge.access.is_on() && headers.contains_key(reply::KNOWN_LEADER);
     // The body says it, so the header is not needed.
     let filtered = only_read.then(|| call.caller.filtered().set(false));

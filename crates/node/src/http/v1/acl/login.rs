@@ -8,8 +8,8 @@ use http::{Method, StatusCode};
 use uuid::Uuid;
 
 use super::{
-    accessor, answer, change_or_refuse, changed, delete, delete_route, everything, fine_name, id_to_set, is_on, made,
-    named, no_token, one, read, read_route, stored, token_of, write_route,
+    accessor, answer, change_or_refuse, delete, delete_route, everything, fine_name, id_to_set, is_on, made, named,
+    no_token, one, read, read_route, stored, token_of, write_route,
 };
 use crate::acl::{Access, Authorizer};
 use crate::api::login as api;
@@ -17,6 +17,7 @@ use crate::convert::acl::{auth_method, binding_rule};
 use crate::http::parameters::{FRESH, WAIT, text};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
+use crate::http::v1::kv;
 use crate::http::{Outcome, ServerCall, extract};
 use crate::limits;
 use crate::login::binding::{self, Bound};
@@ -137,9 +138,10 @@ async fn logout(call: ServerCall) -> Outcome {
 /// The credential or the token itself is the right. A repeated login must not return another client's token, so there is
 /// no request id.
 async fn write_unchecked(call: &ServerCall, change: Change) -> Outcome {
-    match call.store.unchecked().write(None, Command::Acl(Box::new(change))).await?.reply {
+    let response = call.store.unchecked().write_typed(None, Command::Acl(Box::new(change))).await?;
+    match response.reply.map_err(|refusal| Failure::refused(&refusal, Failure::internal))? {
         Reply::Done(false) => Err(no_token()),
-        reply => changed(reply),
+        reply => kv::done(reply),
     }
 }
 

@@ -43,7 +43,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         drafts.chunks(limits::ERASED_AT_ONCE).map(|part| Erasure { drafts: part.into(), ..Erasure::default() });
     let history = (history > 0).then(|| Erasure { history, ..Erasure::default() });
     for erasure in Vec::from_iter(versions.chain(drafts).chain(history)) {
-        match call.store.write(&call.caller, None, command(erasure)).await? {
+        match call.store.write_typed(&call.caller, None, command(erasure)).await? {
             Reply::Done(true) => {}
             refused => return kv::done(refused),
         }

@@ -60,8 +60,8 @@ pub async fn push(call: ServerCall, body: Body) -> Outcome {
         options = WriteOptions { message, ..options };
     }
     let reply = match is_dry {
-        true => call.store.dry_run(&call.caller, commit).await?,
-        false => call.store.commit(&call.caller, call.request_id()?, commit, &options).await?,
+        true => call.store.dry_run_typed(&call.caller, commit).await?,
+        false => call.store.commit_typed(&call.caller, call.request_id()?, commit, &options).await?,
     };
     written(&call, reply, "")
 }
@@ -111,16 +111,14 @@ fn without_values(error: &serde_json::Error) -> String {
 }
 
 fn written(call: &ServerCall, reply: Reply, draft: &str) -> Outcome {
-    let Reply::Folder(outcome) = reply else { return kv::done(reply) };
-    match outcome {
-        folder::Outcome::Written(revision) => Ok(reply::json(
+    match reply {
+        Reply::Folder(folder::Outcome::Written(revision)) => Ok(reply::json(
             &call.head.headers,
             HeaderMap::new(),
             json::to_vec(&api::Written { revision }, call.style()),
         )),
-        folder::Outcome::Conflict(why) => Err(Failure::new(StatusCode::CONFLICT, why)),
-        folder::Outcome::NoDraft => Err(no_draft(&prefix(call)?, draft)),
-        folder::Outcome::OwnDraft => Err(Failure::new(
+        Reply::Folder(folder::Outcome::NoDraft) => Err(no_draft(&prefix(call)?, draft)),
+        Reply::Folder(folder::Outcome::OwnDraft) => Err(Failure::new(
             StatusCode::FORBIDDEN,
             format!(
                 "{}: you have written draft {draft:?}, so another token must publish it, or without access control \
@@ -128,6 +126,7 @@ fn written(call: &ServerCall, reply: Reply, draft: &str) -> Outcome {
                 folder::REVIEW_REQUIRED
             ),
         )),
+        reply => kv::done(reply),
     }
 }
 

@@ -1,0 +1,202 @@
+//! Released functions whose signatures the product no longer uses. They give the sentence of a refusal, at every cluster
+//! version.
+
+use std::borrow::Borrow;
+use std::time::Duration;
+
+use bytes::Bytes;
+use uuid::Uuid;
+
+use crate::api::session::NewSession;
+use crate::budget::{Account, Permit};
+use crate::error::{Error, Result};
+use crate::raft::Raft;
+use crate::state::etcd::{Change, Executed, OpResult, Txn};
+use crate::state::folder::Commit;
+use crate::state::refusal::Refusal;
+use crate::state::{Command, Key, Origin, Quota, Reply, RequestId, Response};
+use crate::store::etcd::{Candidate, EtcdError, EtcdStore, Transacted, Turn};
+use crate::store::{AccessError, Alive, AuthorizedStore, Caller, Consistency, Store, WriteError, WriteOptions};
+
+/// The refusals that any write can meet are errors, and the others are replies.
+fn as_reply(error: WriteError) -> Result<Reply, AccessError> {
+    match &error {
+        WriteError::Refused(Refusal::QuotaExceeded { .. } | Refusal::ReviewRequired { .. })
+        | WriteError::RightsChanged
+        | WriteError::Failed(_) => Err(as_error(error)),
+        WriteError::Refused(refusal) => Ok(refusal.into()),
+    }
+}
+
+fn as_error<E: From<Error>>(error: WriteError<E>) -> E {
+    match error {
+        WriteError::Refused(full @ Refusal::QuotaExceeded { .. }) => Error::Operator(full.to_string()).into(),
+        error => error.untyped(),
+    }
+}
+
+impl Raft {
+    /// Writes a command to the log, from any server, and returns the result of applying it.
+    ///
+    /// # Errors
+    /// [`Error::Unknown`] if the command may have been applied (R3). After any other error it was not.
+    pub async fn propose(&self, origin: impl Into<Origin>, command: impl Borrow<Command>) -> Result<Response> {
+        self.propose_typed(origin, command).await.map(Response::from)
+    }
+}
+
+impl Store {
+    /// See [`Store::write_typed`].
+    pub async fn write(&self, origin: impl Into<Origin>, command: impl Borrow<Command>) -> Result<Response> {
+        self.write_typed(origin, command).await.map(Response::from)
+    }
+
+    /// Waits in the queue of a lock, and returns the fence, or `None` when the wait is over. If `stopping` is ready
+    /// first, the session stays in the queue.
+    pub async fn lock(
+        &self,
+        origin: impl Into<Origin>,
+        lock: Key,
+        session: Uuid,
+        wait: Option<Duration>,
+        stopping: impl Future<Output = ()>,
+    ) -> Result<Option<u64>> {
+        self.lock_typed(origin, lock, session, wait, stopping).await.map_err(WriteError::untyped)
+    }
+
+    /// Creates a session, and returns it with its first lease. Returns `None` if the quota is used up.
+    pub async fn create_session(&self, origin: Origin, new: NewSession, quota: Option<Quota>) -> Result<Option<Alive>> {
+        self.create_session_typed(origin, new, quota).await.map_err(WriteError::untyped)
+    }
+}
+
+impl AuthorizedStore {
+    /// See [`AuthorizedStore::write_typed`].
+    pub async fn write(
+        &self,
+        caller: &Caller,
+        request: Option<RequestId>,
+        command: Command,
+    ) -> Result<Reply, AccessError> {
+        self.write_typed(caller, request, command).await.or_else(as_reply)
+    }
+
+    /// See [`AuthorizedStore::write_with_typed`].
+    pub async fn write_with(
+        &self,
+        caller: &Caller,
+        request: Option<RequestId>,
+        command: Command,
+        options: &WriteOptions,
+    ) -> Result<Reply, AccessError> {
+        self.write_with_typed(caller, request, command, options).await.or_else(as_reply)
+    }
+
+    /// See [`AuthorizedStore::write_catalog_typed`].
+    pub async fn write_catalog(
+        &self,
+        caller: &Caller,
+        request: Option<RequestId>,
+        command: Command,
+    ) -> Result<Reply, AccessError> {
+        self.write_catalog_typed(caller, request, command).await.or_else(as_reply)
+    }
+
+    /// See [`AuthorizedStore::sync_typed`].
+    pub async fn sync(
+        &self,
+        caller: &Caller,
+        request: Option<RequestId>,
+        command: Command,
+    ) -> Result<Reply, AccessError> {
+        self.sync_typed(caller, request, command).await.or_else(as_reply)
+    }
+
+    /// See [`AuthorizedStore::commit_typed`].
+    pub async fn commit(
+        &self,
+        caller: &Caller,
+        request: Option<RequestId>,
+        commit: Commit,
+        options: &WriteOptions,
+    ) -> Result<Reply, AccessError> {
+        self.commit_typed(caller, request, commit, options).await.or_else(as_reply)
+    }
+
+    /// See [`AuthorizedStore::dry_run_typed`].
+    pub async fn dry_run(&self, caller: &Caller, commit: Commit) -> Result<Reply, AccessError> {
+        self.dry_run_typed(caller, commit).await.or_else(as_reply)
+    }
+
+    /// See [`AuthorizedStore::lock_typed`].
+    pub async fn lock(
+        &self,
+        caller: &Caller,
+        request: Option<RequestId>,
+        lock: Key,
+        session: Uuid,
+        wait: Option<Duration>,
+    ) -> Result<Option<u64>, AccessError> {
+        self.lock_typed(caller, request, lock, session, wait).await.map_err(WriteError::untyped)
+    }
+}
+
+impl EtcdStore {
+    /// Executes a transaction. One that only reads needs no entry in the log, and has this consistency.
+    pub async fn transact(&self, caller: &Caller, txn: Txn, consistency: Consistency) -> Result<Transacted, EtcdError> {
+        self.transact_typed(caller, txn, consistency).await.map_err(as_error)
+    }
+
+    /// See [`EtcdStore::transact_charged_typed`].
+    pub async fn transact_charged(
+        &self,
+        client: (&Caller, &Account),
+        txn: Txn,
+        consistency: Consistency,
+        size: &(dyn Fn(&[OpResult]) -> usize + Sync),
+    ) -> Result<(Transacted, Permit), EtcdError> {
+        self.transact_charged_typed(client, txn, consistency, size).await.map_err(as_error)
+    }
+
+    /// See [`EtcdStore::write_typed`].
+    pub async fn write(&self, caller: &Caller, change: Change) -> Result<Executed, EtcdError> {
+        self.write_typed(caller, change).await.map_err(as_error)
+    }
+
+    /// See [`EtcdStore::grant_typed`].
+    pub async fn grant(&self, caller: &Caller, id: i64, ttl: u64) -> Result<(i64, u64, u64), EtcdError> {
+        self.grant_typed(caller, id, ttl).await.map_err(as_error)
+    }
+
+    /// See [`EtcdStore::enqueue_typed`].
+    pub async fn enqueue(
+        &self,
+        caller: &Caller,
+        name: &[u8],
+        lease: i64,
+        value: Option<Bytes>,
+    ) -> Result<Candidate, EtcdError> {
+        self.enqueue_typed(caller, name, lease, value).await.map_err(as_error)
+    }
+
+    /// See [`EtcdStore::wait_for_turn_typed`].
+    pub async fn wait_for_turn(&self, caller: &Caller, candidate: &Candidate) -> Result<Turn, EtcdError> {
+        self.wait_for_turn_typed(caller, candidate).await.map_err(as_error)
+    }
+
+    /// See [`EtcdStore::update_typed`].
+    pub async fn update(
+        &self,
+        caller: &Caller,
+        key: &Key,
+        created: u64,
+        value: Option<Bytes>,
+    ) -> Result<Option<u64>, EtcdError> {
+        self.update_typed(caller, key, created, value).await.map_err(as_error)
+    }
+
+    /// See [`EtcdStore::resign_typed`].
+    pub async fn resign(&self, caller: &Caller, key: &Key, created: i64) -> Result<u64, EtcdError> {
+        self.resign_typed(caller, key, created).await.map_err(as_error)
+    }
+}

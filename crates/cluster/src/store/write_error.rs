@@ -1,0 +1,56 @@
+//! The error of a write, which keeps the type of a refusal until a protocol chooses its status.
+
+use super::AccessError;
+use super::etcd::EtcdError;
+use crate::error::Error;
+use crate::state::refusal::Refusal;
+
+/// Why a write has failed. `E` is the error that reads of the same store have.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum WriteError<E = AccessError> {
+    /// The state has refused the command.
+    Refused(Refusal),
+    /// The client's permissions have changed since they were checked. Nothing was done.
+    RightsChanged,
+    Failed(E),
+}
+
+impl<E: From<Error>> WriteError<E> {
+    /// For a caller that does not decide by the refusal, which becomes [`Error::Request`].
+    pub fn untyped(self) -> E {
+        const RIGHTS_CHANGED: &str =
+            "Nothing was done: the rights have changed since they were looked at; repeat the request";
+        match self {
+            WriteError::Refused(refusal) => Error::from(refusal).into(),
+            WriteError::RightsChanged => Error::Retry(RIGHTS_CHANGED.into()).into(),
+            WriteError::Failed(error) => error,
+        }
+    }
+
+    /// The same error for the store above.
+    pub(super) fn widen<F: From<E>>(self) -> WriteError<F> {
+        match self {
+            WriteError::Refused(refusal) => WriteError::Refused(refusal),
+            WriteError::RightsChanged => WriteError::RightsChanged,
+            WriteError::Failed(error) => WriteError::Failed(error.into()),
+        }
+    }
+}
+
+impl From<Error> for WriteError<Error> {
+    fn from(error: Error) -> Self {
+        WriteError::Failed(error)
+    }
+}
+
+impl<E: Into<AccessError>> From<E> for WriteError<AccessError> {
+    fn from(error: E) -> Self {
+        WriteError::Failed(error.into())
+    }
+}
+
+impl<E: Into<EtcdError>> From<E> for WriteError<EtcdError> {
+    fn from(error: E) -> Self {
+        WriteError::Failed(error.into())
+    }
+}

@@ -1,0 +1,86 @@
+//! The status of a write that the state has refused.
+
+use http::StatusCode;
+
+use super::reply::Failure;
+use crate::api::phrase;
+use crate::state::refusal::{Entity, Refusal};
+use crate::state::replica::Dataset;
+use crate::store::WriteError;
+
+impl Failure {
+    /// Most refusals say that the request is invalid. Consul's status for that differs between endpoints, so `invalid`
+    /// chooses it.
+    pub(crate) fn refused(refusal: &Refusal, invalid: fn(String) -> Failure) -> Failure {
+        let text = refusal.to_string();
+        match refusal {
+            Refusal::QuotaExceeded { .. } => Failure::internal(text),
+            // These are final. After a 500, the clients of locks would try again.
+            Refusal::ReviewRequired { .. }
+            | Refusal::LockWithoutValue { .. }
+            | Refusal::ReadOnlyCopy { dataset: Dataset::Prefix(_), .. } => Failure::bad_request(text),
+            Refusal::TxnReadsTooMuch { .. } => Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text),
+            Refusal::AclNameTaken { name, what: Entity::Policy, .. } => {
+                Failure::internal(phrase::name_taken("Policy", name))
+            }
+            Refusal::AclNameTaken { name, what: Entity::Role, .. } => {
+                Failure::internal(phrase::name_taken("Role", name))
+            }
+            // The endpoint for transactions shows the operations itself, so a client has used a request id twice.
+            Refusal::RolledBack(_) => Failure::internal("bug: the answer to another kind of write"),
+            _ if refusal.is_conflict() => Failure::new(StatusCode::CONFLICT, text),
+            _ => invalid(text),
+        }
+    }
+
+    /// [`Failure::refused`] for any error of a write.
+    pub(crate) fn of_write(error: WriteError, invalid: fn(String) -> Failure) -> Failure {
+        match error {
+            WriteError::Refused(refusal) => Failure::refused(&refusal, invalid),
+            error => error.untyped().into(),
+        }
+    }
+}
+
+/// For the endpoints that answer an invalid request with 400.
+impl From<WriteError> for Failure {
+    fn from(error: WriteError) -> Failure {
+        Failure::of_write(error, Failure::bad_request)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use uuid::Uuid;
+
+    use super::*;
+    use crate::state::refusal::TypedResponse;
+    use crate::state::{FACTS_VERSION, Key, STATE_FORMAT};
+
+    /// The failure at a follower, in a cluster of this version. The endpoint answers an invalid request with 418.
+    fn forwarded(refusal: &Refusal, version: u8) -> String {
+        let response = TypedResponse { revision: 1, reply: Err(refusal.clone()) }.encode(version).decode();
+        Failure::refused(&response.reply.unwrap_err(), |text| Failure::new(StatusCode::IM_A_TEAPOT, text)).to_string()
+    }
+
+    #[test]
+    fn the_type_of_a_refusal_decides_its_status_and_the_words_of_a_client_do_not() {
+        for version in [FACTS_VERSION, STATE_FORMAT] {
+            for (refusal, status) in [
+                (Refusal::QuotaExceeded { bytes: 2, quota: 1 }, 500),
+                (Refusal::ReviewRequired { prefix: "p".into(), key: "pk".into() }, 400),
+                (Refusal::LockWithoutValue { key: "pk".into(), prefix: "p".into() }, 400),
+                (Refusal::ReadOnlyCopy { dataset: Dataset::Prefix("p".into()), source: "dc2".into() }, 400),
+                (Refusal::ReadOnlyCopy { dataset: Dataset::Acl, source: "dc2".into() }, 418),
+                (Refusal::TxnReadsTooMuch { size: 1 }, 413),
+                (Refusal::UploadLost, 409),
+            ] {
+                assert_eq!(forwarded(&refusal, version), format!("{status} {refusal}"));
+                let quoting = Refusal::LockedTwice { key: Key::from(&*refusal.to_string()) };
+                assert_eq!(forwarded(&quoting, version), format!("418 {quoting}"));
+            }
+            let taken = Refusal::AclNameTaken { name: "r".into(), what: Entity::Role, owner: Uuid::max() };
+            assert_eq!(forwarded(&taken, version), "500 Invalid Role: A Role with Name \"r\" already exists");
+        }
+    }
+}
