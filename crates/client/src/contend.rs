@@ -2,7 +2,8 @@
 
 use uuid::Uuid;
 
-use super::http::{Http, names_invalid_session};
+use super::cause::Cause;
+use super::http::Http;
 use super::keeper::{Keeper, KeeperOptions};
 use super::patience::{left, persist};
 use crate::error::{Error, Result};
@@ -43,7 +44,7 @@ impl Contest<'_> {
                 _ = keeper.lost() => None,
                 taken = take(keeper.session()) => match taken {
                     // The keeper would notice it only at its next renewal.
-                    Err(error) if is_invalid_session(&error) && !self.left().is_zero() => {
+                    Err(error) if Cause::of(&error) == Some(Cause::InvalidSession) && !self.left().is_zero() => {
                         self.http.world().sleep(limits::LOCK_RETRY.min(self.left() / 2)).await;
                         None
                     }
@@ -107,8 +108,4 @@ impl Contest<'_> {
     pub fn last_try(&self) -> Instant {
         self.deadline().max(self.http.now() + self.session.ttl)
     }
-}
-
-fn is_invalid_session(error: &Error) -> bool {
-    matches!(error, Error::Request(why) if error.http_status() == Some(500) && names_invalid_session(why))
 }

@@ -21,10 +21,10 @@ use hyper_util::rt::TokioIo;
 use tokio::sync::Mutex;
 
 use super::address::Address;
+use super::cause::Cause;
 use super::path;
 use super::snapshot::Pieces;
 use super::token::Token;
-use crate::api::phrase;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::tls;
@@ -114,18 +114,15 @@ impl Reply {
         match self.status {
             StatusCode::PAYLOAD_TOO_LARGE => Error::TooLarge(message),
             StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => Error::Retry(message),
-            _ if text.ends_with(phrase::NO_PATH) || names_invalid_session(text) => Error::Request(message),
+            _ if matches!(Cause::of_body(text), Some(Cause::NoPathToDatacenter | Cause::InvalidSession)) => {
+                Error::Request(message)
+            }
             // Consul answers 500 for a wrong number as well as for a lost leader. So the client cannot know whether
             // something was done.
             status if status.is_server_error() => Error::Unknown(message),
             _ => Error::Request(message),
         }
     }
-}
-
-/// Whether the text of an error says that a session does not exist. Its id follows the phrase, in quotes.
-pub(super) fn names_invalid_session(text: &str) -> bool {
-    text.split_once(phrase::INVALID_SESSION).is_some_and(|(_, rest)| rest.starts_with(" \""))
 }
 
 /// The beginning of an answer on a new connection.

@@ -94,6 +94,7 @@ pub mod address;
 pub mod agent;
 mod body;
 pub mod catalog;
+mod cause;
 mod cluster;
 mod contend;
 pub mod election;

@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use uuid::Uuid;
 
+use super::cause::Cause;
 use super::contend::Contest;
 use super::http::Http;
 use super::keeper::{Keeper, KeeperOptions, Loss};
@@ -204,10 +205,7 @@ impl Lock {
 
 /// A holder that repeated its write until the quota has room would keep the lock from all others.
 fn final_at_quota(error: Error) -> Error {
-    match error {
-        Error::Unknown(why) if why.contains("Storage quota exceeded") => Error::Request(why),
-        error => error,
-    }
+    if Cause::of(&error) == Some(Cause::QuotaExceeded) { Error::Request(error.to_string()) } else { error }
 }
 
 struct Held {

@@ -280,7 +280,7 @@ impl rpc::Service for Service {
             LOCATE_WAN => {
                 Err(Error::Request("this port is for gossip within its datacenter: name ports.serf_wan".into()))
             }
-            _ => Err(Error::Request(format!("this node knows no exchange of kind {kind}: upgrade it"))),
+            _ => Err(unknown_exchange(kind)),
         }
     }
 
@@ -306,6 +306,11 @@ impl Service {
         }
         Ok(inner)
     }
+}
+
+/// Peers recognize this error by its text, which is the same in all versions.
+pub(super) fn unknown_exchange(kind: u8) -> Error {
+    Error::Request(format!("this node knows no exchange of kind {kind}: upgrade it"))
 }
 
 #[cfg(test)]

@@ -9,12 +9,13 @@ use bytes::Bytes;
 use futures_util::future::{self, join_all};
 
 use super::card::Gone;
-use super::exchange::{read, write};
+use super::exchange::{read, unknown_exchange, write};
 use super::{Inner, Life, Member, discover, known};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::rpc::{self, Client, Refusal, RpcError};
+use crate::world::Instant;
 
 /// The call that asks for the gossip port of a node. Both of its ports answer it. It comes before the first exchange
 /// with a configured address, because the numbers of gossip's other calls are those of raft on the port for servers.
@@ -197,9 +198,6 @@ impl Inner {
         let attempts = others.into_iter().take(limits::JOINED_AT_ONCE).map(|address| async move {
             match if configured { self.locate(address).await } else { Ok(address) } {
                 Ok(address) => (address, self.exchange(address).await),
-                Err(RpcError::NotSent { peer, reason }) if self.meets_consul(address, &reason).await => {
-                    (address, Err(RpcError::NotSent { peer, reason: discover::IS_CONSUL.into() }))
-                }
                 Err(error) => (address, Err(error)),
             }
         });
@@ -219,19 +217,33 @@ impl Inner {
         (joined, failed)
     }
 
-    /// Asks only where something has accepted the connection, and failed the handshake.
-    async fn meets_consul(&self, address: SocketAddr, reason: &str) -> bool {
-        let is_absent = ["Connection refused", "no connection within"].iter().any(|words| reason.starts_with(words));
-        !is_absent && discover::is_consul(&self.world, address).await
-    }
-
     /// The gossip address of the node that has this address for gossip, or as its port for servers.
     async fn locate(&self, address: SocketAddr) -> Result<SocketAddr, RpcError> {
-        if self.area.is_wan() {
-            return self.locate_wan(address).await;
-        }
         let began = self.world.clock.now();
-        let mut response = self.call_locate(&self.identity, address).await;
+        let client = self.locating_client(&self.identity, address);
+        let response = self.call_locate_with(&client).await;
+        let is_absent = client.is_peer_absent();
+        drop(client);
+        let located = match self.area.is_wan() {
+            true => self.locate_wan(address, response).await,
+            false => self.locate_lan(address, response, began).await,
+        };
+        match located {
+            // Looks for Consul only where something has accepted the connection, and failed the handshake.
+            Err(RpcError::NotSent { peer, .. }) if !is_absent && discover::is_consul(&self.world, address).await => {
+                Err(RpcError::NotSent { peer, reason: discover::IS_CONSUL.into() })
+            }
+            located => located,
+        }
+    }
+
+    /// Continues with the response to the first call.
+    async fn locate_lan(
+        &self,
+        address: SocketAddr,
+        mut response: Result<Bytes, RpcError>,
+        began: Instant,
+    ) -> Result<SocketAddr, RpcError> {
         // The port for servers can require certificates that gossip does not use.
         if matches!(response, Err(RpcError::NotSent { .. } | RpcError::Refused { .. }))
             && self.world.clock.now().since(began) < limits::RPC_CONNECT
@@ -245,7 +257,7 @@ impl Inner {
             Err(error) => return Err(error),
         };
         // An older version lacks the call. Its error shows which port this is, and a server may use a usual gossip port.
-        if error.to_string().contains("knows no exchange") {
+        if error == unknown_exchange(LOCATE) {
             return Ok(address);
         }
         for port in BTreeSet::from([self.settings.port, limits::GOSSIP_PORT]) {
@@ -261,8 +273,11 @@ impl Inner {
 
     /// The same in the WAN pool. A server that has not needed its usual port so far opens it when it is asked on the port
     /// for servers.
-    async fn locate_wan(&self, address: SocketAddr) -> Result<SocketAddr, RpcError> {
-        let mut response = self.call_locate(&self.identity, address).await;
+    async fn locate_wan(
+        &self,
+        address: SocketAddr,
+        mut response: Result<Bytes, RpcError>,
+    ) -> Result<SocketAddr, RpcError> {
         if matches!(response, Err(RpcError::NotSent { .. })) && address.port() == self.area.default_port() {
             let second = self.call_locate(&self.identity, (address.ip(), limits::SERVER_PORT).into()).await;
             response = match (response, second) {
@@ -276,8 +291,15 @@ impl Inner {
     }
 
     async fn call_locate(&self, identity: &rpc::Identity, address: SocketAddr) -> Result<Bytes, RpcError> {
+        self.call_locate_with(&self.locating_client(identity, address)).await
+    }
+
+    fn locating_client(&self, identity: &rpc::Identity, address: SocketAddr) -> Client {
+        Client::new(&self.world, &identity.in_cluster(None), address, None)
+    }
+
+    async fn call_locate_with(&self, client: &Client) -> Result<Bytes, RpcError> {
         let kind = if self.area.is_wan() { LOCATE_WAN } else { LOCATE };
-        let client = Client::new(&self.world, &identity.in_cluster(None), address, None);
         client.call(kind, Bytes::new(), limits::EXCHANGE_WAIT).await
     }
 }

@@ -54,6 +54,11 @@ impl Client {
         self.dialer.last_failure()
     }
 
+    /// Whether the last attempt to connect found a closed port, or timed out.
+    pub(crate) fn is_peer_absent(&self) -> bool {
+        self.dialer.is_peer_absent()
+    }
+
     /// Sends a call, and waits for the answer until the deadline. If the deadline passes or the future is dropped, the
     /// peer is told to stop.
     ///

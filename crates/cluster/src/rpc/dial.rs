@@ -27,12 +27,14 @@ struct Failures {
     /// The end of the pause, and the error for all attempts until then.
     pause: Option<(Instant, RpcError)>,
     failed: Option<Instant>,
+    /// Whether nothing listened or responded at the last attempt.
+    is_absent: bool,
 }
 
 impl Default for Failures {
     fn default() -> Failures {
         let backoff = Backoff::new(limits::RPC_BACKOFF_FIRST, limits::RPC_BACKOFF_CAP);
-        Failures { backoff, pause: None, failed: None }
+        Failures { backoff, pause: None, failed: None, is_absent: false }
     }
 }
 
@@ -54,17 +56,26 @@ impl Dialer {
         hold(&self.failures).failed
     }
 
+    pub(super) fn is_peer_absent(&self) -> bool {
+        hold(&self.failures).is_absent
+    }
+
     /// Connects and does the handshake, within [`limits::RPC_CONNECT`].
     pub(super) async fn dial(&self, hello: &Hello) -> Result<BoxStream, RpcError> {
+        let mut is_refused = false;
         let connected = self.world.timeout(limits::RPC_CONNECT, async {
-            let stream = self.world.net.connect(self.peer).await.map_err(|e| self.not_sent(e.to_string()))?;
+            let stream = self.world.net.connect(self.peer).await;
+            is_refused = stream.as_ref().is_err_and(|error| error.kind() == std::io::ErrorKind::ConnectionRefused);
+            let stream = stream.map_err(|e| self.not_sent(e.to_string()))?;
             let known = self.identity.guard.connect(&self.world, stream).await;
             let mut stream = known.map_err(|lost| self.not_sent(lost.to_string()))?;
             greet(&mut stream, hello, self.peer, self.identity.admission()).await?;
             Ok(stream)
         });
         let late = || Err(self.not_sent(format!("no connection within {:?}", limits::RPC_CONNECT)));
-        let connected = connected.await.unwrap_or_else(late);
+        let connected = connected.await;
+        hold(&self.failures).is_absent = is_refused || connected.is_none();
+        let connected = connected.unwrap_or_else(late);
         match &connected {
             Ok(_) => *hold(&self.failures) = Failures::default(),
             Err(error) => self.failed(error.clone()),

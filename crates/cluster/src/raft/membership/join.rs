@@ -309,11 +309,11 @@ impl Raft {
     }
 
     /// Asks several members, one after the other. A server that has left or was removed cannot help.
-    async fn ask_any_to_join(&self, members: &[SocketAddr], wish: &Join) -> Result<()> {
+    async fn ask_any_to_join(&self, members: &[SocketAddr], wish: &Join) -> Result<(), JoinError> {
         let mut outcome = Ok(());
         for address in members {
-            outcome = self.ask_to_join(*address, wish).await;
-            if outcome.as_ref().err().is_none_or(is_name_taken) {
+            outcome = self.ask_to_join(*address, wish).await.map_err(JoinError::from);
+            if matches!(outcome, Ok(()) | Err(JoinError::NameTaken(_))) {
                 break;
             }
         }
@@ -341,8 +341,20 @@ fn is_namesake(one: &Member, other: &Member) -> bool {
     one.address != other.address && one.name.eq_ignore_ascii_case(&other.name)
 }
 
-fn is_name_taken(error: &Error) -> bool {
-    error.to_string().contains(NAME_TAKEN)
+/// Why a server has not joined.
+#[derive(Debug, thiserror::Error)]
+enum JoinError {
+    /// Another attempt would fail too.
+    #[error(transparent)]
+    NameTaken(Error),
+    #[error(transparent)]
+    Other(Error),
+}
+
+impl From<Error> for JoinError {
+    fn from(error: Error) -> JoinError {
+        if error.to_string().contains(NAME_TAKEN) { JoinError::NameTaken(error) } else { JoinError::Other(error) }
+    }
 }
 
 /// Refuses to found a cluster while two of its servers have one name.
@@ -432,13 +444,13 @@ pub(crate) async fn run(raft: Raft) {
             greetings.iter().filter(|(_, greeting)| greeting.initialized).map(|(at, _)| *at).collect();
         let tried = match members.is_empty() {
             // The leader itself has a new address.
-            _ if raft.lead().is_ok() => raft.join(raft.wish(lost)).await,
+            _ if raft.lead().is_ok() => raft.join(raft.wish(lost)).await.map_err(JoinError::from),
             false => raft.ask_any_to_join(&members, &raft.wish(lost)).await,
-            true if !raft.initialized() => raft.found(&greetings).await,
+            true if !raft.initialized() => raft.found(&greetings).await.map_err(JoinError::from),
             true => Ok(()),
         };
         if let Err(error) = tried {
-            if is_name_taken(&error) {
+            if let JoinError::NameTaken(error) = &error {
                 joining.gave_up.send_replace(Some(Error::Operator(format!("cannot join the cluster: {error}"))));
                 return;
             }

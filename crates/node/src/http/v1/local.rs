@@ -1,6 +1,7 @@
 //! `/v1/agent/service`, `check`, `health` and `maintenance`: the services and checks of this node.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
 
 use axum::body::Body;
 use http::header::{ACCEPT, CONTENT_TYPE};
@@ -258,20 +259,20 @@ pub async fn register(call: Call, body: Body) -> Outcome {
     let mut all = all.map_err(|why| Failure::bad_request(format!("Request decode failed: {why}")))?;
     all.service.check_proxy().map_err(|why| Failure::bad_request(format!("Validation failed: {why}")))?;
     let asked = Vec::from_iter(all.clone().definitions());
-    let agent = authorize(&call, move |authorizer| asked.iter().try_for_each(|one| authorizer.service(one))).await?;
+    let guarded = authorize(&call, move |authorizer| asked.iter().try_for_each(|one| authorizer.service(one))).await?;
     for definition in [&mut all.service].into_iter().chain(&mut all.sidecar) {
         definition.token = call.caller.token().into();
         // The checks get the token of their service.
         definition.check.iter_mut().chain(&mut definition.checks).for_each(|check| check.token.clear());
     }
-    done(agent.register_all(all, replace).await)
+    guarded.respond(guarded.agent.register_all(all, replace).await)
 }
 
 /// `PUT /v1/agent/service/deregister/:id`
 pub async fn deregister(call: Call) -> Outcome {
     let id = named(&call, "/v1/agent/service/deregister/", "service ID")?;
-    let agent = demand(&call, Owner::Service(id.clone())).await?;
-    done(agent.deregister(&id).await)
+    let guarded = demand(&call, Owner::Service(id.clone())).await?;
+    guarded.respond(guarded.agent.deregister(&id).await)
 }
 
 /// `PUT /v1/agent/service/maintenance/:id`
@@ -290,26 +291,26 @@ async fn maintain(call: &Call, service: Option<&str>) -> Outcome {
     if !query.has("enable") {
         return Err(Failure::bad_request("Missing value for enable: use true or false"));
     }
-    let agent = demand(call, service.map_or(Owner::Node, |id| Owner::Service(id.into()))).await?;
+    let guarded = demand(call, service.map_or(Owner::Node, |id| Owner::Service(id.into()))).await?;
     let reason = query.text("reason").unwrap_or_default();
     let reason = query.switch("enable")?.then_some(&*reason);
-    done(agent.maintain_with(service, reason, call.caller.token().into()).await)
+    guarded.respond(guarded.agent.maintain_with(service, reason, call.caller.token().into()).await)
 }
 
 /// `PUT /v1/agent/check/register`
 pub async fn register_check(call: Call, body: Body) -> Outcome {
     let mut definition: CheckDefinition = read(&call, body).await?;
     let asked = definition.clone();
-    let agent = authorize(&call, move |authorizer| authorizer.check(&asked, None)).await?;
+    let guarded = authorize(&call, move |authorizer| authorizer.check(&asked, None)).await?;
     definition.token = call.caller.token().into();
-    done(agent.register_check(definition).await)
+    guarded.respond(guarded.agent.register_check(definition).await)
 }
 
 /// `PUT /v1/agent/check/deregister/:id`
 pub async fn deregister_check(call: Call) -> Outcome {
     let id = named(&call, "/v1/agent/check/deregister/", "check ID")?;
-    let agent = demand(&call, Owner::Check(id.clone())).await?;
-    done(agent.deregister_check(&id).await)
+    let guarded = demand(&call, Owner::Check(id.clone())).await?;
+    guarded.respond(guarded.agent.deregister_check(&id).await)
 }
 
 /// `PUT /v1/agent/check/pass/:id`
@@ -329,21 +330,21 @@ pub async fn fail(call: Call) -> Outcome {
 
 async fn report(call: &Call, route: &str, status: Status) -> Outcome {
     let (query, id) = (&call.query, named(call, route, "check ID")?);
-    let agent = demand(call, Owner::Check(id.clone())).await?;
+    let guarded = demand(call, Owner::Check(id.clone())).await?;
     let note = query.text("note").unwrap_or_default();
-    done(agent.report(&id, status, &note).await)
+    guarded.respond(guarded.agent.report(&id, status, &note).await)
 }
 
 /// `PUT /v1/agent/check/update/:id`
 pub async fn update(call: Call, body: Body) -> Outcome {
     let id = named(&call, "/v1/agent/check/update/", "check ID")?;
     let CheckUpdate { status, output } = read(&call, body).await?;
-    let agent = demand(&call, Owner::Check(id.clone())).await?;
+    let guarded = demand(&call, Owner::Check(id.clone())).await?;
     let known = to_api::status_named(&status);
     let status = known.ok_or_else(|| {
         Failure::bad_request(format!("Invalid check status {status:?}: use passing, warning or critical"))
     })?;
-    done(agent.report(&id, status, &output).await)
+    guarded.respond(guarded.agent.report(&id, status, &output).await)
 }
 
 /// `GET /v1/agent/health/service/id/:id`
@@ -452,7 +453,7 @@ fn service_of(call: &Call, own: &OwnService) -> AgentService {
 }
 
 /// Checks the client's right to something of this node. If that does not exist, the handler says so.
-async fn demand(call: &Call, owner: Owner) -> Result<Agent, Failure> {
+async fn demand(call: &Call, owner: Owner) -> Result<Guarded, Failure> {
     authorize(call, move |authorizer| authorizer.item(&owner, Access::Write)).await
 }
 
@@ -461,17 +462,31 @@ async fn demand(call: &Call, owner: Owner) -> Result<Agent, Failure> {
 async fn authorize(
     call: &Call,
     check: impl Fn(&LocalAuthorizer<'_>) -> Result<(), Denied> + Send + Sync + 'static,
-) -> Result<Agent, Failure> {
+) -> Result<Guarded, Failure> {
     let edge = call.edge.clone();
     let check = move |sight: &Authorizer, local: &Local| {
         check(&LocalAuthorizer { rights: sight.rights(), node: &edge.identity, local })
     };
     let sight = call.demand(&|sight| call.edge.node.agent.look(|local| check(sight, local))).await?;
-    Ok(call
-        .edge
-        .node
-        .agent
-        .guarded(move |local| check(&sight, local).map_err(|denied| Refused::Denied(denied.to_string()))))
+    let denied = Arc::new(OnceLock::new());
+    let noted = denied.clone();
+    let guard = move |local: &Local| {
+        check(&sight, local).map_err(|denied| Refused::Denied(noted.get_or_init(|| denied).to_string()))
+    };
+    Ok(Guarded { agent: call.edge.node.agent.guarded(guard), denied })
+}
+
+/// The agent, for one change of one client.
+struct Guarded {
+    agent: Agent,
+    /// The permission that the client lacked at the moment of the change. [`Refused`] has no variant for it.
+    denied: Arc<OnceLock<Denied>>,
+}
+
+impl Guarded {
+    fn respond(&self, result: Result<(), Refused>) -> Outcome {
+        self.denied.get().map_or_else(|| done(result), |denied| Err(denied.clone().into()))
+    }
 }
 
 /// Reads a service of this node with the client's right to it. Also returns the number of the agent's changes.
@@ -504,7 +519,6 @@ fn done(done: Result<(), Refused>) -> Outcome {
         Ok(()) => return Ok(reply::empty(StatusCode::OK, HeaderMap::new())),
         Err(Refused::Invalid(_)) => StatusCode::BAD_REQUEST,
         Err(Refused::Missing(_)) => StatusCode::NOT_FOUND,
-        Err(Refused::Denied(why)) if why.starts_with("Permission denied") => StatusCode::FORBIDDEN,
         Err(Refused::Denied(_)) => StatusCode::INTERNAL_SERVER_ERROR,
     };
     Err(Failure::new(status, done.map_or_else(|refused| refused.text().to_string(), |()| String::new())))
