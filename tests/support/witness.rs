@@ -88,6 +88,13 @@ impl Witness {
         *self.shared.servers.lock().unwrap() = servers;
     }
 
+    /// Runs a function while the clients begin no new round of requests.
+    pub fn paused(&self, work: impl FnOnce()) {
+        // Each client takes this lock to choose its next server.
+        let _servers = self.shared.servers.lock().unwrap();
+        work();
+    }
+
     /// Waits until this number of further writes was acknowledged.
     pub fn wait_for(&self, more: usize) {
         let count = || self.shared.acknowledged.lock().unwrap().len();

@@ -5,11 +5,14 @@
 #[path = "../support/mod.rs"]
 mod support;
 
+mod refused;
+
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
 use quorate::state::STATE_FORMAT;
+use refused::RefusedWrites;
 use serde_json::Value;
 use support::cluster::Cluster;
 use support::witness::Witness;
@@ -39,6 +42,7 @@ struct Upgrade {
     cluster: Cluster,
     hosts: Vec<Agent>,
     witness: Witness,
+    refused: RefusedWrites,
     /// The locked keys, with their sessions and indexes.
     locks: Value,
     /// The cluster version of the release.
@@ -58,9 +62,10 @@ impl Upgrade {
             }
         }
         let (witness, locks) = (Witness::start(cluster.all(), 2), hosts[0].get("/v1/kv/locks/?recurse").json());
-        let mut upgrade = Upgrade { cluster, hosts, witness, locks, from: 0 };
-        upgrade.check();
+        let mut upgrade = Upgrade { cluster, hosts, witness, refused: RefusedWrites::default(), locks, from: 0 };
+        upgrade.witness.wait_for(200);
         upgrade.from = version(&upgrade.cluster.agents[&0]);
+        upgrade.check();
         upgrade
     }
 
@@ -68,10 +73,14 @@ impl Upgrade {
         self.from < STATE_FORMAT.into()
     }
 
-    /// Writes flow through all agents, and every lock has its first holder.
-    fn check(&self) {
-        self.witness.use_servers(self.hosts.iter().map(|host| host.http).chain(self.cluster.all()).collect());
+    /// Writes flow through all agents, refusals are remembered, all servers run and have the same digest, and every
+    /// lock has its first holder.
+    fn check(&mut self) {
+        let agents = Vec::from_iter(self.hosts.iter().map(|host| host.http).chain(self.cluster.all()));
+        self.witness.use_servers(agents.clone());
         self.witness.wait_for(200);
+        self.refused.send_and_repeat(&agents, self.from);
+        self.witness.paused(|| self.cluster.wait_for_one_truth());
         for host in &self.hosts {
             assert_eq!(host.get("/v1/kv/locks/?recurse").json(), self.locks);
             assert_eq!(host.get("/v1/health/service/web?passing").json().as_array().unwrap().len(), 2);
@@ -122,7 +131,7 @@ impl Upgrade {
         assert_eq!(status()["EnforceAgentTokens"], self.from >= 8, "the default of the release stays");
     }
 
-    fn finish(self) -> Cluster {
+    fn finish(mut self) -> Cluster {
         self.wait_for_version();
         assert_eq!(stderr(&self.hosts[0].run(ENFORCE)), "");
         self.check();
@@ -143,6 +152,7 @@ fn servers_first_with_a_rollback_on_the_way() {
     upgrade.restart_server(0, program());
     for leader in [1, 0] {
         upgrade.lead(leader);
+        upgrade.check();
         let refusal = stderr(&upgrade.cluster.agents[&0].run(ENFORCE));
         assert!(
             if upgrade.from < 8 { refusal.contains("upgrade all servers") } else { refusal.is_empty() },
@@ -205,7 +215,10 @@ fn client_agents_first_and_an_old_server_afterwards() {
     cluster.program = release();
     cluster.start(2);
     let mut old = cluster.agents.remove(&2).unwrap();
-    assert!(old.wait() == Some(1) && old.log().contains("start the version that wrote it"));
+    assert_eq!(old.wait(), Some(1));
+    // It meets either a row of the new format or the new cluster version first.
+    let log = old.log();
+    assert!(log.contains("start the version that wrote it") || log.contains("start a newer one"), "{log}");
     drop(old);
     fs::remove_dir_all(cluster.data(2)).unwrap();
     cluster.start(2);
