@@ -582,7 +582,7 @@ impl Inner {
     }
 
     /// Sets the timers and publishes the members after an update. Returns the datagrams to send.
-    fn apply(&self, core: &mut Core, now: Instant, wishes: Wishes) -> Vec<swim::Datagram> {
+    fn apply(&self, core: &mut Core, now: Instant, wishes: Wishes) -> Vec<swim::Outgoing> {
         wishes.missed.into_iter().for_each(|member| core.missed_ping(member, now));
         let next = core.timers.first_key_value().map(|((at, _), _)| *at);
         for (after, timer) in wishes.timers {
@@ -619,7 +619,7 @@ impl Inner {
         wishes.datagrams
     }
 
-    async fn send_all(&self, datagrams: Vec<swim::Datagram>) {
+    async fn send_all(&self, datagrams: Vec<swim::Outgoing>) {
         for (to, run_id, datagram) in datagrams {
             let datagram = self.seal().close(&self.keyring.keys(), run_id, &datagram);
             if let Err(error) = self.socket.send_to(&datagram, to).await {

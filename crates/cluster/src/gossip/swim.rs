@@ -53,13 +53,13 @@ pub fn config(timing: &GossipLan, members: usize) -> Config {
 }
 
 /// The address and the `run_id` of a receiver, and the bytes for it.
-pub type Datagram = (SocketAddr, u64, Vec<u8>);
+pub type Outgoing = (SocketAddr, u64, Vec<u8>);
 
 /// What the protocol asks its caller to do.
 #[derive(Default)]
 pub struct Wishes {
     /// The datagrams to send.
-    pub datagrams: Vec<Datagram>,
+    pub datagrams: Vec<Outgoing>,
     /// The timers to set.
     pub timers: Vec<(Duration, Timer<Card>)>,
     /// The members that have missed a ping.
