@@ -16,7 +16,8 @@ use crate::api::sidecar::PROXY;
 use crate::client::http::{Http, Reply};
 use crate::client::path::Path;
 use crate::error::Error;
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexGuard};
+use quorate_base::sync::MutexExt;
 
 #[derive(PartialEq)]
 pub(super) struct Endpoint {
@@ -58,7 +59,7 @@ fn endpoints(entries: impl IntoIterator<Item = ServiceEntry>) -> impl Iterator<I
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.locked()
 }
 
 impl Discovery {

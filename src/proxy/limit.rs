@@ -1,9 +1,10 @@
 //! Counts the open connections to the service and to each upstream, for the limits that the operator has set.
 
+use quorate_base::sync::MutexExt;
 use std::collections::BTreeMap;
 use std::io;
 
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexGuard};
 
 /// Where a connection leads.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,7 +35,7 @@ impl OpenConnections {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Destination, u64>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 }
 

@@ -12,7 +12,7 @@ use crate::codec::{self, Stored};
 use crate::error::{Error, Result};
 use crate::secret::Secret;
 use crate::storage::small;
-use crate::sync::{Mutex, PoisonError};
+use crate::sync::{Mutex, MutexExt};
 use crate::world::World;
 
 /// The tokens of this agent. Those from the API override the configuration.
@@ -129,7 +129,7 @@ impl Tokens {
 
     /// Makes a change, and returns the tokens from the API.
     fn change(&self, change: impl FnOnce(&mut Parts)) -> Named {
-        let mut parts = self.parts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut parts = self.parts.locked();
         change(&mut parts);
         self.now.store(Arc::new(parts.together()));
         self.changes.send_replace(());

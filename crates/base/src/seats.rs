@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use crate::limits;
-use crate::sync::{Mutex, PoisonError};
+use crate::sync::{Mutex, MutexExt};
 
 /// The number of connections that a port may have. It wants `wanted` of them, and `open_files` may be open. Each
 /// connection is an open file, and the log stops if it cannot open its next file. So all ports together leave
@@ -46,7 +46,7 @@ impl Seats {
     pub fn admit(self: &Arc<Self>, client: IpAddr) -> Admission {
         // A client can use IPv4 on an IPv6 socket.
         let client = client.to_canonical();
-        let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.counts.locked();
         if counts.total >= self.most {
             return Admission::Full;
         }
@@ -70,7 +70,7 @@ pub struct Seat {
 
 impl Drop for Seat {
     fn drop(&mut self) {
-        let mut counts = self.seats.counts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.seats.counts.locked();
         counts.total -= 1;
         let Some(client) = self.client else { return };
         if let Some(own) = counts.clients.get_mut(&client) {

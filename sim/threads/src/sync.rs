@@ -8,6 +8,16 @@ use std::task::{Context, Poll, Waker};
 pub use shuttle::sync::{Mutex, MutexGuard};
 pub use std::sync::{Arc, PoisonError};
 
+pub trait MutexExt<T> {
+    fn locked(&self) -> MutexGuard<'_, T>;
+}
+
+impl<T> MutexExt<T> for Mutex<T> {
+    fn locked(&self) -> MutexGuard<'_, T> {
+        self.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 /// One permit for the next who asks; or all who have asked, whether polled or not.
 #[derive(Default)]
 pub struct Notify(Mutex<Inner>);
@@ -26,7 +36,7 @@ impl Notify {
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 
     pub fn notify_one(&self) {

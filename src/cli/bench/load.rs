@@ -14,6 +14,7 @@ use super::{Meter, Plan, Spent, Until, show};
 use crate::error::Error;
 use crate::limits;
 use crate::world::{Instant, Sleep, World};
+use quorate_base::sync::MutexExt;
 
 /// The results of all operations.
 pub struct Tally {
@@ -47,7 +48,7 @@ struct Shared {
 
 impl Shared {
     fn tally<T>(&self, with: impl FnOnce(&mut Tally) -> T) -> T {
-        with(&mut self.tally.lock().unwrap_or_else(PoisonError::into_inner))
+        with(&mut self.tally.locked())
     }
 
     fn error(&self, kind: String) {

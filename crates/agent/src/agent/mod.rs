@@ -47,7 +47,7 @@ use crate::gossip::Gossip;
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::state::catalog::{Node, Status};
-use crate::sync::{Mutex, MutexGuard, Notify, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
 use crate::tls::Certificates;
 use crate::tokens::Tokens;
 use crate::world::{Instant, Task, World};
@@ -389,11 +389,11 @@ impl Agent {
 impl Inner {
     fn local(&self) -> MutexGuard<'_, Local> {
         // A change that panicked may be incomplete. The catalog is compared with it, so both stay equal.
-        self.local.lock().unwrap_or_else(PoisonError::into_inner)
+        self.local.locked()
     }
 
     fn refused(&self) -> MutexGuard<'_, Refusals> {
-        self.refused.lock().unwrap_or_else(PoisonError::into_inner)
+        self.refused.locked()
     }
 
     /// Makes a change, and wakes the tasks that wait for changes.

@@ -25,7 +25,7 @@ use crate::config::BackupSchedule;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::store::{Backup, Consistency, ReadOptions, Store};
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::telemetry::metrics::Metric;
 use crate::telemetry::metrics::Value::{Counter, Gauge, Seconds};
 use crate::world::{Instant, Pool, WallTime, World};
@@ -166,7 +166,7 @@ impl Backups {
     }
 
     fn status(&self) -> MutexGuard<'_, Status> {
-        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+        self.status.locked()
     }
 }
 

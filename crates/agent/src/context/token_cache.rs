@@ -15,7 +15,7 @@ use crate::acl::{DownPolicy, Resolution, UnknownToken};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::store::AccessError;
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{Instant, World};
 
 type Resolved = Result<Resolution>;
@@ -172,7 +172,7 @@ impl TokenCache {
     }
 
     fn tables(&self) -> MutexGuard<'_, Tables> {
-        self.tables.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tables.locked()
     }
 }
 

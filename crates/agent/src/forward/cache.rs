@@ -23,7 +23,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::lru::Lru;
 use crate::opaque::{Opaque, WeakOpaque};
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{Instant, Task};
 
 /// Whether the answer was in the cache: `HIT` or `MISS`.
@@ -212,7 +212,7 @@ impl AnswerCache {
 
 impl Inner {
     fn entries(&self) -> MutexGuard<'_, Lru<Question, Entry>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.locked()
     }
 
     /// What the cache knows about a question. If the question is new, a task begins to keep its answer up to date.

@@ -20,7 +20,7 @@ use super::{AGENT, ITSELF, Inner, Server};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::store::Store;
-use crate::sync::{Mutex, PoisonError};
+use crate::sync::{Mutex, MutexExt};
 use crate::world::Instant;
 
 const PROBE: &str = "/v1/status/leader?probe";
@@ -75,7 +75,7 @@ impl Health {
 
     /// Since when no probe has found a server with a leader. `None` if one has recently.
     pub fn leaderless_since(&self, now: Instant) -> Option<Instant> {
-        let healthy = *self.healthy.lock().unwrap_or_else(PoisonError::into_inner);
+        let healthy = *self.healthy.locked();
         healthy.filter(|healthy| now.since(*healthy) > limits::SERVER_DOWN + limits::SERVER_PROBE_INTERVAL)
     }
 
@@ -109,7 +109,7 @@ impl Health {
 
     /// Has a server probed until the result is dropped, also when new requests go elsewhere.
     pub fn track(&self, server: Server) -> Arc<()> {
-        self.used.lock().unwrap_or_else(PoisonError::into_inner).entry(server).or_default().clone()
+        self.used.locked().entry(server).or_default().clone()
     }
 
     fn set(&self, server: Server, status: Status) {
@@ -121,7 +121,7 @@ impl Health {
     /// The servers to probe: those with open requests, and the known ones up to the first that may be healthy. Usually
     /// that is one server. The results of all others are forgotten.
     fn select(&self, known: Vec<Server>) -> BTreeSet<Server> {
-        let mut used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut used = self.used.locked();
         used.retain(|_, requests| Arc::strong_count(requests) > 1);
         let mut selected: BTreeSet<Server> = used.keys().copied().collect();
         for (rank, server) in known.into_iter().enumerate() {
@@ -152,7 +152,7 @@ pub(super) async fn monitor(inner: Opaque<Inner>) {
         let needed = inner.health.observe_need(members.are_needed());
         if !needed {
             // Each connection ends after its last answer.
-            inner.links.lock().unwrap_or_else(PoisonError::into_inner).clear();
+            inner.links.locked().clear();
         }
         let known = if needed { inner.known() } else { Vec::new() };
         for server in inner.health.select(known).into_iter().filter(|server| probed.insert(*server)) {
@@ -191,7 +191,7 @@ async fn probe(inner: &Inner, server: Server) {
 
 async fn exchange(inner: &Inner, server: Server) -> Option<Status> {
     let (sent, cluster) = (inner.world.clock.now(), inner.identity.cluster());
-    inner.health.healthy.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(sent);
+    inner.health.healthy.locked().get_or_insert(sent);
     let request = Request::get(PROBE).header(ITSELF, "true").header(AGENT, &inner.name).body(Body::empty()).ok()?;
     let (head, body) = inner.link(server).await.ok()?.send_request(request).await.ok()?.into_parts();
     let leader = Limited::new(body, limits::RPC_ERROR_TEXT).collect().await.ok()?.to_bytes();
@@ -205,7 +205,7 @@ async fn exchange(inner: &Inner, server: Server) -> Option<Status> {
     if let Some(epoch) = number(EPOCH) {
         inner.generation.observe_epoch(cluster, epoch);
     }
-    let mut healthy = inner.health.healthy.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut healthy = inner.health.healthy.locked();
     let now = inner.world.clock.now();
     if healthy.is_some_and(|last| now.since(last) > limits::SERVER_OUTAGE) {
         inner.health.recovered.send_replace(now);

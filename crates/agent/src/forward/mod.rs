@@ -50,7 +50,7 @@ use crate::limits;
 use crate::opaque::Opaque;
 use crate::rpc::{self, Pool, StreamKind};
 use crate::store::Store;
-use crate::sync::{Mutex, PoisonError};
+use crate::sync::{Mutex, MutexExt};
 use crate::world::{CallFault, Instant, Task, World};
 
 use generation::Generation;
@@ -366,7 +366,7 @@ impl Inner {
     /// The open connection to a server, or a new one.
     async fn link(&self, server: Server) -> Result<SendRequest<Body>> {
         let link = {
-            let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut links = self.links.locked();
             if links.len() >= limits::MAX_SERVERS {
                 links.clear();
             }

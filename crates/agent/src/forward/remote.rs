@@ -11,7 +11,7 @@ use crate::error::{Error, Result};
 use crate::gossip::Datacenter;
 use crate::limits;
 use crate::rpc::{Receiver, Sender, StreamKind};
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::World;
 
 pub(super) struct Remote {
@@ -41,7 +41,7 @@ impl Remote {
     }
 
     fn queued(&self) -> MutexGuard<'_, Queued> {
-        self.queued.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queued.locked()
     }
 
     /// A client may take three quarters of what the others have left.

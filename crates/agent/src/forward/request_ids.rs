@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use crate::limits;
 use crate::state::RequestId;
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{Instant, World};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-quorate-request-id");
@@ -71,7 +71,7 @@ impl OpenWrite<'_> {
 
 impl RequestIds {
     fn writer(&self) -> MutexGuard<'_, Writer> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 
     /// Notes how many entries a server had applied.

@@ -21,7 +21,7 @@ use super::question::{Question, question, with};
 use super::{Content, Forwarder};
 use crate::error::Result;
 use crate::limits;
-use crate::sync::{Mutex, PoisonError};
+use crate::sync::{Mutex, MutexExt};
 use crate::world::Instant;
 
 /// The waiting queries of this host.
@@ -49,7 +49,7 @@ impl SharedQueries {
         let (question, until) = (question(&head, &[]), forwarder.now() + wait);
         let (send, answer) = oneshot::channel();
         let waiting = Waiting { until, answer: send };
-        let first = match self.lines.lock().unwrap_or_else(PoisonError::into_inner).entry(question.clone()) {
+        let first = match self.lines.locked().entry(question.clone()) {
             Entry::Occupied(line) => {
                 line.into_mut().push(waiting);
                 false
@@ -75,7 +75,7 @@ async fn serve(lines: Arc<Lines>, forwarder: Forwarder, question: Question, head
     let (mut first, mut rights_changed) = (true, false);
     loop {
         let mut group = {
-            let mut lines = lines.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut lines = lines.locked();
             let mut group = lines.get_mut(&question).map(std::mem::take).unwrap_or_default();
             group.retain(|one| !one.answer.is_closed());
             if group.is_empty() {

@@ -24,7 +24,7 @@ use crate::import::Report;
 use crate::limits;
 use crate::state::Acl;
 use crate::state::acl::{AuthMethod, Indexed};
-use crate::sync::{Mutex, PoisonError};
+use crate::sync::{Mutex, MutexExt};
 use crate::tls::{self, Trust};
 use crate::world::World;
 
@@ -120,8 +120,7 @@ impl Verifiers {
     }
 
     fn of(&self, method: &Indexed<AuthMethod>) -> Result<Arc<Verifier>, String> {
-        let (key, mut known) =
-            ((method.create_index, method.value.name.clone()), self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        let (key, mut known) = ((method.create_index, method.value.name.clone()), self.0.locked());
         // A method that is written again keeps its keys, which matters while their issuer is down.
         if let Some((former, verifier)) = known.get(&key)
             && (&former.kind, &former.config) == (&method.value.kind, &method.value.config)

@@ -25,7 +25,7 @@ use crate::secret::Secret;
 use crate::state::replica::{self, Dataset, Position, ReplicaChange, ReplicaRow};
 use crate::state::{AclMode, Command, FACTS_VERSION, Reply};
 use crate::store::Store;
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::tokens::Tokens;
 use crate::wan::Wan;
 use crate::world::Task;
@@ -122,7 +122,7 @@ impl Replication {
 }
 
 fn hold(replicas: &Replicas) -> MutexGuard<'_, BTreeMap<Dataset, Arc<Replica>>> {
-    replicas.lock().unwrap_or_else(PoisonError::into_inner)
+    replicas.locked()
 }
 
 impl Node {

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use serde_json::{Map, Value};
 use time::OffsetDateTime;
@@ -24,6 +24,7 @@ use super::readers::{self, Reader, Readers};
 use crate::config::{self, LogLevel};
 use crate::error::Result;
 use crate::limits;
+use crate::sync::MutexExt;
 use crate::world::{Clock, Instant, WallTime};
 
 /// A handle to the running logger.
@@ -156,7 +157,7 @@ impl Lines {
             return Some(0);
         }
         let now = self.clock.now();
-        let mut repeated = self.repeated.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut repeated = self.repeated.locked();
         let Some((written, left_out)) = repeated.get_mut(meta.name()) else {
             repeated.insert(meta.name(), (now, 0));
             return Some(0);
@@ -282,7 +283,7 @@ pub(super) mod tests {
         W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
     {
         static EXCLUSIVE: Mutex<()> = Mutex::new(());
-        let _exclusive = EXCLUSIVE.lock().unwrap_or_else(PoisonError::into_inner);
+        let _exclusive = EXCLUSIVE.locked();
         let (subscriber, logs) = logger(level, json, clock, out);
         tracing::subscriber::with_default(subscriber, || log(&logs));
     }

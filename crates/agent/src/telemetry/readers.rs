@@ -5,7 +5,7 @@
 //! reader does not delay the node.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwap;
 use tokio::sync::mpsc;
@@ -17,6 +17,7 @@ use tracing_subscriber::{Layer, Registry, reload};
 use super::log::{Lines, targets};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::sync::MutexExt;
 use crate::world::Clock;
 
 /// All readers of one logger.
@@ -94,7 +95,7 @@ impl Readers {
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut Vec<Arc<Tap>>) -> T) -> T {
-        let filter = self.filter.lock().unwrap_or_else(PoisonError::into_inner);
+        let filter = self.filter.locked();
         let mut taps = Vec::clone(&self.taps.load());
         let done = change(&mut taps);
         let finest = taps.iter().map(|tap| tap.level).max();

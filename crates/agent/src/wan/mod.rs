@@ -25,7 +25,7 @@ use crate::limits;
 use crate::opaque::{Opaque, WeakOpaque};
 use crate::rpc;
 use crate::store::Store;
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{Instant, Task, World};
 
 /// The words that Consul's clients know.
@@ -92,7 +92,7 @@ impl Wan {
     }
 
     fn state(&self) -> MutexGuard<'_, Option<Open>> {
-        self.0.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.open.locked()
     }
 
     /// The pool, if its port is open.

@@ -26,7 +26,7 @@ use uuid::Uuid;
 
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::World;
 
 /// What clients compete for. Whoever holds a permit waits only for a later resource, so no waits form a cycle.
@@ -156,7 +156,7 @@ impl Budgets {
 
 impl Budget {
     fn lock(&self) -> MutexGuard<'_, Ledger> {
-        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+        self.ledger.locked()
     }
 }
 

@@ -21,7 +21,7 @@ use crate::coordinate::Coordinate;
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::rpc::{self, Admission, Pool};
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 
 /// Another datacenter.
 #[derive(Clone)]
@@ -63,7 +63,7 @@ struct Entry {
 
 impl Directory {
     fn known(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 
     /// Follows a change of the members.

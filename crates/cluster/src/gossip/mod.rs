@@ -58,7 +58,7 @@ use crate::identity::Identity;
 use crate::limits;
 use crate::opaque::{Opaque, WeakOpaque};
 use crate::rpc;
-use crate::sync::{Mutex, MutexGuard, Notify, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
 use crate::world::{Instant, Socket, Task, World};
 
 use area::Area;
@@ -531,11 +531,11 @@ async fn listen(
 impl Inner {
     fn core(&self) -> MutexGuard<'_, Core> {
         // The protocol tolerates lost messages, so it also tolerates a half-done change.
-        self.core.lock().unwrap_or_else(PoisonError::into_inner)
+        self.core.locked()
     }
 
     fn seal(&self) -> MutexGuard<'_, Seal> {
-        self.seal.lock().unwrap_or_else(PoisonError::into_inner)
+        self.seal.locked()
     }
 
     /// Decrypts a datagram. `None` if it was not encrypted with one of our keys, or if it is a repeat.
@@ -559,7 +559,7 @@ impl Inner {
     }
 
     fn place(&self) -> MutexGuard<'_, Place> {
-        self.place.lock().unwrap_or_else(PoisonError::into_inner)
+        self.place.locked()
     }
 
     /// Changes the state of the protocol, and executes what the protocol asks for.

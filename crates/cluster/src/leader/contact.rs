@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::limits;
 use crate::raft::Raft;
-use crate::sync::{Mutex, PoisonError};
+use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, World};
 
 /// A leader's contact with its majority, in one term.
@@ -35,7 +35,7 @@ impl Contact {
     }
 
     pub(super) fn gaps(&self) -> Gaps {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.0.locked()
     }
 
     /// Records the gaps until it is dropped.
@@ -50,7 +50,7 @@ impl Contact {
     }
 
     fn lose(&self, from: Instant, until: Instant) {
-        let mut gaps = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut gaps = self.0.locked();
         *gaps = Gaps { last: until, total: gaps.total + until.since(from) };
     }
 }

@@ -6,7 +6,7 @@
 
 use std::marker::PhantomData;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -22,6 +22,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::{Observer, Raft, View};
 use crate::state::{self, Command, SessionRow, Standing, State, Subject, Touched, etcd, zookeeper};
+use crate::sync::MutexExt;
 use crate::world::World;
 
 /// A row that ends unless it is renewed.
@@ -138,7 +139,7 @@ impl<R: Leased> Lessor<R> {
 
     fn hold(&self) -> MutexGuard<'_, Leases> {
         // No code panics in the middle of a change.
-        self.leases.lock().unwrap_or_else(PoisonError::into_inner)
+        self.leases.locked()
     }
 
     pub(super) fn count(&self) -> usize {

@@ -7,7 +7,7 @@ use crate::coordinate::Coordinate;
 use crate::limits;
 use crate::raft::Raft;
 use crate::state::{Command, State};
-use crate::sync::{Mutex, MutexGuard, Notify, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
 use crate::world::World;
 
 /// Coordinates that are not written yet.
@@ -29,7 +29,7 @@ impl Places {
     }
 
     fn told(&self) -> MutexGuard<'_, BTreeMap<String, Coordinate>> {
-        self.told.lock().unwrap_or_else(PoisonError::into_inner)
+        self.told.locked()
     }
 
     /// The next coordinates to write. Leaves out nodes that are not registered, and coordinates that the state already

@@ -10,7 +10,7 @@ use futures_util::future::poll_immediate;
 
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{Instant, World};
 
 /// When each waiting write has come, in that order.
@@ -47,7 +47,7 @@ impl Backlog {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Instant>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 }
 

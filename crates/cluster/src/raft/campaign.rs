@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use super::types::{LogId, TypeConfig, Vote};
 use crate::limits;
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::Instant;
 
 /// Whether a leader that has not worked for so long is silent. The others may also need its log, which can be the
@@ -52,17 +52,17 @@ pub(super) struct Sent<'a>(&'a Campaign, Uuid, Open);
 
 impl Campaign {
     fn open(&self) -> MutexGuard<'_, BTreeMap<Uuid, Open>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.open.locked()
     }
 
     pub(super) fn note_transfer(&self, from: Vote, now: Instant) {
-        *self.transfer.lock().unwrap_or_else(PoisonError::into_inner) = Some((from, now));
+        *self.transfer.locked() = Some((from, now));
     }
 
     /// Whether to refuse the entries of a leader whose successor has not taken over. On a slow link they can arrive
     /// for minutes.
     pub(super) fn ignores(&self, leader: &Vote, now: Instant, multiplier: u32) -> bool {
-        let transfer = *self.transfer.lock().unwrap_or_else(PoisonError::into_inner);
+        let transfer = *self.transfer.locked();
         transfer.is_some_and(|(from, at)| from == *leader && is_paused(now.since(at), multiplier))
     }
 

@@ -25,7 +25,7 @@ use super::lease::Lease;
 use super::types::{LogId, TypeConfig, to_position};
 use super::view::Published;
 use crate::limits;
-use crate::sync::{Mutex, PoisonError};
+use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, World};
 
 pub(super) struct Contact {
@@ -105,7 +105,7 @@ impl Contact {
         if let Some((_, index)) = news.applied.filter(|(applied, _)| *applied == term)
             && (1..=now.0).contains(&news.answered)
         {
-            let mut fresh = self.fresh.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut fresh = self.fresh.locked();
             // Otherwise a follower that is always a little behind would never reach the newest entry.
             if fresh.next.is_none_or(|(next, _)| next >= index) {
                 fresh.next = Some((index, Instant(news.answered) - silence));
@@ -122,7 +122,7 @@ impl Contact {
 
     /// How old the state of this server can be, if it does not lead. `None` if it never heard from a leader.
     pub(super) fn age(&self) -> Option<Duration> {
-        let mut fresh = self.fresh.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut fresh = self.fresh.locked();
         fresh.applied(self.applied().map(|(_, index)| index));
         fresh.since.map(|since| self.world.clock.now().since(since))
     }

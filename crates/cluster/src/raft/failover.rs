@@ -17,7 +17,7 @@ use uuid::Uuid;
 use super::types::Vote;
 use super::{Inner, Raft};
 use crate::limits;
-use crate::sync::{Mutex, PoisonError};
+use crate::sync::{Mutex, MutexExt};
 use crate::world::Instant;
 
 #[derive(Default)]
@@ -47,7 +47,7 @@ impl Inner {
     /// Whether a leader that this server took for dead is heard again. openraft would not protect it for the rest of its term,
     /// so this does, for the shortest time after which a timer begins an election.
     pub(super) fn has_leader_returned(&self) -> bool {
-        let refused = *self.failover.refused.lock().unwrap_or_else(PoisonError::into_inner);
+        let refused = *self.failover.refused.locked();
         refused.zip(self.links.contact.heard()).is_some_and(|((leader, at), silence)| {
             let limit = self.world.clock.now().since(at).min(limits::ELECTION * 3 * self.multiplier);
             self.followed() == Some(leader) && silence < limit
@@ -76,7 +76,7 @@ impl Inner {
         let (Some(_suspended), Ok(_not_voting)) = (self.grants.suspend(now), self.failover.voting.try_write()) else {
             return;
         };
-        let before = self.failover.refused.lock().unwrap_or_else(PoisonError::into_inner).replace((leader, now));
+        let before = self.failover.refused.locked().replace((leader, now));
         if before.is_none_or(|(known, _)| known != leader) {
             tracing::info!(leader = %leader.leader_id.voted_for, "the leader refuses connections, so it is replaced at once");
         }

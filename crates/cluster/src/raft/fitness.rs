@@ -18,7 +18,7 @@ use super::message::{Role, RoleRequest, call};
 use super::{Inner, Raft, Server, no_leader};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::Instant;
 
 #[derive(Default)]
@@ -32,7 +32,7 @@ pub(super) struct Fitness {
 
 impl Fitness {
     fn stalled(&self) -> MutexGuard<'_, Option<(Uuid, Instant)>> {
-        self.stalled.lock().unwrap_or_else(PoisonError::into_inner)
+        self.stalled.locked()
     }
 }
 

@@ -5,7 +5,7 @@
 //! returns the result of the first (R3). If the outcome is still unknown when the time is over, the client is told so.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
@@ -22,6 +22,7 @@ use crate::limits;
 use crate::rpc::Call;
 use crate::state::refusal::{EncodedResponse, TypedResponse};
 use crate::state::{Command, Origin, Reply, RequestId};
+use crate::sync::MutexExt;
 use crate::world::Instant;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -66,7 +67,7 @@ impl Default for Numbers {
 
 impl Numbers {
     fn hold(&self) -> std::sync::MutexGuard<'_, Counting> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.locked()
     }
 
     /// The next id. `None` if too many writes are unfinished: the state remembers only a limited number.

@@ -19,7 +19,7 @@ use super::{Inner, Raft};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::FACTS_VERSION;
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::Instant;
 
 /// The lease on the leader's clock, which may be slow while a follower's is fast.
@@ -73,7 +73,7 @@ impl Grants {
     }
 
     fn granted(&self) -> MutexGuard<'_, Granted> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 
     fn grant(&self, now: Instant) -> bool {

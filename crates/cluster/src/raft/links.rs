@@ -22,7 +22,7 @@ use super::types::{Member, Membership};
 use super::view::Published;
 use crate::error::{Error, Result};
 use crate::rpc::{Call, CallError, CallKind, Client, Pool, RpcError};
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{Instant, World};
 
 pub(super) struct Links {
@@ -120,7 +120,7 @@ impl Links {
     }
 
     fn answers(&self) -> MutexGuard<'_, BTreeMap<Uuid, Instant>> {
-        self.answered.lock().unwrap_or_else(PoisonError::into_inner)
+        self.answered.locked()
     }
 
     pub(super) fn note_answer(&self, from: Uuid) {

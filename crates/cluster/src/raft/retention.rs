@@ -13,7 +13,7 @@ use uuid::Uuid;
 use super::Raft;
 use super::types::LogId;
 use crate::limits;
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::World;
 
 /// The bounds of the log in bytes. `limits.rs` explains them.
@@ -54,7 +54,7 @@ impl Retention {
     }
 
     fn snapshots(&self) -> MutexGuard<'_, BTreeMap<Uuid, u64>> {
-        self.snapshots.lock().unwrap_or_else(PoisonError::into_inner)
+        self.snapshots.locked()
     }
 
     /// A follower gets a snapshot that ends with this entry.

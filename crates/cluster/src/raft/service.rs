@@ -22,7 +22,7 @@ use crate::error::{Error, Result};
 use crate::identity::VERSION;
 use crate::rpc::{self, Call, CallKind, Peer, Receiver, Sender, StreamKind, unknown_call};
 use crate::state::{Origin, STATE_FORMAT};
-use crate::sync::{Mutex, PoisonError};
+use crate::sync::{Mutex, MutexExt};
 
 #[derive(Clone, Default)]
 pub struct Service {
@@ -207,7 +207,7 @@ impl Raft {
         let mut answers = std::pin::pin!(self.inner.raft.stream_append(requests));
         while let Some(answer) = answers.next().await {
             let appended = Appended::of(&answer.map_err(stopped)?);
-            let news = news.lock().unwrap_or_else(PoisonError::into_inner).pop_front().unwrap_or_default();
+            let news = news.locked().pop_front().unwrap_or_default();
             outgoing.send(message::seal(&self.answered(appended, news))?).await?;
         }
         Ok(outgoing.end().await?)
@@ -242,7 +242,7 @@ fn requests(
         let body = incoming.receive().await.ok().flatten()?;
         let request = message::open::<Append>(&body).and_then(|append| {
             let told = append.news();
-            news.lock().unwrap_or_else(PoisonError::into_inner).push_back(told);
+            news.locked().push_back(told);
             let request = append.check(peer)?;
             raft.inner.links.terms.believe(&request.vote).map(|()| (request, told.1.lease))
         });

@@ -59,8 +59,9 @@ mod tasks;
 #[cfg(test)]
 mod tests;
 
+use crate::sync::MutexExt;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use uuid::Uuid;
 
@@ -141,5 +142,5 @@ pub struct Peer {
 
 /// Locks a mutex and ignores poisoning, because no panic can leave its value half changed.
 fn hold<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.locked()
 }

@@ -15,7 +15,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::{Observer, View};
 use crate::state::{Key, Subject, Touched};
-use crate::sync::{Mutex, MutexGuard, Notify, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
 
 /// The rows that a read waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -101,7 +101,7 @@ impl WatchIndex {
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
         // A panic cannot leave the data half changed.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.locked()
     }
 
     /// Registers a wait for the next change in `scope`. Dropping the wait removes it.

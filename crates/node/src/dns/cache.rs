@@ -15,7 +15,7 @@ use super::settings::Settings;
 use crate::config::{Dns, DnsCache};
 use crate::limits;
 use crate::lru::Lru;
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::Instant;
 
 pub struct Cache {
@@ -75,7 +75,7 @@ impl Cache {
     }
 
     fn entries(&self) -> MutexGuard<'_, Entries> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.locked()
     }
 
     /// The last answer, with the id and the spelling of this question.

@@ -11,7 +11,7 @@ use crate::config::Dns;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::lru::Lru;
-use crate::sync::{Mutex, PoisonError};
+use crate::sync::{Mutex, MutexExt};
 
 #[derive(Debug, Clone)]
 pub struct Settings {
@@ -40,12 +40,12 @@ impl Default for SettingsCache {
 
 impl SettingsCache {
     pub fn get(&self, fingerprint: Fingerprint, translate: bool) -> Option<Arc<Settings>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&(fingerprint, translate)).cloned()
+        self.0.locked().get(&(fingerprint, translate)).cloned()
     }
 
     pub fn insert(&self, settings: &Arc<Settings>) {
         let Some(fingerprint) = settings.fingerprint else { return };
-        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = self.0.locked();
         cached.insert((fingerprint, settings.translate), settings.clone(), 0);
     }
 }

@@ -10,7 +10,7 @@ use crate::error::{Error, Result};
 use crate::gossip::Keyring;
 use crate::http::Secure;
 use crate::rpc::{Guard, Own};
-use crate::sync::{Mutex, PoisonError};
+use crate::sync::{Mutex, MutexExt};
 use crate::tls::expiry::{Expiries, ExpiryMonitor};
 use crate::tls::{self, Acceptor, Credential, Files, Served};
 use crate::world::World;
@@ -59,11 +59,11 @@ impl Issued {
     }
 
     pub fn exists(&self) -> bool {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner).1.is_some()
+        self.current.locked().1.is_some()
     }
 
     fn change(&self, change: impl FnOnce(&mut (Configured, Option<Credential>))) -> Result<()> {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.locked();
         let mut next = current.clone();
         change(&mut next);
         let (Configured { mut own, https }, issued) = next.clone();

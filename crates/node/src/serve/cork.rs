@@ -12,7 +12,7 @@ use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::limits;
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{BoxStream, Sleep, World};
 
 /// The header of the answer to a ping. Eight bytes follow.
@@ -49,7 +49,7 @@ impl Cork {
     }
 
     fn lock(&self) -> MutexGuard<'_, Corked> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 }
 

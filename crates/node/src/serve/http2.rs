@@ -31,7 +31,7 @@ use super::body::holding;
 use super::cork::Cork;
 use super::{Answers, Client};
 use crate::limits;
-use crate::sync::{Mutex, PoisonError};
+use crate::sync::{Mutex, MutexExt};
 use crate::world::{BoxStream, World};
 
 /// What has ended.
@@ -53,7 +53,7 @@ impl<F: Future + Send + 'static> Executor<F> for Accepted {
         let Some(queue) = self.0.upgrade() else { return };
         // A panic resets only its own stream.
         let stream = AssertUnwindSafe(stream).catch_unwind().map(|_| Ended::Stream).boxed();
-        queue.lock().unwrap_or_else(PoisonError::into_inner).push(stream);
+        queue.locked().push(stream);
     }
 }
 
@@ -94,7 +94,7 @@ pub(super) async fn serve<R: Answers>(
                 return Poll::Ready(());
             }
         }
-        let mut new = queue.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut new = queue.locked();
         if !new.is_empty() {
             running.extend(new.drain(..).map(cooperative));
             cx.waker().wake_by_ref();

@@ -12,7 +12,7 @@ use super::{Access, Resource, Rules};
 use crate::limits;
 use crate::state::Acl;
 use crate::state::acl::{Grants, MANAGEMENT, Owner, TemplatedPolicy};
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 
 /// One thing that gives rules.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,7 +47,7 @@ impl Compiled {
     }
 
     fn lock(&self) -> MutexGuard<'_, Cache> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 
     /// Compiles without the lock, because a large policy takes long.

@@ -19,7 +19,7 @@ use crate::limits;
 use crate::state::State;
 use crate::state::acl::{ANONYMOUS, TokenRow};
 use crate::state::replica::Dataset;
-use crate::sync::{Mutex, PoisonError};
+use crate::sync::{Mutex, MutexExt};
 
 /// The primary datacenter, as a server of a secondary one sees it.
 pub trait Primary: Debug + Send + Sync {
@@ -78,7 +78,7 @@ impl Secondary {
             return None;
         }
         let (down, accessor) = (self.primary.is_down(), token.map(|(accessor, _)| accessor));
-        let mut used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut used = self.used.locked();
         let access = match self.down_policy {
             DownPolicy::Extend if !down => {
                 if accessor.is_some_and(|id| used.insert(id)) && used.len().is_multiple_of(limits::RIGHTS_KEPT) {

@@ -10,7 +10,7 @@ use super::der::{self, SEQUENCE};
 use super::{Files, certificates, subject};
 use crate::error::Result;
 use crate::limits;
-use crate::sync::{Mutex, PoisonError};
+use crate::sync::{Mutex, MutexExt};
 use crate::world::{Task, WallTime, World};
 
 const UTC_TIME: u8 = 0x17;
@@ -94,11 +94,11 @@ impl ExpiryMonitor {
             });
             Watched { expiries, task }
         });
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = watched;
+        *self.0.locked() = watched;
     }
 
     pub fn expiries(&self) -> Expiries {
-        let watched = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let watched = self.0.locked();
         watched.as_ref().map(|watched| watched.expiries.clone()).unwrap_or_default()
     }
 }

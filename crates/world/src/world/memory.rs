@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use async_trait::async_trait;
 
 use super::{Disk, File, Lock, OpenMode};
+use crate::sync::MutexExt;
 
 /// Clones share the files.
 #[derive(Clone, Default)]
@@ -25,7 +26,7 @@ type Contents = Mutex<Vec<u8>>;
 
 /// A panic cannot leave the data half changed, so a poisoned lock is still usable.
 fn hold<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.locked()
 }
 
 fn missing(path: &Path) -> io::Error {

@@ -21,7 +21,7 @@ use crate::client::http::Http;
 use crate::client::kv::{Consistency, ReadOptions};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::sync::{Mutex, PoisonError};
+use crate::sync::{Mutex, MutexExt};
 use crate::world::World;
 use handler::Handler;
 use plan::{KEY, Kind, Plan, Question, Target};
@@ -79,7 +79,7 @@ impl Watches {
     /// failed.
     pub fn run(&self, watches: Vec<Watch>) {
         let Some(agent) = &self.agent else { return };
-        let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut running = self.running.locked();
         let mut before = std::mem::take(&mut *running);
         let mut new = Vec::new();
         for watch in watches {

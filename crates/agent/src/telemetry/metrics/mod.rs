@@ -23,7 +23,7 @@ use prometheus_client::metrics::{MetricType, histogram};
 use crate::api::metrics::{Family, Figure, Labels};
 use crate::limits;
 use crate::meter::{BOUNDS, Distribution, Measured, Meter};
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 
 /// All metrics of one node. Nodes in the same process share nothing.
 #[derive(Default)]
@@ -67,7 +67,7 @@ impl Registry {
     }
 
     fn lock(&self) -> MutexGuard<'_, Registered> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 }
 

@@ -14,7 +14,7 @@
 mod health;
 mod plan;
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -27,7 +27,7 @@ use crate::error::{Error, Result};
 use crate::gossip::{Life, Members};
 use crate::limits;
 use crate::raft::{Roster, Server};
-use crate::sync::Mutex;
+use crate::sync::{Mutex, MutexExt};
 
 use health::{Health, Look};
 use plan::{Standing, Step};
@@ -69,12 +69,12 @@ impl Reported {
     /// # Errors
     /// [`Error::Retry`] if this server does not lead, or has no report yet.
     pub(super) fn get(&self) -> Result<Report> {
-        let report = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let report = self.0.locked().clone();
         report.ok_or_else(|| Error::Retry(NO_LEADER.into()))
     }
 
     fn set(&self, report: Option<Report>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = report;
+        *self.0.locked() = report;
     }
 }
 

@@ -5,7 +5,7 @@
 //! voters agrees on another digest.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -13,6 +13,7 @@ use uuid::Uuid;
 use crate::identity::VERSION;
 use crate::limits;
 use crate::raft::view::View;
+use crate::sync::MutexExt;
 
 /// The digest of a state, with what it depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,7 +63,7 @@ struct Marks {
 impl Digests {
     fn marks(&self) -> MutexGuard<'_, Marks> {
         // A panic cannot leave the data half changed.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 
     /// Must be called after each applied batch.

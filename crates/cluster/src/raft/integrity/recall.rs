@@ -16,7 +16,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -36,6 +36,7 @@ use crate::raft::types::{LogId, Member, Vote, to_vote};
 use crate::raft::view::Published;
 use crate::rpc::{Call, CallError, CallKind, Refusal, RpcError, supersedes};
 use crate::storage::{CURE, Wal, small};
+use crate::sync::MutexExt;
 use crate::world::World;
 
 /// How far a server was at some time. This never becomes wrong.
@@ -110,7 +111,7 @@ pub(crate) const REFUSED: &str = "refused";
 
 /// A panic cannot leave the data half changed.
 fn hold<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.locked()
 }
 
 /// The number of entries up to an index.

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -25,6 +25,7 @@ use crate::limits;
 use crate::raft::Raft;
 use crate::raft::message::{Greeting, Join, Joined, call};
 use crate::raft::types::Member;
+use crate::sync::MutexExt;
 use crate::world::{Instant, World};
 
 /// Begins the refusal of a server whose name is taken. The text identifies it, because a follower of any version passes
@@ -83,24 +84,24 @@ impl Joining {
 
     /// Remembers a member of a cluster.
     fn hear_of(&self, id: Uuid, member: &Member) {
-        let mut hosts = self.hosts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut hosts = self.hosts.locked();
         if hosts.len() < limits::MAX_SERVERS || hosts.contains_key(&id) {
             hosts.insert(id, member.clone());
         }
     }
 
     fn hosts(&self) -> Vec<Member> {
-        self.hosts.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+        self.hosts.locked().values().cloned().collect()
     }
 
     pub(crate) fn answered(&self) -> Vec<(Uuid, Member)> {
-        self.answered.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.answered.locked().clone()
     }
 
     fn set_answered(&self, greetings: &[(SocketAddr, Greeting)]) {
         let members = greetings.iter().map(|(_, greeting)| greeting).filter(|greeting| greeting.initialized);
         let members = members.map(|greeting| (greeting.id, greeting.member.clone())).collect();
-        *self.answered.lock().unwrap_or_else(PoisonError::into_inner) = members;
+        *self.answered.locked() = members;
     }
 
     /// Remembers a server that can found a cluster, for a while. Ignores a server that only joins.
@@ -108,7 +109,7 @@ impl Joining {
         if *expect == 0 {
             return;
         }
-        let mut met = self.met.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut met = self.met.locked();
         let now = world.clock.now();
         met.retain(|_, (_, last)| now.since(*last) < limits::GREETING_MEMORY);
         if *id != self.id && (met.len() < limits::MAX_SERVERS - 1 || met.contains_key(id)) {
@@ -133,7 +134,7 @@ impl Joining {
 
     /// This server, and all others without a cluster that have answered recently.
     fn sees(&self, world: &World) -> BTreeMap<Uuid, Member> {
-        let met = self.met.lock().unwrap_or_else(PoisonError::into_inner);
+        let met = self.met.locked();
         let now = world.clock.now();
         let recent = met.iter().filter(|(_, (_, last))| now.since(*last) < limits::GREETING_MEMORY);
         let own = (self.id, self.member.clone());

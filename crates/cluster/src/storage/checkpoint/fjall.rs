@@ -31,7 +31,7 @@ use std::fmt::Display;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use fjall::config::{BlockSizePolicy, FilterPolicy};
@@ -44,6 +44,7 @@ use crate::codec::{self, CodecError, Stored};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::storage::CURE;
+use crate::sync::MutexExt;
 use crate::world::World;
 use crate::world::real::sync_dir;
 
@@ -99,7 +100,7 @@ impl FjallCheckpoint {
         let (slot, dir) = (self.slot.clone(), self.dir.clone());
         let done = self.world.blocking(move || {
             // After a panic the slot is empty.
-            let mut slot = slot.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut slot = slot.locked();
             let mut open = match slot.take() {
                 Some(open) => open,
                 None => Generations::open(&dir, Depth::Manifests)?,

@@ -1,12 +1,13 @@
 //! A checkpoint in memory, for `quorate agent -dev`.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use async_trait::async_trait;
 
 use super::{CheckpointRow, CheckpointStore, Rows};
 use crate::error::Result;
+use crate::sync::MutexExt;
 
 /// Holds a copy of every row, so it doubles the memory of the state.
 #[derive(Default)]
@@ -37,7 +38,7 @@ impl MemoryCheckpoint {
 
     fn current(&self) -> MutexGuard<'_, Option<Checkpoint>> {
         // A panic of the caller cannot leave half a checkpoint here, because `update` takes it out while it changes it.
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+        self.current.locked()
     }
 
     fn update(&self, base: impl FnOnce(&mut Option<Checkpoint>) -> Checkpoint, meta: Vec<u8>, rows: &dyn Rows) {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::limits;
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{Clock, Instant};
 
 pub(super) struct Latency {
@@ -37,7 +37,7 @@ impl Latency {
     }
 
     fn writes(&self) -> MutexGuard<'_, Writes> {
-        self.writes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.writes.locked()
     }
 
     pub(super) fn begin(&self) {

@@ -76,7 +76,7 @@ mod tests;
 mod writer;
 
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -93,6 +93,7 @@ use self::writer::Writer;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::meter::Measured;
+use crate::sync::MutexExt;
 use crate::world::{Task, World};
 
 /// The position of an entry: raft's log id.
@@ -354,7 +355,7 @@ impl Wal {
     /// Writes all queued changes, accepts no more, and releases the directory. Other handles can still read.
     pub async fn close(&self) {
         self.shared().close();
-        let writer = self.handle.writer.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let writer = self.handle.writer.locked().take();
         if let Some(writer) = writer {
             // The writer task can be gone already if its world has stopped. Then the log is closed as well.
             let _ = writer.await;

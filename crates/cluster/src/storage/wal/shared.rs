@@ -10,7 +10,7 @@ use super::tail::{Gap, Tail, weight};
 use super::{Done, Durable, Position};
 use crate::error::{Error, Result};
 use crate::meter::Meter;
-use crate::sync::{Mutex, MutexGuard, Notify, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
 
 /// A record to write, and its callback.
 struct Item {
@@ -64,7 +64,7 @@ impl Shared {
 
     /// A panic cannot leave the state half changed, so a poisoned lock is still usable.
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.locked()
     }
 
     /// Changes the log in memory and queues the changes. Calls `done` when the last one is on disk, or at once if the

@@ -14,7 +14,7 @@ use crate::error::Error;
 use crate::limits;
 use crate::state::{Command, Reply, RequestId, State};
 use crate::store::{ReadOptions, WriteError};
-use crate::sync::{Mutex, PoisonError};
+use crate::sync::{Mutex, MutexExt};
 use crate::world::Instant;
 
 /// The start of the current interval, and the hashes of the warnings in it.
@@ -23,7 +23,7 @@ pub(super) struct Warnings(Mutex<(Instant, BTreeSet<u128>)>);
 
 impl Warnings {
     fn is_due(&self, node: &str, why: &str, now: Instant) -> bool {
-        let (since, logged) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (since, logged) = &mut *self.0.locked();
         if logged.is_empty() || now.since(*since) >= limits::SYNC_WARNING_INTERVAL {
             (*since, *logged) = (now, BTreeSet::new());
         }

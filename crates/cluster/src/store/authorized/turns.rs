@@ -7,7 +7,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::budget::Client;
 use crate::limits;
-use crate::sync::{Mutex, PoisonError};
+use crate::sync::{Mutex, MutexExt};
 
 pub(super) struct Turns {
     all: Arc<Semaphore>,
@@ -28,7 +28,7 @@ impl Turns {
 
     fn of(&self, client: Client) -> Arc<Semaphore> {
         let client = Some(client).filter(|client| !matches!(client, Client::Anonymous(_)));
-        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clients = self.clients.locked();
         clients.get(&client).and_then(Weak::upgrade).unwrap_or_else(|| {
             let own = Arc::new(Semaphore::new(1));
             clients.retain(|_, other| other.strong_count() > 0);

@@ -5,7 +5,7 @@
 use crate::limits;
 use crate::lru::Lru;
 use crate::state::etcd::{KeySpace, Snapshot};
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{Instant, World};
 
 pub(super) struct Snapshots {
@@ -45,6 +45,6 @@ impl Snapshots {
     }
 
     fn lock(&self) -> MutexGuard<'_, Lru<u64, Cached>> {
-        self.cached.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cached.locked()
     }
 }

@@ -17,7 +17,7 @@ use crate::raft::View;
 use crate::state::zookeeper::{Code, Event, EventKind};
 use crate::state::{Key, Subject};
 use crate::store::{Scope, Store};
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 
 /// Kinds of watches. A connection can have several on one path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -100,7 +100,7 @@ impl WatchTable {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.locked()
     }
 
     pub fn len(&self) -> usize {

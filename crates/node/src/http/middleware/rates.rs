@@ -10,7 +10,7 @@ use http::{Method, StatusCode};
 
 use crate::http::server::reply::Failure;
 use crate::limits;
-use crate::sync::{Mutex, PoisonError};
+use crate::sync::{Mutex, MutexExt};
 use crate::world::Instant;
 
 /// The allowed requests per second. `None` means no limit.
@@ -46,7 +46,7 @@ impl Clients {
         let writes = !method.is_safe();
         let rate = if writes { rates.write } else { rates.read }?;
         let now = now();
-        let mut clients = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clients = self.0.locked();
         if clients.len() >= limits::RATED_CLIENTS {
             // A full bucket is not needed.
             clients.retain(|_, bucket| now.since(bucket.at).as_secs_f64() < 1.0);

@@ -14,7 +14,7 @@ use super::reply::{self, Encoded};
 use crate::acl::Rights;
 use crate::limits;
 use crate::lru::Lru;
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 
 /// Everything in a request that decides the body of its answer.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -93,7 +93,7 @@ impl Bodies {
     }
 
     fn lock(&self) -> MutexGuard<'_, Lru<Question, Arc<Entry>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 
     fn entry(&self, question: &Question, index: u64, unchanged: Unchanged<'_>, rights: &Rights) -> Arc<Entry> {

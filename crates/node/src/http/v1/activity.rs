@@ -1,6 +1,6 @@
 //! `/v1/agent/activity`: the number of reads and writes in the past, and the time of each index.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use http::{HeaderMap, Method};
 
@@ -13,6 +13,7 @@ use crate::http::{Edge, Outcome, ServerCall};
 use crate::limits::{ACTIVITY_INTERVAL, ACTIVITY_MOMENTS};
 use crate::opaque::Opaque;
 use crate::store::Store;
+use crate::sync::MutexExt;
 
 pub static ROUTES: &[Route] = &[Route {
     method: Method::GET,
@@ -32,7 +33,7 @@ pub struct Activity(Mutex<Vec<Moment>>);
 impl Activity {
     fn note(&self, moment: Moment) {
         // No code panics while it holds this lock.
-        let mut moments = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut moments = self.0.locked();
         moments.push(moment);
         if moments.len() > ACTIVITY_MOMENTS {
             let mut place = 0;
@@ -45,7 +46,7 @@ impl Activity {
 
     /// About when this server first had a revision, in milliseconds since 1970. 0 if that was before its start.
     pub fn time_of(&self, revision: u64, now: u64) -> u64 {
-        let moments = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let moments = self.0.locked();
         match moments.partition_point(|moment| moment.index < revision) {
             0 => 0,
             first => moments.get(first).map_or(now, |moment| moment.time),
@@ -53,7 +54,7 @@ impl Activity {
     }
 
     fn since(&self, time: u64) -> Vec<Moment> {
-        let moments = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let moments = self.0.locked();
         moments[moments.partition_point(|moment| moment.time <= time)..].to_vec()
     }
 }

@@ -23,7 +23,7 @@ use crate::http::{Call, Outcome, extract};
 use crate::limits;
 use crate::lru::Lru;
 use crate::secret::Secret;
-use crate::sync::{Mutex, PoisonError};
+use crate::sync::{Mutex, MutexExt};
 use crate::tls::ca::Description;
 use crate::tls::issue::KeyPair;
 use crate::world::{Instant, WallTime};
@@ -66,7 +66,7 @@ impl Default for Leaves {
 
 impl Leaves {
     fn slot(&self, service: String) -> Slot {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.locked();
         let slot = all.get(&service).cloned().unwrap_or_default();
         all.insert(service, slot.clone(), 0);
         slot

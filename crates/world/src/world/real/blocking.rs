@@ -6,18 +6,19 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::Semaphore;
 
 use crate::limits;
+use crate::sync::MutexExt;
 
 /// The paths with calls that run or wait, and the number of these calls.
 type Paths = BTreeMap<PathBuf, (Arc<Semaphore>, usize)>;
 
 fn paths() -> MutexGuard<'static, Paths> {
     static PATHS: Mutex<Paths> = Mutex::new(BTreeMap::new());
-    PATHS.lock().unwrap_or_else(PoisonError::into_inner)
+    PATHS.locked()
 }
 
 /// Keeps the semaphore of a path.

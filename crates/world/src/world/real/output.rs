@@ -7,6 +7,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::limits;
+use crate::sync::MutexExt;
 
 /// Cloning gives another handle.
 #[derive(Clone, Default)]
@@ -56,7 +57,7 @@ impl LogOutput {
     }
 
     fn backlog(&self) -> MutexGuard<'_, Backlog> {
-        self.0.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.0.locked()
     }
 
     fn wait(&self, backlog: MutexGuard<'_, Backlog>, timeout: Duration) {

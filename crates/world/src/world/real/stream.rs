@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 
 use super::platform;
 use super::threads::POOL;
-use crate::sync::{Mutex, MutexGuard, PoisonError};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{BoxStream, Connection, Control};
 
 pub(super) struct MovableStream {
@@ -87,7 +87,7 @@ struct SharedStream(Arc<Mutex<MovableStream>>);
 
 impl SharedStream {
     fn lock(&self) -> MutexGuard<'_, MovableStream> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 }
 

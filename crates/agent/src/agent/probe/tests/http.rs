@@ -1,9 +1,10 @@
 //! Tests of probes with HTTP.
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
-use std::sync::{Mutex, PoisonError};
 
 use super::*;
+use crate::sync::MutexExt;
 
 fn get(url: &str) -> Target {
     let (url, method) = (url.to_owned(), "GET".to_owned());
@@ -39,7 +40,7 @@ async fn answering(world: &World, answers: &[(&str, &str)]) -> (String, Arc<Mute
         async move {
             let request = hear(&mut stream).await;
             let answer = answers.iter().find(|(path, _)| request.lines().next().unwrap_or_default().contains(path));
-            requests.lock().unwrap_or_else(PoisonError::into_inner).push(request);
+            requests.locked().push(request);
             let answer = answer.map_or("HTTP/1.1 404 Not Found\r\n\r\n", |(_, answer)| answer);
             let _ = stream.write_all(answer.as_bytes()).await;
             let _ = stream.shutdown().await;

@@ -12,6 +12,7 @@ use rustix::process::{Pid, WaitOptions, waitpid};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::limits;
+use crate::sync::MutexExt;
 
 /// The children whose end somebody else waits for. A number can be there twice, if it is used again.
 static CLAIMED: Mutex<Vec<u32>> = Mutex::new(Vec::new());
@@ -27,7 +28,7 @@ impl Starting {
     }
 
     pub fn claim(self, child: Option<u32>) -> Claim {
-        CLAIMED.lock().unwrap_or_else(PoisonError::into_inner).extend(child);
+        CLAIMED.locked().extend(child);
         Claim(child)
     }
 }
@@ -37,7 +38,7 @@ pub struct Claim(Option<u32>);
 
 impl Drop for Claim {
     fn drop(&mut self) {
-        let mut claimed = CLAIMED.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut claimed = CLAIMED.locked();
         if let Some(at) = claimed.iter().position(|id| Some(*id) == self.0) {
             claimed.swap_remove(at);
         }
@@ -64,7 +65,7 @@ pub fn reap_orphans() -> io::Result<()> {
 fn reap() {
     let all = children_of("self");
     let _alone = STARTING.write().unwrap_or_else(PoisonError::into_inner);
-    let claimed = CLAIMED.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let claimed = CLAIMED.locked().clone();
     for orphan in all.into_iter().filter(|child| !claimed.contains(&child.as_raw_pid().cast_unsigned())) {
         // It may still run, or be gone.
         let _ = waitpid(Some(orphan), WaitOptions::NOHANG);
