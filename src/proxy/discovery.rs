@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use quorate_base::sync::MutexExt;
 use serde::Deserialize;
 
 use super::limit::Destination;
@@ -17,7 +18,6 @@ use crate::client::http::{Http, Reply};
 use crate::client::path::Path;
 use crate::error::Error;
 use crate::sync::{Mutex, MutexGuard};
-use quorate_base::sync::MutexExt;
 
 #[derive(PartialEq)]
 pub(super) struct Endpoint {

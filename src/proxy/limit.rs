@@ -1,8 +1,9 @@
 //! Counts the open connections to the service and to each upstream, for the limits that the operator has set.
 
-use quorate_base::sync::MutexExt;
 use std::collections::BTreeMap;
 use std::io;
+
+use quorate_base::sync::MutexExt;
 
 use crate::sync::{Mutex, MutexGuard};
 

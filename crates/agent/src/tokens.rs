@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex as AsyncMutex, watch};
 
 use crate::acl::{Named, Purpose};
-use crate::codec::{self, Stored};
+use crate::codec::{self, stored};
 use crate::error::{Error, Result};
 use crate::secret::Secret;
 use crate::storage::small;
@@ -35,10 +35,7 @@ struct Parts {
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Given(Named);
 
-impl Stored for Given {
-    const NAME: &'static str = "tokens of the agent";
-    const VERSION: u8 = 1;
-}
+stored!(Given, "tokens of the agent", version 1);
 
 impl Tokens {
     /// Takes the tokens of the configuration, and loads the file.

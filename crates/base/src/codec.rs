@@ -49,6 +49,19 @@ pub trait Stored: Serialize + DeserializeOwned {
     }
 }
 
+/// Implements [`Stored`] for a type without grown structs, as in `stored!(Ballot, "vote message", version 1)`.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! stored {
+    ($type:ty, $name:literal, version $version:expr) => {
+        impl $crate::codec::Stored for $type {
+            const NAME: &'static str = $name;
+            const VERSION: u8 = $version;
+        }
+    };
+}
+pub use stored;
+
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
     #[error(

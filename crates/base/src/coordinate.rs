@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::limits;
 
 /// Dimensions of a point. Consul's figure.
@@ -41,10 +41,7 @@ impl PartialEq for Coordinate {
 
 impl Eq for Coordinate {}
 
-impl Stored for Coordinate {
-    const NAME: &'static str = "coordinate row";
-    const VERSION: u8 = 1;
-}
+stored!(Coordinate, "coordinate row", version 1);
 
 impl Coordinate {
     fn numbers(&self) -> impl Iterator<Item = f64> {

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use indicatif::ProgressBar;
+use quorate_base::sync::MutexExt;
 
 use super::connection::{Common, Connection, Reply};
 use super::{Meter, Plan, Spent, Until, show};
 use crate::error::Error;
 use crate::limits;
 use crate::world::{Instant, Sleep, World};
-use quorate_base::sync::MutexExt;
 
 /// The results of all operations.
 pub struct Tally {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::acl::{Resolution, Rights};
-use crate::codec::{Grown, Stored};
+use crate::codec::{Grown, Stored, stored};
 use crate::error::{Error, Result};
 use crate::forward::{Forwarder, Retry};
 use crate::limits;
@@ -38,19 +38,13 @@ impl Call for ResolveToken {
 #[derive(Debug, Serialize, Deserialize)]
 struct Question(Secret);
 
-impl Stored for Question {
-    const NAME: &'static str = "question for the rights of a token";
-    const VERSION: u8 = 1;
-}
+stored!(Question, "question for the rights of a token", version 1);
 
 /// The rights, or `None` if no token has the secret.
 #[derive(Debug, Serialize, Deserialize)]
 struct Answer(Option<Rights>);
 
-impl Stored for Answer {
-    const NAME: &'static str = "rights of a token";
-    const VERSION: u8 = 1;
-}
+stored!(Answer, "rights of a token", version 1);
 
 #[derive(Debug, Serialize, Deserialize)]
 struct ResolveTokenRequest {

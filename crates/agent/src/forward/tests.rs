@@ -9,7 +9,7 @@ use futures_util::join;
 use tokio::sync::{mpsc, oneshot};
 
 use super::*;
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::gossip::{Life, Member};
 use crate::rpc::{Call, CallKind, Peer, Receiver, Sender};
 use crate::state::RequestId;
@@ -223,15 +223,9 @@ struct WriteRequest(Option<RequestId>);
 #[derive(serde::Serialize, serde::Deserialize)]
 struct WriteResponse(u16);
 
-impl Stored for WriteRequest {
-    const NAME: &'static str = "request";
-    const VERSION: u8 = 1;
-}
+stored!(WriteRequest, "request", version 1);
 
-impl Stored for WriteResponse {
-    const NAME: &'static str = "response";
-    const VERSION: u8 = 1;
-}
+stored!(WriteResponse, "response", version 1);
 
 impl Call for Write {
     const KIND: CallKind = CallKind::SyncCatalog;

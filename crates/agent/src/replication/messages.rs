@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::codec::{self, Grown, Stored};
+use crate::codec::{self, Grown, Stored, stored};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::{Call, CallKind, Receiver, Sender};
@@ -80,15 +80,9 @@ impl Stored for Subscription {
     const GROWN: &'static [Grown] = &[Grown { name: "Subscription", until: 1, fields: 4 }];
 }
 
-impl Stored for Message {
-    const NAME: &'static str = "message to a replica";
-    const VERSION: u8 = 1;
-}
+stored!(Message, "message to a replica", version 1);
 
-impl Stored for Newest {
-    const NAME: &'static str = "position of the source of a replica";
-    const VERSION: u8 = 1;
-}
+stored!(Newest, "position of the source of a replica", version 1);
 
 pub(super) async fn send(stream: &Sender, message: &impl Stored) -> Result<()> {
     let bytes = codec::seal(message).map_err(|error| Error::TooLarge(error.to_string()))?;

@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use super::Wan;
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::error::{Error, Result};
 use crate::forward::Retry;
 use crate::gossip::{Gossip, Held, Member};
@@ -27,19 +27,13 @@ impl Call for ListKeys {
 #[derive(Serialize, Deserialize)]
 struct ListKeysRequest;
 
-impl Stored for ListKeysRequest {
-    const NAME: &'static str = "request for the keys of a datacenter";
-    const VERSION: u8 = 1;
-}
+stored!(ListKeysRequest, "request for the keys of a datacenter", version 1);
 
 /// For each live member of a pool: its keys, the one in use first.
 #[derive(Serialize, Deserialize)]
 pub struct PoolKeys(pub Vec<Vec<Vec<u8>>>);
 
-impl Stored for PoolKeys {
-    const NAME: &'static str = "keys of a datacenter";
-    const VERSION: u8 = 1;
-}
+stored!(PoolKeys, "keys of a datacenter", version 1);
 
 impl PoolKeys {
     /// # Errors

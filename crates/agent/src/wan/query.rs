@@ -11,7 +11,7 @@ use super::Wan;
 use crate::acl::{AccessControl, Authorizer, UnknownToken};
 use crate::api::catalog::ServiceEntry;
 use crate::api::query::{Execution, Query};
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::convert::to_api;
 use crate::error::{Error, Result};
 use crate::forward::Retry;
@@ -47,15 +47,9 @@ struct ExecuteQueryResponse {
     filtered: bool,
 }
 
-impl Stored for ExecuteQueryRequest {
-    const NAME: &'static str = "request to execute a prepared query";
-    const VERSION: u8 = 1;
-}
+stored!(ExecuteQueryRequest, "request to execute a prepared query", version 1);
 
-impl Stored for ExecuteQueryResponse {
-    const NAME: &'static str = "result of a prepared query";
-    const VERSION: u8 = 1;
-}
+stored!(ExecuteQueryResponse, "result of a prepared query", version 1);
 
 /// In a secondary datacenter without a copy of the tokens: asks the primary one about the token of a query.
 /// `find` returns that token.

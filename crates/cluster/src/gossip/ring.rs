@@ -10,7 +10,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::error::{Error, Result};
 use crate::limits;
 
@@ -42,10 +42,7 @@ impl fmt::Debug for Key {
     }
 }
 
-impl Stored for Ring {
-    const NAME: &'static str = "keyring";
-    const VERSION: u8 = 1;
-}
+stored!(Ring, "keyring", version 1);
 
 /// The allowed lengths of keys, in bytes.
 const LENGTHS: [usize; 3] = [16, 24, 32];

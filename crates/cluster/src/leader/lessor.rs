@@ -17,7 +17,7 @@ use uuid::Uuid;
 
 use super::leases::{Expiry, Leases, Renewal};
 use crate::api::NO_LEADER;
-use crate::codec::{Grown, Stored};
+use crate::codec::{Grown, Stored, stored};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::{Observer, Raft, View};
@@ -126,10 +126,7 @@ impl Stored for Renewed {
     const GROWN: &'static [Grown] = state::GROWN;
 }
 
-impl Stored for Renewed<etcd::Lease> {
-    const NAME: &'static str = "answer to the renewal of a lease";
-    const VERSION: u8 = 1;
-}
+stored!(Renewed<etcd::Lease>, "answer to the renewal of a lease", version 1);
 
 impl<R: Leased> Lessor<R> {
     pub(super) fn new(world: &World) -> Self {

@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use super::Inner;
 use super::requests::{self, Request};
-use crate::codec::{self, Stored};
+use crate::codec::{self, Stored, stored};
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
 use crate::raft::{Duties, Raft};
@@ -39,46 +39,31 @@ pub enum Question {
     RenewZooKeeper(Vec<Uuid>),
 }
 
-impl Stored for Question {
-    const NAME: &'static str = "question";
-    const VERSION: u8 = 1;
-}
+stored!(Question, "question", version 1);
 
 /// The servers that answer the leader, itself included.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alive(pub BTreeSet<Uuid>);
 
-impl Stored for Alive {
-    const NAME: &'static str = "live servers";
-    const VERSION: u8 = 1;
-}
+stored!(Alive, "live servers", version 1);
 
 /// How long each session lives without another renewal, in the order of the question. `None` if it needs no renewal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Left(pub Vec<Option<Duration>>);
 
-impl Stored for Left {
-    const NAME: &'static str = "what is left of leases";
-    const VERSION: u8 = 1;
-}
+stored!(Left, "what is left of leases", version 1);
 
 /// Whether each renewal is granted, in the order of the question.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Granted(pub Vec<bool>);
 
-impl Stored for Granted {
-    const NAME: &'static str = "granted renewals";
-    const VERSION: u8 = 1;
-}
+stored!(Granted, "granted renewals", version 1);
 
 /// The leader has received the message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Noted;
 
-impl Stored for Noted {
-    const NAME: &'static str = "note of the leader";
-    const VERSION: u8 = 1;
-}
+stored!(Noted, "note of the leader", version 1);
 
 #[async_trait]
 impl Duties for Inner {

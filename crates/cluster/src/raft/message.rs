@@ -19,7 +19,7 @@ use super::types::{
     LogId, Member, SnapshotMeta, TypeConfig, Vote, open_meta, seal_meta, to_log_entry, to_log_id, to_position,
     to_raft_entry,
 };
-use crate::codec::{self, CodecError, Grown, Stored};
+use crate::codec::{self, CodecError, Grown, Stored, stored};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::{Command, RequestId};
@@ -60,37 +60,25 @@ pub(super) mod call {
     }
 }
 
-/// Declares the name and the version of a message.
-macro_rules! stored {
-    ($($type:ty: $name:literal),+ $(,)?) => {
-        $(impl Stored for $type {
-            const NAME: &'static str = $name;
-            const VERSION: u8 = 1;
-        })+
-    };
-}
-
-stored! {
-    Ballot: "vote message",
-    Voted: "vote answer",
-    Transfer: "transfer message",
-    Transferred: "transfer answer",
-    SnapshotHead: "snapshot head",
-    SnapshotRows: "snapshot rows",
-    SnapshotTaken: "snapshot answer",
-    Write: "forwarded write",
-    ReadIndex: "read index",
-    Greeting: "greeting",
-    Join: "join message",
-    Joined: "join answer",
-    Target: "server choice",
-    Servers: "list of servers",
-    Question: "question to a leader",
-    Nothing: "empty message",
-    VersionRequest: "version request",
-    RoleRequest: "role request",
-    ClusterVersionResponse: "supported cluster version",
-}
+stored!(Ballot, "vote message", version 1);
+stored!(Voted, "vote answer", version 1);
+stored!(Transfer, "transfer message", version 1);
+stored!(Transferred, "transfer answer", version 1);
+stored!(SnapshotHead, "snapshot head", version 1);
+stored!(SnapshotRows, "snapshot rows", version 1);
+stored!(SnapshotTaken, "snapshot answer", version 1);
+stored!(Write, "forwarded write", version 1);
+stored!(ReadIndex, "read index", version 1);
+stored!(Greeting, "greeting", version 1);
+stored!(Join, "join message", version 1);
+stored!(Joined, "join answer", version 1);
+stored!(Target, "server choice", version 1);
+stored!(Servers, "list of servers", version 1);
+stored!(Question, "question to a leader", version 1);
+stored!(Nothing, "empty message", version 1);
+stored!(VersionRequest, "version request", version 1);
+stored!(RoleRequest, "role request", version 1);
+stored!(ClusterVersionResponse, "supported cluster version", version 1);
 
 /// Term and index.
 type At = (u64, u64);

@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use super::runtime::WorldRuntime;
 use super::state_machine::StateMachine;
-use crate::codec::{self, CodecError, Stored};
+use crate::codec::{self, CodecError, Stored, stored};
 use crate::state::refusal::TypedResponse;
 use crate::storage::wal;
 
@@ -68,10 +68,7 @@ struct MembershipRecord {
     members: BTreeMap<Uuid, Member>,
 }
 
-impl Stored for MembershipRecord {
-    const NAME: &'static str = "membership";
-    const VERSION: u8 = 1;
-}
+stored!(MembershipRecord, "membership", version 1);
 
 impl MembershipRecord {
     fn of(membership: &Membership) -> Self {
@@ -98,10 +95,7 @@ struct CheckpointMeta {
     membership: Option<MembershipRecord>,
 }
 
-impl Stored for CheckpointMeta {
-    const NAME: &'static str = "checkpoint";
-    const VERSION: u8 = 1;
-}
+stored!(CheckpointMeta, "checkpoint", version 1);
 
 /// The same, with data that belongs to this server alone.
 #[derive(Serialize, Deserialize)]

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use super::small;
-use crate::codec::{self, Stored};
+use crate::codec::{self, stored};
 use crate::error::{Error, Result};
 use crate::world::{WallTime, World};
 
@@ -20,10 +20,7 @@ const FILE: &str = "original";
 #[derive(Serialize, Deserialize)]
 struct Created(Option<u64>);
 
-impl Stored for Created {
-    const NAME: &'static str = "time at which a file was created";
-    const VERSION: u8 = 1;
-}
+stored!(Created, "time at which a file was created", version 1);
 
 /// The path of the file.
 pub fn file(log: &Path) -> PathBuf {

@@ -13,7 +13,7 @@ use super::question::{Question, Way};
 use super::resolver::{Request, Resolver};
 use super::settings::{Fingerprint, Settings, SettingsCache};
 use super::wire::{Name, Record};
-use crate::codec::{Grown, Stored};
+use crate::codec::{Grown, Stored, stored};
 use crate::config::Dns;
 use crate::error::{Error, Result};
 use crate::forward::{Forwarder, Retry};
@@ -82,10 +82,7 @@ struct EncodedReply {
     aliases: Vec<Vec<u8>>,
 }
 
-impl Stored for EncodedReply {
-    const NAME: &'static str = "answer of the DNS of a server";
-    const VERSION: u8 = 1;
-}
+stored!(EncodedReply, "answer of the DNS of a server", version 1);
 
 fn unreadable(error: impl std::fmt::Display) -> Error {
     Error::Request(format!("cannot read a DNS question: {error}"))

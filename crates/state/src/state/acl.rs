@@ -28,7 +28,7 @@ use super::session::key_of;
 use super::table::{self, Row, Table};
 use super::tables::keeps_acl;
 use super::{BASE_VERSION, Key, LogTime, SETTINGS_VERSION, State, Step, Subject};
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::limits::{DUE_TOKENS, MAX_ACL_LINKS, MAX_DESCRIPTION, MAX_NAME, MAX_POLICY, MAX_SECRET};
 use crate::secret::Secret;
 
@@ -156,20 +156,11 @@ impl TokenRow {
     }
 }
 
-impl Stored for TokenRow {
-    const NAME: &'static str = "token row";
-    const VERSION: u8 = 1;
-}
+stored!(TokenRow, "token row", version 1);
 
-impl Stored for PolicyRow {
-    const NAME: &'static str = "policy row";
-    const VERSION: u8 = 1;
-}
+stored!(PolicyRow, "policy row", version 1);
 
-impl Stored for RoleRow {
-    const NAME: &'static str = "role row";
-    const VERSION: u8 = 1;
-}
+stored!(RoleRow, "role row", version 1);
 
 impl Row for TokenRow {
     const TABLE: u8 = table::id::TOKENS;
@@ -651,7 +642,7 @@ fn revoke(id: Uuid, step: &mut Step<'_>) -> bool {
 }
 
 /// The existing row. Fails if the row must be new but exists, or must exist but is missing.
-fn fresh_or_there<'a, R>(what: Entity, id: Uuid, new: bool, old: Option<&'a Arc<R>>) -> Result<Option<&'a Arc<R>>> {
+fn fresh_or_there<R>(what: Entity, id: Uuid, new: bool, old: Option<&Arc<R>>) -> Result<Option<&Arc<R>>> {
     match old {
         Some(_) if new => Err(Refusal::AclIdTaken { id, what }),
         None if !new => Err(Refusal::AclRowNotFound { what, id }),

@@ -10,7 +10,7 @@ use super::lifecycle::Restoring;
 use super::refusal::{Refusal, Result};
 use super::table::{self, Row, Table};
 use super::{Key, Step, Subject};
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::limits::{MAX_RETIRED_ROOTS, MAX_ROOT};
 use crate::secret::Secret;
 
@@ -40,10 +40,7 @@ pub struct RootRow {
     pub create_index: u64,
 }
 
-impl Stored for RootRow {
-    const NAME: &'static str = "root certificate";
-    const VERSION: u8 = 1;
-}
+stored!(RootRow, "root certificate", version 1);
 
 impl Row for RootRow {
     const TABLE: u8 = table::id::ROOTS;
@@ -53,10 +50,7 @@ impl Row for RootRow {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct RootKey(Secret);
 
-impl Stored for RootKey {
-    const NAME: &'static str = "key of the root certificate";
-    const VERSION: u8 = 1;
-}
+stored!(RootKey, "key of the root certificate", version 1);
 
 impl Row for RootKey {
     const TABLE: u8 = table::id::ROOT_KEYS;
@@ -93,10 +87,7 @@ impl AuthorityRow {
     }
 }
 
-impl Stored for AuthorityRow {
-    const NAME: &'static str = "certificate authority";
-    const VERSION: u8 = 1;
-}
+stored!(AuthorityRow, "certificate authority", version 1);
 
 impl Row for AuthorityRow {
     const TABLE: u8 = table::id::AUTHORITY;

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::table::{self, Row, Table};
 use super::{Key, Step, Subject};
-use crate::codec::Stored;
+use crate::codec::stored;
 
 /// When servers get a vote, and when dead servers are removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,10 +36,7 @@ pub struct AutopilotRow {
     pub modify_index: u64,
 }
 
-impl Stored for AutopilotRow {
-    const NAME: &'static str = "settings of autopilot";
-    const VERSION: u8 = 1;
-}
+stored!(AutopilotRow, "settings of autopilot", version 1);
 
 impl Row for AutopilotRow {
     const TABLE: u8 = table::id::AUTOPILOT;

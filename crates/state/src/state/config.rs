@@ -17,7 +17,7 @@ use crate::api::config_entry::{
     ConfigEntry, GLOBAL, PROXY_DEFAULTS, Requirement, SERVICE_DEFAULTS, SERVICE_INTENTIONS, SERVICE_RESOLVER, is_http,
 };
 use crate::api::intention::{ALLOW, ANY, Intention, Source};
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::limits::{MAX_CONFIG_ENTRY, MAX_NAME};
 
 /// An entry as it is stored.
@@ -43,10 +43,7 @@ pub(super) struct ConfigRow {
     pub modify_index: u64,
 }
 
-impl Stored for ConfigRow {
-    const NAME: &'static str = "config entry";
-    const VERSION: u8 = 1;
-}
+stored!(ConfigRow, "config entry", version 1);
 
 impl Row for ConfigRow {
     const TABLE: u8 = table::id::CONFIG_ENTRIES;

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::digest::RowHash;
 use super::table::{self, Row, Table};
 use super::{Key, LogTime};
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::limits::DUE_DELAYS;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,10 +20,7 @@ pub(super) struct Delay {
     pub until: LogTime,
 }
 
-impl Stored for Delay {
-    const NAME: &'static str = "lock-delay";
-    const VERSION: u8 = 1;
-}
+stored!(Delay, "lock-delay", version 1);
 
 impl Row for Delay {
     const TABLE: u8 = table::id::DELAYS;

@@ -10,7 +10,7 @@ use super::lifecycle::Restoring;
 use super::refusal::{Refusal, Result};
 use super::table::{self, Row};
 use super::{FACTS_VERSION, Key, State, Step, Subject};
-use crate::codec::Stored;
+use crate::codec::stored;
 
 /// Whether there is access control, and its default policy. The strictest is the greatest.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -67,10 +67,7 @@ pub(super) struct RestoreOrigin {
     pub cluster: Option<Uuid>,
 }
 
-impl Stored for Facts {
-    const NAME: &'static str = "facts of the cluster";
-    const VERSION: u8 = FACTS_VERSION;
-}
+stored!(Facts, "facts of the cluster", version FACTS_VERSION);
 
 impl Row for Facts {
     const TABLE: u8 = table::id::FACTS;

@@ -18,7 +18,7 @@ use super::table::{self, Row, Rows, Table};
 use super::tombstones::Tombstones;
 use super::txn::KvVerb;
 use super::{Key, Step, Subject};
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::limits::{MAX_KEY, MAX_VALUE_CEILING};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -44,10 +44,7 @@ pub struct Holder {
     pub fence: u64,
 }
 
-impl Stored for KvRow {
-    const NAME: &'static str = "key row";
-    const VERSION: u8 = 1;
-}
+stored!(KvRow, "key row", version 1);
 
 impl Row for KvRow {
     const TABLE: u8 = table::id::KV;

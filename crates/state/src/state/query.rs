@@ -15,7 +15,7 @@ use super::refusal::{Refusal, Result};
 use super::session::key_of;
 use super::table::{self, Row, Table};
 use super::{Key, Reply, State, Step, Subject};
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::limits::{MAX_NAME, MAX_PREPARED_QUERY};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -44,10 +44,7 @@ pub struct QueryRow {
     pub modify_index: u64,
 }
 
-impl Stored for QueryRow {
-    const NAME: &'static str = "prepared query row";
-    const VERSION: u8 = 1;
-}
+stored!(QueryRow, "prepared query row", version 1);
 
 impl Row for QueryRow {
     const TABLE: u8 = table::id::QUERIES;

@@ -18,7 +18,7 @@ use super::digest::RowHash;
 use super::refusal::{Refusal, Result};
 use super::table::{self, Row, Table};
 use super::{Key, LogTime, Reply, State, Step, Subject};
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::limits::{DUE_WAITERS, MAX_LOCK_WAIT, MAX_WAITERS, RECOVERY_TICK};
 
 /// A session that waits. The key of the row contains its place, which is the revision at which it came.
@@ -32,10 +32,7 @@ pub struct Waiter {
     pub asked: u64,
 }
 
-impl Stored for Waiter {
-    const NAME: &'static str = "waiter";
-    const VERSION: u8 = 1;
-}
+stored!(Waiter, "waiter", version 1);
 
 impl Row for Waiter {
     const TABLE: u8 = table::id::WAITERS;

@@ -11,7 +11,7 @@ use super::refusal::{Refusal, Result};
 use super::session::{Session, key_of};
 use super::table::{self, Row, Table};
 use super::{Key, Reply, State, Step};
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::limits::MAX_NAME;
 
 /// How many sessions a client may have.
@@ -40,10 +40,7 @@ pub(super) struct Owner {
     pub client: String,
 }
 
-impl Stored for Owner {
-    const NAME: &'static str = "owner of a session";
-    const VERSION: u8 = 1;
-}
+stored!(Owner, "owner of a session", version 1);
 
 impl Row for Owner {
     const TABLE: u8 = table::id::OWNERS;

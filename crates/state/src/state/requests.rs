@@ -28,7 +28,7 @@ use super::digest::RowHash;
 use super::refusal::{EncodedResponse, Refusal, TypedResponse};
 use super::table::{self, Row, Table};
 use super::{GROWN, Key, LogTime, Reply, RequestId, Response};
-use crate::codec::{self, Grown, Stored};
+use crate::codec::{self, Grown, Stored, stored};
 use crate::limits::{KIB, MAX_ANSWERS, MAX_INCARNATIONS, OPEN_REQUESTS, REQUEST_MEMORY};
 
 /// One life of a writer, from its start to its end.
@@ -42,10 +42,7 @@ pub(super) struct Incarnation {
     pub time: LogTime,
 }
 
-impl Stored for Incarnation {
-    const NAME: &'static str = "incarnation";
-    const VERSION: u8 = 1;
-}
+stored!(Incarnation, "incarnation", version 1);
 
 impl Row for Incarnation {
     const TABLE: u8 = table::id::INCARNATIONS;

@@ -29,7 +29,7 @@ use super::subject::Indexes;
 use super::table::{self, Row, Table};
 use super::tables::TABLES;
 use super::{Key, Loader, LogTime, Reply, State, Step, StoredRow, Subject, semaphore};
-use crate::codec::{self, Stored};
+use crate::codec::{self, stored};
 use crate::error::Error;
 use crate::limits::{
     FOREIGN_JUMP, JUMP_PER_MILLISECOND, JUMP_TIMES, MAX_CHECKPOINT_KEY, MAX_RESTORE, MAX_REVISION, RESTORE_PART,
@@ -76,10 +76,7 @@ pub(super) struct Head {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Part(Bytes);
 
-impl Stored for Part {
-    const NAME: &'static str = "part of a backup";
-    const VERSION: u8 = 1;
-}
+stored!(Part, "part of a backup", version 1);
 
 impl Row for Part {
     const TABLE: u8 = table::id::PARTS;
@@ -159,10 +156,7 @@ fn bounded_rows<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<(u8, B
     deserializer.deserialize_seq(Bounded)
 }
 
-impl Stored for Rows {
-    const NAME: &'static str = "rows of a backup";
-    const VERSION: u8 = 1;
-}
+stored!(Rows, "rows of a backup", version 1);
 
 /// Making a backup.
 impl State {

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::digest::RowHash;
 use super::table::{self, Row, Table};
 use super::{Key, LogTime};
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::limits::{DUE_TOMBSTONES, MAX_TOMBSTONES, TOMBSTONE_TTL};
 
 /// A deleted key, or a prefix whose keys were all deleted.
@@ -21,10 +21,7 @@ pub(super) struct Tombstone {
     pub time: LogTime,
 }
 
-impl Stored for Tombstone {
-    const NAME: &'static str = "tombstone";
-    const VERSION: u8 = 1;
-}
+stored!(Tombstone, "tombstone", version 1);
 
 impl Row for Tombstone {
     const TABLE: u8 = table::id::TOMBSTONES;

@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use super::Inner;
 use super::told::Told;
 use crate::api::NO_LEADER;
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::error::{Error, Result};
 use crate::gossip::{Life, Members};
 use crate::limits;
@@ -36,10 +36,7 @@ use plan::{Standing, Step};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report(pub Vec<Condition>);
 
-impl Stored for Report {
-    const NAME: &'static str = "health of the servers";
-    const VERSION: u8 = 1;
-}
+stored!(Report, "health of the servers", version 1);
 
 /// The health of one server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

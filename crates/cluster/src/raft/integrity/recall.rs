@@ -26,7 +26,7 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 use super::digests::{Digests, Fingerprint};
-use crate::codec::{self, Stored};
+use crate::codec::{self, stored};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::Raft;
@@ -86,10 +86,7 @@ impl Call for RecallCall {
     type Response = Told;
 }
 
-impl Stored for Told {
-    const NAME: &'static str = "what a server remembers";
-    const VERSION: u8 = 1;
-}
+stored!(Told, "what a server remembers", version 1);
 
 pub(crate) struct Recall {
     links: Arc<Links>,

@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use super::super::message;
 use super::{Peers, Survivor};
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::{self, CallKind, Pool, Receiver, RpcError, Sender, supersedes};
@@ -42,10 +42,7 @@ pub(in crate::raft) enum RecoveryResponse {
     Waiting(Candidate),
 }
 
-impl Stored for RecoveryResponse {
-    const NAME: &'static str = "recovery response";
-    const VERSION: u8 = 1;
-}
+stored!(RecoveryResponse, "recovery response", version 1);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {

@@ -40,7 +40,7 @@ use serde::{Deserialize, Serialize};
 
 use super::verify::{self, Depth};
 use super::{CheckpointRow, CheckpointStore, Rows};
-use crate::codec::{self, CodecError, Stored};
+use crate::codec::{self, CodecError, stored};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::storage::CURE;
@@ -63,10 +63,7 @@ struct Meta {
     bytes: Vec<u8>,
 }
 
-impl Stored for Meta {
-    const NAME: &'static str = "checkpoint meta row";
-    const VERSION: u8 = 1;
-}
+stored!(Meta, "checkpoint meta row", version 1);
 
 /// A checkpoint in its own directory. Only one process at a time can use it. Dropping it closes the database.
 pub struct FjallCheckpoint {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{Acl, bounded, named};
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::limits::{MAX_ACL_LINKS, MAX_NAME};
 use crate::state::Key;
 use crate::state::refusal::{Entity, Field, Refusal, Result};
@@ -57,10 +57,7 @@ impl Owner {
     }
 }
 
-impl Stored for Extension {
-    const NAME: &'static str = "extension of a token or a role";
-    const VERSION: u8 = 1;
-}
+stored!(Extension, "extension of a token or a role", version 1);
 
 impl Row for Extension {
     const TABLE: u8 = table::id::ACL_EXTENSIONS;

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{Acl, Owner, bounded, fresh_or_there, key_of, named, revoke, rows, touch};
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::limits::{MAX_NAME, MAX_POLICY};
 use crate::state::catalog::node_key;
 use crate::state::refusal::{Entity, Field, Refusal, Result};
@@ -62,15 +62,9 @@ impl<T: Clone> Indexed<T> {
     }
 }
 
-impl Stored for Indexed<AuthMethod> {
-    const NAME: &'static str = "auth method row";
-    const VERSION: u8 = 1;
-}
+stored!(Indexed<AuthMethod>, "auth method row", version 1);
 
-impl Stored for Indexed<BindingRule> {
-    const NAME: &'static str = "binding rule row";
-    const VERSION: u8 = 1;
-}
+stored!(Indexed<BindingRule>, "binding rule row", version 1);
 
 impl Row for Indexed<AuthMethod> {
     const TABLE: u8 = table::id::AUTH_METHODS;

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{KeyRow, KeySpace, Refusal};
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::state::table::{Row, id};
 use crate::state::{Key, Step, Subject};
 
@@ -25,10 +25,7 @@ impl Lease {
     }
 }
 
-impl Stored for Lease {
-    const NAME: &'static str = "etcd lease";
-    const VERSION: u8 = 1;
-}
+stored!(Lease, "etcd lease", version 1);
 
 impl Row for Lease {
     const TABLE: u8 = id::ETCD_LEASES;

@@ -25,7 +25,7 @@ use super::history::{self, Bounds, Frame, History, Place, Recorded, Replaced};
 use super::lifecycle::Restoring;
 use super::table::{Row, Table, id};
 use super::{FACTS_VERSION, Key, SETTINGS_VERSION, Step, Subject};
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::limits::{
     DUE_ETCD_CHANGES, ETCD_COMPACTION_GRACE, ETCD_HISTORY_BYTES, MAX_ETCD_KEY, MAX_ETCD_NESTED_OPERATIONS,
     MAX_ETCD_OPERATIONS, MAX_ETCD_REQUEST, MAX_ETCD_TTL, MAX_ETCD_URL, MAX_REVISION,
@@ -49,10 +49,7 @@ pub struct KeyRow {
     pub lease: i64,
 }
 
-impl Stored for KeyRow {
-    const NAME: &'static str = "etcd key";
-    const VERSION: u8 = 1;
-}
+stored!(KeyRow, "etcd key", version 1);
 
 impl Row for KeyRow {
     const TABLE: u8 = id::ETCD_KEYS;
@@ -99,10 +96,7 @@ impl Head {
     }
 }
 
-impl Stored for Head {
-    const NAME: &'static str = "etcd revision";
-    const VERSION: u8 = 1;
-}
+stored!(Head, "etcd revision", version 1);
 
 impl Row for Head {
     const TABLE: u8 = id::ETCD_HEAD;
@@ -117,10 +111,7 @@ impl Row for Head {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Endpoint(String);
 
-impl Stored for Endpoint {
-    const NAME: &'static str = "etcd endpoint";
-    const VERSION: u8 = 1;
-}
+stored!(Endpoint, "etcd endpoint", version 1);
 
 impl Row for Endpoint {
     const TABLE: u8 = id::ETCD_ENDPOINTS;

@@ -9,7 +9,7 @@ use imbl::OrdSet;
 use serde::{Deserialize, Serialize};
 
 use super::{Stamp, Tracking, count, escaped, number_of, row_key, split};
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::limits::VERSIONS_AT_ONCE;
 use crate::state::digest::RowHash;
 use crate::state::refusal::{Refusal, Result};
@@ -39,10 +39,7 @@ pub struct Version {
     pub(super) is_first: bool,
 }
 
-impl Stored for Version {
-    const NAME: &'static str = "version of a key";
-    const VERSION: u8 = FACTS_VERSION;
-}
+stored!(Version, "version of a key", version FACTS_VERSION);
 
 impl Row for Version {
     const TABLE: u8 = table::id::VERSIONS;

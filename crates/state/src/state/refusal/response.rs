@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{FailedOperation, Refusal, legacy};
-use crate::codec::{self, Grown, Stored};
+use crate::codec::{self, Grown, Stored, stored};
 use crate::state::cluster::CODES_VERSION;
 use crate::state::{GROWN, Reply, Response};
 
@@ -42,10 +42,7 @@ enum Code {
     RolledBack(Vec<FailedOperation>),
 }
 
-impl Stored for Code {
-    const NAME: &'static str = "code of a refusal";
-    const VERSION: u8 = 1;
-}
+stored!(Code, "code of a refusal", version 1);
 
 impl TypedResponse {
     /// The form that all servers of a cluster with this version read.

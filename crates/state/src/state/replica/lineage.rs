@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{Dataset, Replicas};
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::limits::{MAX_ANCESTORS, MAX_LINEAGES, MAX_NAME};
 use crate::state::FACTS_VERSION;
 use crate::state::refusal::{Refusal, Result};
@@ -25,10 +25,7 @@ pub struct Ancestor {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lineage(pub Vec<Ancestor>);
 
-impl Stored for Lineage {
-    const NAME: &'static str = "lineage of a copy";
-    const VERSION: u8 = FACTS_VERSION;
-}
+stored!(Lineage, "lineage of a copy", version FACTS_VERSION);
 
 impl Row for Lineage {
     const TABLE: u8 = table::id::LINEAGES;

@@ -19,7 +19,7 @@ use super::table::{self, Row, Table};
 use super::txn::{KvVerb, Operation};
 use super::{Command, FACTS_VERSION, Key, SETTINGS_VERSION, State, Step, Subject};
 use crate::api::config_entry::SERVICE_INTENTIONS;
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::error::Error;
 use crate::limits::MAX_REPLICAS;
 use crate::state::refusal::{Refusal, Result};
@@ -131,15 +131,9 @@ pub struct Staged {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Part(Vec<Update>);
 
-impl Stored for ReplicaRow {
-    const NAME: &'static str = "replica row";
-    const VERSION: u8 = 1;
-}
+stored!(ReplicaRow, "replica row", version 1);
 
-impl Stored for Part {
-    const NAME: &'static str = "part of a replicated batch";
-    const VERSION: u8 = 1;
-}
+stored!(Part, "part of a replicated batch", version 1);
 
 impl Row for ReplicaRow {
     const TABLE: u8 = table::id::REPLICAS;

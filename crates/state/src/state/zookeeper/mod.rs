@@ -31,7 +31,7 @@ use super::digest::RowHash;
 use super::lifecycle::Restoring;
 use super::table::{Row, Table, id};
 use super::{Key, LogTime, Quota, Reply, State, Step, Subject};
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::limits::{DUE_ZNODES, MAX_ZXID};
 use crate::state::refusal::Result;
 
@@ -87,10 +87,7 @@ pub(super) struct Head {
     closed_until: LogTime,
 }
 
-impl Stored for Head {
-    const NAME: &'static str = "zxid";
-    const VERSION: u8 = 1;
-}
+stored!(Head, "zxid", version 1);
 
 impl Row for Head {
     const TABLE: u8 = id::ZXID;

@@ -9,7 +9,7 @@ use twox_hash::XxHash3_128;
 
 use super::{Acl, Grant, Identity};
 use crate::api::zookeeper as api;
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::state::LogTime;
 use crate::state::digest::RowHash;
 use crate::state::lifecycle::Restoring;
@@ -90,10 +90,7 @@ pub struct Stat {
     pub pzxid: u64,
 }
 
-impl Stored for Znode {
-    const NAME: &'static str = "znode";
-    const VERSION: u8 = 1;
-}
+stored!(Znode, "znode", version 1);
 
 impl Row for Znode {
     const TABLE: u8 = id::ZNODES;

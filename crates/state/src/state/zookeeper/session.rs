@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{Namespace, Outcome, path};
-use crate::codec::Stored;
+use crate::codec::stored;
 use crate::limits::{MAX_NAME, MAX_ZOOKEEPER_TIMEOUT};
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{Row, Table, id};
@@ -39,10 +39,7 @@ pub struct Session {
     client: String,
 }
 
-impl Stored for Session {
-    const NAME: &'static str = "ZooKeeper session";
-    const VERSION: u8 = 1;
-}
+stored!(Session, "ZooKeeper session", version 1);
 
 impl Row for Session {
     const TABLE: u8 = id::ZOOKEEPER_SESSIONS;
