@@ -1,6 +1,7 @@
 //! What an older server could not apply waits until all servers support it.
 
 use quorate_model::{ok, status};
+use quorate_node::state::STATE_FORMAT;
 use serde_json::{Value, json};
 
 use crate::Checked;
@@ -31,7 +32,7 @@ pub async fn features_wait_for_their_version(t: &Testbed) -> Checked {
         (9, "PUT /v1/folder/content/f/", json!({"Delete": ["f/a"]})),
     ];
     let (domain, mut backups) = (client.get("/v1/connect/ca/roots").await?["TrustDomain"].take(), Vec::new());
-    for version in 7..=9 {
+    for version in 7..=STATE_FORMAT {
         t.set_version("s1", version);
         t.join("s1", &[]).await?;
         let servers = json!([{"SupportedVersion": version}]);
@@ -62,10 +63,11 @@ pub async fn features_wait_for_their_version(t: &Testbed) -> Checked {
 
 /// A restore checks the digest of a backup, so it fails if the hash of a row has changed since that release.
 pub async fn backups_of_releases(t: &Testbed) -> Checked {
-    let releases: [&[u8]; 3] = [
+    let releases: [&[u8]; 4] = [
         include_bytes!("../../../../tests/upgrade/d675fcd.snap"),
         include_bytes!("../../../../tests/upgrade/6d5a829.snap"),
         include_bytes!("../../../../tests/upgrade/58f2a5b.snap"),
+        include_bytes!("../../../../tests/upgrade/1e0523f.snap"),
     ];
     for backup in releases {
         t.destroy("s1").await;
