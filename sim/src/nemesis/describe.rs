@@ -44,7 +44,7 @@ impl fmt::Display for Fault {
             Kind::Replace => format!("{node} is removed and wiped, and joins as a new server"),
             Kind::Destroy => format!("{node} loses its disk, and joins as a new server"),
             Kind::Move => format!("{node} moves to a new address, and is down"),
-            Kind::Grow => "another server joins".into(),
+            Kind::Grow => "the spare servers join".into(),
             Kind::Restore => "a backup is restored".into(),
             Kind::Copy => format!("the data directory of {node} will be replaced by a copy of now"),
             Kind::Rollback => format!("the disk of {node} will be rolled back to now"),

@@ -481,7 +481,7 @@ impl Cluster {
                 None => self.shared.errands.damage_is_over(false),
             },
             Kind::Grow => {
-                if let Some(spare) = self.nodes.iter().position(|node| !node.enlisted()) {
+                while let Some(spare) = self.nodes.iter().position(|node| !node.enlisted()) {
                     self.nodes[spare].enlist();
                     self.status[spare] = Status::Down(now);
                 }

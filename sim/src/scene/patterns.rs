@@ -113,6 +113,16 @@ pub fn missed_joins(scene: &mut Scene) {
     scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Grow, 0) });
 }
 
+/// Two servers join and get their votes together, and the leader loses power between the two steps of that change. A
+/// change of one voter has only one step.
+pub fn joint_change(scene: &mut Scene) {
+    let at = Duration::from_secs(1);
+    let outlasts_an_election = Fault { size: 3_000, ..Fault::of(Kind::Joint, 0) };
+    scene.draw.plan.retain(|planned| !planned.fault.kind.is_errand() && planned.fault.kind != Kind::Joint);
+    let faults = [outlasts_an_election, Fault::of(Kind::Grow, 0)];
+    scene.draw.plan.splice(..0, faults.map(|fault| Planned { at, until: at, fault }));
+}
+
 /// Syncs are slow during each restore.
 pub fn slow_restores(scene: &mut Scene) {
     let plan = &mut scene.draw.plan;

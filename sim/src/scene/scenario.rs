@@ -348,8 +348,8 @@ pub const SCENARIOS: &[Scenario] = &[
             Kind::Installing,
         ],
         only: ALL,
-        shape: |scene| scene.spare = 1,
-        aim: patterns::missed_joins,
+        shape: |scene| scene.spare = if Rng::named(scene.seed, "two spares").chance(300) { 2 } else { 1 },
+        aim: |scene| if scene.spare == 2 { patterns::joint_change(scene) } else { patterns::missed_joins(scene) },
         weight: 3,
     },
     Scenario {

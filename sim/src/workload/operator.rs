@@ -99,9 +99,13 @@ impl Operator {
                 }
             }
             Kind::Grow => {
-                let Some(spare) = self.nodes.iter().position(|server| !server.enlisted()) else { return };
-                self.shared.errands.done(fault);
-                self.joined(spare, None).await;
+                let spares = Vec::from_iter((0..self.nodes.len()).filter(|node| !self.nodes[*node].enlisted()));
+                if !spares.is_empty() {
+                    self.shared.errands.done(fault);
+                }
+                for spare in spares {
+                    self.joined(spare, None).await;
+                }
             }
             _ => {}
         }
