@@ -48,7 +48,7 @@ impl StateMachine {
         touched: &mut Vec<Touched>,
     ) -> io::Result<TypedResponse> {
         let before = self.view.applied.replace(log_id);
-        debug_assert!(
+        assert!(
             before.is_none_or(|before| before < log_id && before.index + 1 == log_id.index),
             "entry {log_id} is applied after {before:?}"
         );
@@ -117,8 +117,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, state: Arc<State>) -> io::Result<()> {
-        debug_assert!(self.view.applied <= meta.last_log_id, "a snapshot is older than the applied state");
-        debug_assert!(self.view.state.revision() <= state.revision(), "a snapshot takes the revision back");
+        assert!(self.view.applied <= meta.last_log_id, "a snapshot is older than the applied state");
+        assert!(self.view.state.revision() <= state.revision(), "a snapshot takes the revision back");
         let state = Arc::unwrap_or_clone(state);
         let view = View { state, applied: meta.last_log_id, membership: meta.last_membership.clone() };
         self.checkpointer.install(&view).await;
