@@ -125,7 +125,7 @@ impl Store {
     /// Tells the leader the coordinate of a node. If the node is registered, it is stored within a few seconds.
     ///
     /// # Errors
-    /// [`Error::Request`] if the coordinate is invalid, [`Error::Retry`] if there is no leader.
+    /// `Request` if the coordinate is invalid, `Retry` if there is no leader.
     pub async fn place(&self, node: String, at: Coordinate) -> Result<()> {
         requests::send(&self.inner.raft, requests::UpdateCoordinate(node, at)).await.map(|Noted| ())
     }
