@@ -355,7 +355,8 @@ impl SmallDisk {
         let dir = tempfile::tempdir().unwrap();
         let mut mount = std::process::Command::new("mount");
         mount.args(["-t", "tmpfs", "-o", "size=8m", "tmpfs"]).arg(dir.path());
-        mount.output().ok()?.status.success().then_some(SmallDisk(dir))
+        // A `SmallDisk` unmounts when it is dropped, so none may exist after a failure.
+        if mount.output().ok()?.status.success() { Some(SmallDisk(dir)) } else { None }
     }
 }
 
