@@ -24,6 +24,8 @@ pub const SETTINGS_VERSION: u8 = 8;
 pub const FACTS_VERSION: u8 = 9;
 /// The first version that stores the code of a refusal instead of its sentence.
 pub(super) const CODES_VERSION: u8 = 10;
+/// The first version that ties each write to its caller, and that has one policy for the leases of all protocols.
+pub const ISOLATION_VERSION: u8 = 10;
 
 /// A change of the cluster as a whole. Add new changes at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

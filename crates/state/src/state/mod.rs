@@ -57,7 +57,7 @@ pub(crate) use builder::Builder;
 pub use capacity::QUOTA_EXCEEDED;
 pub use catalog::Catalog;
 pub use cluster::ClusterChange;
-pub use cluster::{BASE_VERSION, FACTS_VERSION, SETTINGS_VERSION};
+pub use cluster::{BASE_VERSION, FACTS_VERSION, ISOLATION_VERSION, SETTINGS_VERSION};
 pub use command::{Command, Entry, GROWN, LogTime, Origin, Registration, Reply, RequestId, Response};
 pub use digest::Digest;
 pub use facts::AclMode;
