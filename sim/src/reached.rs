@@ -65,6 +65,7 @@ situations! {
     FullQuota "the storage quota refuses a write";
     SemaphoreOverRestore "a restore ends the session of a semaphore's holder";
     WrongConfiguration "a server without access control in its file refuses";
+    Isolation "clients work while others revoke their permissions";
     LostUpdate "a write without a fence loses an update";
 }
 

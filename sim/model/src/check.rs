@@ -2,6 +2,7 @@
 //!
 //! - A write in the log was requested, is executed once, and was allowed at some moment after it was sent.
 //! - The answer to a write is that of its entry. Without an entry, it is a refusal that the model gives, too.
+//! - No write fails because the permissions of other tokens change.
 //! - An invalid write is refused, and takes no revision.
 //! - A read equals the model at some moment that its mode and its time allow, with the rights of that moment.
 //! - The index of a read names a state with the same answer. So a client that waits for a later index misses nothing.
@@ -16,11 +17,14 @@ use crate::expected::Expected;
 use crate::history::{Exchange, Instant};
 use crate::log::{Entry, Event, Write};
 use crate::model::{Model, Moment, Outcome, Past};
-use crate::request::{Answer, Request, Setup, number, text};
+use crate::request::{Answer, Request, Setup, blames_revocations, number, text};
 
 /// How soon a blocking query must end, and how far clocks and the engine's steps can be off.
 const WAKE_UP: Duration = Duration::from_millis(1_500);
 const SLACK: Duration = Duration::from_millis(30);
+
+/// From this cluster version on, a revocation concerns only the clients whose permissions it changes (R10).
+pub const ISOLATION_VERSION: u8 = 10;
 
 /// Something that the model cannot explain.
 #[derive(Debug, Clone)]
@@ -166,6 +170,14 @@ impl<'a> Checker<'a> {
         answer.is_failure() && !self.setup.alone || answer.status == 401 && self.setup.misconfigured
     }
 
+    /// Whether revocations may have failed this write. No fault excuses those of other clients (R10).
+    fn may_be_revoked(&self, Exchange { request, sent, .. }: &Exchange, received: Instant) -> bool {
+        let first = &self.moments[sent.entries];
+        let mut window = self.models(sent.entries..=received.entries);
+        first.entry.cluster_version < ISOLATION_VERSION
+            || window.any(|(model, _)| model.permissions(&request.token) != first.model.permissions(&request.token))
+    }
+
     /// The last moment that began before this time.
     fn position_at(&self, time: Duration) -> usize {
         self.moments.iter().rposition(|moment| moment.entry.at <= time).unwrap_or(0)
@@ -173,6 +185,12 @@ impl<'a> Checker<'a> {
 
     fn write(&self, exchange: &Exchange, tag: &str, received: Instant, answer: &Answer) -> Result<(), String> {
         let request = &exchange.request;
+        if answer.is_failure()
+            && blames_revocations(&answer.body.to_string())
+            && !self.may_be_revoked(exchange, received)
+        {
+            return Err("R10: a write fails because the permissions of other clients change".into());
+        }
         let may_fail = self.is_excused(answer);
         if may_fail && answer.is_unknown(request) {
             return Ok(());

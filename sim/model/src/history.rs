@@ -75,6 +75,11 @@ impl History {
         hold(&self.inner).is_closed = true;
     }
 
+    /// The cluster version after the last recorded entry, or 0.
+    pub fn cluster_version(&self) -> u8 {
+        hold(&self.inner).log.last().map_or(0, |entry| entry.cluster_version)
+    }
+
     /// The number of answers, and of those that are no failure.
     pub fn answers(&self) -> (usize, usize) {
         let inner = hold(&self.inner);

@@ -21,13 +21,13 @@ mod model;
 mod request;
 mod serial;
 
-pub use check::Violation;
+pub use check::{ISOLATION_VERSION, Violation};
 pub use client::Client;
 pub use connection::Connection;
 pub use expected::{Expected, ok, status};
 pub use generator::{Generator, JWT, NOT_GENERATED, PUBLIC_KEY};
 pub use history::History;
-pub use request::{Answer, Request, Setup, list, number, text};
+pub use request::{Answer, Request, Setup, blames_revocations, list, number, text};
 pub use serial::{REAP_INTERVAL, Serial};
 
 /// A panic ends the run, so a poisoned lock is only seen on the way out.

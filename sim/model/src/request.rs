@@ -141,6 +141,11 @@ impl Answer {
     }
 }
 
+/// Whether a response says that permissions have changed during each attempt of a write. It has no status of its own.
+pub fn blames_revocations(body: &str) -> bool {
+    body.contains("rights change too often") || body.contains("the rights have changed")
+}
+
 /// Empty if it is no string.
 pub fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()

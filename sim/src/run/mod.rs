@@ -7,6 +7,7 @@
 
 pub mod cluster;
 pub mod engine;
+mod isolation;
 mod observer;
 pub mod probe;
 mod rest;

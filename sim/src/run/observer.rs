@@ -13,7 +13,7 @@ use hyper::Method;
 use quorate::world::{Instant, World};
 use serde::Deserialize;
 
-use super::{rest, tamper};
+use super::{isolation, rest, tamper};
 use crate::event;
 use crate::node::Node;
 use crate::record::views::NodeView;
@@ -56,7 +56,7 @@ const LET_GO: Duration = Duration::from_secs(10);
 const DISTURBING: [&str; 6] = ["members", "bystanders", "minority", misconfigured::NAME, "backups", datacenters::NAME];
 
 /// Looks until calm has brought all servers together, or should have; then audits what the run left behind.
-pub async fn observe(client: Client, nodes: Vec<Arc<Node>>, workloads: Vec<Arc<dyn Workload>>) {
+pub async fn observe(client: Client, nodes: Vec<Arc<Node>>, workloads: Vec<Arc<dyn Workload>>, audits_isolation: bool) {
     let (world, shared) = (&client.world, &client.shared);
     let servers: Vec<Arc<Node>> = nodes.iter().filter(|node| node.is_server()).cloned().collect();
     let mut services = BTreeSet::new();
@@ -66,7 +66,7 @@ pub async fn observe(client: Client, nodes: Vec<Arc<Node>>, workloads: Vec<Arc<d
         () = rest::fill_caches(&client, &mut services) => unreachable!("it goes on until it is dropped"),
     };
     let verdict = match together {
-        Ok(()) => audit(&client, &workloads, &services).await,
+        Ok(()) => audit(&client, &workloads, &services, audits_isolation).await,
         apart => apart,
     };
     shared.enter(Phase::Quiet);
@@ -128,7 +128,12 @@ fn all_vote(view: &NodeView, shared: &Shared, servers: &[Arc<Node>]) {
 }
 
 /// What the run left behind must be what its history says, and everybody who waits must be served.
-async fn audit(client: &Client, workloads: &[Arc<dyn Workload>], services: &BTreeSet<String>) -> Result<(), String> {
+async fn audit(
+    client: &Client,
+    workloads: &[Arc<dyn Workload>],
+    services: &BTreeSet<String>,
+    audits_isolation: bool,
+) -> Result<(), String> {
     let enlisted = client.shared.hosts.iter().filter(|node| node.enlisted());
     let calm = Calm::new(client, enlisted.map(|node| node.http_addr()).collect());
     let reconnected = client.world.clock.now() + quorate::limits::RPC_SILENCE;
@@ -142,7 +147,8 @@ async fn audit(client: &Client, workloads: &[Arc<dyn Workload>], services: &BTre
     rest::audit(&calm, services).await?;
     // It repeats no write. The engines do not resend a lost segment, so its connection hangs until a node gives it up.
     client.world.sleep(reconnected.since(client.world.clock.now())).await;
-    tamper::run(&calm, services).await
+    tamper::run(&calm, services).await?;
+    if audits_isolation { isolation::audit(&calm).await } else { Ok(()) }
 }
 
 /// Once all clients have hung up, nodes have nothing left but what they always have: no connection, no wait, no task.

@@ -119,6 +119,7 @@ impl Stage {
         let (seed, workload, workloads) =
             (self.scene.seed, self.scene.workload_of(player), self.scene.workloads.clone());
         let (machine, shared, nodes) = (machine.clone(), self.shared.clone(), self.nodes.clone());
+        let audits_isolation = self.scene.audits_isolation;
         Box::new(move |world| {
             let rng = Rng::named(seed, &format!("{player}/choices"));
             let client = Client::new(player, world, machine, shared.clone(), rng);
@@ -126,7 +127,7 @@ impl Stage {
                 match (workload, player.role) {
                     (Some(workload), _) => shared.until_quiet(workload.has_servers(), workload.play(client)).await,
                     (None, OPERATOR) => shared.until_quiet(false, operator::run(client, nodes)).await,
-                    (None, OBSERVER) => observer::observe(client, nodes, workloads).await,
+                    (None, OBSERVER) => observer::observe(client, nodes, workloads, audits_isolation).await,
                     (None, role) => unreachable!("{role} is of no workload"),
                 }
             })

@@ -158,6 +158,8 @@ pub struct Scene {
     pub headquarters: bool,
     /// Clients that do nothing, by name.
     pub without: BTreeSet<String>,
+    /// Whether the run ends with the clients of R10. A scenario that is asked for by name has only its own clients.
+    pub audits_isolation: bool,
     /// The scenario, if there is one.
     pub scenario: Option<&'static Scenario>,
 }
@@ -204,6 +206,7 @@ impl Scene {
             datacenters: 0,
             headquarters: true,
             without: options.without.clone(),
+            audits_isolation: options.scenario.is_none(),
             scenario,
         };
         scene.shape(options);

@@ -166,7 +166,7 @@ pub fn serial(client: &Client, alone: bool) -> Serial {
 
 /// Splits a finding of a model into the guarantee that it breaks, and the rest.
 fn guarantee(finding: &str) -> (&'static str, &str) {
-    let all = ["A1", "C5", "E1", "E5", "L5", "M3", "R1", "R2", "R3", "R4", "R6", "R7", "R8", "Z1", "Z2", "Z3"];
+    let all = ["A1", "C5", "E1", "E5", "L5", "M3", "R1", "R2", "R3", "R4", "R6", "R7", "R8", "R10", "Z1", "Z2", "Z3"];
     let named = all.into_iter().find_map(|own| Some((own, finding.strip_prefix(own)?.strip_prefix(": ")?)));
     named.unwrap_or(("R1", finding))
 }

@@ -11,6 +11,8 @@ use hyper::{Method, Request};
 use hyper_util::rt::TokioIo;
 use quorate::world::World;
 
+use crate::node::ETCD;
+
 /// A connection to one server, opened when it is needed.
 pub struct Http {
     world: World,
@@ -108,7 +110,8 @@ impl Http {
             request = request.header("X-Quorate-Request-Id", id);
         }
         if !self.token.is_empty() {
-            request = request.header("X-Consul-Token", &self.token);
+            let name = if self.server.port() == ETCD { "Authorization" } else { "X-Consul-Token" };
+            request = request.header(name, &self.token);
         }
         if !self.cache_control.is_empty() {
             request = request.header("Cache-Control", self.cache_control);

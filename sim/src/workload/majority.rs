@@ -13,6 +13,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use hyper::Method;
+use quorate_model::{ISOLATION_VERSION, blames_revocations};
 use serde_json::json;
 
 use super::http::Reply;
@@ -157,14 +158,17 @@ impl Majority {
             if !self.is_founded(&client.shared) {
                 began = sent;
             }
+            let isolates = client.shared.hosts[0].history.cluster_version() >= ISOLATION_VERSION;
             let timeout = TIMEOUT.min((began + BOUND).saturating_sub(sent));
             let failure = match client.send(method.clone(), path, "", timeout).await {
                 Reply::Answer { status: 200, .. } => {
                     self.served.fetch_add(1, Relaxed);
                     return;
                 }
-                // The majority has committed these attempts. Other clients have revoked rights in the meantime.
-                Reply::Answer { body, .. } if body.starts_with(b"Nothing was written: rights change") => return,
+                // In a cluster of an earlier version, the revocations of other clients may fail a write (R10).
+                Reply::Answer { body, .. } if !isolates && blames_revocations(&String::from_utf8_lossy(&body)) => {
+                    return;
+                }
                 Reply::Answer { status, body, .. } => format!("{status} {}", String::from_utf8_lossy(&body)),
                 Reply::Lost | Reply::NotSent => format!("no answer within {timeout:?}"),
             };

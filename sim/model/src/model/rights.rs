@@ -51,6 +51,17 @@ impl Model {
         rows(&self.tables.tokens).find(|token| token["SecretID"] == secret)
     }
 
+    /// What authorizes and validates the writes of a token. The generated folders overlap, so every rule counts.
+    pub fn permissions(&self, secret: &str) -> (Vec<&Value>, u64, u64) {
+        let tables = &self.tables;
+        let mut found = Vec::from_iter(self.token_with(secret));
+        for (field, table) in [("Roles", &tables.roles), ("Policies", &tables.policies)] {
+            let ids = Vec::from_iter(found.iter().flat_map(|&row| list(&row["Links"][field])));
+            found.extend(ids.into_iter().filter_map(|id| table.get(text(id))).map(|row| &**row));
+        }
+        (found, tables.folders.ruled, tables.epoch)
+    }
+
     pub(super) fn rights(&self, request: &Request) -> Refusable<Rights> {
         let etcd = |status, code| Expected { status, body: Some(json!({"code": code})), ..Expected::default() };
         let (unknown, refusal) =

@@ -19,7 +19,7 @@ use crate::request::{Request, list, number, text};
 pub struct Folders {
     rules: Table,
     /// The revision of the last change of a rule.
-    ruled: u64,
+    pub(super) ruled: u64,
     versions: Versions,
     /// The revision of the last change of each key, also if it was a deletion.
     changed: BTreeMap<String, u64>,
